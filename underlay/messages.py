@@ -13,6 +13,8 @@ Transport = Literal["datagram", "stream", "local"]
 
 MESSAGE_BYTES_MAX = 64 * 1024
 """Send larger state in acknowledged chunks, so that other handlers can run in between."""
+FRAME_BYTES_MAX = 2304 * 1024
+"""The highest limit that a protocol can set for its stream messages. A store's transaction is one message."""
 
 
 class MalformedMessage(ValueError):
@@ -50,12 +52,13 @@ class Protocol:
     Ping(round=7)
     """
 
-    def __init__(self, name: str, *types: type[Message]) -> None:
+    def __init__(self, name: str, *types: type[Message], bytes_max: int = MESSAGE_BYTES_MAX) -> None:
         tags = [t.__struct_config__.tag for t in types]
         if len(set(tags)) != len(tags) or not all(isinstance(tag, int) for tag in tags):
             raise TypeError(f"protocol {name}: every message needs a unique integer tag, got {tags}")
         self.name = name
         self.types = types
+        self._bytes_max = bytes_max
         self._encoder = msgspec.msgpack.Encoder()
         union = cast("Any", Union[types] if types else Message)  # noqa: UP007 - from a tuple
         self._decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(union)
@@ -64,16 +67,18 @@ class Protocol:
         return f"Protocol({self.name!r}, {len(self.types)} messages)"
 
     def encode(self, message: Message) -> bytes:
-        """Raises ValueError if the result exceeds `MESSAGE_BYTES_MAX`."""
+        """Raises ValueError if the result exceeds `bytes_max`."""
         data = self._encoder.encode(message)
-        if len(data) > MESSAGE_BYTES_MAX:
+        if len(data) > self._bytes_max:
             raise ValueError(
-                f"{type(message).__name__} has {len(data)} bytes; the limit is {MESSAGE_BYTES_MAX}"
+                f"{type(message).__name__} has {len(data)} bytes; the limit is {self._bytes_max}"
             )
         return data
 
     def decode(self, data: bytes | bytearray | memoryview) -> Message:
         """Raises MalformedMessage if `data` is not a message of this protocol."""
+        if len(data) > self._bytes_max:
+            raise MalformedMessage(f"{self.name}: {len(data)} bytes exceed the limit of {self._bytes_max}")
         try:
             return self._decoder.decode(data)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

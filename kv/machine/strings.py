@@ -13,18 +13,18 @@ LARGE = "ERR the value is a large object, which can only be read or replaced as 
 
 @command("GET", 2)
 def get(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    version = slot.versions.get(command[1])
+    version = slot.get(command[1])
     return Outcome(None if version is None else version.value)
 
 
 @command("MGET", -2, keys=(1, -1, 1))
 def mget(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    return Outcome([_value(slot.versions.get(key)) for key in command[1:]])
+    return Outcome([_value(slot.get(key)) for key in command[1:]])
 
 
 @command("STRLEN", 2)
 def strlen(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    value = _value(slot.versions.get(command[1]))
+    value = _value(slot.get(command[1]))
     return Outcome(value.size_bytes if isinstance(value, Reference) else len(value or b""))
 
 
@@ -100,7 +100,7 @@ def msetnx(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 @command("GETDEL", 2, writes=True)
 def getdel(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    value = _value(slot.versions.get(command[1]))
+    value = _value(slot.get(command[1]))
     space.remove(slot, command[1])
     return Outcome(value)
 

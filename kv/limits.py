@@ -1,0 +1,25 @@
+"""The store's limits. Every client and server checks these, and reports them with the same words."""
+
+from __future__ import annotations
+
+KEY_BYTES_MAX = 4 * 1024
+VALUE_BYTES_MAX = 1024 * 1024
+COMMAND_BYTES_MAX = 2 * 1024 * 1024
+"""Limit of all arguments of a command or a transaction, names included."""
+ARGUMENTS_MAX = 5000
+"""Limit of their number: a transaction may hold 1000 times `SET key value EX seconds`."""
+
+ENCODED_BYTES_MAX = COMMAND_BYTES_MAX + 128 * 1024
+"""Room for the largest command or reply with the framing of its parts."""
+
+
+def too_large(what: str, size_bytes: int, limit_bytes: int) -> str:
+    """The error for a key, a value or a command that exceeds its limit."""
+    return f"ERR {what} of {size_bytes} bytes is too large (the limit is {limit_bytes})"
+
+
+def oversized(what: str, arguments: int, size_bytes: int) -> str:
+    """The error for a command or a transaction that exceeds a limit; empty otherwise."""
+    if arguments > ARGUMENTS_MAX:
+        return f"ERR {what} of {arguments} arguments is too large (the limit is {ARGUMENTS_MAX})"
+    return too_large(what, size_bytes, COMMAND_BYTES_MAX) if size_bytes > COMMAND_BYTES_MAX else ""
