@@ -12,6 +12,7 @@ import msgspec
 
 from topologies.manifest import Manifest
 from topologies.metrics import Summary, SurvivalCurve, read_summary, survivability
+from topologies.metrics.verdict import RunVerdict
 from underlay.errors import InputError
 from underlay.trace import Record, read_trace
 
@@ -37,6 +38,11 @@ class Run:
     def summary(self) -> Summary:
         """The metrics."""
         return read_summary(self.folder)
+
+    @property
+    def verdict(self) -> RunVerdict:
+        """Safe, degraded or broken, with each check and its evidence."""
+        return self.summary.verdict
 
     def trace(self) -> Iterator[Record]:
         """Every record, in order of time."""

@@ -35,6 +35,7 @@ from topologies.metrics.survivors import Survivors, survivors
 from topologies.metrics.tier import Tier, storage_outages, tier
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.traffic import LinkTraffic, Load, Traffic, link_traffic, load, traffic
+from topologies.metrics.verdict import Expectation, RunVerdict
 from underlay.errors import InputError
 from underlay.faults import LinkUp, Partition
 from underlay.link import LinkSpec
@@ -111,6 +112,13 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     disk_losses: tuple[DiskLoss, ...] = ()
     dead_letters: dict[str, int] = {}
     """Observations that the gateway rejected permanently, by reason. They count as undelivered."""
+    verdict: RunVerdict = RunVerdict()
+    expectations: tuple[Expectation, ...] = ()
+
+    @property
+    def unmet(self) -> tuple[Expectation, ...]:
+        """The expectations that the run failed."""
+        return tuple(each for each in self.expectations if not each.met)
 
     def called(self, name: str) -> Summary:
         """Return a copy with `name` in place of the architecture's name."""

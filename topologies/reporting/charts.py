@@ -15,7 +15,6 @@ from topologies.metrics.comparison import (
 )
 from topologies.metrics.delivery import QUANTILES
 from topologies.metrics.summary import Summary
-from topologies.metrics.survivability import shared_reachability, survivability
 from topologies.reporting.canvas import LETTER_PX, SMALL_PX, Canvas
 from topologies.reporting.outage_labels import LINE_PX, Label, outage_labels
 from topologies.reporting.palette import ALERT, GRID, INK, MUTED, PAPER, Palette
@@ -63,7 +62,7 @@ def delivery_over_time(summaries: Sequence[Summary], palette: Palette, *, wide: 
 
     canvas = _over_time(summaries, series, palette, wide=wide, height_px=210, step=True)
     canvas.axes.set_ylim(0, 1.04)
-    _percent_axis(canvas.axes)
+    percent_axis(canvas.axes)
     _mark_outages(canvas, summaries)
     _label_lines(canvas, summaries, series, palette)
     return canvas.svg(f"delivery-{_width(wide)}", "Delivery within the deadline over time", palette)
@@ -71,7 +70,7 @@ def delivery_over_time(summaries: Sequence[Summary], palette: Palette, *, wide: 
 
 def latency(summaries: Sequence[Summary], palette: Palette) -> str:
     """Draw the latency CDF over all pairs. A curve ends below 1 if some pairs were never delivered."""
-    canvas = Canvas(480, 330, left=44, right=_label_margin_px(summaries, " 99.9 %"), top=22, bottom=42)
+    canvas = Canvas(480, 330, left=44, right=label_margin_px(summaries, " 99.9 %"), top=22, bottom=42)
     axes = canvas.axes
     finite = [q for s in summaries for q in s.delivery.quantiles_s if q is not None and q > 0]
     deadline_s = summaries[0].run.deadline_s
@@ -95,7 +94,7 @@ def latency(summaries: Sequence[Summary], palette: Palette) -> str:
     axes.set_xscale("log")
     axes.set_xlim(low, high)
     axes.set_ylim(0, 1.02)
-    _percent_axis(axes)
+    percent_axis(axes)
     axes.xaxis.set_major_formatter(lambda value, _: seconds(value))
     axes.minorticks_off()
     axes.set_xlabel("latency from observation to first arrival", fontsize=SMALL_PX, labelpad=6)
@@ -134,7 +133,7 @@ def tradeoff(summaries: Sequence[Summary], palette: Palette, *, against: str) ->
             axes.minorticks_off()
         axes.yaxis.set_major_formatter(lambda y, _: seconds(y))
     else:
-        _percent_axis(axes)
+        percent_axis(axes)
     axes.grid(axis="x", color=GRID, linewidth=1)
     canvas.label_points([(x, y, name, palette[name], x < highest * 0.8) for name, (x, y) in means.items()])
     axes.set_xlabel("packets on air for each delivered observation", fontsize=SMALL_PX, labelpad=6)
@@ -191,37 +190,6 @@ def by_device(
     return canvas.svg(name, about, palette)
 
 
-def survival(summaries: Sequence[Summary], palette: Palette) -> str:
-    """survivability(k) with its intervals, and the share that was reachable at all."""
-    curves = survivability(summaries)
-    bounds = shared_reachability(curves)
-    room = max(_label_margin_px(summaries), 14.0 + LETTER_PX * len("reachable at all"))
-    canvas = Canvas(480, 300, left=44, right=room, top=14, bottom=42)
-    axes = canvas.axes
-    ends = []
-    for number, (label, bound) in enumerate(bounds.items()):
-        colour = INK if len(bounds) == 1 else palette[curves[number].architecture]
-        axes.plot(list(bound), list(bound.values()), "_--", color=colour, linewidth=1.2, zorder=5)
-        if len(bounds) == 1:
-            ends.append((bound[max(bound)], label, colour))
-    for curve in curves:
-        ks = [point.k for point in curve.points]
-        ratios = [point.ratio for point in curve.points]
-        colour = palette[curve.architecture]
-        lows, highs = [p.low for p in curve.points], [p.high for p in curve.points]
-        axes.fill_between(ks, lows, highs, color=colour, alpha=0.09, linewidth=0)
-        axes.plot(
-            ks, ratios, "o-", color=colour, linewidth=2.2, markersize=6, markeredgecolor=PAPER, clip_on=False
-        )
-        ends.append((ratios[-1], curve.architecture, colour))
-    axes.set_ylim(0, 1.02)
-    _percent_axis(axes)
-    axes.locator_params(axis="x", integer=True)
-    axes.set_xlabel("permanently failed machines", fontsize=SMALL_PX, labelpad=6)
-    canvas.label_ends(ends)
-    return canvas.svg("survival", "Delivery among survivors over the number of failures", palette)
-
-
 def survival_value(summary: Summary) -> float | None:
     """Return delivery among survivors or, without permanent failures, during the worst outage."""
     if summary.survivors.k:
@@ -242,7 +210,7 @@ def _over_time(
     width_px, left_px = _FRAME_PX[wide]
     height_px = above_px + (height_px if wide else max(200, height_px - 40))
     canvas = Canvas(
-        width_px, height_px, left=left_px, right=_label_margin_px(summaries), top=30 + above_px, bottom=34
+        width_px, height_px, left=left_px, right=label_margin_px(summaries), top=30 + above_px, bottom=34
     )
     axes = canvas.axes
     run = summaries[0].run
@@ -296,7 +264,7 @@ def _extremes(values: NDArray[np.float64]) -> Series:
     )
 
 
-def _label_margin_px(summaries: Sequence[Summary], after: str = "") -> float:
+def label_margin_px(summaries: Sequence[Summary], after: str = "") -> float:
     """Return the right margin in pixels that fits the line labels with the suffix `after`."""
     longest = max((len(name) for name in architectures(summaries)), default=0)
     return 14.0 + LETTER_PX * (longest + len(after))
@@ -316,7 +284,7 @@ def _label_lines(
 
 def _plot_px(summaries: Sequence[Summary], wide: bool) -> float:
     width_px, left_px = _FRAME_PX[wide]
-    return width_px - left_px - _label_margin_px(summaries)
+    return width_px - left_px - label_margin_px(summaries)
 
 
 def _mark_outages(canvas: Canvas, summaries: Sequence[Summary], labels: Sequence[Label] = ()) -> None:
@@ -350,7 +318,7 @@ def _band(axes: Axes, xs: NDArray[np.float64], curves: NDArray[np.float64], colo
         axes.fill_between(xs, low, high, color=colour, alpha=0.16, linewidth=0)
 
 
-def _percent_axis(axes: Axes) -> None:
+def percent_axis(axes: Axes) -> None:
     axes.set_yticks([0, 0.25, 0.5, 0.75, 1.0], ["0", "25 %", "50 %", "75 %", "100 %"])
 
 

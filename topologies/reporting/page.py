@@ -39,6 +39,7 @@ from topologies.reporting import charts, drawing
 from topologies.reporting.headline import opening_text
 from topologies.reporting.jobs import Jobs, job_sections
 from topologies.reporting.palette import Palette
+from topologies.reporting.survival_chart import survival
 from topologies.reporting.verification import verification
 
 Runs = Sequence[tuple[Manifest, Summary]]
@@ -137,7 +138,7 @@ def _charts(everything: list[Summary], compared: list[Summary], palette: Palette
             palette, name="energy", about="Joules spent by each radio", write=joules,
         )  # fmt: skip
     if any(summary.survivors.k for summary in everything):
-        found["survival"] = charts.survival(everything, palette)
+        found["survival"] = survival(everything, palette)
     return found
 
 

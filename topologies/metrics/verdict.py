@@ -1,0 +1,89 @@
+"""The verdict on a run, as data. `topologies.metrics.checks` computes it; docs/verdicts.md defines it."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+State = Literal["safe", "degraded", "broken"]
+STATES: tuple[State, ...] = ("safe", "degraded", "broken")
+"""From best to worst."""
+Result = Literal["passed", "degraded", "broken", "unknown", "not applicable"]
+PROMISES = ("lost", "stored_twice", "out_of_order", "stale", "not_linearizable")
+"""The checks that can find a run broken. `unavailable` and `missed_deadline` can only find it degraded."""
+EVIDENCE_MAX = 10
+
+
+class Evidence(msgspec.Struct, frozen=True):
+    """One finding of a check."""
+
+    subject: str
+    """An observation's id, a key, a resource, a device or `storage`."""
+    start_s: float
+    end_s: float
+    detail: str
+    blame: tuple[str, ...] = ()
+    """The faults that can explain it, the most likely first."""
+
+
+class Check(msgspec.Struct, frozen=True):
+    """The result of one check."""
+
+    result: Result
+    sentence: str
+    count: int | None = None
+    """The number of findings. None if the result is `unknown` or `not applicable`."""
+    evidence: tuple[Evidence, ...] = ()
+    """At most `EVIDENCE_MAX` of the findings."""
+
+
+class Bottleneck(msgspec.Struct, frozen=True):
+    """A link or device, and the share of the time in which it was busy."""
+
+    name: str
+    utilisation: float
+    peak_utilisation: float
+    peak_at_s: float
+    """The start of its busiest window."""
+
+
+class RunVerdict(msgspec.Struct, frozen=True):
+    """Whether the system under test kept its promises. The emulator's own accuracy is `run.validity`."""
+
+    state: State = "degraded"
+    sentence: str = "The run was not checked."
+    checks: dict[str, Check] = {}
+    unavailable_s: dict[str, float] = {}
+    """Total time by subject: `storage`, or a source whose observations did not reach the sink."""
+    reordered: int = 0
+    """Observations that reached the sink after a later one of their sensor, which every design allows."""
+    busiest_link: Bottleneck | None = None
+    busiest_device: Bottleneck | None = None
+
+    def named(self, *results: Result) -> tuple[str, ...]:
+        """The names of the checks with one of these results."""
+        return tuple(name for name, check in self.checks.items() if check.result in results)
+
+    @property
+    def causes(self) -> tuple[str, ...]:
+        """The checks that decided the state. Empty for a safe run."""
+        return self.named("broken") or self.named("degraded", "unknown")
+
+    @property
+    def promises_kept(self) -> bool:
+        """Whether every promise was checked and none was broken, however poor the service was."""
+        return bool(self.checks) and not any(name in PROMISES for name in self.named("broken", "unknown"))
+
+
+class Expectation(msgspec.Struct, frozen=True):
+    """One key of a spec's `[expect]`, compared with a run."""
+
+    figure: str
+    expected: str
+    actual: float | int | str | None
+    met: bool
+
+    def __str__(self) -> str:
+        got = "it could not be computed" if self.actual is None else f"got {self.actual}"
+        return f"expected {self.figure} {self.expected}, {got}"
