@@ -5,12 +5,17 @@ A handler reads its own writes, and they commit as one atomic batch.
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
 from collections.abc import Iterator
+from itertools import islice
 from typing import Protocol
+from weakref import ref
+
+from sortedcontainers import SortedList
 
 Batch = dict[bytes, bytes | None]
 """Writes of one handler: key to value, or to None for a deletion."""
+
+_PAGE_KEYS = 32
 
 
 class Damaged(Exception):
@@ -20,17 +25,25 @@ class Damaged(Exception):
     """
 
 
-class Store(Protocol):
-    """An ordered map from bytes to bytes: the type of `ctx.store`.
-
-    Reads raise `Damaged` if corruption was detected. A node may add its own checksums to critical values.
-    """
+class Readable(Protocol):
+    """The reading half of a `Store`, and the type of a `snapshot`."""
 
     def get(self, key: bytes) -> bytes | None:
         """The value, or None."""
 
     def scan(self, start: bytes = b"", end: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
-        """Items with `start <= key < end` in key order; `end=None` is no bound."""
+        """Items with `start <= key < end` in key order; `end=None` is no bound.
+
+        The scan is lazy. It skips keys that are added or deleted after it began.
+        """
+
+
+class Store(Readable, Protocol):
+    """An ordered map from bytes to bytes: the type of `ctx.store`.
+
+    Any call but `wipe` raises `Damaged` once corruption is detected. A store may also have the methods
+    `snapshot` and `delete_range`, which speed up the functions of those names.
+    """
 
     def put(self, key: bytes, value: bytes) -> None:
         """Write a value. It is durable before any later message leaves."""
@@ -40,6 +53,25 @@ class Store(Protocol):
 
     def wipe(self) -> None:
         """Remove all keys, even from a damaged store. This commits like any other write."""
+
+
+def snapshot(store: Store) -> Readable:
+    """The store's present content, including uncommitted writes. Later writes do not change it.
+
+    It keeps overwritten data alive until the last reference to it is dropped.
+    """
+    own = getattr(store, "snapshot", None)
+    return own() if own else OrderedMap(dict(store.scan()))
+
+
+def delete_range(store: Store, start: bytes, end: bytes | None) -> None:
+    """Remove all keys with `start <= key < end`. On a storage host this takes constant time."""
+    own = getattr(store, "delete_range", None)
+    if own:
+        own(start, end)
+    else:
+        for key, _ in list(store.scan(start, end)):
+            store.delete(key)
 
 
 class OrderedMap:
@@ -53,16 +85,17 @@ class OrderedMap:
     {b'b': b'2', b'a': b'1'}
     """
 
-    __slots__ = ("_batch", "_keys", "_values", "size_bytes")
+    __slots__ = ("_batch", "_keys", "_snapshots", "_values", "size_bytes")
 
     def __init__(self, items: dict[bytes, bytes] | None = None) -> None:
         self._values: dict[bytes, bytes] = dict(items or {})
         self.size_bytes = sum(len(key) + len(value) for key, value in self._values.items())
-        self._keys = sorted(self._values)
+        self._keys = SortedList(self._values)
+        self._snapshots: list[ref[_Snapshot]] = []
         self._batch: Batch = {}
 
     def __len__(self) -> int:
-        return len(self._keys)
+        return len(self._values)
 
     @property
     def dirty(self) -> bool:
@@ -73,17 +106,22 @@ class OrderedMap:
         return self._values.get(key)
 
     def scan(self, start: bytes = b"", end: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
-        low = bisect_left(self._keys, start)
-        high = len(self._keys) if end is None else bisect_left(self._keys, end)
-        for key in self._keys[low:high]:
+        for key, _ in self.snapshot().scan(start, end):
             value = self._values.get(key)
             if value is not None:  # deleted since the scan began
                 yield key, value
 
+    def snapshot(self) -> Readable:
+        view = _Snapshot(self._keys, self._values)
+        self._snapshots.append(ref(view, self._snapshots.remove))
+        return view
+
     def put(self, key: bytes, value: bytes) -> None:
         old = self._values.get(key)
+        if self._snapshots:
+            self._preserve(key, old)
         if old is None:
-            insort(self._keys, key)
+            self._keys.add(key)
             self.size_bytes += len(key) + len(value)
         else:
             self.size_bytes += len(value) - len(old)
@@ -92,8 +130,10 @@ class OrderedMap:
 
     def delete(self, key: bytes) -> None:
         if key in self._values:
+            if self._snapshots:
+                self._preserve(key, self._values[key])
             self.size_bytes -= len(key) + len(self._values.pop(key))
-            del self._keys[bisect_left(self._keys, key)]
+            self._keys.remove(key)
             self._batch[key] = None
 
     def wipe(self) -> None:
@@ -103,6 +143,47 @@ class OrderedMap:
     def take_batch(self) -> Batch:
         batch, self._batch = self._batch, {}
         return batch
+
+    def _preserve(self, key: bytes, old: bytes | None) -> None:
+        for reference in tuple(self._snapshots):
+            if (view := reference()) is not None:
+                view.preserve(key, old)
+
+
+class _Snapshot:
+    """An earlier state of an `OrderedMap`: its live items, and the old values of those that changed."""
+
+    __slots__ = ("__weakref__", "_keys", "_old", "_old_keys", "_values")
+
+    def __init__(self, keys: SortedList[bytes], values: dict[bytes, bytes]) -> None:
+        self._keys, self._values = keys, values
+        self._old: Batch = {}
+        self._old_keys: SortedList[bytes] = SortedList()
+
+    def preserve(self, key: bytes, old: bytes | None) -> None:
+        if key not in self._old:
+            self._old[key] = old
+            self._old_keys.add(key)
+
+    def get(self, key: bytes) -> bytes | None:
+        return self._old[key] if key in self._old else self._values.get(key)
+
+    def scan(self, start: bytes = b"", end: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
+        # In pages, because a write invalidates the iterators of a sorted list.
+        while True:
+            page = _page(self._keys, start, end)
+            if self._old:
+                page = sorted({*page, *_page(self._old_keys, start, end)})[:_PAGE_KEYS]
+            for key in page:
+                if (value := self.get(key)) is not None:
+                    yield key, value
+            if len(page) < _PAGE_KEYS:
+                return
+            start = page[-1] + b"\0"
+
+
+def _page(keys: SortedList[bytes], start: bytes, end: bytes | None) -> list[bytes]:
+    return list(islice(keys.irange(start, end, inclusive=(True, False)), _PAGE_KEYS))
 
 
 class DamagedStore:
@@ -129,6 +210,9 @@ class DamagedStore:
 
     def scan(self, start: bytes = b"", end: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
         return self._readable().scan(start, end)
+
+    def snapshot(self) -> Readable:
+        return self._readable().snapshot()
 
     def put(self, key: bytes, value: bytes) -> None:
         self._readable().put(key, value)

@@ -1,10 +1,12 @@
 """OrderedMap against a plain dictionary, sorted."""
 
+from types import SimpleNamespace
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from underlay.store import OrderedMap, prefix_end
+from underlay.store import OrderedMap, delete_range, prefix_end, snapshot
 
 KEYS = st.binary(max_size=3)
 WRITES = st.lists(st.tuples(KEYS, st.one_of(st.none(), st.binary(max_size=3))), max_size=40)
@@ -97,3 +99,18 @@ def test_after_a_wipe_there_is_what_was_written_since(
         else:
             store.put(key, value)
     assert list(store.scan()) == list(written(since)[0].scan())
+
+
+@pytest.mark.parametrize("own_class", [False, True])
+def test_a_snapshot_keeps_what_is_later_changed_or_deleted(own_class):
+    items = {b"%03d" % n: b"old" for n in range(200)}
+    store = OrderedMap(items)
+    if own_class:
+        store = SimpleNamespace(scan=store.scan, put=store.put, delete=store.delete)
+    view = snapshot(store)
+    delete_range(store, b"001", b"199")
+    store.put(b"000", b"new")
+    store.put(b"1", b"new")
+    assert list(view.scan()) == list(items.items())
+    assert (view.get(b"000"), view.get(b"1")) == (b"old", None)
+    assert [key for key, _ in store.scan()] == [b"000", b"1", b"199"]
