@@ -7,7 +7,7 @@ Higher layers add their own, as in `edge.events`.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Literal, Protocol
 
@@ -63,6 +63,8 @@ class LinkUsage(Event, frozen=True, tag="link-usage"):
     queue_dropped: int = 0
     cut: int = 0
     """Packets dropped because of a fault."""
+    queue_bytes_max: int | msgspec.UnsetType = msgspec.UNSET
+    """The longest that the sender's queue was. Absent if no packet waited, and with netem."""
 
 
 class MessagesSent(Event, frozen=True, tag="messages-sent"):
@@ -86,6 +88,18 @@ class FaultApplied(Event, frozen=True, omit_defaults=True, tag="fault-applied"):
     """The number of the only fault that this verb ends."""
     warning: str = ""
     """Why the verb had no effect."""
+    stream: int | None = None
+    """See `TimedFault.stream`."""
+
+
+class FaultTriggered(Event, frozen=True, tag="fault-triggered"):
+    """The condition of a trigger or a cascade was met."""
+
+    table: str
+    """Its place in the spec, such as `fault[2]`."""
+    reason: str
+    numbers: tuple[int, ...]
+    """The faults that follow from it."""
 
 
 class RoutesChanged(Event, frozen=True, tag="routes-changed"):
@@ -147,6 +161,8 @@ class TraceWriter:
     """
 
     def __init__(self, file: TraceFile) -> None:
+        self.readers: Mapping[str, Iterable[Callable[[Record], None]]] = {}
+        """Functions that get each record of an event as it is written."""
         self._file = file
         self._pending: list[bytes] = []
         self._encode = msgspec.json.Encoder().encode
@@ -159,6 +175,10 @@ class TraceWriter:
             fields = self._encode({key: value for key, value in names.items() if value is not None})[1:-1]
             prefix = self._prefixes[device, node] = b"," + fields + b"," if fields else b","
         self._pending.append(b'{"t":%.6f%b%b\n' % (t_s, prefix, self._encode(event)[1:]))
+        if self.readers and (readers := self.readers.get(str(event.__struct_config__.tag))):
+            record = msgspec.json.decode(self._pending[-1])
+            for read in readers:
+                read(record)
         if len(self._pending) >= 4096:
             self.flush()
 

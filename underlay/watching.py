@@ -1,0 +1,31 @@
+"""The interface for faults that depend on what happens in a run, such as triggers and cascades.
+
+A `Watcher` reads trace records while they are written, and adds faults to the run. It is the same code on
+both fabrics.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import NamedTuple
+
+from underlay.faults import TimedFault
+from underlay.network_state import NetworkState
+from underlay.trace import Event, Record
+
+
+class WatchedRun(NamedTuple):
+    """What a fabric offers to a watcher. Times are seconds since the run's start."""
+
+    state: NetworkState
+    now: Callable[[], float]
+    at: Callable[[float, Callable[[], object]], None]
+    schedule: Callable[[TimedFault], None]
+    """Adds a verb that lies in the future."""
+    write: Callable[[Event], None]
+
+
+Readers = Mapping[str, list[Callable[[Record], None]]]
+"""The functions to call with each record, by the name of its event."""
+Watcher = Callable[[WatchedRun], Readers]
+"""Called once, at the start of a run."""
