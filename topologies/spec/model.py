@@ -309,6 +309,8 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     job: tuple[JobSettings, ...] = ()
     route_convergence_s: Seconds | Literal["never"] = 5.0
     """Delay between a change of the network and the update of its routes."""
+    expect: dict[str, float | str] = msgspec.field(default_factory=dict)
+    """Conditions on a run's figures, such as `delivery_ratio = ">= 0.9"` (docs/verdicts.md)."""
     fabric: FabricSettings = FabricSettings()
     pcap: bool = False
     """Whether to capture the packets of every link."""

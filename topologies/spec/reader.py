@@ -18,6 +18,7 @@ import tomli_w
 from msgspec import inspect
 
 from gateway.delivery.routing.config import Routing
+from topologies.spec.expectations import parse_expectations
 from topologies.spec.limits import SPEC_BYTES_MAX
 from topologies.spec.model import ObservationKind, Spec
 from topologies.spec.options import ARCHITECTURES, VARIANTS
@@ -317,6 +318,7 @@ def _check_sensors(spec: Spec) -> None:
 
 def _check_rules(spec: Spec) -> None:
     _check_sensors(spec)
+    parse_expectations(spec.expect)
     spec.gateway.check("gateway")
     for name, routing in spec.gateways.items():
         routing.check(f"gateways.{name}")
