@@ -20,7 +20,7 @@ from topologies.checking import Checked, check_spec
 from topologies.metrics.difference import Diff
 from topologies.metrics.difference import diff as compare_runs
 from topologies.results import Comparison, Run, load
-from topologies.running.campaign import Settings, plan_campaign, run_campaign
+from topologies.running.comparison import Settings, plan_comparison, run_comparison
 from topologies.running.fabrics import choose_fabric, enforcer_of
 from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
@@ -117,8 +117,9 @@ def compare(
     say: OnMessage = quiet,
     report: bool = True,
     repeat_late: bool = True,
+    workers: int | None = None,
 ) -> Comparison:
-    """Run the architectures of a spec one after another, on the same network under the same faults.
+    """Run the architectures of a spec on the same network under the same faults.
 
     Args:
         spec: defaults to the bundled quickstart.
@@ -128,11 +129,12 @@ def compare(
         kill: crash 0, 1, ... up to this many devices, instead of the spec's faults.
         targeted: crash the busiest devices instead of random ones. All architectures lose the same devices.
         repeat_late: repeat a run once if it is invalid because the machine was late.
+        workers: simulations to run at once. With seeds, a sweep or `kill`, the default is one per core.
 
     Other arguments and errors are as in `run`. Finished runs survive an interrupt or a failed run.
     """
     settings = {**(settings or {}), **({"pcap": [True]} if pcap else {})}
-    campaign = plan_campaign(
+    plan = plan_comparison(
         Path(spec) if spec is not None else quickstart(),
         architectures=architectures,
         seed=seed,
@@ -144,7 +146,7 @@ def compare(
         repeat_late=repeat_late,
     )
     folder = Path(out) if out is not None else None
-    return run_campaign(campaign, fabric=fabric, out=folder, say=say, report=report)
+    return run_comparison(plan, fabric=fabric, out=folder, say=say, report=report, workers=workers)
 
 
 def up(

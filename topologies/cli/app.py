@@ -18,6 +18,24 @@ import typer
 from topologies.cli import data, job, kv, live, routes
 from topologies.cli.group import Commands
 from topologies.cli.live import RunOption
+from topologies.cli.options import (
+    ArchitectureOption,
+    ArchitecturesOption,
+    FabricOption,
+    JsonOption,
+    NodeArgument,
+    OptionalSpec,
+    OutOption,
+    PcapOption,
+    ReportOption,
+    SeedOption,
+    SetOption,
+    SpecFile,
+    SweepOption,
+    WorkersOption,
+    command_line,
+    log,
+)
 from topologies.cli.sudo import give_to_caller, owned_by_caller
 
 ROOT_PANEL = "Commands that need root (sudo)"
@@ -37,12 +55,6 @@ app.add_typer(job.app, name="job")
 app.add_typer(data.app, name="data")
 
 
-class FabricName(StrEnum):
-    auto = "auto"
-    simulation = "simulation"
-    mininet = "mininet"
-
-
 class Topic(StrEnum):
     architectures = "architectures"
     profiles = "profiles"
@@ -50,36 +62,6 @@ class Topic(StrEnum):
     devices = "devices"
     faults = "faults"
     examples = "examples"
-
-
-SpecFile = Annotated[Path, typer.Argument(metavar="SPEC", help="A TOML file; `birdhouse new` writes one.")]
-OptionalSpec = Annotated[
-    Path | None, typer.Argument(metavar="SPEC", help="Default: the bundled quickstart.", show_default=False)
-]
-FabricOption = Annotated[
-    FabricName | None,
-    typer.Option(
-        help="mininet needs root, simulation does not; auto uses Mininet if it can. "
-        "Default: the spec's fabric, or auto."
-    ),
-]
-SeedOption = Annotated[int | None, typer.Option(metavar="N", min=0, help="Override the spec's seed.")]
-OutOption = Annotated[Path | None, typer.Option(help="New folder for the results. Default: runs/<name>-<n>.")]
-JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
-PcapOption = Annotated[
-    bool, typer.Option("--pcap", help="Capture every link's packets. Needs Mininet, and so root.")
-]
-SetOption = Annotated[
-    list[str] | None,
-    typer.Option(
-        "--set", metavar="KEY=VALUE", help="Override a spec key, such as links.radio.loss_ratio=0.05."
-    ),
-]
-ArchitectureOption = Annotated[
-    str | None, typer.Option("--architecture", "-a", metavar="NAME", help="Default: the spec's first.")
-]
-NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A device of the running network.")]
-ReportOption = Annotated[bool, typer.Option("--report/--no-report", help="Write report.html.")]
 
 
 def _print_version(requested: bool) -> None:
@@ -218,8 +200,8 @@ def run(
         pcap=pcap,
         report=with_report,
         out=out,
-        command=_command(),
-        say=_log,
+        command=command_line(),
+        say=log,
     )
     if as_json:
         print_json({"folder": str(result.folder), **result.table()[0]})
@@ -232,24 +214,14 @@ def run(
 @app.command()
 def compare(
     spec: OptionalSpec = None,
-    architectures: Annotated[
-        list[str] | None,
-        typer.Option("--architecture", "-a", metavar="NAME", help="Override the spec's list; repeatable."),
-    ] = None,
+    architectures: ArchitecturesOption = None,
     fabric: FabricOption = None,
     seed: SeedOption = None,
     seeds: Annotated[
         int, typer.Option(metavar="N", min=1, help="Number of seeds to run per architecture.")
     ] = 1,
     out: OutOption = None,
-    settings: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--set",
-            metavar="KEY=VALUE[,VALUE]...",
-            help="Override a spec key; repeatable. Several values make a sweep.",
-        ),
-    ] = None,
+    settings: SweepOption = None,
     kill: Annotated[
         int | None,
         typer.Option(
@@ -257,8 +229,8 @@ def compare(
             min=1,
             help="Replace the spec's faults with 0, 1, ... K crashes; the column k = 2 shows exactly two. "
             "Any device can crash, the hub too, except sinks and storage hosts. They crash together "
-            "a quarter into the counted time and stay down. Each seed picks them at random, "
-            "so a few seeds can miss the hub: see --seeds and --targeted.",
+            "a quarter into the counted time and stay down. Each seed tries one set of devices: "
+            "all sets if --seeds allows, else a weighted sample. From two seeds on, it includes the hub.",
         ),
     ] = None,
     targeted: Annotated[
@@ -273,6 +245,7 @@ def compare(
     repeat_late: Annotated[
         bool, typer.Option(help="Repeat a run once if it is invalid because this machine was too slow.")
     ] = True,
+    workers: WorkersOption = None,
 ) -> None:
     """Run all architectures of a spec on the same network and compare them."""
     import topologies
@@ -290,10 +263,11 @@ def compare(
         targeted=targeted,
         report=with_report,
         repeat_late=repeat_late,
+        workers=workers,
         pcap=pcap,
         out=out,
-        command=_command(),
-        say=_log,
+        command=command_line(),
+        say=log,
     )
     if as_json:
         print_json({"folder": str(comparison.folder), "runs": comparison.table()})
@@ -350,7 +324,7 @@ def up(
         token=token,
         keep=keep,
         ready=lambda endpoints: live.print_endpoints(endpoints, as_json),
-        say=_log,
+        say=log,
     )
 
 
@@ -442,15 +416,6 @@ def _print_jobs(runs: Sequence[tuple[Path, str]]) -> None:
     from topologies.job_results import read_jobs
 
     print_run_jobs([(folder, name, read_jobs(folder)) for folder, name in runs])
-
-
-def _log(text: str) -> None:
-    """Print progress to stderr, because stdout is for results."""
-    print(f"birdhouse: {text}", file=sys.stderr, flush=True)
-
-
-def _command() -> str:
-    return shlex.join(["birdhouse", *sys.argv[1:]])
 
 
 def _print_location(folder: Path) -> None:

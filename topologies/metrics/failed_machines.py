@@ -21,6 +21,8 @@ def failed_machine_notes(runs: Sequence[tuple[Manifest, Summary]]) -> list[str]:
             sets.setdefault(" + ".join(sorted(victims)), set()).add(manifest.seed)
             failed.update(victims)
     notes = [f"{k} failed: {_sets(sets)}." for k, sets in sorted(by_k.items())]
+    if any(summary.survivors.weight != 1 for _, summary in runs):
+        notes.append("Each run is weighted by the share of all possible sets that it stands for.")
     spared = _never_failed((manifest for manifest, _ in runs), failed)
     if notes and spared:
         notes.append(

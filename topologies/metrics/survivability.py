@@ -1,7 +1,7 @@
 """Survivability: delivery among survivors as a function of k permanent failures.
 
-Each point is a mean over runs with a confidence interval. The sampling unit is the run, because the
-observations of one run share its failures.
+Each point is a weighted mean over runs with a confidence interval. The sampling unit is the run, because
+the observations of one run share its failures.
 """
 
 from __future__ import annotations
@@ -31,6 +31,8 @@ class SurvivalPoint(msgspec.Struct, frozen=True):
     high: float
     reachable_ratio: float = 1.0
     """Mean share that still had a path to its receiver: the upper bound of `ratio`."""
+    weights: tuple[float, ...] = ()
+    """The sampling weight of each of `ratios`."""
 
 
 class SurvivalCurve(msgspec.Struct, frozen=True):
@@ -64,8 +66,13 @@ def interval(values: Sequence[float], confidence: float = CONFIDENCE) -> tuple[f
     >>> [round(bound, 4) for bound in interval([1.0] * 10)]
     [0.7225, 1.0]
     """
-    mean = fmean(values)
-    weight = NormalDist().inv_cdf((1 + confidence) / 2) ** 2 / len(values)
+    return wilson(fmean(values), len(values), confidence)
+
+
+def wilson(mean: float, trials: float, confidence: float = CONFIDENCE) -> tuple[float, float]:
+    """Wilson's score interval. For a weighted mean, `trials` is Kish's effective size, (Σw)² / Σw²."""
+    mean = min(mean, 1.0)  # rounding
+    weight = NormalDist().inv_cdf((1 + confidence) / 2) ** 2 / trials
     centre = (mean + weight / 2) / (1 + weight)
     half = sqrt(weight * mean * (1 - mean) + weight**2 / 4) / (1 + weight)
     return max(0.0, round(centre - half, 12)), min(1.0, round(centre + half, 12))
@@ -73,8 +80,10 @@ def interval(values: Sequence[float], confidence: float = CONFIDENCE) -> tuple[f
 
 def _point(k: int, runs: Sequence[Survivors]) -> SurvivalPoint:
     ratios = tuple(run.ratio or 0.0 for run in runs)
-    reachable = fmean(run.reachable_ratio or 0.0 for run in runs)
-    return SurvivalPoint(k, ratios, fmean(ratios), *interval(ratios), reachable)
+    weights = tuple(run.weight for run in runs)
+    reachable = fmean([run.reachable_ratio or 0.0 for run in runs], weights)
+    mean, trials = fmean(ratios, weights), sum(weights) ** 2 / sum(weight**2 for weight in weights)
+    return SurvivalPoint(k, ratios, mean, *wilson(mean, trials), reachable, weights)
 
 
 def shared_reachability(curves: Sequence[SurvivalCurve]) -> dict[str, dict[int, float]]:

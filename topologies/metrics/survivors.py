@@ -30,6 +30,8 @@ class Survivors(msgspec.Struct, frozen=True):
     """Expected pairs whose source has a path to the receiver that avoids the failed devices."""
     reachable_ratio: float | None = None
     """reachable / expected: the upper bound of `ratio` for any architecture."""
+    weight: float = 1.0
+    """The run's weight in a mean over runs with the same k."""
 
 
 def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Survivors:
@@ -63,7 +65,14 @@ def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Surv
         return 0.0 if rows.any() else None
 
     return Survivors(
-        len(since), tuple(since), left.expected, on_time, share(on_time), reachable, share(reachable)
+        len(since),
+        tuple(since),
+        left.expected,
+        on_time,
+        share(on_time),
+        reachable,
+        share(reachable),
+        manifest.weight,
     )
 
 

@@ -39,11 +39,12 @@ def run_experiment(
     command: str = "",
     say: OnMessage = quiet,
     set_aside: tuple[str, ...] = (),
+    weight: float = 1.0,
 ) -> Manifest:
     """Run an experiment into an existing empty folder. Raises RunFailed.
 
     The manifest records `command`, which reproduces the run, and `set_aside`, the reasons why earlier
-    attempts were invalid.
+    attempts were invalid, and the sampling `weight`.
     """
     plan = build_plan(experiment)
     unsimulated = _unsimulated(plan) if chosen.fabric == "simulation" else []
@@ -54,7 +55,7 @@ def run_experiment(
     run_plan(plan, chosen, folder, pcap=experiment.spec.pcap)
     notes = (*warnings, *_not_modelled(plan, chosen))
     manifest = manifest_of(experiment, chosen, _verdict(folder, chosen), command, notes)
-    manifest = msgspec.structs.replace(manifest, ports=plan.ports(), set_aside=set_aside)
+    manifest = msgspec.structs.replace(manifest, ports=plan.ports(), set_aside=set_aside, weight=weight)
     manifest.write(folder)
     summarize(folder)
     if experiment.jobs:

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from topologies.build.topology import build_topology
-from topologies.running.campaign import plan_campaign
+from topologies.running.comparison import plan_comparison
 from topologies.spec.reader import parse_spec, to_toml
 from topologies.spec.shapes import Geometric
 from underlay.errors import InputError
@@ -17,7 +17,7 @@ SPEC = 'seed = 7\narchitectures = ["star"]\n[network]\nshape = "geometric"\n'
 def cases(tmp_path):
     def plan(keys, **options):
         (tmp_path / "s.toml").write_text(SPEC + keys)
-        return plan_campaign(tmp_path / "s.toml", **options).cases
+        return plan_comparison(tmp_path / "s.toml", **options).cases
 
     return plan
 

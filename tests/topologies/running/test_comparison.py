@@ -13,12 +13,13 @@ import pytest
 import topologies
 from topologies import api
 from topologies.build.experiment import build_experiment
-from topologies.build.failure_selection import busiest_first, kill_time_s, random_order
+from topologies.build.failure_selection import busiest_first, kill_time_s
 from topologies.build.topology import build_topology
 from topologies.manifest import Manifest
 from topologies.metrics import read_summary
-from topologies.running import campaign, folders, runner
-from topologies.running.campaign import plan_campaign
+from topologies.running import comparison as comparing
+from topologies.running import folders, runner
+from topologies.running.comparison import plan_comparison
 from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, new_folder
 from topologies.spec.reader import load_spec
@@ -63,7 +64,7 @@ def without_pages(monkeypatch: pytest.MonkeyPatch) -> None:
         assert len(names) in (0, len(folders))
         target.write_text("<html>", encoding="utf-8")
 
-    for module in (runner, campaign, api):
+    for module in (runner, comparing, api):
         monkeypatch.setattr(module, "write_page", write)
 
 
@@ -147,6 +148,7 @@ class TestCompare:
             architectures=["gossip"],
             fabric="simulation",
             seeds=2,
+            workers=1,
             settings={"links.radio.loss_ratio": [0, 0.05], "duration_s": [14]},
         )
         assert [case.folder for case in comparison.cases] == [
@@ -163,7 +165,10 @@ class TestCompare:
     def test_sets_architectures_side_by_side_for_each_setting(self, spec: Path) -> None:
         """A page for each, and all of them told apart where a page is made of everything."""
         comparison = topologies.compare(
-            spec, fabric="simulation", settings={"links.radio.loss_ratio": [0, 0.05], "duration_s": [14]}
+            spec,
+            workers=1,
+            fabric="simulation",
+            settings={"links.radio.loss_ratio": [0, 0.05], "duration_s": [14]},
         )
         assert [(each.settings, each.names) for each in comparison.together()] == [
             ({"links.radio.loss_ratio": 0}, ("star", "gossip")),
@@ -175,7 +180,7 @@ class TestCompare:
 
     def test_gives_survivability_over_failures(self, spec: Path) -> None:
         """From none to K, with the same victims in every architecture."""
-        comparison = topologies.compare(spec, fabric="simulation", kill=2, seeds=2)
+        comparison = topologies.compare(spec, fabric="simulation", kill=2, seeds=2, workers=2)
         assert len(comparison.cases) == 2 * 3 * 2
         for seed in (1, 2):
             victims = {c.killed for c in comparison.cases if c.seed == seed and len(c.killed or ()) == 2}
@@ -183,11 +188,14 @@ class TestCompare:
         curves = {curve.architecture: curve for curve in comparison.survivability()}
         assert [point.k for point in curves["gossip"].points] == [0, 1, 2]
         assert curves["gossip"].points[0].ratio == 1.0
+        star = curves["star"].points[1]
+        assert min(star.ratios) == 0, "the hub is in the sample"
+        assert star.ratio == pytest.approx(max(star.ratios) * 6 / 7), "and counts as one of seven"
 
     def test_kills_the_busiest_first_if_told_to(self, spec: Path) -> None:
         """By the bytes it sent in the run without failures."""
         comparison = topologies.compare(
-            spec, architectures=["star"], fabric="simulation", kill=1, targeted=True
+            spec, architectures=["star"], fabric="simulation", kill=1, targeted=True, workers=1
         )
         unharmed, harmed = comparison.runs
         topology = build_topology(load_spec(spec))
@@ -219,12 +227,12 @@ class TestCompare:
         ),
     ],
 )
-def test_a_campaign_is_checked_before_anything_runs(
+def test_a_comparison_is_checked_before_anything_runs(
     spec: Path, arguments: dict[str, Any], message: str
 ) -> None:
     """All of its runs are."""
     with pytest.raises(InputError) as caught:
-        plan_campaign(spec, **arguments)
+        plan_comparison(spec, **arguments)
     assert str(caught.value) == f"{spec}: {message}"
 
 
@@ -239,17 +247,6 @@ def test_traffic_to_nowhere_is_refused_before_anything_starts(call: str, tmp_pat
     assert (caught.value.key, caught.value.file) == ("traffic[0].target", str(path))
     assert caught.value.hint == "did you mean 'hub'?"
     assert list(tmp_path.iterdir()) == [path]
-
-
-@pytest.mark.sweep(20)
-def test_victims_are_nested_and_never_the_sink(seed: int, tmp_path: Path) -> None:
-    """So that k + 1 failures are k failures and one more."""
-    path = tmp_path / "small.toml"
-    path.write_text(SPEC, encoding="utf-8")
-    topology = build_topology(load_spec(path))
-    order = random_order(topology, seed)
-    assert order == random_order(topology, seed)
-    assert set(order) == set(topology.roles) - {"sink"}
 
 
 def test_victims_fail_a_quarter_into_the_counted_time(spec: Path) -> None:

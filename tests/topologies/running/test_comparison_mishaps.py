@@ -6,12 +6,13 @@ import pytest
 from rich.console import Console
 
 import topologies
-from tests.topologies.running.test_campaign import SPEC
+from tests.topologies.running.test_comparison import SPEC
 from topologies.build.failure_selection import busiest_first
 from topologies.build.topology import build_topology
 from topologies.cli.tables import comparison_tables, survival_table
 from topologies.manifest import Verdict
-from topologies.running import campaign, runner
+from topologies.running import comparison as comparing
+from topologies.running import runner
 from underlay.errors import InputError, RunFailed
 
 VALID = Verdict("valid", "")
@@ -23,7 +24,7 @@ BROKEN = Verdict("invalid", "the interface of cam1 is gone")
 def compare(tmp_path):
     spec = tmp_path / "small.toml"
     spec.write_text(SPEC, encoding="utf-8")
-    defaults = {"fabric": "simulation", "out": tmp_path / "out", "report": False}
+    defaults = {"fabric": "simulation", "out": tmp_path / "out", "report": False, "workers": 1}
     return lambda **options: topologies.compare(spec, **(defaults | options))
 
 
@@ -79,7 +80,7 @@ def test_an_interrupt_during_the_report_keeps_all_runs(compare, monkeypatch, tmp
         target.write_text("<ht")
         raise KeyboardInterrupt
 
-    monkeypatch.setattr(campaign, "write_page", interrupted)
+    monkeypatch.setattr(comparing, "write_page", interrupted)
     with pytest.raises(KeyboardInterrupt):
         compare(architectures=["star"], report=True)
     assert {path.name for path in (tmp_path / "out").iterdir()} == {"star", "comparison.json", "summary.csv"}
@@ -92,7 +93,7 @@ def test_the_report_can_be_turned_off(compare, tmp_path):
 
 
 def test_targeted_victims_are_the_same_for_all_and_are_named(compare, tmp_path):
-    comparison = compare(kill=2, targeted=True)
+    comparison = compare(kill=2, targeted=True, workers=2)
     topology = build_topology(topologies.load_spec(tmp_path / "small.toml"))
     star, gossip = (busiest_first(topology, run.folder / "trace.jsonl")[:2] for run in comparison.runs[:2])
     assert star != gossip, "each architecture alone would choose other victims"
@@ -125,13 +126,13 @@ def test_runs_that_would_share_a_folder_are_refused_at_once(compare, tmp_path, o
 
 
 def test_each_experiment_is_built_once_for_all_numbers_of_failures(compare, monkeypatch):
-    built, build = [], campaign.build_experiment
+    built, build = [], comparing.build_experiment
 
     def counting(*arguments):
         built.append(build(*arguments))
         return built[-1]
 
-    monkeypatch.setattr(campaign, "build_experiment", counting)
+    monkeypatch.setattr(comparing, "build_experiment", counting)
     assert len(compare(architectures=["star"], seed=1, seeds=2, kill=1).runs) == 4
     assert [experiment.spec.seed for experiment in built] == [1, 2]
     assert built[0].topology is built[1].topology

@@ -1,26 +1,34 @@
-"""A campaign: the runs of one spec across architectures, seeds, swept settings and numbers of failures.
+"""A comparison: the runs of one spec across architectures, seeds, swept settings and numbers of failures.
 
-Runs are sequential, because concurrent runs would disturb each other's timing.
+Simulations run in parallel. Runs on Mininet are sequential, because they would disturb each other.
 """
 
 from __future__ import annotations
 
+import functools
 import shlex
 import shutil
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import product
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import groupby, product
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from topologies.build.experiment import Experiment, build_experiment
-from topologies.build.failure_selection import busiest_first, candidates, random_order, with_crashes
+from topologies.build.failure_selection import (
+    FailureSet,
+    busiest_first,
+    check_kill,
+    failure_sets,
+    with_crashes,
+)
 from topologies.build.topology import build_topology
 from topologies.manifest import FabricChoice
 from topologies.results import CaseRecord, Comparison, write_csv
 from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, keep_logs, new_folder
+from topologies.running.parallel import Workers, local_workers, worker_count
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file, load_spec
@@ -40,6 +48,8 @@ class Case(msgspec.Struct, frozen=True):
     experiment: Experiment
     settings: dict[str, Any]
     kills: int | None = None
+    failures: FailureSet | None = None
+    """None without `kills`, or while targeted victims are still unknown."""
 
     @property
     def spec(self) -> Spec:
@@ -54,14 +64,17 @@ class Case(msgspec.Struct, frozen=True):
         return ",".join(parts)
 
 
-class Campaign(msgspec.Struct, frozen=True):
+class ComparisonPlan(msgspec.Struct, frozen=True, dict=True):
     cases: tuple[Case, ...]
-    targeted: bool = False
     command: str = ""
     repeat_late: bool = True
 
+    @functools.cached_property
+    def many_seeds(self) -> bool:
+        return len({case.spec.seed for case in self.cases}) > 1
 
-def plan_campaign(
+
+def plan_comparison(
     path: Path,
     *,
     architectures: Sequence[str] = (),
@@ -72,7 +85,7 @@ def plan_campaign(
     targeted: bool = False,
     command: str = "",
     repeat_late: bool = True,
-) -> Campaign:
+) -> ComparisonPlan:
     """Plan and validate all runs. The arguments are as in `topologies.compare`. Raises InputError."""
     settings = settings or {}
     _check_distinct("--architecture", "an architecture", architectures)
@@ -90,37 +103,44 @@ def plan_campaign(
             _check_distinct("architectures", "an architecture", spec.architectures)
             experiments = list(_experiments(spec, range(first, first + seeds), path.parent))
             for experiment in experiments:
-                _check_kill(kill, experiment)
+                check_kill(kill, experiment.topology)
         changed = {key: overrides[key] for key in swept}
-        cases += [Case(experiment, changed, kills) for kills in _kills(kill) for experiment in experiments]
-    return Campaign(tuple(cases), targeted, command, repeat_late)
+        if kill is None:
+            cases += [Case(experiment, changed) for experiment in experiments]
+            continue
+        for k in range(kill + 1):
+            sets = (
+                [None] * seeds if targeted and k else failure_sets(experiments[0].topology, k, seeds, first)
+            )
+            cases += [Case(each, changed, k, sets[each.spec.seed - first]) for each in experiments]
+    return ComparisonPlan(tuple(cases), command, repeat_late)
 
 
-def run_campaign(
-    campaign: Campaign,
+def run_comparison(
+    plan: ComparisonPlan,
     *,
     fabric: str | None = None,
     out: Path | None = None,
     say: OnMessage = quiet,
     report: bool = True,
+    workers: int | None = None,
 ) -> Comparison:
     """Run all cases. The comparison's folder appears at the end. Raises RunFailed.
 
     After an interrupt or a failed run, the folder holds the finished runs, if there are any.
     """
-    first = campaign.cases[0].spec
-    chosen = choose_fabric(first, fabric, max(len(case.experiment.topology.roles) for case in campaign.cases))
+    first = plan.cases[0].spec
+    chosen = choose_fabric(first, fabric, max(len(case.experiment.topology.roles) for case in plan.cases))
     say(f"{chosen.fabric} ({chosen.reason})")
-    many_seeds = len({case.spec.seed for case in campaign.cases}) > 1
+    count = min(worker_count(workers), len(plan.cases))
+    few = workers is None and len(plan.cases) == len(first.architectures)  # not worth starting processes
     folder = new_folder(first.name, out)
     records: list[CaseRecord] = []
     stopped: BaseException | None = None
     with atomic_folder(folder) as partial:
         try:
-            for number, case in enumerate(campaign.cases, 1):
-                label = case.label(many_seeds)
-                say(f"[{number}/{len(campaign.cases)}] {label}: {case.spec.duration_s:g} s")
-                records.append(_run_case(campaign, case, label, chosen, partial, records, say))
+            with local_workers(1 if few or chosen.fabric == "mininet" else count) as pool:
+                _run_cases(plan, chosen, partial, pool, records, say)
             _write_index(partial, records)
             if report:
                 _write_reports(Comparison(partial))
@@ -129,10 +149,10 @@ def run_campaign(
                 raise
             stopped = error
             keep_logs(partial, folder, error)
-            _keep_finished(partial, records, len(campaign.cases))
+            _keep_finished(partial, records, len(plan.cases))
     if stopped is not None:
         say(
-            f"{len(records)} of {len(campaign.cases)} runs were finished and are kept; "
+            f"{len(records)} of {len(plan.cases)} runs were finished and are kept; "
             f"`birdhouse report {shlex.quote(str(folder))}` writes their report"
         )
         if isinstance(stopped, OSError):
@@ -173,50 +193,71 @@ def _keep_finished(partial: Path, records: Sequence[CaseRecord], planned: int) -
     _write_index(partial, records)
 
 
-def _run_case(
-    campaign: Campaign,
-    case: Case,
-    label: str,
+def _run_cases(
+    plan: ComparisonPlan,
     chosen: FabricChoice,
     partial: Path,
-    before: Iterable[CaseRecord],
+    pool: Workers,
+    records: list[CaseRecord],
+    say: OnMessage,
+) -> None:
+    """Append the record of each finished run to `records`, in the order of the cases."""
+    run = functools.partial(_run_case, chosen, partial, plan.command, plan.repeat_late, plan.many_seeds)
+    # Targeted cases wait for the runs without failures, which show who is busiest.
+    for targeted, group in groupby(plan.cases, lambda case: bool(case.kills) and case.failures is None):
+        cases = [_with_busiest(case, partial, records) if targeted else case for case in group]
+        results = pool.map(functools.partial(_collect_messages, run), cases)
+        for case in cases:
+            label = case.label(plan.many_seeds)
+            say(f"[{len(records) + 1}/{len(plan.cases)}] {label}: {case.spec.duration_s:g} s")
+            record, messages = next(results) if pool.count > 1 else (run(case, say), [])
+            records.append(record)
+            for message in messages:
+                say(message)
+
+
+def _collect_messages(
+    run: Callable[[Case, OnMessage], CaseRecord], case: Case
+) -> tuple[CaseRecord, list[str]]:
+    messages: list[str] = []
+    return run(case, messages.append), messages
+
+
+def _run_case(
+    chosen: FabricChoice,
+    partial: Path,
+    command: str,
+    repeat_late: bool,
+    many_seeds: bool,
+    case: Case,
     say: OnMessage,
 ) -> CaseRecord:
-    experiment = case.experiment
-    victims: tuple[str, ...] | None = None
-    if case.kills is not None:
-        victims = _victims(campaign, case, partial, before)
-        experiment = with_crashes(experiment, victims)
-    run_folder = partial / label
-    run_folder.mkdir()
-    verdict = run_experiment(experiment, chosen, run_folder, command=campaign.command, say=say).verdict
-    if campaign.repeat_late and verdict.machine_was_late:
+    victims, weight = case.failures or (None, 1.0)
+    experiment = case.experiment if victims is None else with_crashes(case.experiment, victims)
+    label = case.label(many_seeds)
+    folder = partial / label
+    run = functools.partial(
+        run_experiment, experiment, chosen, folder, command=command, say=say, weight=weight
+    )
+    folder.mkdir()
+    verdict = run().verdict
+    if repeat_late and verdict.machine_was_late:
         say(f"{label}: INVALID, {verdict.reason}; moving it to {SET_ASIDE}/ and repeating it once")
         (partial / SET_ASIDE).mkdir(exist_ok=True)
-        run_folder.rename(partial / SET_ASIDE / label)
-        run_folder.mkdir()
-        run_experiment(
-            experiment, chosen, run_folder, command=campaign.command, say=say, set_aside=(verdict.reason,)
-        )
+        folder.rename(partial / SET_ASIDE / label)
+        folder.mkdir()
+        run(set_aside=(verdict.reason,))
     return CaseRecord(label, experiment.name, case.spec.seed, case.settings, victims)
 
 
-def _victims(campaign: Campaign, case: Case, partial: Path, before: Iterable[CaseRecord]) -> tuple[str, ...]:
-    topology = case.experiment.topology
-    if not case.kills:
-        return ()
-    if not campaign.targeted:
-        return tuple(random_order(topology, case.spec.seed)[: case.kills])
+def _with_busiest(case: Case, partial: Path, before: Iterable[CaseRecord]) -> Case:
     baselines = [
         partial / record.folder / "trace.jsonl"
         for record in before
         if record.killed == () and (record.seed, record.settings) == (case.spec.seed, case.settings)
     ]
-    return tuple(busiest_first(topology, *baselines)[: case.kills])
-
-
-def _kills(kill: int | None) -> Sequence[int | None]:
-    return [None] if kill is None else range(max(kill, 0) + 1)
+    victims = busiest_first(case.experiment.topology, *baselines)[: case.kills]
+    return msgspec.structs.replace(case, failures=FailureSet(tuple(victims)))
 
 
 def _check_distinct(option: str, what: str, values: Iterable[Any]) -> None:
@@ -231,13 +272,6 @@ def _check_distinct(option: str, what: str, values: Iterable[Any]) -> None:
         else:
             problem = f"{seen[word]!r} and {value!r} give the same folder name"
             raise InputError(problem, key=option, hint="rename one, or run them separately")
-
-
-def _check_kill(kill: int | None, experiment: Experiment) -> None:
-    most = len(candidates(experiment.topology))
-    if kill is not None and not 1 <= kill <= most:
-        hint = f"use 1 to {most}; sinks and storage hosts are never killed"
-        raise InputError(f"cannot kill {kill} devices", key="--kill", hint=hint)
 
 
 def _settings_label(settings: Mapping[str, Any]) -> list[str]:

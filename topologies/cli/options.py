@@ -1,0 +1,71 @@
+"""The arguments and options that several commands share, and their progress output."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from enum import StrEnum
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+
+class FabricName(StrEnum):
+    auto = "auto"
+    simulation = "simulation"
+    mininet = "mininet"
+
+
+SpecFile = Annotated[Path, typer.Argument(metavar="SPEC", help="A TOML file; `birdhouse new` writes one.")]
+OptionalSpec = Annotated[
+    Path | None, typer.Argument(metavar="SPEC", help="Default: the bundled quickstart.", show_default=False)
+]
+FabricOption = Annotated[
+    FabricName | None,
+    typer.Option(
+        help="mininet needs root, simulation does not; auto uses Mininet if it can. "
+        "Default: the spec's fabric, or auto."
+    ),
+]
+SeedOption = Annotated[int | None, typer.Option(metavar="N", min=0, help="Override the spec's seed.")]
+OutOption = Annotated[Path | None, typer.Option(help="New folder for the results. Default: runs/<name>-<n>.")]
+JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
+PcapOption = Annotated[
+    bool, typer.Option("--pcap", help="Capture every link's packets. Needs Mininet, and so root.")
+]
+SetOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--set", metavar="KEY=VALUE", help="Override a spec key, such as links.radio.loss_ratio=0.05."
+    ),
+]
+ArchitectureOption = Annotated[
+    str | None, typer.Option("--architecture", "-a", metavar="NAME", help="Default: the spec's first.")
+]
+NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A device of the running network.")]
+ReportOption = Annotated[bool, typer.Option("--report/--no-report", help="Write report.html.")]
+ArchitecturesOption = Annotated[
+    list[str] | None,
+    typer.Option("--architecture", "-a", metavar="NAME", help="Override the spec's list; repeatable."),
+]
+SweepOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--set",
+        metavar="KEY=VALUE[,VALUE]...",
+        help="Override a spec key; repeatable. Several values make a sweep.",
+    ),
+]
+WorkersOption = Annotated[
+    int | None, typer.Option(metavar="N", min=1, help="Simulations to run at once. Default: one per core.")
+]
+
+
+def log(text: str) -> None:
+    """Print progress to stderr, because stdout is for results."""
+    print(f"birdhouse: {text}", file=sys.stderr, flush=True)
+
+
+def command_line() -> str:
+    return shlex.join(["birdhouse", *sys.argv[1:]])
