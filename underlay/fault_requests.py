@@ -32,6 +32,15 @@ VERBS: dict[str, tuple[str, str]] = {
     "fail-disk": ("device", "the next commit fails and ends the device's nodes; `for_s` restarts them"),
     "lose-disk": ("device", "everything durable is gone at the next start"),
     "rot-disk": ("device", "one durable bit flips; a checksum finds it at the next start"),
+    "empty-battery": ("device", "a power cut that `restart` does not end; until `for_s`"),
+    "recharge": ("device", "ends every empty-battery of the device"),
+    "slow-device": ("device", "its processes get `cpu_share` of one core; until `for_s`"),
+    "skew-clock": ("device", "its clock is `offset_s` ahead or runs `drift_ppm` fast; until `for_s`"),
+    "stop-service": ("device", "a `service` is down: broker, gateway, name-server, a program; until `for_s`"),
+    "start-service": ("device", "ends every stop of that `service`"),
+    "duplicate-frames": ("between", "the share `ratio` of the frames arrives twice; until `for_s`"),
+    "reorder-frames": ("between", "the share `ratio` of the frames is `delay_ms` late; until `for_s`"),
+    "corrupt-frames": ("between", "one bit flips in the share `ratio` of the frames; until `for_s`"),
     "heal": ("", "ends every partition, link-down and one-way-cut"),
 }
 """Each verb's main argument, and what it does."""
@@ -40,9 +49,18 @@ _OPTIONS = {
     "degrade": ("changes", "for_s"),
     "slow-disk": ("commit_ms", "factor", "for_s"),
     **dict.fromkeys(("crash", "pause", "link-down", "one-way-cut", "partition", "fail-disk"), ("for_s",)),
+    "empty-battery": ("for_s",),
+    "slow-device": ("cpu_share", "for_s"),
+    "skew-clock": ("offset_s", "drift_ppm", "for_s"),
+    "stop-service": ("service", "for_s"),
+    "start-service": ("service",),
+    "reorder-frames": ("ratio", "delay_ms", "for_s"),
+    **dict.fromkeys(("duplicate-frames", "corrupt-frames"), ("ratio", "for_s")),
 }
+_REQUIRED_OPTIONS = {"cpu_share": "0.01", "service": '"broker"', "ratio": "0.2"}
+"""Options that a verb requires if it takes them, each with an example."""
 _LINK_FIGURES = [name for name in LinkSpec.__struct_fields__ if name != "opportunities_ms"]
-_NAMES_SHOWN = 20
+_NAMES_SHOWN = 25
 
 
 class FaultRequest(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -56,6 +74,12 @@ class FaultRequest(msgspec.Struct, frozen=True, omit_defaults=True):
     factor: Annotated[float, msgspec.Meta(ge=0, le=1e6)] | None = None
     commit_ms: Annotated[float, msgspec.Meta(gt=0, le=600_000)] | None = None
     for_s: Annotated[float, msgspec.Meta(gt=0, le=1e9)] | None = None
+    cpu_share: Annotated[float, msgspec.Meta(ge=0.001, le=1)] | None = None
+    offset_s: Annotated[float, msgspec.Meta(ge=-1e9, le=1e9)] | None = None
+    drift_ppm: Annotated[float, msgspec.Meta(ge=-500_000, le=1_000_000)] | None = None
+    service: Annotated[str, msgspec.Meta(min_length=1, max_length=100)] | None = None
+    ratio: Annotated[float, msgspec.Meta(ge=0, le=1)] | None = None
+    delay_ms: Annotated[float, msgspec.Meta(gt=0, le=60_000)] | None = None
 
 
 def parse_request(given: object) -> FaultRequest:
@@ -86,9 +110,7 @@ def parse_request(given: object) -> FaultRequest:
         raise InputError(f"`{required}` is required for {kind}", key=required)
     if "commit_ms" in settings and settings.get("factor") == 1:
         del settings["factor"]  # The trace has this default beside `commit_ms`.
-    if kind == "slow-disk" and ("factor" in settings) == ("commit_ms" in settings):
-        problem = "slow-disk requires exactly one of `commit_ms` and `factor`"
-        raise InputError(problem, key="commit_ms", hint="such as commit_ms = 200")
+    _require_options(kind, settings)
     try:
         request = msgspec.convert({"kind": kind, **settings}, FaultRequest)
     except msgspec.ValidationError as error:
@@ -129,6 +151,18 @@ def resolve(request: FaultRequest, network: Network, aliases: Mapping[str, str] 
         except (ValueError, TypeError) as error:
             raise InputError(str(error), key="changes") from error
     return fault
+
+
+def _require_options(kind: str, settings: Mapping[str, object]) -> None:
+    for key, example in _REQUIRED_OPTIONS.items():
+        if key in _OPTIONS.get(kind, ()) and key not in settings:
+            raise InputError(f"`{key}` is required for {kind}", key=key, hint=f"such as {key} = {example}")
+    if kind == "slow-disk" and ("factor" in settings) == ("commit_ms" in settings):
+        problem = "slow-disk requires exactly one of `commit_ms` and `factor`"
+        raise InputError(problem, key="commit_ms", hint="such as commit_ms = 200")
+    if kind == "skew-clock" and "offset_s" not in settings and "drift_ppm" not in settings:
+        problem = "skew-clock requires `offset_s` or `drift_ppm`"
+        raise InputError(problem, key="offset_s", hint="such as offset_s = 3600")
 
 
 def _groups(patterns: Iterable[Iterable[str]], network: Network, names: Mapping[str, str]) -> list[list[str]]:

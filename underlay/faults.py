@@ -117,13 +117,79 @@ class RotDisk(Fault, frozen=True, tag="rot-disk"):
     device: str
 
 
+class EmptyBattery(Crash, frozen=True, tag="empty-battery"):
+    """A power cut that `Restart` does not end."""
+
+
+class Recharge(Fault, frozen=True, tag="recharge"):
+    """Ends an `EmptyBattery`."""
+
+    device: str
+
+
+class SlowDevice(Fault, frozen=True, tag="slow-device"):
+    """Limits the device's processes to `cpu_share` of one core. A share of 1 restores the device."""
+
+    device: str
+    cpu_share: float = 1.0
+
+
+class SkewClock(Fault, frozen=True, tag="skew-clock"):
+    """Sets the time of day ahead by `offset_s`, and lets all clocks and timers run `drift_ppm` fast.
+
+    With both at 0 it restores the clock.
+    """
+
+    device: str
+    offset_s: float = 0.0
+    drift_ppm: float = 0.0
+
+
+class StopService(Fault, frozen=True, tag="stop-service"):
+    """Kills one service (see `underlay.services`) and keeps it down. The device refuses its connections."""
+
+    device: str
+    service: str
+
+
+class StartService(Fault, frozen=True, tag="start-service"):
+    """Ends a `StopService`."""
+
+    device: str
+    service: str
+
+
+class FrameFault(Fault, frozen=True):
+    """Hits the share `ratio` of the frames between two neighbours, in both directions. 0 ends it."""
+
+    a: str
+    b: str
+    ratio: float = 0.0
+
+
+class DuplicateFrames(FrameFault, frozen=True, tag="duplicate-frames"):
+    """A frame arrives twice."""
+
+
+class ReorderFrames(FrameFault, frozen=True, tag="reorder-frames"):
+    """A frame arrives `delay_ms` late, so that later ones overtake it."""
+
+    delay_ms: float = 100.0
+
+
+class CorruptFrames(FrameFault, frozen=True, tag="corrupt-frames"):
+    """One bit of a frame flips. A checksum then discards the packet."""
+
+
 class Heal(Fault, frozen=True, tag="heal"):
     """Undoes every Partition, LinkDown and OneWayCut."""
 
 
 DiskFault = SlowDisk | FailDisk | LoseDisk | RotDisk
-DeviceFault = Crash | Restart | Pause | Resume | DiskFault
-AnyFault = DeviceFault | LinkDown | LinkUp | OneWayCut | Degrade | Partition | Heal
+PowerFault = Crash | Restart | EmptyBattery | Recharge
+DeviceFault = PowerFault | Pause | Resume | DiskFault | SlowDevice | SkewClock | StopService | StartService
+AnyFrameFault = DuplicateFrames | ReorderFrames | CorruptFrames
+AnyFault = DeviceFault | AnyFrameFault | LinkDown | LinkUp | OneWayCut | Degrade | Partition | Heal
 
 
 class TimedFault(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -140,6 +206,8 @@ class TimedFault(msgspec.Struct, frozen=True, omit_defaults=True):
 def inverse_of(fault: AnyFault) -> AnyFault | None:
     """The verb that ends `fault`; None if `fault` does not last."""
     match fault:
+        case EmptyBattery(device):
+            return Recharge(device)
         case Crash(device) | FailDisk(device):
             return Restart(device)
         case Pause(device):
@@ -150,15 +218,19 @@ def inverse_of(fault: AnyFault) -> AnyFault | None:
             return Heal()
         case Degrade(a, b, changes) if changes:
             return Degrade(a, b)
-        case SlowDisk(device) if fault != SlowDisk(device):
-            return SlowDisk(device)
+        case SlowDisk(device) | SlowDevice(device) | SkewClock(device) if fault != type(fault)(device):
+            return type(fault)(device)
+        case StopService(device, service):
+            return StartService(device, service)
+        case FrameFault(a, b, ratio) if ratio:
+            return type(fault)(a, b)
     return None
 
 
 def devices_named(fault: AnyFault) -> tuple[str, ...]:
     """The devices in a verb's fields."""
     match fault:
-        case LinkDown(a, b) | LinkUp(a, b) | OneWayCut(a, b) | Degrade(a, b):
+        case LinkDown(a, b) | LinkUp(a, b) | OneWayCut(a, b) | Degrade(a, b) | FrameFault(a, b):
             return (a, b)
         case Partition(groups):
             return tuple(device for group in groups for device in group)
@@ -182,6 +254,10 @@ def describe(fault: AnyFault) -> str:
             words += [f"{name}={value:g}" for name, value in changes.items()]
         case SlowDisk(_, factor, commit_ms):
             words.append(f"factor={factor:g}" if commit_ms is msgspec.UNSET else f"commit_ms={commit_ms:g}")
+        case StopService(_, service) | StartService(_, service):
+            words.append(service)
+        case SlowDevice() | SkewClock() | FrameFault():
+            words += [f"{name}={getattr(fault, name):g}" for name in fault.__struct_fields__[len(words) :]]
     return " ".join((str(fault.__struct_config__.tag), *words)).rstrip()
 
 

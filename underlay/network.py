@@ -10,6 +10,7 @@ from random import Random
 import msgspec
 
 from underlay.clock import DeviceClock
+from underlay.device_usage import Drive
 from underlay.energy import Radio
 from underlay.link import LinkSpec
 
@@ -33,6 +34,10 @@ class Device(msgspec.Struct, frozen=True):
     """Position in the unit square, for drawing and for radio range."""
     avoid_transit: bool = False
     """Whether routes pass through it only if there is no other path."""
+    message_cpu_ms: float = 0.0
+    """Time of a whole core that the simulation charges for each message from the network."""
+    drive: Drive | None = None
+    """None is `Plan.disk_sync_ms` in the simulation and this machine's disk in the emulation."""
 
 
 class Link(msgspec.Struct, frozen=True):

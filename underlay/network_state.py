@@ -1,4 +1,4 @@
-"""The state of a network under faults: power, pauses, cuts, degraded links, disks and dead processes.
+"""The state of a network under faults: power, processes, clocks, disks and links.
 
 Each lasting fault has a number and holds its effects. An effect lasts while any fault holds it. Both fabrics
 pass every fault through `NetworkState` and carry out the `Change` that it returns; metrics replay a trace
@@ -15,18 +15,29 @@ import msgspec
 from underlay.errors import InputError, nearest
 from underlay.faults import (
     AnyFault,
+    AnyFrameFault,
+    CorruptFrames,
     Crash,
     Degrade,
+    DuplicateFrames,
+    EmptyBattery,
     FailDisk,
+    FrameFault,
     Heal,
     LinkDown,
     LinkUp,
     OneWayCut,
     Partition,
     Pause,
+    Recharge,
+    ReorderFrames,
     Restart,
     Resume,
+    SkewClock,
+    SlowDevice,
     SlowDisk,
+    StartService,
+    StopService,
     TimedFault,
     cut_edges,
     describe,
@@ -93,11 +104,13 @@ class NetworkState:
         self._effects: dict[int, dict[_Effect, None]] = {}
         self._closed: set[Pair] = set()
         self._dead: dict[str, dict[str, None]] = {}
+        self._services: dict[str, None] = {}
+        """Every service that a fault has stopped so far."""
 
     @property
     def down(self) -> tuple[str, ...]:
         """Devices without power."""
-        return tuple(effect[1] for effect in self._holders if effect[0] == "down")
+        return tuple(dict.fromkeys(effect[1] for effect in self._holders if effect[0] in ("down", "empty")))
 
     @property
     def cut(self) -> tuple[Pair, ...]:
@@ -105,7 +118,7 @@ class NetworkState:
         return tuple((effect[1], effect[2]) for effect in self._holders if effect[0] == "cut")
 
     def powered(self, device: str) -> bool:
-        return ("down", device) not in self._holders
+        return ("down", device) not in self._holders and ("empty", device) not in self._holders
 
     def paused(self, device: str) -> bool:
         """Whether the device's processes are frozen."""
@@ -123,6 +136,32 @@ class NetworkState:
         """Duration of a commit under the newest slow-disk fault; None if there is none."""
         faults: list[SlowDisk] = list(self._holders.get(("slow", device), {}).values())
         return faults[-1].commit_s(nominal_ms) if faults else None
+
+    def cpu_share(self, device: str, planned: float | None) -> float | None:
+        """The share under the newest slow-device fault, but no more than `planned`. None is no limit."""
+        faults: list[SlowDevice] = list(self._holders.get(("throttled", device), {}).values())
+        return min(faults[-1].cpu_share, planned or 1.0) if faults else planned
+
+    def skew(self, device: str) -> tuple[float, float]:
+        """The `offset_s` and `drift_ppm` in force. For each the newest wins."""
+        offset_s = drift_ppm = 0.0
+        for fault in self._holders.get(("skewed", device), {}).values():
+            offset_s, drift_ppm = fault.offset_s or offset_s, fault.drift_ppm or drift_ppm
+        return offset_s, drift_ppm
+
+    def stopped(self, device: str) -> tuple[str, ...]:
+        """The device's services that a fault keeps down."""
+        return tuple(name for name in self._services if ("stopped", device, name) in self._holders)
+
+    def dead(self, device: str) -> tuple[str, ...]:
+        """The device's processes that have died and wait for a `Restart`."""
+        return tuple(self._dead.get(device, ()))
+
+    def frame_faults(self, a: str, b: str) -> tuple[AnyFrameFault, ...]:
+        """The newest frame fault of each kind between two neighbours."""
+        kinds = (DuplicateFrames, ReorderFrames, CorruptFrames)
+        held = (self._holders.get(self._effects_of(kind(a, b))[0]) for kind in kinds)
+        return tuple(next(reversed(faults.values())) for faults in held if faults)
 
     def degraded(self, a: str, b: str, planned: LinkSpec) -> LinkSpec:
         """`planned` with the changes in force between two neighbours. For each figure the newest wins."""
@@ -142,7 +181,7 @@ class NetworkState:
             if device not in self._neighbours:
                 near = nearest(device, self._neighbours)
                 raise InputError(f"there is no device {device!r}", hint=near and f"did you mean {near!r}?")
-        on_link = isinstance(fault, LinkDown | LinkUp | OneWayCut | Degrade)
+        on_link = isinstance(fault, LinkDown | LinkUp | OneWayCut | Degrade | FrameFault)
         if on_link and named[1] not in self._neighbours[named[0]]:
             raise InputError(f"{named[0]} and {named[1]} are not neighbours")
         if isinstance(fault, Degrade):
@@ -178,6 +217,8 @@ class NetworkState:
         if isinstance(fault, Crash):  # Frozen and dead processes are gone with the power.
             self._clear([("paused", fault.device)], change)
             self._dead.pop(fault.device, None)
+        if isinstance(fault, StopService):
+            self._services[fault.service] = None
         change.number = number = self._last_number + 1 if number is None else number
         if number in self.holds:
             raise InputError(f"two faults have the number {number}")
@@ -210,6 +251,16 @@ class NetworkState:
             case Restart(device):
                 change.revived = tuple(self._dead.pop(device, ()))
                 effects, reason = [("down", device), ("failing", device)], "the device is running"
+                if ("empty", device) in self._holders:
+                    reason = "the battery is empty; use recharge"
+                elif self.stopped(device):
+                    reason += "; use start-service"
+            case Recharge(device):
+                effects, reason = [("empty", device)], "the battery is not empty"
+            case StartService(device, service):
+                effects, reason = [("stopped", device, service)], "the service is not stopped"
+            case SlowDevice() | SkewClock() | FrameFault():
+                effects, reason = self._effects_of(verb), "no such fault is in force"
             case Resume(device):
                 effects, reason = [("paused", device)], "the device is not paused"
             case LinkUp(a, b):
@@ -250,13 +301,17 @@ class NetworkState:
                 return [effect for a, b in edges for effect in (("cut", a, b), ("cut", b, a))]
             case Degrade(a, b):
                 return [_degraded(a, b)]
+            case FrameFault(a, b):
+                return [(type(fault).__name__, *sorted((a, b)))]
+            case StopService(device, service):
+                return [("stopped", device, service)]
         return [(_DEVICE_EFFECTS[type(fault)], *devices_named(fault))]
 
     def _update_hops(self, effect: _Effect, change: Change) -> None:
         match effect:
             case ("cut", source, target):
                 pairs = [(source, target)]
-            case ("down", device):
+            case ("down" | "empty", device):
                 others = self._neighbours.get(device, ())
                 pairs = [pair for other in others for pair in ((device, other), (other, device))]
             case _:
@@ -282,7 +337,15 @@ def directions(network: Network, a: str, b: str) -> list[tuple[str, str, str, Li
     return found
 
 
-_DEVICE_EFFECTS: dict[type, str] = {Crash: "down", Pause: "paused", SlowDisk: "slow", FailDisk: "failing"}
+_DEVICE_EFFECTS: dict[type, str] = {
+    Crash: "down",
+    Pause: "paused",
+    SlowDisk: "slow",
+    FailDisk: "failing",
+    EmptyBattery: "empty",
+    SlowDevice: "throttled",
+    SkewClock: "skewed",
+}
 
 
 def _degraded(a: str, b: str) -> _Effect:

@@ -39,6 +39,15 @@ def fault(
     commit_ms: Annotated[float | None, typer.Option(help="For slow-disk: the time a commit takes.")] = None,
     in_run: RunOption = None,
     as_json: Annotated[bool, typer.Option("--json", help="Print the result as JSON.")] = False,
+    *,
+    cpu_share: Annotated[float | None, typer.Option(help="For slow-device: its share of one core.")] = None,
+    offset_s: Annotated[float | None, typer.Option(help="For skew-clock: how far it is ahead.")] = None,
+    drift_ppm: Annotated[float | None, typer.Option(help="For skew-clock: how fast it gains.")] = None,
+    service: Annotated[
+        str | None, typer.Option(help="For stop-service and start-service, such as broker.")
+    ] = None,
+    ratio: Annotated[float | None, typer.Option(help="For frame faults: the share of frames hit.")] = None,
+    delay_ms: Annotated[float | None, typer.Option(help="For reorder-frames: how late a frame is.")] = None,
 ) -> None:
     """Inject or end a fault in the running network."""
     import topologies
@@ -51,6 +60,12 @@ def fault(
         "changes": single_settings(changes) if changes else None,
         "factor": factor,
         "commit_ms": commit_ms,
+        "cpu_share": cpu_share,
+        "offset_s": offset_s,
+        "drift_ppm": drift_ppm,
+        "service": service,
+        "ratio": ratio,
+        "delay_ms": delay_ms,
     }
     given = {key: value for key, value in options.items() if value is not None}
     done = topologies.fault(verb, run=in_run, **_target_keys(verb, targets or []), **given)

@@ -1,4 +1,4 @@
-"""Link, radio and device profiles. Their figures and sources are in `profile_data/*.toml`."""
+"""Link, radio, device and disk profiles. Their figures and sources are in `profile_data/*.toml`."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ from collections.abc import Iterable
 from functools import cache
 from importlib import resources
 from math import ceil, inf
-from typing import TypeVar
+from typing import Literal, TypeVar
 
 import msgspec
 
+from underlay.device_usage import MESSAGE_CPU_MS
 from underlay.energy import Radio
 from underlay.errors import InputError, nearest
 from underlay.link import LinkSpec
@@ -76,6 +77,50 @@ class DeviceProfile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_
     """None for a mains-powered device."""
     mtbf_h: float
     """Mean time between failures, hours."""
+    mttr_h: float = 24.0
+    """Mean time to repair, hours."""
+    infant_shape: float = 0.7
+    infant_scale_h: float = inf
+    wear_shape: float = 3.0
+    wear_scale_h: float = inf
+    """A lifetime is the least of three draws: Weibull for infant mortality, `mtbf_h`, Weibull for wear."""
+    message_cpu_ms: float = MESSAGE_CPU_MS
+    """Time of a whole core for one message."""
+    disk: str = "ssd"
+    """Name of its disk profile."""
+
+    @property
+    def service_ms(self) -> float:
+        """Time for one message at `cpu_share`."""
+        return self.message_cpu_ms / self.cpu_share
+
+
+class DiskProfile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """A storage medium."""
+
+    title: str
+    source: str
+    sync_ms: float
+    """Duration of one commit."""
+    capacity_gb: float
+    write_cycles: float | None = None
+    """Full rewrites until it is worn out. None if writing does not wear it."""
+    write_amplification: float = 1.0
+    """Bytes that the medium rewrites for each byte of a commit."""
+    fails_by: Literal["whole", "sectors", "wear"]
+    """Its typical failure: all data is lost at once, single sectors go bad, or it stops taking writes."""
+    mtbf_h: float
+    """Mean of the exponential time until the whole drive fails, hours."""
+    sector_mtbf_h: float | None = None
+    """Mean time between bad sectors, hours."""
+    usd_per_gb: float
+
+    @property
+    def endurance_bytes(self) -> float | None:
+        """Bytes of commits that wear out a new drive."""
+        if self.write_cycles is None:
+            return None
+        return self.capacity_gb * 1e9 * self.write_cycles / self.write_amplification
 
 
 _T = TypeVar("_T")
@@ -95,6 +140,16 @@ def radio_profiles() -> dict[str, RadioProfile]:
 @cache
 def device_profiles() -> dict[str, DeviceProfile]:
     return _read("devices.toml", DeviceProfile)
+
+
+@cache
+def disk_profiles() -> dict[str, DiskProfile]:
+    return _read("disks.toml", DiskProfile)
+
+
+def disk_profile(name: str, key: str = "disk") -> DiskProfile:
+    """Look up a disk profile. Raises InputError for `key` if the name is unknown."""
+    return _find(name, disk_profiles(), "disk profile", key)
 
 
 def link_profile(name: str, key: str = "profile") -> LinkProfile:

@@ -39,6 +39,15 @@ COMMANDS = {
     "fail-disk a": faults.FailDisk("a"),
     "lose-disk a": faults.LoseDisk("a"),
     "rot-disk a": faults.RotDisk("a"),
+    "empty-battery a": faults.EmptyBattery("a"),
+    "recharge a": faults.Recharge("a"),
+    "slow-device a --cpu-share 0.01": faults.SlowDevice("a", 0.01),
+    "skew-clock a --offset-s -60 --drift-ppm 50": faults.SkewClock("a", -60, 50),
+    "stop-service a --service broker": faults.StopService("a", "broker"),
+    "start-service a --service broker": faults.StartService("a", "broker"),
+    "duplicate-frames a b --ratio 0.5": faults.DuplicateFrames("a", "b", 0.5),
+    "reorder-frames a b --ratio 0.5 --delay-ms 20": faults.ReorderFrames("a", "b", 0.5, 20),
+    "corrupt-frames a b --ratio 0.5": faults.CorruptFrames("a", "b", 0.5),
 }
 
 
@@ -79,6 +88,10 @@ def test_every_verb_has_a_command(monkeypatch):
         ("restart a --for 3", "for_s"),
         ("crash a --for nan", "for_s"),
         ("slow-disk a --factor -2", "factor"),
+        ("slow-device a", "`cpu_share` is required"),
+        ("skew-clock a", "`offset_s` or `drift_ppm`"),
+        ("skew-clock a --drift-ppm -1e6", "drift_ppm"),
+        ("corrupt-frames a b --ratio 20", "ratio"),
         ("crash a", "no network is up"),
     ],
 )
