@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from operator import add
 
-from underlay.faults import Crash, Degrade, OneWayCut, Restart
+from underlay.faults import Crash, Degrade, FrameFault, OneWayCut, Recharge, Restart
+from underlay.frame_faults import FaultyHops
 from underlay.network import Network
 from underlay.network_state import Change, NetworkState
 from underlay.routes import Router, hop_weight
@@ -37,13 +39,14 @@ class Packet:
 class Machine:
     """A device in its role as an IP router."""
 
-    __slots__ = ("_events", "_ip_layer", "_next", "antennas", "name", "up")
+    __slots__ = ("_events", "_faulty", "_ip_layer", "_next", "antennas", "name", "up")
 
     def __init__(self, name: str, carrier: IpLayer, events: EventQueue) -> None:
         self.name = name
         self.up = True
         self.antennas: list[Antenna] = carrier.media.antennas[name]
         self._ip_layer = carrier
+        self._faulty = carrier.faulty.active
         self._events = events
         self._next: dict[Machine, tuple[Hop, Machine] | None] = {}
 
@@ -64,7 +67,9 @@ class Machine:
             return self.relay(Packet(target, size_bytes, data, call, a, b), TTL)
         sizes = fragment_sizes(size_bytes)
         whole = _Reassembly(len(sizes), call, a, b)
-        routed = [self.send_packet(target, size, data, whole.arrived, None, None) for size in sizes]
+        routed = [
+            self.send_packet(target, size, data, whole.arrived, n, None) for n, size in enumerate(sizes)
+        ]
         return all(routed)
 
     def relay(self, packet: Packet, ttl: int) -> bool:
@@ -82,7 +87,11 @@ class Machine:
             hop.count_cut()
         elif ttl:
             arrival_s = hop.arrival_of(self._events.now, packet.size_bytes, packet.data)
-            if arrival_s >= 0.0:
+            if arrival_s < 0.0:
+                return True
+            if self._faulty:
+                self._ip_layer.arrive(hop, (arrival_s,), following.relay, packet, ttl - 1)
+            else:
                 self._events.at(arrival_s, following.relay, packet, ttl - 1, hop)
         return True
 
@@ -102,6 +111,7 @@ class IpLayer:
 
     def __init__(self, network: Network, seed: int, events: EventQueue, state: NetworkState) -> None:
         self.media = Media(network, seed)
+        self.faulty = FaultyHops(seed)
         self._events = events
         self._router = Router(network)
         self._state = state
@@ -113,6 +123,18 @@ class IpLayer:
             return None
         hops = self.media.between(source, following)
         return min(hops, key=_weight), self.machines[following]
+
+    def arrive(self, hop: Hop, arrivals_s: Sequence[float], call: Call, a: object, b: object) -> None:
+        """Schedule `call(a, b)` for when the last of a packet's fragments has passed the hop's faults."""
+        faults = self.faulty.active.get((hop.source, hop.target))
+        if faults is None:
+            self._events.at(arrivals_s[-1], call, a, b, hop)
+            return
+        copies, late_s, flips = zip(*(faults.draw() for _ in arrivals_s), strict=True)
+        if all(flip_at is None for flip_at in flips):
+            last_s = max(map(add, arrivals_s, late_s))
+            for _ in range(copies[0] if len(arrivals_s) == 1 else 1):  # Reassembly ignores duplicates.
+                self._events.at(last_s, call, a, b, hop)
 
     def hops_to(self, source: str, target: str) -> int:
         """The route's hop count, or 0 without a route."""
@@ -128,8 +150,10 @@ class IpLayer:
         """Carry out a change of the state; `nth` counts the faults, for a degraded hop's random stream."""
         between = self.media.between
         match change.fault:
-            case Crash(device) | Restart(device):
+            case Crash(device) | Restart(device) | Recharge(device):
                 self.machines[device].up = self._state.powered(device)
+            case FrameFault(a, b):
+                self.faulty.configure(a, b, self._state.frame_faults(a, b))
             case Degrade(a, b):
                 for hop in (*between(a, b), *between(b, a)):
                     hop.configure(self._state.degraded(a, b, hop.planned), nth)
@@ -171,12 +195,14 @@ class _Reassembly:
     __slots__ = ("_a", "_b", "_call", "_missing")
 
     def __init__(self, fragments: int, call: Call, a: object, b: object) -> None:
-        self._missing = fragments
+        self._missing = set(range(fragments))
         self._call = call
         self._a = a
         self._b = b
 
-    def arrived(self, _: object, __: object) -> None:
-        self._missing -= 1
+    def arrived(self, fragment: int, _: object) -> None:
+        if fragment not in self._missing:
+            return
+        self._missing.remove(fragment)
         if not self._missing:
             self._call(self._a, self._b)

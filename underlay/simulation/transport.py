@@ -38,6 +38,8 @@ class Transports:
         self.events = events
         self.answers: dict[Address, list[Message]] = {}
         """Messages sent to external clients, by client handle."""
+        self.faulty = carrier.faulty.active
+        self.arrive = carrier.arrive
         self._ip_layer = carrier
         self._endpoints = endpoints
         self._wrap = wrap
@@ -150,7 +152,7 @@ class OneHopTransport:
             sender.streams.send(self._peer, message, size_bytes, data)
             return
         packet_bytes = size_bytes + UDP_IP_BYTES
-        if packet_bytes > INTERFACE_MTU_BYTES or self._broadcasts:
+        if packet_bytes > INTERFACE_MTU_BYTES or self._broadcasts or self._transports.faulty:
             self._send_fragments(sender.address, message, packet_bytes, data)
             return
         events = self._events
@@ -164,14 +166,14 @@ class OneHopTransport:
                 hop.count_cut()
 
     def _send_fragments(self, sender: Address, message: Message, packet_bytes: int, data: bool) -> None:
-        """Handle fragments and channels. A datagram arrives with its last fragment, unless any is lost."""
-        events, now_s = self._events, self._events.now
+        """Handle fragments, channels and frame faults. A datagram needs all its fragments."""
+        arrive, now_s = self._transports.arrive, self._events.now
         sizes = fragment_sizes(packet_bytes)
         for hop, receive in self._pairs:
             if hop.open:
                 arrivals_s = [hop.arrival_of(now_s, size, data) for size in sizes]
                 if min(arrivals_s) >= 0.0:
-                    events.at(arrivals_s[-1], receive, sender, message, hop)
+                    arrive(hop, arrivals_s, receive, sender, message)
             else:
                 hop.count_cut()
         for antenna, hearers in self._broadcasts:
@@ -184,7 +186,7 @@ class OneHopTransport:
                 if not hop.open:
                     hop.count_cut()
                 elif arrival_s >= 0.0:
-                    events.at(arrival_s, receive, sender, message, hop)
+                    arrive(hop, [arrival_s] * len(sizes), receive, sender, message)
 
 
 class RoutedTransport:

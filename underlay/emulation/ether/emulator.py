@@ -23,6 +23,7 @@ from underlay.emulation.ether.messages import (
     Command,
     Count,
     Cut,
+    Disturb,
     Done,
     Failed,
     FrameOutcome,
@@ -38,6 +39,7 @@ from underlay.emulation.ether.messages import (
 )
 from underlay.emulation.ether.process import EtherProcess, become_ether
 from underlay.errors import RunFailed
+from underlay.faults import AnyFrameFault
 from underlay.link import LinkSpec
 from underlay.network import Network
 from underlay.trace import TraceWriter
@@ -114,6 +116,9 @@ class Ether:
     def reconfigure(self, medium: str, source: str, target: str, spec: LinkSpec) -> None:
         self._changes += 1
         self._ask(Reconfigure(medium, source, target, spec, self._changes), Done)
+
+    def disturb(self, a: str, b: str, faults: tuple[AnyFrameFault, ...]) -> None:
+        self._ask(Disturb(a, b, faults), Done)
 
     def use_probe_specs(self, specs: Mapping[tuple[str, str], LinkSpec]) -> None:
         """Use these specs until `start`. Keys are `(medium, source)`, or `(medium, "*")` for a channel."""

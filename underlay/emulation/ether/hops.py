@@ -10,6 +10,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 import msgspec
 
 from underlay.channel import ChannelModel
+from underlay.faults import AnyFrameFault
+from underlay.frame_faults import FaultyHops, FrameFaults
 from underlay.link import DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter
 from underlay.network import Channel, Link, Network, hearer_rng, link_rng
@@ -56,8 +58,8 @@ class Hop:
     """One direction between two neighbours, with its frame counters."""
 
     __slots__ = (
-        "cut", "cut_late", "dropped", "is_cut", "medium", "offered", "out_fd", "refused", "source", "target",
-        "written",
+        "cut", "cut_late", "dropped", "faults", "is_cut", "medium", "offered", "out_fd", "refused", "source",
+        "target", "written",
     )  # fmt: skip
 
     def __init__(self, medium: str, source: str, target: str, out: Tap) -> None:
@@ -66,6 +68,7 @@ class Hop:
         self.target = target
         self.out_fd = out.fd
         self.is_cut = False
+        self.faults: FrameFaults | None = None
         self.offered = self.cut = self.dropped = self.cut_late = self.refused = self.written = 0
 
     @property
@@ -240,6 +243,7 @@ class Media:
     """All links and channels of a network. `ports` has one entry per link end and channel member."""
 
     def __init__(self, network: Network, ports: Sequence[Port], seed: int) -> None:
+        self._faulty = FaultyHops(seed)
         self.taps = [Tap(port) for port in ports]
         tap_at = {(tap.port.medium, tap.port.device): tap for tap in self.taps}
         self.link_hops: list[LinkHop] = []
@@ -283,6 +287,12 @@ class Media:
         for hop in self.hops():
             if (hop.source, hop.target) in wanted:
                 hop.is_cut = cut
+
+    def disturb(self, a: str, b: str, faults: tuple[AnyFrameFault, ...]) -> None:
+        """Set the frame faults between two neighbours, on every medium."""
+        self._faulty.configure(a, b, faults)
+        for hop in self.hops():
+            hop.faults = self._faulty.active.get((hop.source, hop.target))
 
     def reconfigure(self, medium: str, source: str, target: str, spec: LinkSpec, nth: int) -> None:
         """Give one direction another spec."""

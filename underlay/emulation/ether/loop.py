@@ -133,7 +133,10 @@ class EtherLoop:
                     due_s = arrival_of(now_s - origin_s, len(frame) - ETHERNET_BYTES, data)
                     if due_s >= 0.0:
                         due_s += origin_s
-                        push(heap, (due_s, number(), hop, frame, now_s - earliest_s))
+                        if hop.faults is None:
+                            push(heap, (due_s, number(), hop, frame, now_s - earliest_s))
+                        else:
+                            self._schedule(due_s, hop, frame, now_s - earliest_s)
                     else:
                         hop.dropped += 1
                 if observer is not None:
@@ -158,9 +161,18 @@ class EtherLoop:
             scheduled = [(hop, due_s + self.origin_s if due_s >= 0.0 else due_s) for hop, due_s in outcomes]
             for hop, due_s in scheduled:
                 if due_s >= 0.0:
-                    heappush(self._heap, (due_s, self._number(), hop, frame, now_s - earliest_s))
+                    self._schedule(due_s, hop, frame, now_s - earliest_s)
             if self.observer is not None:
                 self.observer(tap, frame, now_s, scheduled)
+
+    def _schedule(self, due_s: float, hop: Hop, frame: bytes, waited_s: float) -> None:
+        """Schedule a frame under the hop's frame faults. A duplicate counts as one more offered frame."""
+        copies, late_s, flip_at = (1, 0.0, None) if hop.faults is None else hop.faults.draw()
+        if flip_at is not None:
+            frame = _corrupted(frame, flip_at)
+        hop.offered += copies - 1
+        for _ in range(copies):
+            heappush(self._heap, (due_s + late_s, self._number(), hop, frame, waited_s))
 
     def _deliver(self) -> None:
         """Write every frame that is due, and run every action."""
@@ -184,3 +196,11 @@ class EtherLoop:
                 hop.written += 1
                 bucket = int((now_s - due_s + waited_s) * BUCKETS_PER_S)
                 lags[bucket] = lags.get(bucket, 0) + 1
+
+
+def _corrupted(frame: bytes, position: float) -> bytes:
+    """Flip the bit at `position` (0..1) of the frame's IP packet."""
+    index, bit = divmod(int(position * 8 * (len(frame) - ETHERNET_BYTES)), 8)
+    changed = bytearray(frame)
+    changed[min(ETHERNET_BYTES + index, len(frame) - 1)] ^= 1 << bit
+    return bytes(changed)

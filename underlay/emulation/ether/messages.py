@@ -9,6 +9,7 @@ import msgspec
 
 from underlay.emulation.ether.hops import HopTotals, PortTotals
 from underlay.emulation.ether.lag import LagSummary
+from underlay.faults import AnyFrameFault
 from underlay.link import LinkSpec
 
 
@@ -37,6 +38,14 @@ class Reconfigure(Command, frozen=True, tag=True):
     target: str
     spec: LinkSpec
     nth: int
+
+
+class Disturb(Command, frozen=True, tag=True):
+    """Set the frame faults between two neighbours."""
+
+    a: str
+    b: str
+    faults: tuple[AnyFrameFault, ...]
 
 
 class UseProbeSpecs(Command, frozen=True, tag=True):
@@ -112,7 +121,7 @@ class ProbeLog(Answer, frozen=True, tag=True):
     outcomes: list[FrameOutcome]
 
 
-AnyCommand = Start | Cut | Reconfigure | UseProbeSpecs | Count | LogProbes | Capture | Stop
+AnyCommand = Start | Cut | Reconfigure | Disturb | UseProbeSpecs | Count | LogProbes | Capture | Stop
 AnyAnswer = Done | Failed | Totals | ProbeLog
 
 _commands: msgspec.msgpack.Decoder[AnyCommand] = msgspec.msgpack.Decoder(AnyCommand)

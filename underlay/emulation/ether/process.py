@@ -24,6 +24,7 @@ from underlay.emulation.ether.messages import (
     Capture,
     Count,
     Cut,
+    Disturb,
     Done,
     Failed,
     FrameOutcome,
@@ -121,6 +122,8 @@ class EtherProcess:
                 self._media.cut(pairs, cut)
             case Reconfigure(medium, source, target, spec, nth):
                 self._media.reconfigure(medium, source, target, spec, nth)
+            case Disturb(a, b, faults):
+                self._media.disturb(a, b, faults)
             case UseProbeSpecs(specs):
                 self._media.use_probe_specs({(medium, source): spec for medium, source, spec in specs})
             case Count():

@@ -21,7 +21,7 @@ from underlay.emulation.mininet.links import VethLink, split_specs
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.netem import qdisc
 from underlay.errors import InputError
-from underlay.faults import Degrade
+from underlay.faults import AnyFrameFault, Degrade, FrameFault
 from underlay.link import LinkSpec
 from underlay.network_state import NetworkState, directions
 from underlay.plan import Plan
@@ -93,6 +93,9 @@ class Netem:
     def reconfigure(self, medium: str, source: str, target: str, spec: LinkSpec) -> None:
         self.check(medium, spec)
         self._by_pair[source, target].reconfigure(spec)
+
+    def disturb(self, a: str, b: str, faults: tuple[AnyFrameFault, ...]) -> None:
+        raise _no_frame_faults(a, b)
 
     def use_probe_specs(self, specs: Mapping[tuple[str, str], LinkSpec]) -> None:
         """Use other specs until `start`, by `(medium, source)`."""
@@ -280,7 +283,7 @@ class Direction:
 
 
 def check_supported(plan: Plan) -> None:
-    """Raise InputError if netem does not support a channel, link or `Degrade` fault of the plan."""
+    """Raise InputError if netem does not support a channel, link or fault of the plan."""
     for channel in plan.network.channels:
         raise InputError("netem cannot emulate a shared channel", key=channel.name, hint=qdisc.HINT)
     for link in plan.network.links:
@@ -288,10 +291,18 @@ def check_supported(plan: Plan) -> None:
             qdisc.check_supported(spec, link.name)
     state = NetworkState(plan.network, plan.faults)
     for timed in sorted(plan.faults, key=lambda timed: timed.at_s):
+        if isinstance(timed.fault, FrameFault):
+            raise _no_frame_faults(timed.fault.a, timed.fault.b)
         if isinstance(timed.fault, Degrade):
             state.apply(timed.fault, timed.number, timed.ends)
             for name, source, target, spec in directions(plan.network, timed.fault.a, timed.fault.b):
                 qdisc.check_supported(state.degraded(source, target, spec), name)
+
+
+def _no_frame_faults(a: str, b: str) -> InputError:
+    return InputError(
+        "only the ether duplicates, reorders and corrupts frames", key=f"{a}-{b}", hint=qdisc.HINT
+    )
 
 
 def _read(namespace: Namespace) -> dict[int, qdisc.Counters]:

@@ -18,6 +18,7 @@ from underlay.emulation.run.network_builder import kernel_counters, ports, probe
 from underlay.emulation.verify import netem_verification, verification
 from underlay.emulation.verify.verification import LinkVerification, RunVerification
 from underlay.errors import InputError
+from underlay.faults import AnyFrameFault
 from underlay.link import LinkSpec
 from underlay.network import Network as Graph
 from underlay.plan import Plan
@@ -63,6 +64,9 @@ class LinkEmulator(Protocol):
 
     def reconfigure(self, medium: str, source: str, target: str, spec: LinkSpec) -> None:
         """Change the spec of one direction. On a channel this affects one receiver."""
+
+    def disturb(self, a: str, b: str, faults: tuple[AnyFrameFault, ...]) -> None:
+        """Set the frame faults between two neighbours. Raises InputError if they are not supported."""
 
     def finish(self, network: Network) -> RunVerification:
         """Stop all traffic, complete the trace and check the frame counters."""

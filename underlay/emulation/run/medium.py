@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.mininet.unnumbered import replace_routes, route_table
 from underlay.emulation.run.link_emulators import LinkEmulator
-from underlay.faults import AnyFault, Degrade
+from underlay.faults import AnyFault, Degrade, FrameFault
 from underlay.network import Network as Graph
 from underlay.network_state import Change, NetworkState, directions
 from underlay.routes import Routes, shortest_paths
@@ -28,6 +28,8 @@ class Medium:
     def check(self, fault: AnyFault, others: Iterable[AnyFault] = ()) -> None:
         """Raise InputError if the fault is invalid, or unsupported alone or combined with one of `others`."""
         self._state.check(fault)
+        if isinstance(fault, FrameFault):
+            self._disturb(fault)  # It sets what is in force already, or raises.
         if not isinstance(fault, Degrade):
             return
         for other in (fault, *others):
@@ -44,6 +46,8 @@ class Medium:
             self._emulator.cut(change.closed)
         if change.opened:
             self._emulator.restore(change.opened)
+        if isinstance(change.fault, FrameFault):
+            self._disturb(change.fault)
         if isinstance(change.fault, Degrade):
             for medium, source, target, planned in directions(self._graph, change.fault.a, change.fault.b):
                 self._emulator.reconfigure(
@@ -55,6 +59,9 @@ class Medium:
         self.routes = shortest_paths(self._graph, down=self._state.down, cut=self._state.cut)
         replace_routes(self._network, route_table(self._network, self.routes))
         return sum(len(table) for table in self.routes.values())
+
+    def _disturb(self, fault: FrameFault) -> None:
+        self._emulator.disturb(fault.a, fault.b, self._state.frame_faults(fault.a, fault.b))
 
 
 def hop_counts(routes: Routes) -> dict[str, dict[str, int]]:
