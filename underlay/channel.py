@@ -61,7 +61,7 @@ class ChannelModel:
             return QUEUE_FULL
         airtime_s = self.spec.airtime_s(size_bytes)
         start_s = self._reservations.reserve(now_s, max(now_s, state.duty.ready_s), airtime_s)
-        state.queue.add(start_s, size_bytes)
+        state.queue.add(now_s, start_s, size_bytes)
         state.duty.charge(start_s, airtime_s, self.duty_cycle_ratio)
         if self.duty_cycle_ratio < 1.0:
             state.uncounted.append((start_s, size_bytes, data, []))
@@ -79,6 +79,9 @@ class ChannelModel:
             else:
                 self.lost[sender, hearer] += 1
         return arrival_s
+
+    def take_queue_peak_bytes(self, sender: str) -> int:
+        return self._senders[sender].queue.take_peak_bytes()
 
     def settle(self, now_s: float) -> None:
         """Count the packets that waited for the duty cycle and have started by `now_s`."""

@@ -201,6 +201,8 @@ class TimedFault(msgspec.Struct, frozen=True, omit_defaults=True):
     """Identifies the fault within its run; None takes the next free number."""
     ends: int | None = None
     """The number of the only fault that this verb ends (see `inverse_of`). None ends all of its kind."""
+    stream: int | None = None
+    """Selects a simulated link's random stream after a `Degrade`. None is the verb's position in the run."""
 
 
 def inverse_of(fault: AnyFault) -> AnyFault | None:

@@ -144,11 +144,11 @@ class SendQueue:
     A packet leaves the queue when its transmission starts. An empty queue accepts a packet of any size.
     """
 
-    __slots__ = ("_bytes", "_packets")
+    __slots__ = ("_bytes", "_packets", "_peak_bytes")
 
     def __init__(self) -> None:
         self._packets: deque[tuple[float, int]] = deque()
-        self._bytes = 0
+        self._bytes = self._peak_bytes = 0
 
     def has_room(self, now_s: float, size_bytes: int, limit_bytes: int) -> bool:
         """Whether a packet of that size may join at `now_s`."""
@@ -157,10 +157,17 @@ class SendQueue:
             self._bytes -= packets.popleft()[1]
         return not packets or self._bytes + size_bytes <= limit_bytes
 
-    def add(self, start_s: float, size_bytes: int) -> None:
+    def add(self, now_s: float, start_s: float, size_bytes: int) -> None:
         """Hold a packet until `start_s`, which is not before that of the previous packet."""
         self._packets.append((start_s, size_bytes))
         self._bytes += size_bytes
+        if start_s > now_s and self._bytes > self._peak_bytes:
+            self._peak_bytes = self._bytes
+
+    def take_peak_bytes(self) -> int:
+        """The greatest length that a waiting packet has given the queue since the last call."""
+        peak_bytes, self._peak_bytes = self._peak_bytes, 0
+        return peak_bytes
 
 
 class DutyCycle:
@@ -252,6 +259,9 @@ class LinkModel:
 
     offer = arrival_of  # the released name
 
+    def take_queue_peak_bytes(self) -> int:
+        return self._queue.take_peak_bytes() if self._queue else 0
+
     def settle(self, now_s: float) -> None:
         """Count the packets that waited for the duty cycle and have started by `now_s`.
 
@@ -270,7 +280,7 @@ class LinkModel:
             return QUEUE_FULL
         limited = spec.duty_cycle_ratio < 1.0
         start_s = max(now_s, self._busy_until_s, self._duty.ready_s if limited else 0.0)
-        self._queue.add(start_s, size_bytes)
+        self._queue.add(now_s, start_s, size_bytes)
         if spec.opportunities_ms:
             sent_s = self._take_opportunities(start_s, fragments)
             airtime_s = sent_s - start_s

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from operator import sub
 
+from msgspec import UNSET
+
 from underlay.channel import ChannelModel
 from underlay.link import LinkModel
 from underlay.trace import LinkUsage
@@ -31,12 +33,13 @@ class LinkMeter:
             model.queue_dropped,
             cut,
         )
-        if totals == self._reported:
+        peak = model.take_queue_peak_bytes() or UNSET
+        if totals == self._reported and peak is UNSET:
             return None
         frames, on_air, data, airtime_s, lost, dropped, cut = map(sub, totals, self._reported)
         self._reported = totals
         airtime_s = round(airtime_s, 9)
-        return LinkUsage(*self._names, frames, on_air, data, airtime_s, airtime_s, lost, dropped, cut)
+        return LinkUsage(*self._names, frames, on_air, data, airtime_s, airtime_s, lost, dropped, cut, peak)
 
 
 class ChannelMeter:
@@ -64,8 +67,19 @@ class ChannelMeter:
         before, self._reported = self._reported, totals
         frames, on_air, data, airtime_s, dropped = map(sub, totals, before)
         airtime_s = round(airtime_s, 9)
-        if totals != before:
-            yield LinkUsage(channel, source, "*", frames, on_air, data, airtime_s, queue_dropped=dropped)
+        peak = model.take_queue_peak_bytes(source) or UNSET
+        if totals != before or peak is not UNSET:
+            yield LinkUsage(
+                channel,
+                source,
+                "*",
+                frames,
+                on_air,
+                data,
+                airtime_s,
+                queue_dropped=dropped,
+                queue_bytes_max=peak,
+            )
         for target, cut_total in cuts:
             missed = (model.lost[source, target], cut_total)
             lost, cut = map(sub, missed, self._missed.get(target, (0, 0)))

@@ -191,6 +191,11 @@ class NetworkState:
                 except (ValueError, TypeError) as error:
                     raise InputError(str(error)) from error
 
+    def reserve_number(self) -> int:
+        """A number for a fault that will come and was not planned."""
+        self._last_number += 1
+        return self._last_number
+
     def process_died(self, device: str, program: str) -> None:
         """Note a process that ended on a device with power. `Restart` revives it."""
         self._dead.setdefault(device, {})[program] = None

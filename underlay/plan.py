@@ -17,6 +17,7 @@ from underlay.messages import Message
 from underlay.network import Network
 from underlay.node import Node
 from underlay.trace import Event
+from underlay.watching import Watcher
 
 FIRST_PORT = 7000
 """Plans assign `NodePlan.port` upwards from this port."""
@@ -146,6 +147,8 @@ class Plan(msgspec.Struct, frozen=True):
     """Whether a real IP packet carries observations. The simulation uses `Message.carries_payload`."""
     aliases: Mapping[str, str] = {}
     """Devices by role (`hub`, `cache`), for faults that are injected while the network is up."""
+    watcher: Watcher | None = None
+    """Adds faults that depend on what happens in the run."""
 
     def ports(self) -> dict[str, int]:
         """Port of every node name."""

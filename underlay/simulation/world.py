@@ -24,6 +24,7 @@ from underlay.simulation.forwarding import IpLayer
 from underlay.simulation.host import Host
 from underlay.simulation.incarnation import CheckedEndpoint, Endpoint
 from underlay.simulation.message_faults import MessageFaults, Rule
+from underlay.simulation.schedule import schedule_faults
 from underlay.simulation.streams import Listeners
 from underlay.simulation.transport import Transports
 from underlay.trace import (
@@ -74,8 +75,7 @@ class World:
         self._converging_at_s = -1.0
         self.emit(RunStarted("simulation", plan.seed))
         self._install(transports, CheckedEndpoint if check_codec else Endpoint)
-        for timed in sorted(plan.faults, key=lambda timed: timed.at_s):
-            self.events.at(timed.at_s, self._apply_planned, timed)
+        schedule_faults(plan, self.events, self.state, self._trace, self._apply_planned)
         self.events.at(plan.usage_interval_s, self._report)
         for host in self.hosts.values():
             host.start()
@@ -116,16 +116,23 @@ class World:
         if live is not None:
             self.events.soon(live.receive_local, sender, message)
 
-    def apply(self, fault: AnyFault, *, number: int | None = None, ends: int | None = None) -> Change:
+    def apply(
+        self,
+        fault: AnyFault,
+        *,
+        number: int | None = None,
+        ends: int | None = None,
+        stream: int | None = None,
+    ) -> Change:
         """Apply a fault now; raises InputError if the network cannot have it.
 
-        `number` and `ends` are those of `TimedFault`.
+        `number`, `ends` and `stream` are those of `TimedFault`.
         """
         self.state.check(fault)
         self._faults += 1
         change = self.state.apply(fault, number, ends)
-        self.emit(change.event())
-        self.carrier.apply(change, self._faults)
+        self.emit(msgspec.structs.replace(change.event(), stream=stream))
+        self.carrier.apply(change, self._faults if stream is None else stream)
         if isinstance(fault, DeviceFault) and fault.device in self.hosts:
             self.hosts[fault.device].apply(change)
         if change.affects_routes:
@@ -165,7 +172,7 @@ class World:
             self.endpoints.update((endpoint.address, endpoint) for endpoint in host.endpoints.values())
 
     def _apply_planned(self, timed: TimedFault, _: object) -> None:
-        self.apply(timed.fault, number=timed.number, ends=timed.ends)
+        self.apply(timed.fault, number=timed.number, ends=timed.ends, stream=timed.stream)
 
     def _converge_later(self) -> None:
         """Faults of one moment share one recomputation."""

@@ -1,0 +1,38 @@
+"""Puts a simulation's faults into the event queue: those of the plan, and those that its watcher adds."""
+
+from __future__ import annotations
+
+from heapq import heappush
+from itertools import count
+
+from underlay.faults import TimedFault
+from underlay.network_state import NetworkState
+from underlay.plan import Plan
+from underlay.simulation.event_queue import Call, EventQueue
+from underlay.trace import TraceWriter
+from underlay.watching import WatchedRun
+
+
+def schedule_faults(
+    plan: Plan, events: EventQueue, state: NetworkState, trace: TraceWriter, apply: Call
+) -> None:
+    """Have `apply` called with each `TimedFault` at its time.
+
+    A fault precedes all other events of its time. So it acts the same whether it was planned or triggered.
+    """
+    sequence = count(-(1 << 60))
+
+    def schedule(timed: TimedFault) -> None:
+        heappush(events.heap, (timed.at_s, next(sequence), apply, timed, None, None))
+
+    for timed in plan.faults:
+        schedule(timed)
+    if plan.watcher is not None:
+        run = WatchedRun(
+            state,
+            now=lambda: events.now,
+            at=lambda t_s, call: events.at(t_s, lambda _, __: call()),
+            schedule=schedule,
+            write=lambda event: trace.write(events.now, event),
+        )
+        trace.readers = plan.watcher(run)
