@@ -14,7 +14,9 @@ import msgspec
 from underlay.device_usage import MESSAGE_CPU_MS
 from underlay.energy import Radio
 from underlay.errors import InputError, nearest
+from underlay.lifetimes import Lifetime, bathtub
 from underlay.link import LinkSpec
+from underlay.network import Device
 
 AUTO = "auto"
 """In place of a class's profile: `ideal` for links that a network file describes, else the default."""
@@ -79,15 +81,22 @@ class DeviceProfile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_
     """Mean time between failures, hours."""
     mttr_h: float = 24.0
     """Mean time to repair, hours."""
-    infant_shape: float = 0.7
-    infant_scale_h: float = inf
-    wear_shape: float = 3.0
-    wear_scale_h: float = inf
-    """A lifetime is the least of three draws: Weibull for infant mortality, `mtbf_h`, Weibull for wear."""
+    infant_ratio: float = 0.0
+    """Share of new devices that a defect ends within `infancy_h`."""
+    infancy_h: float = 720.0
+    wear_out_h: float | None = None
+    """The age by which wear alone would end 63 % of the devices."""
     message_cpu_ms: float = MESSAGE_CPU_MS
     """Time of a whole core for one message."""
     disk: str = "ssd"
     """Name of its disk profile."""
+
+    @property
+    def lifetime_h(self) -> Lifetime:
+        """The failure law."""
+        return bathtub(
+            self.mtbf_h, infant_ratio=self.infant_ratio, infancy=self.infancy_h, wear_out=self.wear_out_h
+        )
 
     @property
     def service_ms(self) -> float:
@@ -114,6 +123,13 @@ class DiskProfile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     sector_mtbf_h: float | None = None
     """Mean time between bad sectors, hours."""
     usd_per_gb: float
+    mttr_h: float = 24.0
+    """Mean time to replace it, hours. The default is assumed."""
+
+    @property
+    def lifetime_h(self) -> Lifetime:
+        """The failure law of the whole drive, apart from wear by writes."""
+        return bathtub(self.mtbf_h)
 
     @property
     def endurance_bytes(self) -> float | None:
@@ -160,6 +176,11 @@ def link_profile(name: str, key: str = "profile") -> LinkProfile:
 def device_profile(name: str, key: str = "profile") -> DeviceProfile:
     """Look up a device profile. Raises InputError for `key` if the name is unknown."""
     return _find(name, device_profiles(), "device profile", key)
+
+
+def disk_of(device: Device) -> DiskProfile:
+    """The medium that the spec gives a device, or else that of its profile."""
+    return disk_profile(device.drive.medium if device.drive else device_profile(device.profile).disk)
 
 
 def radio_of(profile: LinkProfile) -> Radio | None:
