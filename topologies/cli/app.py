@@ -187,6 +187,7 @@ def run(
 ) -> None:
     """Run one architecture of a spec."""
     import topologies
+    from topologies.cli.expectations import exit_if_unmet
     from topologies.cli.settings import single_settings
     from topologies.cli.tables import console, print_json
     from topologies.reporting.table import comparison as table_of
@@ -205,10 +206,11 @@ def run(
     )
     if as_json:
         print_json({"folder": str(result.folder), **result.table()[0]})
-        return
-    console().print(table_of([result.summary]))
-    _print_protocols([result.folder])
-    _print_location(result.folder)
+    else:
+        console().print(table_of([result.summary]))
+        _print_protocols([result.folder])
+        _print_location(result.folder)
+    exit_if_unmet([result])
 
 
 @app.command()
@@ -249,6 +251,7 @@ def compare(
 ) -> None:
     """Run all architectures of a spec on the same network and compare them."""
     import topologies
+    from topologies.cli.expectations import exit_if_unmet
     from topologies.cli.settings import parse_settings
     from topologies.cli.tables import comparison_tables, console, print_json, survival_table
 
@@ -271,15 +274,16 @@ def compare(
     )
     if as_json:
         print_json({"folder": str(comparison.folder), "runs": comparison.table()})
-        return
-    if kill is None:
+    elif kill is None:
         for table in comparison_tables(comparison):
             console().print(table)
         _print_protocols([run.folder for run in comparison.runs])
         _print_jobs([(run.folder, run.summary.run.architecture) for run in comparison.runs])
     else:
         console().print(survival_table(comparison))
-    _print_location(comparison.folder)
+    if not as_json:
+        _print_location(comparison.folder)
+    exit_if_unmet(comparison.runs)
 
 
 @app.command(

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import platform
 from collections.abc import Callable, Sequence
+from functools import cache
 from importlib import metadata
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -52,17 +54,27 @@ def run_experiment(
     for warning in warnings:
         say(f"{experiment.name}: {warning}")
     (folder / "spec.toml").write_text(to_toml(experiment.spec), encoding="utf-8")
-    run_plan(plan, chosen, folder, pcap=experiment.spec.pcap)
     notes = (*warnings, *_not_modelled(plan, chosen))
-    manifest = manifest_of(experiment, chosen, _verdict(folder, chosen), command, notes)
-    manifest = msgspec.structs.replace(manifest, ports=plan.ports(), set_aside=set_aside, weight=weight)
-    manifest.write(folder)
+    manifest = record_run(
+        experiment, plan, chosen, folder, command=command, notes=notes, set_aside=set_aside, weight=weight
+    )
     summarize(folder)
     if experiment.jobs:
         jobs = collect(folder, aggregation_tree(experiment.spec, experiment.topology, experiment.jobs))
         draw_results(jobs, folder)
     if experiment.spec.pcap:
         _analyse_captures(folder, chosen, say)
+    return manifest
+
+
+def record_run(
+    experiment: Experiment, plan: Plan, chosen: FabricChoice, folder: Path, **fields: Any
+) -> Manifest:
+    """Run a plan and write only what metrics need: the trace, and the manifest with these extra `fields`."""
+    run_plan(plan, chosen, folder, pcap=experiment.spec.pcap)
+    manifest = manifest_of(experiment, chosen, _verdict(folder, chosen))
+    manifest = msgspec.structs.replace(manifest, ports=plan.ports(), **fields)
+    manifest.write(folder)
     return manifest
 
 
@@ -94,11 +106,13 @@ def manifest_of(
         ),
         links=link_infos(topology.network),
         command=command,
-        versions=versions(),
+        versions=dict(versions()),
+        expect=spec.expect,
         notes=notes,
     )
 
 
+@cache
 def versions() -> dict[str, str]:
     """The versions of the software that a result may depend on."""
     found = {"python": platform.python_version(), "system": f"{platform.system()} {platform.release()}"}
