@@ -17,7 +17,7 @@ from underlay.errors import InputError
 
 NODES = "nodes"
 """`ProcessEnded.program` for the process that runs a device's nodes and bindings."""
-Cause = Literal["", "killed", "disk-failed", "disk-damaged", "error", "finished"]
+Cause = Literal["", "killed", "disk-failed", "disk-damaged", "disk-worn-out", "error", "finished"]
 
 
 class Event(msgspec.Struct, frozen=True, tag_field="event"):

@@ -6,7 +6,7 @@ both fabrics.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from typing import NamedTuple
 
 from underlay.faults import TimedFault
@@ -25,7 +25,7 @@ class WatchedRun(NamedTuple):
     write: Callable[[Event], None]
 
 
-Readers = Mapping[str, list[Callable[[Record], None]]]
+Readers = dict[str, list[Callable[[Record], None]]]
 """The functions to call with each record, by the name of its event."""
 Watcher = Callable[[WatchedRun], Readers]
 """Called once, at the start of a run."""

@@ -56,14 +56,10 @@ class Endpoint(msgspec.Struct, frozen=True):
 def unending(experiment: Experiment) -> Experiment:
     """The experiment without an end: every fault with `for_s` ends, also after the spec's `duration_s`.
 
-    Random faults are drawn in advance, so they still begin only within `duration_s`.
+    Random and repeated faults are listed in advance, so they still begin only within `duration_s`.
     """
     spec, replace = experiment.spec, msgspec.structs.replace
-    random_faults = tuple(
-        replace(each, to_s=min(spec.duration_s, inf if each.to_s is None else each.to_s))
-        for each in spec.random_fault
-    )
-    faults = timeline(replace(spec, duration_s=inf, random_fault=random_faults), experiment.topology)
+    faults = timeline(spec, experiment.topology, unending=True)
     # A job's default time is counted back from the end, and a short duration puts it before the start.
     jobs = tuple((at_s if at_s > 0 else spec.duration_s, job) for at_s, job in experiment.jobs)
     return replace(experiment, unending=True, faults=faults, jobs=jobs)

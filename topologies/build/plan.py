@@ -16,6 +16,7 @@ from gateway.ingest.share import PORT as SHARE_PORT
 from gateway.ingest.share import Share, ShareConfig
 from topologies.build.architectures import Deployment
 from topologies.build.experiment import Experiment, client_of, workload
+from topologies.build.faults.triggers import watcher_of
 from topologies.build.jobs import engine_plan
 from underlay.errors import InputError
 from underlay.plan import DevicePlan, NodePlan, Plan, merge_plans
@@ -54,6 +55,7 @@ def build_plan(experiment: Experiment) -> Plan:
         disk_sync_ms=spec.fabric.disk_sync_ms,
         frame_class=deployed.frame_class,
         aliases=topology.aliases,
+        watcher=watcher_of(experiment),
     )
 
 

@@ -13,6 +13,8 @@ MININET_DEVICES_MAX = 2_500
 """On Mininet each device is a process, and has a route to every other."""
 PAIRS_MAX = 500_000
 """Pairs of neighbours, in a shape or on a channel."""
+FAULTS_MAX = 500_000
+"""Single faults of one run, with all repetitions and draws."""
 NAME_CHARACTERS_MAX = 63
 """A device's name is a DNS label, and the gateway accepts no longer one."""
 

@@ -3,6 +3,8 @@
 `docs/spec.schema.json` is generated from these types and their docstrings.
 """
 
+# ruff: noqa: PLC0414 (`X as X` marks a name that others import from here)
+
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Annotated, Any, Literal, get_args
@@ -12,17 +14,16 @@ import msgspec
 from edge.datasets import Pictures
 from edge.tables.options import TableOptions
 from gateway.delivery.routing.config import Routing
+from topologies.spec.faults import Cascade, Site
+from topologies.spec.faults import FaultKind as FaultKind
+from topologies.spec.faults import FaultSettings as FaultSettings
+from topologies.spec.faults import RandomFault as RandomFault
+from topologies.spec.lifetime import LifetimeSettings
 from topologies.spec.options import ARCHITECTURES
 from topologies.spec.shapes import AnyShape, Tree
-from underlay.fault_requests import VERBS
-
-Seconds = Annotated[float, msgspec.Meta(ge=0, le=1e8)]
-PositiveSeconds = Annotated[float, msgspec.Meta(gt=0, le=1e8)]
-Factor = Annotated[float, msgspec.Meta(ge=1, le=1e6)]
-Ratio = Annotated[float, msgspec.Meta(ge=0, le=1)]
-Kbps = Annotated[float, msgspec.Meta(ge=1e-3, le=1e9)]
-Globs = str | tuple[str, ...]
-"""One or several device names, roles (`hub`, `cache`, `birdhouses`, ...) or patterns (`cam*`)."""
+from topologies.spec.values import Factor as Factor
+from topologies.spec.values import Globs as Globs
+from topologies.spec.values import Kbps, PositiveSeconds, Ratio, Seconds, Table
 
 ObservationKind = Literal["temperature", "humidity", "photograph", "motion", "motion-bursts"]
 SensorKind = Annotated[
@@ -33,27 +34,21 @@ SensorKind = Annotated[
 ]
 
 
-class _Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """Base of the spec's tables."""
-
-
 # These types are made from the registries, which a type checker cannot follow.
 if TYPE_CHECKING:
     ArchitectureName = str
-    FaultKind = str
-    _OptionTables = _Table
+    _OptionTables = Table
 else:
     ArchitectureName = Literal[*ARCHITECTURES]
-    FaultKind = Literal[*VERBS]
     _OptionTables = msgspec.defstruct(
         "_OptionTables",
         [(name, options, options()) for name, options in ARCHITECTURES.items()],
-        bases=(_Table,),
+        bases=(Table,),
         kw_only=True,
     )
 
 
-class LinkSettings(_Table, frozen=True, kw_only=True):
+class LinkSettings(Table, frozen=True, kw_only=True):
     """A link profile with overrides. Omitted keys keep the profile's value."""
 
     profile: str | None = None
@@ -100,7 +95,7 @@ class StorageLinks(LinkClass, frozen=True, kw_only=True):
     profile: str | None = "ethernet-100m"
 
 
-class Links(_Table, frozen=True, kw_only=True):
+class Links(Table, frozen=True, kw_only=True):
     """Settings by class of link."""
 
     radio: RadioLinks = RadioLinks()
@@ -125,7 +120,7 @@ class ExplicitChannel(LinkSettings, frozen=True, kw_only=True):
     """The members that are in range of each other. Default: all."""
 
 
-class DeviceSettings(_Table, frozen=True, kw_only=True):
+class DeviceSettings(Table, frozen=True, kw_only=True):
     """Hardware and clocks of devices. Later tables override earlier ones."""
 
     devices: Globs
@@ -135,11 +130,17 @@ class DeviceSettings(_Table, frozen=True, kw_only=True):
     """CPU limit as a share of one core. It is enforced only if given."""
     memory_mb: Annotated[int, msgspec.Meta(ge=1)] | None = None
     """Memory limit. It is enforced only if given."""
+    enforce_profile: bool | None = None
+    """Whether both fabrics enforce the profile's CPU share and disk."""
+    disk: str | None = None
+    """The storage medium: `ssd`, `hdd` or `sd-card`. Both fabrics enforce its commit time and wear."""
+    disk_endurance_bytes: Annotated[float, msgspec.Meta(gt=0)] | None = None
+    """Bytes of commits that the disk has left. Default: those of a new one."""
     clock_offset_s: float = 0.0
     drift_ppm: float = 0.0
 
 
-class SensorSettings(_Table, frozen=True, kw_only=True):
+class SensorSettings(Table, frozen=True, kw_only=True):
     """One kind of observation on some devices."""
 
     kind: SensorKind = ""
@@ -157,38 +158,7 @@ class SensorSettings(_Table, frozen=True, kw_only=True):
     """For photographs: `small` has 5 to 60 kB, `large` 80 to 250 kB like an ESP32-CAM, and `huge` 1 MB."""
 
 
-class FaultSettings(_Table, frozen=True, kw_only=True):
-    """A scheduled fault. It ends after `for_s`, if that is given."""
-
-    at_s: Seconds
-    kind: FaultKind
-    device: str | None = None
-    """For crash, restart, pause, resume and disk faults: a device or a role (`hub`, `cache`, `sink`)."""
-    between: tuple[str, str] | None = None
-    """For link-down, link-up, degrade, and one-way-cut (from the first to the second)."""
-    groups: tuple[tuple[str, ...], ...] | None = None
-    """For partition: devices or patterns; those in no group form one more."""
-    changes: dict[str, float] | None = None
-    """For degrade: keys of a link, such as `loss_ratio`."""
-    factor: Factor | None = None
-    """For slow-disk: how long a commit takes, as a multiple of the nominal 1 ms."""
-    commit_ms: Annotated[float, msgspec.Meta(gt=0, le=600_000)] | None = None
-    """For slow-disk, instead of `factor`: how long a commit takes."""
-    for_s: PositiveSeconds | None = None
-
-
-class RandomFault(_Table, frozen=True, kw_only=True):
-    """Seeded random failures. Uptime and downtime are exponential, with means `mtbf_s` and `mttr_s`."""
-
-    kind: Literal["crash", "pause"] = "crash"
-    devices: Globs
-    mtbf_s: PositiveSeconds
-    mttr_s: PositiveSeconds
-    from_s: Seconds = 0.0
-    to_s: Seconds | None = None
-
-
-class TrafficSettings(_Table, frozen=True, kw_only=True):
+class TrafficSettings(Table, frozen=True, kw_only=True):
     """A background flow of UDP datagrams at a constant rate."""
 
     source: str
@@ -200,18 +170,18 @@ class TrafficSettings(_Table, frozen=True, kw_only=True):
     """Default: the end of the run."""
 
 
-class ProgramSettings(_Table, frozen=True, kw_only=True):
+class ProgramSettings(Table, frozen=True, kw_only=True):
     """Runs your own program on devices (Mininet only). Its output is saved in the run's folder."""
 
     name: Annotated[str, msgspec.Meta(pattern=r"^[A-Za-z0-9_-]+$")]
     devices: Globs
     argv: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
     """`{dir}` is the program's own folder, `{ip}` the device's address."""
-    environment: dict[str, str] = {}
+    environment: dict[str, str] = msgspec.field(default_factory=dict)
     expected_to_end: bool = False
 
 
-class StorageSettings(_Table, frozen=True, kw_only=True):
+class StorageSettings(Table, frozen=True, kw_only=True):
     """Where observations are stored. With a storage tier, a gateway on the sink writes them to it."""
 
     kind: Literal["none", "sink", "primary-backup", "paxos", "sharded"] = "sink"
@@ -236,14 +206,14 @@ class StorageSettings(_Table, frozen=True, kw_only=True):
             msgspec.structs.force_setattr(self, "kind", "sink")
 
 
-class JobSettings(_Table, frozen=True, kw_only=True):
+class JobSettings(Table, frozen=True, kw_only=True):
     """An aggregation job that runs once over the stored data (docs/jobs.md)."""
 
     job: str
     """The name of a built-in job (`hourly`), or a job file relative to the spec (`mine.py`)."""
     at_s: Seconds | None = None
     """When it is submitted; by default soon after the last observation."""
-    parameters: dict[str, str | int | float | bool] = {}
+    parameters: dict[str, str | int | float | bool] = msgspec.field(default_factory=dict)
     """Parameters passed to the job."""
     on_the_way: bool = False
     """Whether to compute the result in the network too, hop by hop. At most one job can set this."""
@@ -251,15 +221,15 @@ class JobSettings(_Table, frozen=True, kw_only=True):
     """Interval between batches of the in-network aggregation."""
 
 
-class Variant(_Table, frozen=True, kw_only=True):
+class Variant(Table, frozen=True, kw_only=True):
     """An architecture with changed options, under a name of its own."""
 
     of: ArchitectureName
-    options: dict[str, Any] = {}
+    options: dict[str, Any] = msgspec.field(default_factory=dict)
     """Overrides for that architecture's table."""
 
 
-class FabricSettings(_Table, frozen=True, kw_only=True):
+class FabricSettings(Table, frozen=True, kw_only=True):
     """Whether the experiment is simulated or emulated, and how."""
 
     default: Literal["auto", "simulation", "mininet"] = "auto"
@@ -296,8 +266,11 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     sensor: tuple[SensorSettings, ...] = (
         SensorSettings(kind="temperature", period_s=1.0, devices="birdhouses"),
     )
+    site: tuple[Site, ...] = ()
     fault: tuple[FaultSettings, ...] = ()
     random_fault: tuple[RandomFault, ...] = ()
+    cascade: tuple[Cascade, ...] = ()
+    lifetime: LifetimeSettings = LifetimeSettings()
     traffic: tuple[TrafficSettings, ...] = ()
     program: tuple[ProgramSettings, ...] = ()
     variant: dict[str, Variant] = msgspec.field(default_factory=dict)
@@ -310,7 +283,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     route_convergence_s: Seconds | Literal["never"] = 5.0
     """Delay between a change of the network and the update of its routes."""
     expect: dict[str, float | str] = msgspec.field(default_factory=dict)
-    """Conditions on a run's figures, such as `delivery_ratio = ">= 0.9"` (docs/verdicts.md)."""
+    """Conditions on a run's figures, such as `delivery_ratio = ">= 0.9"` (docs/results.md)."""
     fabric: FabricSettings = FabricSettings()
     pcap: bool = False
     """Whether to capture the packets of every link."""
@@ -324,6 +297,11 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     def counted_s(self) -> tuple[float, float]:
         """Start and end of the period whose observations count in the metrics."""
         return self.warmup_s, self.duration_s - self.effective_cooldown_s
+
+    @property
+    def has_triggers(self) -> bool:
+        """Whether some faults depend on what happens in the run."""
+        return bool(self.cascade) or any(fault.when is not None for fault in self.fault)
 
     def submitted_s(self, job: JobSettings) -> float:
         """When a job is submitted. By default, observations get a third of the cool-down to arrive."""

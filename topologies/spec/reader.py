@@ -19,6 +19,7 @@ from msgspec import inspect
 
 from gateway.delivery.routing.config import Routing
 from topologies.spec.expectations import parse_expectations
+from topologies.spec.fault_rules import check_faults
 from topologies.spec.limits import SPEC_BYTES_MAX
 from topologies.spec.model import ObservationKind, Spec
 from topologies.spec.options import ARCHITECTURES, VARIANTS
@@ -295,7 +296,7 @@ def _check_duration(spec: Spec) -> None:
             hint=f"use more than {first_s + spec.effective_cooldown_s:g}, or a shorter deadline_s",
         )
     for n, fault in enumerate(spec.fault):
-        if fault.at_s >= spec.duration_s:
+        if fault.at_s is not None and fault.at_s >= spec.duration_s:
             raise InputError(
                 f"{fault.at_s:g} s is after the end of the run",
                 key=f"fault[{n}].at_s",
@@ -318,6 +319,7 @@ def _check_sensors(spec: Spec) -> None:
 
 def _check_rules(spec: Spec) -> None:
     _check_sensors(spec)
+    check_faults(spec)
     parse_expectations(spec.expect)
     spec.gateway.check("gateway")
     for name, routing in spec.gateways.items():

@@ -39,6 +39,7 @@ from underlay.emulation.run.link_emulators import LinkEmulator
 from underlay.emulation.run.machine import Machine
 from underlay.emulation.run.medium import Medium, hop_counts
 from underlay.emulation.run.network_builder import addresses, build_network
+from underlay.emulation.run.trace_follower import TraceFollower
 from underlay.emulation.verify.health import CpuMonitor, WakeLagMonitor, judge
 from underlay.emulation.verify.verification import LinkVerification
 from underlay.errors import InputError, RunFailed
@@ -53,6 +54,7 @@ from underlay.trace import (
     RunStarted,
     TraceWriter,
 )
+from underlay.watching import WatchedRun
 
 FABRIC = "mininet"
 START_DELAY_S = 0.1
@@ -149,7 +151,7 @@ class Supervisor:
     def _attach_emulator(self, network: Network, routes: Routes) -> None:
         self._emulator = self._options.emulator.attach(self._plan, network, self._reactor, self._layout)
         self._findings.extend(self._emulator.limitations)
-        state = NetworkState(self._plan.network, self._plan.faults)
+        self._state = state = NetworkState(self._plan.network, self._plan.faults)
         self._medium = Medium(self._plan.network, network, self._emulator, routes, state)
         self._failures = Failures(self._plan, state, self._medium, self._machines, self)
         self._emulator_pidfds = [os.pidfd_open(pid) for pid in self._emulator.pids]
@@ -180,6 +182,9 @@ class Supervisor:
             machine.go(self._t0_s)
         for timed in self._plan.faults:
             self._failures.schedule(timed)
+        if self._plan.watcher is not None:
+            run = WatchedRun(self._state, self.t, self.at, self._failures.schedule, self.write)
+            TraceFollower(self._layout.shards, self._plan.watcher(run)).follow(run)
         self._cpu.start(self._reactor)
         self._wake_lag.start(self._reactor)
         self._send(PREPARED)
@@ -302,7 +307,7 @@ class Supervisor:
         if event.program == NODES and (is_bug or self._t0_s is None):
             self.failed(machine, "\n  ".join((sentence, *event.last_lines)))
             return
-        if event.cause != "disk-failed":
+        if event.cause not in ("disk-failed", "disk-worn-out"):
             self._findings.append(f"{machine.name}: {sentence}")
         self._notify(f"{machine.name}: {sentence}")
         self._failures.process_died(machine, event)

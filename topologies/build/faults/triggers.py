@@ -1,0 +1,75 @@
+"""The watcher of a run: connects conditions and cascades to the faults that they cause."""
+
+from __future__ import annotations
+
+from functools import partial
+from math import floor
+
+from topologies.build.experiment import Experiment
+from topologies.build.faults.cascades import LoadWatch
+from topologies.build.faults.conditions import Watch, check_condition, handlers_of
+from topologies.build.faults.schedule import Schedule, Source
+from topologies.spec.fault_rules import errors_in_table
+from topologies.spec.faults import Cascade, FaultSettings
+from underlay.trace import FaultTriggered
+from underlay.watching import Readers, WatchedRun, Watcher
+
+
+def watcher_of(experiment: Experiment) -> Watcher | None:
+    """None if no fault depends on the run. Raises InputError."""
+    if not experiment.spec.has_triggers:
+        return None
+    trial = Schedule(experiment.spec, experiment.topology, experiment.unending)
+    for key, source in trial.sources.items():
+        if isinstance(source.table, FaultSettings) and source.table.when is not None:
+            with errors_in_table(key):
+                check_condition(source.table.when, experiment)
+            trial.triggered(source, source.table.at_s or 0.0, source.watched[:1])  # Refuses too many faults.
+        elif isinstance(source.table, Cascade):
+            trial.triggered(source, 0.0, source.watched[:1])
+    return partial(_watch, experiment)
+
+
+def _watch(experiment: Experiment, run: WatchedRun) -> Readers:
+    schedule = Schedule(experiment.spec, experiment.topology, experiment.unending)
+    readers: Readers = {}
+    for source in schedule.sources.values():
+        table, devices = source.table, dict.fromkeys(source.watched)
+        fire = _Trigger(schedule, source, run).fire
+        if isinstance(table, Cascade):
+            handlers = LoadWatch(table, Watch(experiment, run, devices, 0.0, fire), source.rng).handlers()
+        elif isinstance(table, FaultSettings) and table.when is not None:
+            handlers = handlers_of(table.when, Watch(experiment, run, devices, table.at_s or 0.0, fire))
+        else:
+            continue
+        for event, handler in handlers.items():
+            readers.setdefault(event, []).append(handler)
+    return readers
+
+
+class _Trigger:
+    """Begins the faults of one table, at the next whole millisecond."""
+
+    def __init__(self, schedule: Schedule, source: Source, run: WatchedRun) -> None:
+        self._schedule = schedule
+        self._source = source
+        self._run = run
+        self._busy_until_s: dict[str | None, float] = {}
+        """A condition that stays true must not use up `times` while its fault is still in force."""
+
+    def fire(self, device: str | None, reason: str) -> None:
+        run, source, end_s = self._run, self._source, self._schedule.end_s
+        t_s = (floor(round(run.now() * 1e3, 6)) + 1) / 1e3
+        victim = device if source.inherits else None
+        if t_s >= end_s or t_s <= self._busy_until_s.get(victim, 0.0):
+            return
+        spans = self._schedule.triggered(source, t_s, [device] if device else [])
+        if not spans:
+            return
+        if isinstance(source.table, FaultSettings):
+            self._busy_until_s[victim] = spans[0].start_s + (source.table.for_s or 0.0)
+        numbers = tuple(run.state.reserve_number() for _ in spans)
+        run.write(FaultTriggered(source.key, reason, numbers))
+        for number, span in zip(numbers, spans, strict=True):
+            for timed in span.timed(number, end_s):
+                run.schedule(timed)

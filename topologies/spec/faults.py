@@ -1,0 +1,153 @@
+"""The tables of a spec that describe failures (docs/failures.md)."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Annotated, Literal
+
+import msgspec
+
+from topologies.spec.values import Factor, Globs, Kbps, PositiveSeconds, Ratio, Seconds, Table
+from underlay.fault_requests import VERBS
+
+Count = Annotated[int, msgspec.Meta(ge=1)]
+Name = Annotated[str, msgspec.Meta(min_length=1, max_length=80)]
+Age = Annotated[float, msgspec.Meta(ge=1e-3, le=1e12)]
+Shape = Annotated[float, msgspec.Meta(ge=0.1, le=10)]
+
+if TYPE_CHECKING:
+    FaultKind = str
+else:
+    FaultKind = Literal[*VERBS]
+
+
+class Site(Table, frozen=True, kw_only=True):
+    """Devices that can fail together, because they share a place or a power supply."""
+
+    name: Name
+    devices: Globs
+
+
+class FaultKeys(Table, frozen=True, kw_only=True):
+    """What a fault does, and to what."""
+
+    name: Name | None = None
+    """For `after`. It also selects the table's random numbers."""
+    kind: FaultKind
+    device: str | None = None
+    """A device or a role (`hub`, `cache`, `sink`)."""
+    devices: Globs | None = None
+    """Several devices. A link fault hits their links, and a partition cuts them off."""
+    site: Globs | None = None
+    """Names or patterns of sites. Each fails as a whole. A link fault hits the links that leave it."""
+    count: Count | None = None
+    """The seed picks this many of the devices, links or sites."""
+    between: tuple[str, str] | None = None
+    """For a link fault: two neighbours. A one-way-cut is from the first to the second."""
+    groups: tuple[tuple[str, ...], ...] | None = None
+    """For partition: devices or patterns; those in no group form one more."""
+    changes: dict[str, float] | None = None
+    """For degrade: keys of a link, such as `loss_ratio`."""
+    factor: Factor | None = None
+    """For slow-disk: how long a commit takes, as a multiple of the nominal 1 ms."""
+    commit_ms: Annotated[float, msgspec.Meta(gt=0, le=600_000)] | None = None
+    """For slow-disk, instead of `factor`: how long a commit takes."""
+    cpu_share: float | None = None
+    """For slow-device: its share of one core, from 0.001."""
+    offset_s: float | None = None
+    """For skew-clock: how far the clock is ahead."""
+    drift_ppm: float | None = None
+    """For skew-clock: how much too fast the clock runs."""
+    service: str | None = None
+    """For stop-service and start-service: `broker`, `gateway`, `name-server`, `nodes`, or a program."""
+    ratio: float | None = None
+    """For frame faults: the share of frames that are hit."""
+    delay_ms: float | None = None
+    """For reorder-frames: how late a frame is. Default: 100."""
+    for_s: PositiveSeconds | None = None
+    """How long the fault lasts. Default: to the end."""
+
+
+class Condition(Table, frozen=True, kw_only=True):
+    """What a fault waits for: one of `leader`, `have_data_ratio`, `queue_bytes`, `backlog` and `event`."""
+
+    leader: Globs | None = None
+    """One of these devices is or becomes leader or primary in the storage tier."""
+    group: str | None = None
+    """For `leader`: the replica group. Default: any."""
+    have_data_ratio: Annotated[float, msgspec.Meta(gt=0, le=1)] | None = None
+    """An observation has reached this share of the subscribers."""
+    queue_bytes: Annotated[int, msgspec.Meta(ge=0)] | None = None
+    """A device's send queue on a link was longer than this."""
+    backlog: Annotated[int, msgspec.Meta(ge=0)] | None = None
+    """More than this many observations of one device have not reached a sink."""
+    event: str | None = None
+    """The trace gets a record of this event, such as `spool-full`."""
+    nth: Count | None = None
+    """For `event`: only every n-th record counts."""
+    on: Globs | None = None
+    """The devices to watch; for `have_data_ratio`, the origins of the observations. Default: all."""
+
+
+class FaultSettings(FaultKeys, frozen=True, kw_only=True):
+    """A fault at a time, after another fault, or when a condition is met."""
+
+    at_s: Seconds | None = None
+    """When it begins. With `after` or `when`: earlier causes are ignored."""
+    after: str | None = None
+    """The name of a fault, random fault or cascade. This fault begins whenever that one begins."""
+    when: Condition | None = None
+    delay_s: Seconds | None = None
+    """For `after` and `when`: time from the cause to the fault."""
+    every_s: Annotated[float, msgspec.Meta(ge=1e-3, le=1e8)] | None = None
+    """Repeats the fault at this interval."""
+    times: Count | None = None
+    """How often it begins at most. Default: once for `when` without `every_s`, else no limit."""
+    to_s: Seconds | None = None
+    """It begins only before this time."""
+    streams: Annotated[tuple[int, ...], msgspec.Meta(min_length=1, max_length=2)] | None = None
+    """For degrade: selects the link's random numbers during and after it. `birdhouse timeline` sets it."""
+
+
+class RandomFault(FaultKeys, frozen=True, kw_only=True):
+    """Seeded failures of each device, link or site by a law. A repair makes the part as good as new."""
+
+    kind: FaultKind = "crash"
+    law: Literal["device", "disk"] | None = None
+    """Takes the law and the repair time from each device's profile, or from its storage medium."""
+    mtbf_s: Annotated[float, msgspec.Meta(gt=0)] | None = None
+    """Mean time from a repair to the next failure, without infant mortality and wear-out."""
+    shape: Shape | None = None
+    """The Weibull shape of that time. The default, 1, is the exponential law."""
+    infant_ratio: Annotated[float, msgspec.Meta(ge=1e-9, lt=1)] | None = None
+    """Infant mortality: the share of new parts that defects end within `infancy_s`."""
+    infancy_s: Age | None = None
+    wear_out_s: Age | None = None
+    """The age by which wear ends 63 % of the parts."""
+    wear_out_shape: Shape | None = None
+    """The Weibull shape of wear. Default: 3."""
+    age_s: Annotated[float, msgspec.Meta(ge=0, le=1e12)] | None = None
+    """The age of the parts at `from_s`. Default: new."""
+    speedup: Annotated[float, msgspec.Meta(ge=1, le=1e12)] | None = None
+    """Seconds of ageing in one second of the run. It does not shorten `mttr_s` or `for_s`."""
+    beta: Ratio | None = None
+    """The share of failures that have a common cause and hit a whole group at once."""
+    beta_group: Literal["all", "site"] | None = None
+    """The groups for `beta`: all targets (the default), or those of each site."""
+    mttr_s: PositiveSeconds | None = None
+    """Mean of the exponential time to repair. `for_s` gives a fixed time instead."""
+    from_s: Seconds = 0.0
+    to_s: Seconds | None = None
+
+
+class Cascade(FaultKeys, frozen=True, kw_only=True):
+    """Devices fail from their load, which is all that they send and forward."""
+
+    kind: FaultKind = "crash"
+    capacity_kbps: Kbps | None = None
+    """A device fails when its load exceeds this."""
+    tolerance_ratio: Annotated[float, msgspec.Meta(ge=0, le=1e6)] | None = None
+    """Its capacity is this much above its highest load before the first fault, or `capacity_kbps` if more."""
+    window_s: Annotated[int, msgspec.Meta(ge=1, le=3600)] = 3
+    """The load is a mean over this time."""
+    wear_bytes: Annotated[float, msgspec.Meta(ge=1, le=1e18)] | None = None
+    """A device wears out after sending this much on average (Weibull, shape 3)."""

@@ -1,0 +1,66 @@
+"""Reads the trace files of a run's processes while they grow, for the plan's watcher."""
+
+from __future__ import annotations
+
+import os
+import re
+from contextlib import suppress
+from pathlib import Path
+from time import process_time
+
+import msgspec
+
+from underlay.trace import Record
+from underlay.watching import Readers, WatchedRun
+
+POLL_S = 0.004
+_CPU_RATIO_MAX = 0.1
+"""With many devices, polls become rarer so that they take at most this share of a core."""
+
+
+class TraceFollower:
+    """Passes each new record of the wanted events to its readers, once and in order of time."""
+
+    def __init__(self, folder: Path, readers: Readers) -> None:
+        self._folder = folder
+        self._readers = readers
+        self._wanted = re.compile("|".join(f'"event":"{re.escape(event)}"' for event in readers).encode())
+        self._offsets: dict[tuple[str, int], int] = {}
+        self._held: list[Record] = []
+
+    def follow(self, run: WatchedRun) -> None:
+        """Poll now, and until the run ends."""
+        began_s = process_time()
+        self.poll(run.now())
+        pause_s = max(POLL_S, (process_time() - began_s) / _CPU_RATIO_MAX)
+        run.at(run.now() + pause_s, lambda: self.follow(run))
+
+    def poll(self, now_s: float) -> None:
+        """Records later than `now_s` wait, because their causes may be in a file that was read earlier."""
+        records = self._held
+        for name in os.listdir(self._folder):
+            with suppress(FileNotFoundError):  # It is being rotated.
+                records += map(msgspec.json.decode, filter(self._wanted.search, self._new_lines(name)))
+        self._held = []
+        for record in sorted(records, key=lambda record: record["t"]):
+            if record["t"] > now_s:
+                self._held.append(record)
+                continue
+            for read in self._readers.get(record["event"], ()):
+                read(record)
+
+    def _new_lines(self, name: str) -> list[bytes]:
+        fd = os.open(f"{self._folder}/{name}", os.O_RDONLY)
+        try:
+            status = os.fstat(fd)
+            key = (name, status.st_ino)
+            before_rotation = (name.removesuffix(".1"), status.st_ino)
+            if key != before_rotation and before_rotation in self._offsets:
+                self._offsets[key] = self._offsets.pop(before_rotation)
+            offset = self._offsets.get(key, 0)
+            data = os.pread(fd, status.st_size - offset, offset) if status.st_size > offset else b""
+        finally:
+            os.close(fd)
+        *lines, unfinished = data.split(b"\n")
+        self._offsets[key] = offset + len(data) - len(unfinished)
+        return lines
