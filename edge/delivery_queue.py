@@ -14,8 +14,8 @@ from collections.abc import Callable
 from math import inf
 from typing import Generic, TypeVar
 
-from edge.events import Discarded
-from edge.observation import Arrived, Observation
+from edge.events import Acknowledged, Discarded
+from edge.observation import Arrived, Observation, ObservationId
 from edge.sink import Busy
 from underlay.node import Context, Timer, address
 
@@ -56,15 +56,15 @@ class DeliveryQueue(Generic[Item]):
         self._load = load
         self._may_drop_surplus = may_drop_surplus
         self._queues: dict[str, _DeviceQueue[Item]] = {}
-        self._device_of: dict[str, str] = {}
-        """Source device of each pending receipt."""
+        self._id_of: dict[str, ObservationId] = {}
+        """The observation of each pending receipt."""
         self._wake_s = inf
         """When the retry timer fires."""
 
     @property
     def pending(self) -> int:
         """Number of unconfirmed observations."""
-        return len(self._device_of)
+        return len(self._id_of)
 
     def pending_from(self, device: str) -> int:
         """Number of unconfirmed observations from one source device."""
@@ -74,9 +74,9 @@ class DeliveryQueue(Generic[Item]):
     def offer(self, ctx: Context, observation: Observation, item: Item, receipt: str = "") -> None:
         """Send or queue an observation. The sink's reply carries `receipt`, by default the id."""
         device, id_ = observation.id.device, receipt or str(observation.id)
-        if id_ in self._device_of:
+        if id_ in self._id_of:
             return
-        self._device_of[id_] = device
+        self._id_of[id_] = observation.id
         queue = self._queues.setdefault(device, _DeviceQueue())
         if not queue.waiting and queue.due_s <= ctx.now and len(queue.in_flight) < IN_FLIGHT_MAX:
             queue.in_flight[id_] = item
@@ -86,19 +86,20 @@ class DeliveryQueue(Generic[Item]):
 
     def on_kept(self, ctx: Context, id_: str) -> bool:
         """Remove a confirmed observation. Returns whether it was pending."""
-        device = self._device_of.get(id_)
-        if device is None:
+        kept = self._id_of.get(id_)
+        if kept is None:
             return False
-        self._forget(device, id_)
-        self._send_waiting(ctx, device)
+        ctx.emit(Acknowledged(str(kept)))
+        self._forget(kept.device, id_)
+        self._send_waiting(ctx, kept.device)
         return True
 
     def on_busy(self, ctx: Context, busy: Busy) -> None:
         """Requeue everything in flight from that device, since the sink also rejects the later ones."""
-        device = self._device_of.get(busy.id)
-        if device is None:
+        refused = self._id_of.get(busy.id)
+        if refused is None:
             return
-        queue = self._queues[device]
+        queue = self._queues[refused.device]
         for id_ in reversed(queue.in_flight):
             queue.waiting[id_] = queue.in_flight[id_]
             queue.waiting.move_to_end(id_, last=False)
@@ -136,7 +137,7 @@ class DeliveryQueue(Generic[Item]):
         queue = self._queues[device]
         queue.in_flight.pop(id_, None)
         queue.waiting.pop(id_, None)
-        del self._device_of[id_]
+        del self._id_of[id_]
         if not queue.in_flight and not queue.waiting:
             del self._queues[device]
 

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
+from edge.observation import Observation
 from underlay.trace import Event
 
 
@@ -14,6 +17,8 @@ class Generated(Event, frozen=True, tag="generated"):
     size_bytes: int
     """Size of the encoded observation."""
     t_event: float
+    digest: str = ""
+    """The fingerprint, in hexadecimal."""
 
 
 class Delivered(Event, frozen=True, tag="delivered"):
@@ -28,6 +33,44 @@ class Stored(Event, frozen=True, tag="stored"):
     """The sink has stored an observation durably."""
 
     id: str
+
+
+class Acknowledged(Event, frozen=True, tag="acknowledged"):
+    """A sink or gateway told the dissemination that it may forget an observation."""
+
+    id: str
+
+
+class Copy(NamedTuple):
+    """An observation that an audit has read."""
+
+    key: str
+    id: str
+    digest: str
+
+    @staticmethod
+    def of(key: bytes, observation: Observation) -> Copy:
+        return Copy(
+            key.decode(errors="backslashreplace"), str(observation.id), observation.fingerprint().hex()
+        )
+
+
+class AuditBegan(Event, frozen=True, tag="audit-began"):
+    """A sink or gateway began to list its storage. `spooled` still waits on a gateway's disk."""
+
+    spooled: tuple[Copy, ...] = ()
+
+
+class AuditEnded(Event, frozen=True, tag="audit-ended"):
+    """Everything that the listing found in storage."""
+
+    stored: tuple[Copy, ...]
+
+
+class Audited(Event, frozen=True, tag="audited"):
+    """What was found at a key that was written after `AuditBegan`."""
+
+    stored: tuple[Copy, ...]
 
 
 class FoundStored(Event, frozen=True, tag="found-stored"):

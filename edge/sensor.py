@@ -85,8 +85,8 @@ class Sensors(Node):
             t_gen=ctx.now,
             payload=sample.payload,
         )
-        size_bytes = len(observation.encode())
-        ctx.emit(Generated(str(observation.id), sensor.kind, size_bytes, observation.t_event))
+        size_bytes, digest = len(observation.encode()), observation.fingerprint().hex()
+        ctx.emit(Generated(str(observation.id), sensor.kind, size_bytes, observation.t_event, digest))
         for node in self._deliver_to:
             ctx.send(f"{ctx.device}/{node}", Observed(observation))
         self._schedule(ctx, i, k + 1)

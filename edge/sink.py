@@ -6,10 +6,10 @@ a storage tier, the gateway replaces the sink and uses the same messages.
 
 from __future__ import annotations
 
-from edge.events import FoundStored, Stored
+from edge.events import AuditBegan, Audited, AuditEnded, Copy, FoundStored, Stored
 from edge.observation import Observation, Observed
 from underlay.messages import Message, Protocol
-from underlay.node import Address, Context, Node
+from underlay.node import Address, Context, Node, Timer
 
 SAMPLE_BYTES_MAX = 1024
 """Maximum length of `Unreadable.sample`."""
@@ -53,12 +53,21 @@ class _Durable(Message, frozen=True, array_like=True, tag=3):
     reply_to: Address
     first: bool
     receipt: str
+    key: bytes
 
 
 class Sink(Node):
-    """Stores each observation once, under `Observation.key()`. Duplicates change nothing."""
+    """Stores each observation once, under `Observation.key()`. Duplicates change nothing.
+
+    At `read_back_at_s` on its clock, it traces everything that it holds, and then each further write.
+    """
 
     protocol = Protocol("sink")
+    _read_back_at_s: float | None = None
+    _audited = False
+
+    def __init__(self, read_back_at_s: float | None = None) -> None:
+        self._read_back_at_s = read_back_at_s
 
     def on_start(self, ctx: Context) -> None:
         """Trace what the disk holds. A damaged disk raises `Damaged`, and the sink stays down."""
@@ -68,6 +77,13 @@ class Sink(Node):
             sequences.setdefault(id_.device, []).append(id_.sequence)
         for source, numbers in sequences.items():
             ctx.emit(FoundStored(source, _ranges(numbers)))
+        if self._read_back_at_s is not None:
+            ctx.set_timer("read-back", max(0.0, self._read_back_at_s - ctx.now))
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        self._audited = True
+        ctx.emit(AuditBegan())
+        ctx.emit(AuditEnded(tuple(Copy.of(key, Observation.decode(data)) for key, data in ctx.store.scan())))
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
@@ -81,10 +97,12 @@ class Sink(Node):
                 if first:
                     ctx.store.put(key, observation.encode())
                 # Duplicates wait too, because the original may not be durable yet.
-                ctx.when_durable(_Durable(str(observation.id), sender, first, message.receipt))
-            case _Durable(id, reply_to, first, receipt):
+                ctx.when_durable(_Durable(str(observation.id), sender, first, message.receipt, key))
+            case _Durable(id, reply_to, first, receipt, key):
                 if first:
                     ctx.emit(Stored(id))
+                if self._audited and (data := ctx.store.get(key)):
+                    ctx.emit(Audited((Copy.of(key, Observation.decode(data)),)))
                 ctx.send(reply_to, Kept(receipt))
             case Unreadable(id=id) if id:
                 ctx.send(sender, Kept(id))  # the sender has traced it, and a sink has no dead letters

@@ -6,11 +6,36 @@ from underlay.trace import Event
 
 
 class ReadBack(Event, frozen=True, tag="read-back"):
-    """The audit has read back every acknowledged write."""
+    """The audit has read back the writes since the gateway's last start. `AuditEnded` covers all."""
 
     checked: int
     missing: tuple[str, ...]
     """Ids of the observations that were absent or altered."""
+
+
+class Spooled(Event, frozen=True, tag="spooled"):
+    """An observation entered the spool for the storage tier. Only audited gateways emit this."""
+
+    id: str
+
+
+class StoreCalled(Event, frozen=True, tag="store-called"):
+    """A gateway sent `GET`, `SET`, `SETNX`, `MSETNX` or `DEL` to the storage tier."""
+
+    number: int
+    """Counts from 1 after each start."""
+    command: str
+    keys: tuple[str, ...]
+    digests: tuple[str, ...]
+    """The fingerprints of the values to write."""
+
+
+class StoreReturned(Event, frozen=True, tag="store-returned"):
+    """The outcome of a `StoreCalled`. There is no such record if it is unknown."""
+
+    number: int
+    value: str | int | None
+    failure: str
 
 
 class SpoolFull(Event, frozen=True, tag="spool-full"):

@@ -15,7 +15,7 @@ import msgspec
 from edge.events import Stored
 from edge.observation import Arrived, Observation, Observed
 from edge.sink import Busy, Kept, Unreadable
-from gateway.audit import Audit
+from gateway.audit import AUDIT, Audit
 from gateway.backoff import Backoff
 from gateway.dead_letters import DeadLetterTable, truncated
 from gateway.delivery.destinations.dispatch import LANES, Destinations, bounds_of, paced
@@ -30,7 +30,14 @@ from gateway.delivery.routing.targets import type_of
 from gateway.delivery.spool import END, PREFIX, Bounds, Refusal, Spool
 from gateway.delivery.writer import Write, Writer
 from gateway.duplicates import Duplicates
-from gateway.events import DeadLettered, DestinationWritten, DroppedOldest, RoutedElsewhere, SpoolFull
+from gateway.events import (
+    DeadLettered,
+    DestinationWritten,
+    DroppedOldest,
+    RoutedElsewhere,
+    Spooled,
+    SpoolFull,
+)
 from gateway.messages import (
     NODE,
     Ask,
@@ -54,7 +61,6 @@ from kv.messages import CLIENT_MESSAGES
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 
-_READ_BACK: Timer = "read-back"
 _REUSED = "this sequence number was used before: the device restarted, or two devices share its name"
 
 
@@ -119,13 +125,12 @@ class Gateway(Node):
         )
         self._parts = PartAssembler()
         self._backoff = Backoff()
-        self._stored: dict[bytes, tuple[str, bytes]] = {}
-        """For the audit: the id and fingerprint of each acknowledged write, by key."""
+        self._audit = Audit(self._client, self._config.read_back_at_s)
         self._sweeper = Sweeper(
             self._config.retention,
             self._client,
             self._writers[STORE].spool,
-            lambda key: self._stored.pop(key, None),
+            self._audit.on_expired,
         )
 
     def on_start(self, ctx: Context) -> None:
@@ -137,9 +142,7 @@ class Gateway(Node):
         self._sweeper.on_start(ctx)
         self._destinations.on_start(ctx)
         self._pump(ctx)
-        at_s = self._config.read_back_at_s
-        if at_s is not None and ctx.now < at_s:
-            ctx.set_timer(_READ_BACK, at_s - ctx.now)
+        self._audit.on_start(ctx)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
@@ -168,8 +171,8 @@ class Gateway(Node):
                     self._client.on_message(ctx, sender, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
-        if timer == _READ_BACK:
-            Audit(self._client, self._stored, LANES).pump(ctx)
+        if timer == AUDIT:
+            self._audit.on_timer(ctx)
         elif timer == SWEEP:
             self._sweeper.sweep(ctx)
         elif timer in self._paces:
@@ -291,6 +294,8 @@ class Gateway(Node):
         self, ctx: Context, route: Route, observation: Observation, data: bytes, hops: int = 0
     ) -> None:
         spool = self._writers[route.to].spool
+        if route.to == STORE and self._config.read_back_at_s is not None:
+            ctx.emit(Spooled(str(observation.id)))
         for entry in spool.add(ctx.store, observation, data, ctx.now, route.name, hops):
             self._counters.of(entry.route).dropped += 1
             ctx.emit(DroppedOldest(entry.id, entry.route, route.to))
@@ -345,8 +350,7 @@ class Gateway(Node):
             self._sweeper.stored(ctx, placement.key, data)
         if placement.key != entry.key:
             self._registry.moved(Observation.decode(data), placement.key)
-        if self._config.read_back_at_s is not None:
-            self._stored[placement.key] = entry.id, entry.fingerprint
+        self._audit.on_stored(ctx, placement.key, entry)
         ctx.emit(Stored(entry.id))
 
     def _adopt_orphans(self, ctx: Context) -> None:

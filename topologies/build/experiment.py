@@ -18,6 +18,7 @@ from edge.sensor import SensorConfig, Sensors
 from edge.sink import Sink
 from gateway.delivery.destinations.dispatch import bindings as destination_bindings
 from gateway.delivery.routing.config import Routing
+from gateway.history import RecordingClient
 from gateway.ingest.share import NODE as SHARE
 from gateway.mapreduce.in_network import NAME as COMBINE
 from gateway.mapreduce.in_network import PORT as COMBINE_PORT
@@ -47,7 +48,7 @@ PORTS = {name: FIRST_PORT + n for n, name in enumerate((SENSORS, SINK, TRAFFIC, 
 """The port of each node. The storage tier assigns its own (`kv.tiers`)."""
 SHARDS_PER_GATEWAY = 2
 READ_BACK_S = 2.0
-"""How long before the end of a run the gateway reads back all acknowledged writes."""
+"""How long before the end of a run sinks and gateways read back what is stored."""
 
 
 class Experiment(msgspec.Struct, frozen=True, dict=True):
@@ -225,14 +226,14 @@ def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
         also = (COMBINE,) if device in combining else ()
         add(device, SENSORS, Sensors, sensors, experiment.architecture, *also)
     if experiment.tier is None:
-        add(topology.sink, SINK, Sink)
+        add(topology.sink, SINK, Sink, _read_back_at_s(experiment, topology.sink))
     else:
-        connect = partial(client_of, experiment.tier)
-        audit_s = None if experiment.unending else experiment.spec.duration_s - READ_BACK_S
+        connect = partial(client_of if experiment.unending else _recording_client_of, experiment.tier)
         for device, routing in experiment.gateways.items():
             config = GatewayConfig(routing=routing, retention=retention_of(spec, experiment.gateways, device))
             if device in topology.sinks:
                 peers = tuple(sink for sink in topology.sinks if sink != device)
+                audit_s = _read_back_at_s(experiment, device)
                 config = msgspec.structs.replace(config, peers=peers, read_back_at_s=audit_s)
             add(device, GATEWAY, Gateway, connect, config)
     flows = _flows(experiment)
@@ -247,6 +248,16 @@ def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
         name: DevicePlan(tuple(nodes[name]), bindings.get(name, ()), programs.get(name, ()))
         for name in topology.roles
     }
+
+
+def _read_back_at_s(experiment: Experiment, device: str) -> float | None:
+    """On the device's own clock."""
+    clock = experiment.topology.network.device(device).clock
+    return None if experiment.unending else clock.read(experiment.spec.duration_s - READ_BACK_S)
+
+
+def _recording_client_of(storage: Tier, lanes: int) -> Client[Context]:
+    return RecordingClient(storage.directory(), lanes=lanes)
 
 
 def _flows(experiment: Experiment) -> list[Flow]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from math import inf, isinf
+from statistics import fmean
 from typing import Any, Literal, NamedTuple
 
 from topologies.metrics.failed_machines import abridged_list
@@ -21,10 +22,12 @@ class Spread(NamedTuple):
     """One metric over the runs of one architecture. `inf` is the time of an event that never happened."""
 
     values: tuple[float, ...]
+    weights: tuple[float, ...] = ()
+    """Sampling weights. Empty if all runs count alike."""
 
     @property
     def mean(self) -> float:
-        return sum(self.values) / len(self.values)
+        return fmean(self.values, self.weights) if self.weights else sum(self.values) / len(self.values)
 
     @property
     def low(self) -> float:
@@ -108,6 +111,8 @@ def describe_outage(outage: Outage) -> str:
     """
     subject = outage.subject
     match outage.kind:
+        case "crash" if outage.detail:
+            return f"the battery of {with_article(subject)} was empty"
         case "crash":
             return f"{with_article(subject)} was down"
         case "pause":
@@ -122,6 +127,18 @@ def describe_outage(outage: Outage) -> str:
             return f"the disk of {with_article(subject)} was failing"
         case "partition":
             return f"the network was split ({_groups(subject)})"
+        case "slow-device":
+            return f"{with_article(subject)} was slow"
+        case "skew-clock":
+            return f"the clock of {with_article(subject)} was wrong"
+        case "stop-service":
+            return f"the {outage.detail} service on {with_article(subject)} was down"
+        case "duplicate-frames":
+            return f"the link {subject} duplicated frames"
+        case "reorder-frames":
+            return f"the link {subject} reordered frames"
+        case "corrupt-frames":
+            return f"the link {subject} corrupted frames"
         case "process-ended":
             return f"a process on {with_article(subject)} was dead"
     return f"the link {subject} was degraded"
@@ -244,7 +261,7 @@ def _survival_lines(curves: Sequence[SurvivalCurve], k: int, groups: Iterable[st
     for curve in curves:
         for point in curve.points:
             if point.k == k:
-                ratios[curve.architecture] = Spread(point.ratios)
+                ratios[curve.architecture] = Spread(point.ratios, point.weights)
                 reachable[curve.architecture] = Spread((point.reachable_ratio,))
     part = "Delivery among survivors"
     if not k:
@@ -422,6 +439,6 @@ def _shared(found: Sequence[Sequence[Outage]]) -> list[Outage]:
     ]
 
 
-def _identity(outage: Outage) -> tuple[str, str, int]:
+def _identity(outage: Outage) -> tuple[str, str, str, int]:
     """The start is rounded because the emulation applies faults some milliseconds late."""
-    return outage.kind, outage.subject, round(outage.start_s)
+    return outage.kind, outage.subject, outage.detail, round(outage.start_s)

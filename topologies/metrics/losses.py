@@ -33,28 +33,41 @@ def lost_observations(trace: TraceData) -> dict[str, float] | None:
     manifest = trace.manifest
     lost = dict.fromkeys(trace.missing or (), manifest.duration_s)
     lost |= {id_: t_s for id_, t_s in trace.evicted.items() if id_ not in trace.stored}
-    wipes = _wipes(trace)
+    wiped = wipes(trace)
     if manifest.storage == "sink":
         on_disk = {id_: (manifest.sink, t_s) for id_, t_s in trace.last_stored.items()}
     else:  # a gateway's disk holds only what the tier has not acknowledged yet
         on_disk = {id_: where for id_, where in trace.last_arrival.items() if id_ not in trace.stored}
     for id_, (device, since_s) in on_disk.items():
-        wiped_s = min((t_s for t_s in wipes.get(device, ()) if t_s > since_s), default=inf)
+        wiped_s = min((t_s for t_s in wiped.get(device, ()) if t_s > since_s), default=inf)
         if wiped_s < inf and id_ not in trace.elsewhere and id_ not in trace.dead_letters:
             lost.setdefault(id_, wiped_s)
-    looked = trace.missing is not None or (manifest.storage == "sink" and manifest.sink in wipes)
+    for id_ in filter(trace.custody.was_searched, unaccounted(trace)):
+        lost.setdefault(id_, manifest.duration_s)
+    looked = trace.missing is not None or (manifest.storage == "sink" and manifest.sink in wiped)
     return lost if lost or looked else None
 
 
-def _wipes(trace: TraceData) -> dict[str, list[float]]:
+def unaccounted(trace: TraceData) -> list[str]:
+    """Acknowledged observations that were bound for storage, and that no audit found."""
+    custody = trace.custody
+    return [
+        id_
+        for id_ in custody.not_found
+        if id_ in trace.stored
+        or (id_ not in trace.rejected and (id_ in custody.spooled or id_ not in trace.elsewhere))
+    ]
+
+
+def wipes(trace: TraceData) -> dict[str, list[float]]:
     """For each device, the times at which everything on its disk became unreadable.
 
     Both faults take effect at the next start. If the device never restarts, data written before the fault
     counts as lost. A start that reads a corrupted disk without an error loses nothing.
     """
-    wipes: dict[str, list[float]] = {}
+    wiped: dict[str, list[float]] = {}
     for loss in disk_losses(trace):
-        times = wipes.setdefault(loss.device, [])
+        times = wiped.setdefault(loss.device, [])
         start_s = trace.next_start_s(loss.device, loss.at_s)
         if start_s == inf:
             times.append(loss.at_s)
@@ -62,5 +75,5 @@ def _wipes(trace: TraceData) -> dict[str, list[float]]:
             times.append(start_s)
     for death in trace.deaths:
         if death.cause == "disk-damaged":
-            wipes.setdefault(death.device, []).append(death.t_s)
-    return wipes
+            wiped.setdefault(death.device, []).append(death.t_s)
+    return wiped

@@ -31,20 +31,21 @@ RECOVERED_WINDOWS = 3
 SERIES_WINDOWS_MAX = 240
 SIMULTANEOUS_S = 0.25
 """Failures that begin within this time are one event: the emulation applies them one after another."""
+_GRADUAL = verbs.Degrade, verbs.SlowDisk, verbs.SlowDevice, verbs.SkewClock, verbs.FrameFault
 
 
 class Outage(msgspec.Struct, frozen=True):
     """The interval during which a fault was in effect."""
 
     kind: str
-    """`crash`, `pause`, `link-down`, `one-way-cut`, `partition`, `degrade`, `slow-disk`, `fail-disk` or
-    `process-ended`.
-    """
+    """The verb of a lasting fault, or `process-ended`. Every loss of power is a `crash`."""
     subject: str
     """A device, `a – b`, `a → b`, or the groups of a partition."""
     start_s: float
     end_s: float | None
     """None if the outage lasted to the end of the run."""
+    detail: str = ""
+    """The service of a `stop-service`, or `empty-battery` for a `crash` with that cause."""
 
     def until(self, end_s: float) -> float:
         """Return the end time, capped at `end_s`."""
@@ -117,7 +118,7 @@ def outages(
     """Replay faults and deaths of processes, in order of time, on the state that both fabrics use.
 
     Overlapping faults of one kind and subject are one outage, which lasts until the last of them ends.
-    Degraded links and slow disks differ in degree, so each of those is an outage of its own.
+    Faults that differ in degree, such as slow disks, are each an outage of their own.
     With `network`, a partition also ends when `link-up` has restored all the links that it cut.
     """
     state, tracker = NetworkState(network), _OutageTracker()
@@ -137,8 +138,11 @@ def outages(
         for program in dead.pop(device, ()) if isinstance(fault, verbs.Crash) else change.revived:
             tracker.release((device, program), t_s)
         if change.number is not None:
-            own = change.number if isinstance(fault, verbs.Degrade | verbs.SlowDisk) else 0
-            tracker.hold(change.number, (str(fault.__struct_config__.tag), _subject(fault), own), t_s)
+            tag = str(fault.__struct_config__.tag)
+            kind = "crash" if isinstance(fault, verbs.Crash) else tag
+            service = fault.service if isinstance(fault, verbs.StopService) else ""
+            own = change.number if isinstance(fault, _GRADUAL) else service or 0
+            tracker.hold(change.number, (kind, _subject(fault), own), t_s, service if kind == tag else tag)
     return tuple(sorted(tracker.outages(), key=lambda o: (o.start_s, o.until(inf), o.subject, o.kind)))
 
 
@@ -310,7 +314,7 @@ def _starts(start_s: float, end_s: float, step_s: float) -> list[float]:
 
 def _subject(fault: AnyFault) -> str:
     match fault:
-        case verbs.LinkDown(a, b) | verbs.Degrade(a, b):
+        case verbs.LinkDown(a, b) | verbs.Degrade(a, b) | verbs.FrameFault(a, b):
             return " – ".join(sorted((a, b)))
         case verbs.OneWayCut(source, target):
             return f"{source} → {target}"
@@ -319,8 +323,8 @@ def _subject(fault: AnyFault) -> str:
     return getattr(fault, "device", "")
 
 
-_Key = tuple[str, str, int]
-"""Kind, subject, and a number that keeps outages apart that must not be merged."""
+_Key = tuple[str, str, int | str]
+"""Kind, subject, and a number or service that keeps outages apart that must not be merged."""
 
 
 class _OutageTracker:
@@ -328,25 +332,25 @@ class _OutageTracker:
 
     def __init__(self) -> None:
         self._key_of: dict[Hashable, _Key] = {}
-        self._open: dict[_Key, tuple[float, set[Hashable]]] = {}
+        self._open: dict[_Key, tuple[Outage, set[Hashable]]] = {}
         self._closed: list[Outage] = []
 
-    def hold(self, holder: Hashable, key: _Key, t_s: float) -> None:
+    def hold(self, holder: Hashable, key: _Key, t_s: float, detail: str = "") -> None:
         self._key_of[holder] = key
-        self._open.setdefault(key, (t_s, set()))[1].add(holder)
+        self._open.setdefault(key, (Outage(key[0], key[1], t_s, None, detail), set()))[1].add(holder)
 
     def release(self, holder: Hashable, t_s: float) -> None:
         key = self._key_of.pop(holder, None)
         if key is None:
             return
-        start_s, holders = self._open[key]
+        outage, holders = self._open[key]
         holders.remove(holder)
         if not holders:
             del self._open[key]
-            self._closed.append(Outage(key[0], key[1], start_s, t_s))
+            self._closed.append(msgspec.structs.replace(outage, end_s=t_s))
 
     def is_open(self, kind: str, subject: str) -> bool:
         return (kind, subject, 0) in self._open
 
     def outages(self) -> list[Outage]:
-        return self._closed + [Outage(key[0], key[1], t_s, None) for key, (t_s, _) in self._open.items()]
+        return self._closed + [outage for outage, _ in self._open.values()]

@@ -18,6 +18,7 @@ import numpy as np
 from topologies.manifest import Manifest, Validity
 from topologies.metrics.age import Age, age, age_curves
 from topologies.metrics.caching import CacheUse, cache_use
+from topologies.metrics.checks.judge import expectations, judge
 from topologies.metrics.convergence import Convergence, convergence
 from topologies.metrics.delivery import Delivery, Pairs, delivery
 from topologies.metrics.energy import EnergyUse, energy_use
@@ -42,7 +43,7 @@ from underlay.link import LinkSpec
 from underlay.network import Device, Link, Network
 
 SCHEMA_VERSION = 3
-REVISION = 1
+REVISION = 2
 """Raised when a figure is added or corrected, so that stored summaries are computed again."""
 
 
@@ -184,6 +185,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
             "survivors_reachable_ratio": self.survivors.reachable_ratio,
             "tier_held": self.tier.held,
             "dead_letters": sum(self.dead_letters.values()),
+            "weight": self.survivors.weight,
+            **self.verdict.row,
         }
 
 
@@ -236,7 +239,7 @@ def summary_of(trace: TraceData) -> Summary:
     curves = age_curves(trace)
     found = outages(trace.timeline, _graph(trace))
     behind = storage_outages(found, manifest)
-    return Summary(
+    summary = Summary(
         revision=REVISION,
         run=_run(manifest),
         delivery=delivery(pairs),
@@ -265,7 +268,9 @@ def summary_of(trace: TraceData) -> Summary:
         ),
         disk_losses=disk_losses(trace),
         dead_letters=dict(sorted(Counter(trace.dead_letters.values()).items())),
+        verdict=judge(trace, pairs, to_sink, found),
     )
+    return msgspec.structs.replace(summary, expectations=expectations(manifest.expect, summary.row))
 
 
 def _graph(trace: TraceData) -> Network | None:

@@ -79,22 +79,12 @@ def storage_outages(found: Iterable[Outage], manifest: Manifest) -> tuple[Outage
 def tier(trace: TraceData, found: Sequence[Outage] = ()) -> Tier:
     """Compute the storage metrics. `found` holds the storage tier's outages."""
     manifest = trace.manifest
-    given = {
-        id_: arrivals[manifest.sink]
-        for id_, arrivals in trace.arrived.items()
-        if manifest.sink in arrivals and id_ not in trace.elsewhere
-    }
+    given = _given(trace)
     waits = {id_: trace.stored.get(id_, inf) - t_s for id_, t_s in given.items()}
     in_order = sorted(waits.values())
     lost = lost_observations(trace)
     lost_s = lost or {}
-
-    def waited_until_s(id_: str) -> float:
-        """A wait also ends when the observation is lost or the sink restarts without it."""
-        forgotten_s = trace.next_start_s(manifest.sink, given[id_]) if manifest.storage == "sink" else inf
-        return min(trace.stored.get(id_, inf), lost_s.get(id_, inf), forgotten_s, manifest.duration_s)
-
-    periods = _union([(t_s + UNAVAILABLE_AFTER_S, waited_until_s(id_)) for id_, t_s in given.items()])
+    periods = unavailable_periods(trace)
     return Tier(
         kind=manifest.storage,
         given=len(given),
@@ -118,6 +108,27 @@ def tier(trace: TraceData, found: Sequence[Outage] = ()) -> Tier:
     )
 
 
+def unavailable_periods(trace: TraceData) -> list[tuple[float, float]]:
+    """The periods in which an observation had waited for storage longer than `UNAVAILABLE_AFTER_S`."""
+    manifest, given, lost_s = trace.manifest, _given(trace), lost_observations(trace) or {}
+
+    def waited_until_s(id_: str) -> float:
+        """A wait also ends when the observation is lost or the sink restarts without it."""
+        forgotten_s = trace.next_start_s(manifest.sink, given[id_]) if manifest.storage == "sink" else inf
+        return min(trace.stored.get(id_, inf), lost_s.get(id_, inf), forgotten_s, manifest.duration_s)
+
+    return union([(t_s + UNAVAILABLE_AFTER_S, waited_until_s(id_)) for id_, t_s in given.items()])
+
+
+def _given(trace: TraceData) -> dict[str, float]:
+    manifest = trace.manifest
+    return {
+        id_: arrivals[manifest.sink]
+        for id_, arrivals in trace.arrived.items()
+        if manifest.sink in arrivals and id_ not in trace.elsewhere
+    }
+
+
 def _effect(
     outage: Outage, end_s: float, waits: list[tuple[float, float]], periods: list[tuple[float, float]]
 ) -> TierEffect:
@@ -134,10 +145,10 @@ def _effect(
     )
 
 
-def _union(intervals: list[tuple[float, float]]) -> list[tuple[float, float]]:
+def union(intervals: list[tuple[float, float]]) -> list[tuple[float, float]]:
     """Return the sorted union of (start, end) intervals, ignoring empty ones.
 
-    >>> _union([(1.0, 3.0), (2.0, 4.0), (6.0, 5.0), (7.0, 8.0)])
+    >>> union([(1.0, 3.0), (2.0, 4.0), (6.0, 5.0), (7.0, 8.0)])
     [(1.0, 4.0), (7.0, 8.0)]
     """
     periods: list[tuple[float, float]] = []

@@ -6,6 +6,7 @@ Traffic before the first counted observation is recorded separately as set-up.
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left
 from collections import Counter, defaultdict
 from collections.abc import Callable
@@ -19,10 +20,17 @@ from gateway.delivery.routing.routes import STORE
 from gateway.ingest.share import NODE as SHARE
 from gateway.messages import NODE as GATEWAY
 from topologies.manifest import Manifest
+from topologies.metrics.custody import Custody
+from topologies.metrics.utilisation import BusyTimes
 from underlay.faults import AnyFault
 from underlay.trace import Record, read_trace
 
-_CAUSES = {"killed": "by a signal", "disk-failed": "on a failed disk", "disk-damaged": "on a damaged disk"}
+_CAUSES = {
+    "killed": "by a signal",
+    "disk-failed": "on a failed disk",
+    "disk-damaged": "on a damaged disk",
+    "disk-worn-out": "on a worn-out disk",
+}
 
 
 class GeneratedObservation(NamedTuple):
@@ -117,6 +125,15 @@ class TraceData:
         self.dead_letters: dict[str, str] = {}
         """The reason, by id."""
         self.answers: list[CacheResponse] = []
+        self.overdue: list[Record] = []
+        """The records of the answers that were older than their Max-Age."""
+        self.rejected: set[str] = set()
+        """The dead letters of all gateways, even if another destination took them."""
+        self.custody = Custody(manifest.duration_s)
+        self.groups: defaultdict[str, set[str]] = defaultdict(set)
+        """The hosts of each replica group that holds data."""
+        self.busy_links = BusyTimes(manifest.warmup_s, manifest.stop_s)
+        self.busy_devices = BusyTimes(manifest.warmup_s, manifest.stop_s)
         self.origin_requests = 0
         self.timeline: list[AppliedFault | ProcessExit] = []
         self.warnings: list[str] = []
@@ -158,6 +175,8 @@ class TraceData:
             "slow-handler": trace._slow_handler,
             "process-ended": trace._process_ended,
             "run-ended": trace._run_ended,
+            "device-usage": trace._device_usage,
+            **trace.custody.handlers(),
         }
         find = handlers.get
         for record in read_trace(folder / "trace.jsonl"):
@@ -190,6 +209,7 @@ class TraceData:
     def _generated(self, record: Record) -> None:
         made = GeneratedObservation(record["t"], record["device"], record["kind"], record["size_bytes"])
         self.made[record["id"]] = made
+        self.custody.on_generated(record)
         self._began = self._began or self.counts(made)
 
     def _delivered(self, record: Record) -> None:
@@ -203,15 +223,17 @@ class TraceData:
             self.hops[id_] = hops
 
     def _stored(self, record: Record) -> None:
+        self.custody.on_stored(record)
         self.stored.setdefault(record["id"], record["t"])
         self.last_stored[record["id"]] = record["t"]
 
     def _found_stored(self, record: Record) -> None:
         for first, last in record["sequences"]:
             for sequence in range(first, last + 1):
-                self._stored({"id": f"{record['source']}:{sequence}", "t": record["t"]})
+                self._stored({**record, "id": f"{record['source']}:{sequence}"})
 
     def _dead_lettered(self, record: Record) -> None:
+        self.rejected.add(record["id"])
         if record["device"] in self._sinks:
             self.dead_letters.setdefault(record["id"], record["reason"])
 
@@ -232,6 +254,11 @@ class TraceData:
 
     def _node_started(self, record: Record) -> None:
         self._starts_s[record["device"]].append(record["t"])
+        node = record.get("node", "")
+        if node == GATEWAY:
+            self.custody.on_gateway_started(record["device"])
+        elif record["device"] in self._tier and re.fullmatch(r"g\d+", node):
+            self.groups[node].add(record["device"])
 
     def _routed_elsewhere(self, record: Record) -> None:
         self.elsewhere[record["id"]] = None
@@ -253,6 +280,11 @@ class TraceData:
         usage.lost += record["lost"]
         usage.queue_dropped += record["queue_dropped"]
         usage.cut += record["cut"]
+        name = record["link"] if record["target"] == "*" else f"{record['source']} → {record['target']}"
+        self.busy_links.add(name, record["t"], record["airtime_s"])
+
+    def _device_usage(self, record: Record) -> None:
+        self.busy_devices.add(record["device"], record["t"], record.get("busy_s", 0.0))
 
     def _messages_sent(self, record: Record) -> None:
         if not self._began or record["device"] in self._tier or record.get("node") in (GATEWAY, SHARE):
@@ -268,6 +300,8 @@ class TraceData:
     def _served(self, record: Record) -> None:
         if self._began:
             self.answers.append(CacheResponse(record["outcome"], record["age_s"], record["max_age_s"]))
+            if record["age_s"] > record["max_age_s"] and record["outcome"] != "error":
+                self.overdue.append(record)
 
     def _origin_served(self, record: Record) -> None:
         self.origin_requests += self._began

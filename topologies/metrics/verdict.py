@@ -1,4 +1,4 @@
-"""The verdict on a run, as data. `topologies.metrics.checks` computes it; docs/verdicts.md defines it."""
+"""The verdict on a run, as data. `topologies.metrics.checks` computes it; docs/results.md defines it."""
 
 from __future__ import annotations
 
@@ -75,6 +75,19 @@ class RunVerdict(msgspec.Struct, frozen=True):
         """Whether every promise was checked and none was broken, however poor the service was."""
         return bool(self.checks) and not any(name in PROMISES for name in self.named("broken", "unknown"))
 
+    @property
+    def row(self) -> dict[str, float | str | None]:
+        """The verdict's columns of `summary.csv`."""
+        link, device, silence = self.busiest_link, self.busiest_device, self.checks.get("unavailable")
+        lasted_s = [round(each.end_s - each.start_s, 6) for each in silence.evidence] if silence else []
+        return {
+            "verdict": self.state,
+            **{name: self.checks[name].count if name in self.checks else None for name in PROMISES},
+            "unavailable_max_s": max(lasted_s, default=0.0) if silence else None,
+            "link_utilisation_max": link.utilisation if link else None,
+            "device_utilisation_max": device.utilisation if device else None,
+        }
+
 
 class Expectation(msgspec.Struct, frozen=True):
     """One key of a spec's `[expect]`, compared with a run."""
@@ -85,5 +98,6 @@ class Expectation(msgspec.Struct, frozen=True):
     met: bool
 
     def __str__(self) -> str:
-        got = "it could not be computed" if self.actual is None else f"got {self.actual}"
+        actual = round(self.actual, 6) if isinstance(self.actual, float) else self.actual
+        got = "but it could not be computed" if actual is None else f"got {actual}"
         return f"expected {self.figure} {self.expected}, {got}"

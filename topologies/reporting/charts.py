@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from statistics import fmean
 from typing import TYPE_CHECKING
 
 import numpy as np
@@ -111,13 +112,15 @@ def tradeoff(summaries: Sequence[Summary], palette: Palette, *, against: str) ->
     means = {}
     for name, runs in architectures(summaries).items():
         points = [
-            (x, y) for run in runs if (x := _messages(run)) is not None and (y := value(run)) is not None
+            (x, y, run.survivors.weight)
+            for run in runs
+            if (x := _messages(run)) is not None and (y := value(run)) is not None
         ]
         if points:
-            xs, ys = zip(*points, strict=True)
+            xs, ys, weights = zip(*points, strict=True)
             if len(points) > 1:
                 axes.plot(xs, ys, "o", color=palette[name], alpha=0.35, markersize=5, markeredgewidth=0)
-            means[name] = sum(xs) / len(xs), sum(ys) / len(ys)
+            means[name] = fmean(xs, weights), fmean(ys, weights)
             highest = max(highest, *xs)
     top = max([y for _, y in means.values()], default=1.0) * 1.25 if against == "latency" else 1.08
     axes.set_xlim(0, highest * 1.25 or 1)

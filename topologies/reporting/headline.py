@@ -115,7 +115,7 @@ def _survivors_headline(summaries: Sequence[Summary]) -> str:
     if not curves:
         return "No surviving machine observed anything."
     most = max(point.k for curve in curves for point in curve.points)
-    ranked = [(c.architecture, Spread(p.ratios)) for c in curves for p in c.points if p.k == most]
+    ranked = [(c.architecture, Spread(p.ratios, p.weights)) for c in curves for p in c.points if p.k == most]
     ranked.sort(key=lambda item: -item[1].mean)
     machines = "one machine" if most == 1 else f"{most} machines"
     deadline = seconds(summaries[0].run.deadline_s)

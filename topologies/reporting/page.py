@@ -40,6 +40,7 @@ from topologies.reporting.headline import opening_text
 from topologies.reporting.jobs import Jobs, job_sections
 from topologies.reporting.palette import Palette
 from topologies.reporting.survival_chart import survival
+from topologies.reporting.verdicts import CHECK_TITLES, tally, worst_runs
 from topologies.reporting.verification import verification
 
 Runs = Sequence[tuple[Manifest, Summary]]
@@ -90,6 +91,9 @@ def _context(runs: Runs, captures: Captures, jobs: Jobs) -> dict[str, Any]:
         "deadline": seconds(everything[0].run.deadline_s),
         "simulated": any(summary.run.simulated for summary in everything),
         "validity": _validity(everything),
+        "tally": tally(everything),
+        "worst_runs": worst_runs(everything),
+        "check_titles": CHECK_TITLES,
         "doubtful": [summary.run for summary in everything if summary.run.validity != "valid"],
         "incidents": incidents_by_run(everything),
         "set_aside": [(summary.run, reason) for summary in everything for reason in summary.run.set_aside],

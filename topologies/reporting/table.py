@@ -14,6 +14,7 @@ from topologies.metrics.comparison import architectures, lines
 from topologies.metrics.difference import Diff
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
+from topologies.reporting.verdicts import tally, verdict_lines
 
 OUTAGES_MAX = 4
 """With more outages, the table shows only the worst values. The report and summary.json list them all."""
@@ -28,7 +29,9 @@ def comparison(summaries: Sequence[Summary]) -> Table:
     where lost data, dead processes and warnings are named too.
     """
     groups = architectures(summaries)
-    table = _table(_title(summaries), escape("\n".join(remarks(summaries))) or None)
+    table = _table(
+        _title(summaries), escape("\n".join([*remarks(summaries), *verdict_lines(summaries)])) or None
+    )
     table.add_column("", overflow="fold")
     compact = sum(len(name) + 3 for name in groups) > _HEADINGS_WIDTH_MAX
     if compact:
@@ -48,6 +51,9 @@ def comparison(summaries: Sequence[Summary]) -> Table:
         best = line.best()
         cells = (f"[bold green]{line.text(n)}[/]" if n in best else line.text(n) for n in groups)
         table.add_row(Padding(escape(line.label), (0, 0, 0, 2)), *cells)
+    if groups:
+        table.add_section()
+        table.add_row("Verdict", *map(tally, groups.values()), style="bold")
     return table
 
 

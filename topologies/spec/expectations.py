@@ -1,4 +1,4 @@
-"""The `[expect]` table: conditions on the columns of `summary.csv` (docs/verdicts.md)."""
+"""The `[expect]` table: conditions on the columns of `summary.csv` (docs/results.md)."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def parse_expectations(table: Mapping[str, float | str]) -> dict[str, tuple[Cond
             hint = f"did you mean {near!r}?" if near else f"one of {', '.join(known)}"
             raise InputError("unknown figure", key=f"expect.{figure}", hint=hint)
     return {
-        figure: tuple(_condition(figure, part.strip()) for part in str(written).split(","))
+        figure: tuple(_condition(figure, part.strip()) for part in re.split(r",(?=\s*[<>=!])", str(written)))
         for figure, written in table.items()
     }
 
@@ -84,9 +84,9 @@ def _condition(figure: str, text: str) -> Condition:
     try:
         number = float(value)
     except ValueError:
-        raise invalid(f'a number, or one of {" ".join(_OPERATORS)} and a number, such as ">= 0.9"') from None
+        raise invalid('use a number or a comparison such as ">= 0.9", with a decimal point') from None
     if not isfinite(number):
         raise invalid("the number must be finite")
     if re.search("_ratio|_share|_utilisation", figure) and not 0 <= number <= 1:
-        raise invalid("a ratio lies between 0 and 1, with a decimal point")
+        raise invalid("a ratio lies between 0 and 1")
     return Condition(sign, number)

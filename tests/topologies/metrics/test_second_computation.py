@@ -27,6 +27,8 @@ fault = [
     { at_s = 30, kind = "crash", device = "cam4" },
 ]
 """
+PLANTED = ("verdict", "expectations", "detail")
+"""Fields that `test_verdicts` checks instead, against planted violations and faults."""
 
 
 def leaves(value, path=""):
@@ -38,7 +40,8 @@ def leaves(value, path=""):
 
 
 def differences(folder):
-    written = leaves(json.loads((folder / "summary.json").read_text()))
+    summary = json.loads((folder / "summary.json").read_text())
+    written = leaves({key: value for key, value in summary.items() if key not in PLANTED})
     second = leaves(reference.summary(folder))
     both = {path: (written.get(path, "absent"), second.get(path, "absent")) for path in written | second}
     # The summary rounds to four decimals or more.
@@ -48,6 +51,8 @@ def differences(folder):
 def declared(kind):
     found = set()
     for field in msgspec.structs.fields(kind):
+        if field.name in PLANTED:
+            continue
         found.add(f"{kind.__name__}.{field.name}")
         found.update(*(declared(inner) for inner in structs_in(field.type)))
     return found

@@ -20,7 +20,7 @@ def summary(folder):
     chosen = manifest["chosen"]
     return {
         "schema": 3,
-        "revision": 1,
+        "revision": 2,
         "run": {key: manifest[key] for key in [*copied, "set_aside"]}
         | {key: chosen[key] for key in ("fabric", "enforcer")}
         | {key: manifest["verdict"][key] for key in ("validity", "reason")}
@@ -40,7 +40,7 @@ def summary(folder):
         "cache": costs.cache(run),
         "outages": outages,
         "effects": [failures.effect(run, o, before) for o in before if run.start <= o["start_s"] < run.stop],
-        "survivors": failures.survivors(run, failed),
+        "survivors": failures.survivors(run, failed) | {"weight": manifest["weight"]},
         "convergence": timeliness.convergence(run, failed),
         "series": timeliness.series(run),
         "discarded": Counter(r["reason"] for r in run.all("discarded")),

@@ -58,7 +58,7 @@ def outages(run):
         if verb(r) not in ENDED_BY or r.get("warning"):
             continue
         end = next((later["t"] for later in records[n + 1 :] if ends(later, r)), None)
-        new = {"kind": verb(r), "subject": subject(r), "start_s": r["t"], "end_s": end}
+        new = {"kind": verb(r), "subject": subject(r), "start_s": r["t"], "end_s": end, "detail": ""}
         same = [o for o in found if (o["kind"], o["subject"]) == (verb(r), subject(r)) and r["t"] < until(o)]
         if same and verb(r) not in ("degrade", "slow-disk"):
             same[0]["end_s"] = max(same[0], new, key=until)["end_s"]

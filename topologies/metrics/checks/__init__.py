@@ -1,0 +1,1 @@
+"""The checks behind the verdict on a run. `judge` combines them."""

@@ -1,0 +1,101 @@
+"""Checks the gateways' recorded calls and the final listings of the storage tier for linearizability."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from kv.checking.history import Call, by_key, describe
+from kv.checking.linearizability import Undecided, Violation, find_violation
+from kv.operations import OK, Outcome
+from topologies.metrics.checks.blame import Blame
+from topologies.metrics.checks.stored_data import NOT_READ_BACK
+from topologies.metrics.custody import Custody, StoreCall
+from topologies.metrics.trace_data import TraceData
+from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
+
+OPERATIONS_MAX = 500_000
+CONFIGURATIONS_MAX = 10_000
+"""For each key. The budget counts steps and not time, so every machine reaches the same verdict."""
+
+
+def not_linearizable(trace: TraceData, blame: Blame) -> Check:
+    """Counts the keys whose history has no valid order."""
+    if trace.manifest.storage == "sink":
+        return Check("not applicable", "The run has no replicated store.")
+    if not trace.custody.history:
+        return Check("unknown", "The trace records no calls to the store.")
+    histories = _histories(trace.custody)
+    violations: list[Violation] = []
+    operations = undecided = 0
+    for calls in histories.values():
+        operations += len(calls)
+        try:
+            if operations > OPERATIONS_MAX:
+                undecided += 1
+            elif violation := find_violation(calls, configurations_max=CONFIGURATIONS_MAX):
+                violations.append(violation)
+        except Undecided:
+            undecided += 1
+    if violations:
+        excuse = blame.too_many_disks() or blame.too_much_drift()
+        sentence = f"The store was not linearizable on {len(violations)} of {len(histories)} keys"
+        shown = tuple(_evidence(each, blame, excuse) for each in violations[:EVIDENCE_MAX])
+        if excuse:
+            return Check("degraded", f"{sentence}, after faults beyond its limits.", len(violations), shown)
+        return Check("broken", f"{sentence}.", len(violations), shown)
+    if undecided:
+        budget = f"{OPERATIONS_MAX:,} operations, and {CONFIGURATIONS_MAX:,} search states per key"
+        return Check("unknown", f"The linearizability of {undecided} keys is undecided within {budget}.")
+    if not trace.custody.listings:
+        return Check("unknown", f"{NOT_READ_BACK}. The {operations} operations until then are linearizable.")
+    return Check("passed", f"All {operations} operations on {len(histories)} keys are linearizable.", 0)
+
+
+def _histories(custody: Custody) -> dict[bytes, list[Call]]:
+    """A listing counts as one read of every key that a gateway has used."""
+    histories = by_key(call for each in custody.history for call in _single_key_calls(each))
+    for device, start_s, end_s, _, stored in custody.listings:
+        found = {copy.key.encode(): copy.digest.encode() for copy in stored}
+        for key, calls in histories.items():
+            calls.append(Call(device, (b"GET", key), start_s, end_s, Outcome(found.get(key))))
+    return histories
+
+
+def _single_key_calls(recorded: StoreCall) -> Iterator[Call]:
+    """Split a call by key. A result that does not tell what happened to each key becomes unknown."""
+    called, returned = recorded
+    name, keys = called["command"], called["keys"]
+    outcome = None
+    if returned is not None:
+        value = returned["value"]
+        if returned["failure"] or (name == "MSETNX" and not value):  # nothing has changed
+            return
+        if name == "GET":
+            outcome = Outcome(value and value.encode())
+        elif name != "DEL":
+            outcome = OK if value else Outcome(None)
+        elif value in (0, len(keys)):
+            outcome = Outcome(min(value, 1))
+    returned_s = returned["t"] if returned and outcome is not None else None
+    for n, key in enumerate(keys):
+        command: tuple[bytes, ...] = (name.encode(), key.encode())
+        if called["digests"]:
+            command = (
+                b"SET",
+                key.encode(),
+                called["digests"][n].encode(),
+                *([b"NX"] if name != "SET" else []),
+            )
+        if key.startswith("obs:"):  # a DEL also names chunks
+            yield Call(called["device"], command, called["t"], returned_s, outcome)
+
+
+def _evidence(violation: Violation, blame: Blame, excuse: tuple[str, ...]) -> Evidence:
+    culprit = violation.culprit
+    first_s = min(call.invoked_s for call in violation.calls)
+    times_s = round(first_s, 6), round(culprit.returned_s or culprit.invoked_s, 6)
+    detail = (
+        f"{culprit.command[0].decode()} by {culprit.client} returned {describe(culprit.outcome)}, "
+        f"but the calls before it require {describe(violation.expected)}"
+    )
+    return Evidence(violation.key.decode(), *times_s, detail, excuse or blame.in_storage(*times_s))

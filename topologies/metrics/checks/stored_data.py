@@ -1,0 +1,123 @@
+"""Checks that acknowledged observations are stored, once, and in their gateway's order."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from math import inf
+
+from topologies.metrics.checks.blame import Blame
+from topologies.metrics.losses import lost_observations, unaccounted, wipes
+from topologies.metrics.trace_data import TraceData
+from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
+
+NOT_READ_BACK = "Storage was not read back at the end"
+_ONLY_DISK = "the only disk with a copy was destroyed"
+
+
+def lost(trace: TraceData, blame: Blame) -> Check:
+    """Every acknowledged observation is in storage or in a spool at the end, with its original content."""
+    custody, end_s = trace.custody, trace.manifest.duration_s
+    absent = unaccounted(trace)
+    allowed = {each.subject: each for each in _allowed_losses(trace, absent, blame)}
+    proven = [id_ for id_ in absent if custody.was_searched(id_)] if custody.listings else trace.missing or []
+    gone = [id_ for id_ in dict.fromkeys(proven) if id_ not in allowed]
+    excuse = blame.too_many_disks()
+
+    def evidence(id_: str) -> Evidence:
+        since_s = custody.acknowledged.get(id_, 0.0)
+        detail = f"acknowledged, but {'altered' if id_ in custody.copies else 'absent'} at the end"
+        return Evidence(id_, since_s, end_s, detail, excuse or blame.in_storage(since_s, end_s))
+
+    count = len(gone) + len(allowed)
+    sentence = f"Storage lost {count} of {len(custody.acknowledged)} acknowledged observations"
+    shown = (*map(evidence, gone[:EVIDENCE_MAX]), *allowed.values())[:EVIDENCE_MAX]
+    if gone and not (excuse and all(id_ in trace.stored for id_ in gone)):
+        return Check("broken", f"{sentence}.", count, shown)
+    if count:
+        reason = "a group lost more disks than it can spare" if gone else shown[0].detail
+        sentence = f"{sentence}, because {reason}."
+    if unchecked := len({*absent} - {*gone, *allowed}):
+        doubt = f"{unchecked} of {len(custody.acknowledged)} acknowledged observations"
+        why = "The read-back did not cover" if custody.listings else f"{NOT_READ_BACK}, which leaves in doubt"
+        shown = shown or (not_read_back(trace, blame),)
+        return Check("unknown", f"{sentence if count else ''} {why} {doubt}.".lstrip(), None, shown)
+    if count:
+        return Check("degraded", sentence, count, shown)
+    if not custody.listings:
+        return Check("unknown", f"{NOT_READ_BACK}.", None, (not_read_back(trace, blame),))
+    return Check("passed", "No acknowledged observation was lost.", 0)
+
+
+def stored_twice(trace: TraceData, blame: Blame) -> Check:
+    """No observation is stored under more keys than it was generated, and no content under two."""
+    custody, end_s = trace.custody, trace.manifest.duration_s
+    if not custody.listings:
+        return Check("unknown", f"{NOT_READ_BACK}.")
+    twice = [
+        id_
+        for id_, by_key in custody.copies.items()
+        if len(by_key) > 1
+        and (
+            len(by_key) > len(custody.digests.get(id_, by_key)) or max(Counter(by_key.values()).values()) > 1
+        )
+    ]
+
+    def evidence(id_: str) -> Evidence:
+        times_s = custody.acknowledged.get(id_, 0.0), trace.last_stored.get(id_, end_s)
+        return Evidence(
+            id_, *times_s, f"under {' and '.join(custody.copies[id_])}", blame.in_storage(*times_s)
+        )
+
+    sentence = f"Storage holds {len(twice) or 'none'} of its {len(custody.copies)} observations twice."
+    return Check(
+        "broken" if twice else "passed", sentence, len(twice), tuple(map(evidence, twice[:EVIDENCE_MAX]))
+    )
+
+
+def out_of_order(trace: TraceData, blame: Blame, reordered: int) -> Check:
+    """A gateway stores each device's observations in the order in which it accepted them."""
+    custody = trace.custody
+    network = f" The network reordered {reordered}, which it may." if reordered else ""
+    if trace.manifest.storage == "sink":
+        return Check("not applicable", f"Only a gateway promises an order of observations.{network}")
+    if trace.stored and not custody.spooled:
+        return Check("unknown", "The trace does not record the order of the spool.")
+    shown = tuple(
+        Evidence(
+            id_, start_s, end_s, f"{gateway} stored the later {by} first", blame.in_storage(start_s, end_s)
+        )
+        for id_, by, gateway, start_s, end_s in custody.overtaken[:EVIDENCE_MAX]
+    )
+    count = len(custody.overtaken)
+    sentence = f"Gateways stored {count or 'none'} of {custody.ordered} observations out of order."
+    return Check("broken", sentence, count, shown) if count else Check("passed", sentence + network, 0)
+
+
+def not_read_back(trace: TraceData, blame: Blame) -> Evidence:
+    """Names the faults that lasted to the end."""
+    end_s = trace.manifest.duration_s
+    blamed = blame.during(end_s, end_s, blame.storage) or blame.too_many_disks()
+    return Evidence("storage", end_s, end_s, "the read-back was incomplete", blamed)
+
+
+def _allowed_losses(trace: TraceData, absent: list[str], blame: Blame) -> Iterator[Evidence]:
+    """Losses that no design promises to prevent: a `drop-oldest` route, and the end of the only copy."""
+    custody, wiped, sink = trace.custody, wipes(trace), trace.manifest.sink
+    if trace.manifest.storage == "sink":  # its audit cannot see a loss that takes effect at the next start
+        for id_ in lost_observations(trace) or ():
+            since_s = trace.last_stored.get(id_, inf)
+            if later_s := [t_s for t_s in wiped.get(sink, ()) if t_s > since_s]:
+                yield Evidence(id_, since_s, min(later_s), _ONLY_DISK, blame.disk_of(sink, min(later_s)))
+        return
+    for id_ in absent:
+        if id_ in trace.stored:
+            continue
+        if id_ in trace.evicted:
+            times_s = custody.acknowledged[id_], trace.evicted[id_]
+            yield Evidence(id_, *times_s, "a drop-oldest route was full", blame.in_storage(*times_s))
+            continue
+        for gateway, since_s in custody.spooled.get(id_, {}).items():
+            since_s = min(since_s, custody.acknowledged[id_])
+            if later_s := [t_s for t_s in wiped.get(gateway, ()) if t_s > since_s]:
+                yield Evidence(id_, since_s, min(later_s), _ONLY_DISK, blame.disk_of(gateway, min(later_s)))

@@ -1,0 +1,172 @@
+"""Follows each acknowledged observation through the trace to the final audit of sinks, spools and tier."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable
+from functools import cached_property
+from itertools import count
+from math import inf, nextafter
+from typing import NamedTuple
+
+from edge.events import Copy
+from underlay.trace import Record
+
+FINAL_S, FINAL_SHARE = 5.0, 0.05
+"""An audit is final if it began this close to the end, or within this share of the run: clocks drift."""
+
+
+class Listing(NamedTuple):
+    """What one device's completed audit found."""
+
+    device: str
+    start_s: float
+    end_s: float
+    spooled: list[Copy]
+    stored: list[Copy]
+
+
+class Overtaken(NamedTuple):
+    """An observation that a gateway stored after one that it had spooled later."""
+
+    id: str
+    by: str
+    gateway: str
+    spooled_s: float
+    stored_s: float
+
+
+class StoreCall(NamedTuple):
+    """A `store-called` record and its `store-returned` record, if there is one."""
+
+    called: Record
+    returned: Record | None
+
+
+class Custody:
+    """Read the properties only after the last record.
+
+    Attributes:
+        digests: by id, the digest of each observation that was generated under it.
+        acknowledged: by id, when a sink, a gateway or the tier first confirmed it.
+        spooled: by id and gateway, when it last entered the spool for the tier.
+        ordered: the number of writes whose order was checked.
+    """
+
+    def __init__(self, duration_s: float) -> None:
+        self.digests: dict[str, list[str]] = {}
+        self.acknowledged: dict[str, float] = {}
+        self.spooled: dict[str, dict[str, float]] = {}
+        self.listings: list[Listing] = []
+        self.history: list[StoreCall] = []
+        self.overtaken: list[Overtaken] = []
+        self.ordered = 0
+        self._final_s = duration_s - max(FINAL_S, FINAL_SHARE * duration_s)
+        self._stored_s: dict[str, float] = {}
+        self._began: dict[str, Record] = {}
+        self._read_singly: list[Copy] = []
+        self._open_calls: dict[tuple[str, int], int] = {}
+        self._last_s = -inf
+        self._positions = count()
+        self._waiting: dict[tuple[str, str], int] = {}
+        self._latest: dict[tuple[str, str], tuple[int, str]] = {}
+
+    def handlers(self) -> dict[str, Callable[[Record], None]]:
+        """By event. The reader also calls `on_generated` and `on_stored`."""
+        return {
+            "acknowledged": self._on_acknowledged,
+            "spooled": self._on_spooled,
+            "audit-began": self._on_audit_began,
+            "audit-ended": self._on_audit_ended,
+            "audited": self._on_audited,
+            "store-called": self._on_called,
+            "store-returned": self._on_returned,
+        }
+
+    @cached_property
+    def copies(self) -> dict[str, dict[str, str]]:
+        """What storage holds: digests by id and key."""
+        found: defaultdict[str, dict[str, str]] = defaultdict(dict)
+        for key, id_, digest in (*(c for each in self.listings for c in each.stored), *self._read_singly):
+            found[id_][key] = digest
+        return dict(found)
+
+    @cached_property
+    def not_found(self) -> list[str]:
+        """Acknowledged observations that no audit found intact, except those that retention deleted."""
+        calls = [each.called for each in self.history]
+        deleted = {key for call in calls if call["command"] == "DEL" for key in call["keys"]}
+        written = (item for call in calls for item in zip(call["keys"], call["digests"], strict=False))
+        present = {digest for key, digest in written if key in deleted}
+        present.update(copy.digest for each in self.listings for copy in each.spooled)
+        present.update(digest for by_key in self.copies.values() for digest in by_key.values())
+        return [
+            id_ for id_ in self.acknowledged if id_ in self.digests and present.isdisjoint(self.digests[id_])
+        ]
+
+    def was_searched(self, id_: str) -> bool:
+        """Whether the audits covered every place where an acknowledged observation could be."""
+        if any(self._stored_s.get(id_, inf) < each.start_s for each in self.listings):
+            return True
+        later = {each.device for each in self.listings if self.acknowledged[id_] < each.start_s}
+        return bool(later) and later.issuperset(self.spooled.get(id_, ()))
+
+    def on_generated(self, record: Record) -> None:
+        self.digests.setdefault(record["id"], []).append(record.get("digest", ""))
+
+    def on_stored(self, record: Record) -> None:
+        id_, gateway, t_s = record["id"], record["device"], record["t"]
+        self._on_acknowledged(record)
+        self._stored_s.setdefault(id_, t_s)
+        position = self._waiting.pop((gateway, id_), None)
+        if position is None or len(self.digests.get(id_, ())) != 1:  # a reused id has no single position
+            return
+        self.ordered += 1
+        queue = gateway, id_.rpartition(":")[0]
+        latest, by = self._latest.get(queue, (-1, ""))
+        if position < latest:
+            self.overtaken.append(Overtaken(id_, by, gateway, self.spooled[id_][gateway], t_s))
+        else:
+            self._latest[queue] = position, id_
+
+    def on_gateway_started(self, gateway: str) -> None:
+        """A crash can put an entry that was stored and spooled again back at its first position."""
+        for key in [key for key in self._waiting if key[0] == gateway and key[1] in self._stored_s]:
+            del self._waiting[key]
+
+    def _on_acknowledged(self, record: Record) -> None:
+        self.acknowledged.setdefault(record["id"], record["t"])
+
+    def _on_spooled(self, record: Record) -> None:
+        self.spooled.setdefault(record["id"], {})[record["device"]] = record["t"]
+        self._waiting[record["device"], record["id"]] = next(self._positions)
+
+    def _on_audit_began(self, record: Record) -> None:
+        self._began[record["device"]] = self._untied(record)
+
+    def _on_audit_ended(self, record: Record) -> None:
+        began = self._began.pop(record["device"])
+        if began["t"] >= self._final_s:
+            spooled, stored = (
+                [Copy(*each) for each in part] for part in (began["spooled"], record["stored"])
+            )
+            self.listings.append(
+                Listing(record["device"], began["t"], self._untied(record)["t"], spooled, stored)
+            )
+
+    def _on_audited(self, record: Record) -> None:
+        if record["t"] >= self._final_s:
+            self._read_singly += (Copy(*each) for each in record["stored"])
+
+    def _on_called(self, record: Record) -> None:
+        self._open_calls[record["device"], record["number"]] = len(self.history)
+        self.history.append(StoreCall(self._untied(record), None))
+
+    def _on_returned(self, record: Record) -> None:
+        index = self._open_calls.pop((record["device"], record["number"]))
+        self.history[index] = StoreCall(self.history[index].called, self._untied(record))
+
+    def _untied(self, record: Record) -> Record:
+        """Break ties by the trace's order. Otherwise a call would overlap the return that caused it."""
+        self._last_s = max(record["t"], nextafter(self._last_s, inf))
+        return {**record, "t": self._last_s}

@@ -1,0 +1,94 @@
+"""Puts verdicts and expectations into words, for the terminal and the report."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from topologies.metrics.comparison import architectures, percent
+from topologies.metrics.summary import Summary
+from topologies.metrics.utilisation import WINDOW_S
+from topologies.metrics.verdict import STATES, RunVerdict
+
+CHECK_TITLES = {
+    "lost": "Nothing lost",
+    "stored_twice": "Stored once",
+    "out_of_order": "In order",
+    "not_linearizable": "Linearizable",
+    "unavailable": "Available",
+    "missed_deadline": "On time",
+    "stale": "Fresh",
+}
+
+
+class WorstRun(NamedTuple):
+    """One architecture's worst verdict, and its expectations over all its runs."""
+
+    architecture: str
+    which: str
+    """Empty if the architecture has one run."""
+    verdict: RunVerdict
+    busiest: list[str]
+    expectations: list[tuple[bool, str]]
+    """Whether every run met it, and a description."""
+
+
+def worst_runs(summaries: Sequence[Summary]) -> list[WorstRun]:
+    found = []
+    for name, runs in architectures(summaries).items():
+        worst = max(runs, key=_badness)
+        which = f"seed {worst.run.seed}, the worst of {len(runs)} runs" if len(runs) > 1 else ""
+        found.append(WorstRun(name, which, worst.verdict, _busiest(worst.verdict), _expectations(runs)))
+    return found
+
+
+def tally(runs: Sequence[Summary]) -> str:
+    """`safe`, or `8 safe, 2 degraded` if the runs differ."""
+    counts = Counter(run.verdict.state for run in runs)
+    if len(counts) == 1:
+        return runs[0].verdict.state
+    return ", ".join(f"{counts[state]} {state}" for state in STATES if counts[state])
+
+
+def verdict_lines(summaries: Sequence[Summary]) -> list[str]:
+    """A sentence for each architecture. A single one also gets its evidence and its bottlenecks."""
+    lines, runs = [], worst_runs(summaries)
+    for run in runs:
+        verdict, which = run.verdict, f" ({run.which})" if run.which else ""
+        lines.append(f"{run.architecture}{which} is {verdict.state}: {verdict.sentence}")
+        if len(runs) == 1 or verdict.state == "broken":
+            for name in verdict.named("broken", "degraded", "unknown"):
+                check = verdict.checks[name]
+                example = [
+                    f"{e.subject}, {e.start_s:.1f}–{e.end_s:.1f} s: {e.detail}" for e in check.evidence[:1]
+                ]
+                said = [] if name == verdict.causes[0] and example else [check.sentence]
+                lines.append(" ".join([f"- {name} ({check.result}):", *said, *example]))
+            lines += (f"- {each}" for each in run.busiest)
+        lines += (f"- {'met' if met else 'NOT MET'}: {text}" for met, text in run.expectations)
+    return lines
+
+
+def _badness(run: Summary) -> tuple[int, bool, float]:
+    return STATES.index(run.verdict.state), not run.verdict.promises_kept, -(run.delivery.ratio or 0.0)
+
+
+def _busiest(verdict: RunVerdict) -> list[str]:
+    return [
+        f"busiest {what}: {each.name}, {percent(each.utilisation)} busy "
+        f"({percent(each.peak_utilisation)} in the {WINDOW_S} s from {each.peak_at_s:g} s)"
+        for what, each in (("link", verdict.busiest_link), ("device", verdict.busiest_device))
+        if each is not None
+    ]
+
+
+def _expectations(runs: Sequence[Summary]) -> list[tuple[bool, str]]:
+    found = []
+    everything = [each for run in runs for each in run.expectations]
+    for figure in dict.fromkeys(each.figure for each in everything):
+        results = [each for each in everything if each.figure == figure]
+        unmet = [each for each in results if not each.met]
+        times = f" ({len(unmet or results)} of {len(results)} runs)" if len(results) > 1 else ""
+        found.append((not unmet, f"{(unmet or results)[0]}{times}"))
+    return found
