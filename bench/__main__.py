@@ -16,6 +16,7 @@ BENCHMARKS = {
     "processes": "devices' processes with their real protocol engines",
     "ether": "lateness and throughput of the ether",
     "simulation": "message deliveries a second, beside SimPy",
+    "campaign": "1,000 simulated runs on two cores and on one, and their memory",
     "scale": "check and the start of a run with up to ten thousand birdhouses",
     "kv": "the storage tier beside etcd",
     "kv_faults": "the storage tier without its leader, after a million writes, while keys move",

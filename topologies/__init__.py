@@ -15,9 +15,11 @@ from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from topologies.api import (
+        Campaign,
         Checked,
         Comparison,
         Run,
+        campaign,
         check,
         compare,
         diff,
@@ -31,9 +33,11 @@ if TYPE_CHECKING:
     )
 
 __all__ = [
+    "Campaign",
     "Checked",
     "Comparison",
     "Run",
+    "campaign",
     "check",
     "compare",
     "diff",

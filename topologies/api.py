@@ -16,6 +16,8 @@ import msgspec
 
 from topologies import quickstart
 from topologies.build.experiment import build_experiment
+from topologies.campaigns.execution import campaign
+from topologies.campaigns.results import Campaign
 from topologies.checking import Checked, check_spec
 from topologies.metrics.difference import Diff
 from topologies.metrics.difference import diff as compare_runs
@@ -33,9 +35,11 @@ if TYPE_CHECKING:
     from underlay.emulation.run.control import Injected
 
 __all__ = [
+    "Campaign",
     "Checked",
     "Comparison",
     "Run",
+    "campaign",
     "check",
     "compare",
     "diff",

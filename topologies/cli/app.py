@@ -15,7 +15,7 @@ from typing import Annotated
 
 import typer
 
-from topologies.cli import data, job, kv, live, routes
+from topologies.cli import campaign, data, job, kv, live, routes
 from topologies.cli.group import Commands
 from topologies.cli.live import RunOption
 from topologies.cli.options import (
@@ -284,6 +284,9 @@ def compare(
     if not as_json:
         _print_location(comparison.folder)
     exit_if_unmet(comparison.runs)
+
+
+app.command()(campaign.campaign)
 
 
 @app.command(

@@ -59,7 +59,7 @@ def atomic_folder(folder: Path) -> Iterator[Path]:
                 raise RunFailed(f"the results could not be written: {error}") from error
             raise
         for path in (folder, *made[1:]):
-            _hand_over(path)
+            hand_over(path)
 
 
 def keep_logs(source: Path, folder: Path, error: BaseException) -> None:
@@ -76,7 +76,7 @@ def keep_logs(source: Path, folder: Path, error: BaseException) -> None:
     except OSError:  # a full disk has no room for a log either
         shutil.rmtree(failed, ignore_errors=True)
     else:
-        _hand_over(failed)
+        hand_over(failed)
 
 
 def _remove_empty(folders: list[Path]) -> None:
@@ -100,7 +100,7 @@ def _recorded(path: Path) -> Iterator[None]:
         yield
 
 
-def _hand_over(path: Path) -> None:
+def hand_over(path: Path) -> None:
     """Under sudo, give the files to the invoking user."""
     if "SUDO_UID" in os.environ:
         from underlay.emulation.run.cleanup import chown_to_sudo_user

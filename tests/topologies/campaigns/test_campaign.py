@@ -1,0 +1,193 @@
+"""Whole campaigns: their estimates, findings, files and interruptions."""
+
+import json
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+import topologies
+from edge.sink import Sink
+from topologies.campaigns import execution
+from topologies.campaigns.journal import locked
+from topologies.cli.app import app
+from underlay.errors import InputError
+
+CALM = """
+name = "tiny"
+duration_s = 14
+warmup_s = 1
+deadline_s = 2
+architectures = ["star"]
+network = { shape = "star", birdhouses = 3 }
+links.radio.profile = "ethernet-100m"
+"""
+SPEC = CALM + 'random_fault = [{ devices = "cam*", mtbf_s = 5, mttr_s = 0.5 }]\n'
+PLANTED = SPEC + 'fault = [{ at_s = 4.3, kind = "crash", device = "hub" }]\nexpect.delivery_ratio = ">= 0.5"'
+
+
+@pytest.fixture(autouse=True)
+def in_a_folder_of_its_own(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def campaign(text=SPEC, **options):
+    Path("tiny.toml").write_text(text)
+    return topologies.campaign("tiny.toml", **({"seeds": 3, "workers": 1, "report": False} | options))
+
+
+def test_the_worst_run_replays_from_its_file_with_the_specs_data_files():
+    Path("slots.txt").write_text("1\n2\n")
+    result = campaign(SPEC + 'links.radio.opportunities_file = "slots.txt"')
+    assert result.worst[0].row["delivery_ratio"] == min(row["delivery_ratio"] for row in result.table())
+    assert topologies.run(result.folder / "worst-1.toml", report=False).table() == [result.worst[0].row]
+    assert sum(path.stat().st_size for path in result.folder.rglob("*")) < 30_000
+    Path("slots.txt").write_text("1\n3\n")
+    with pytest.raises(InputError, match="differs in the files that the spec names"):
+        topologies.campaign(result.folder)
+
+
+@pytest.mark.parametrize("seeds", [2, 7])
+def test_a_star_survives_unless_its_hub_fails(seeds):
+    result = campaign(kill=2, seeds=seeds, report=seeds == 2)
+    assert [cell.figures["survivability"].mean for cell in result.cells] == pytest.approx([1, 3 / 4, 1 / 2])
+    assert "hub" in result.worst[0].killed
+    assert seeds != 2 or 'aria-label="Survivability"' in (result.folder / "report.html").read_text()
+
+
+def test_ten_clean_runs_still_allow_a_quarter_to_fail():
+    (cell,) = campaign(CALM, seeds=10).cells
+    assert (cell.counts["safe"], cell.figures["passed"].low) == (10, pytest.approx(0.7225, abs=1e-4))
+
+
+def test_a_sweep_gives_a_heat_map_and_availability_against_mtbf():
+    settings = {
+        "random_fault.0.mtbf_s": [2, 1e6],
+        "description": ["<i>$a_$", "b"],
+        "random_fault.0.mttr_s": 9,
+    }
+    result = campaign(seeds=2, settings=settings, report=True)
+    often, _, never, _ = (cell.figures["availability"].mean for cell in result.cells)
+    assert often < 0.8 < 0.99 < never
+    page = (result.folder / "report.html").read_text()
+    assert page.count('aria-label="Availability against MTBF') == 2
+    assert page.count('aria-label="Delivered in time: star') == 1
+    assert "<i>" not in page
+
+
+def test_the_command_shrinks_a_missed_expectation_alike_on_any_number_of_workers():
+    alone = campaign(PLANTED)
+    (shrunk,) = alone.shrunk
+    assert shrunk.faults_before > 3
+    assert [fault["device"] for fault in shrunk.faults] == ["hub"]
+    assert topologies.run(alone.folder / shrunk.file, report=False).summary.unmet
+    ended = CliRunner().invoke(app, "campaign tiny.toml --seeds 3 --workers 2 --out two --no-report")
+    assert ended.exit_code == 3
+    assert "crash hub for" in ended.stdout
+    assert topologies.Campaign("two").shrunk == alone.shrunk
+    assert Path("two/summary.csv").read_text() == (alone.folder / "summary.csv").read_text()
+
+
+def test_an_exception_is_a_finding_and_is_shrunk(monkeypatch):
+    on_start = Sink.on_start
+
+    def cannot_restart(self, ctx):
+        if ctx.now > 3:
+            raise KeyError("planted")
+        on_start(self, ctx)
+
+    monkeypatch.setattr(Sink, "on_start", cannot_restart)
+    result = campaign(SPEC + 'fault = [{ at_s = 7.7, kind = "crash", device = "sink", for_s = 2.5 }]')
+    assert result.counts["error"] == 3
+    (shrunk,) = result.shrunk
+    assert shrunk.faults == ({"at_s": 3, "kind": "crash", "device": "sink", "for_s": 0.1},)
+    assert "KeyError in cannot_restart" in shrunk.sentence
+
+
+@pytest.mark.parametrize("finished", [2, 8], ids=["among the runs", "while shrinking"])
+def test_nothing_runs_twice_after_an_interrupt(monkeypatch, finished):
+    ran, run_trial = [], execution.run_trial
+
+    def interrupting(scratch, trial):
+        if len(ran) == finished:
+            ran.append("interrupt")
+            raise KeyboardInterrupt
+        ran.append(repr(trial.spec))
+        return run_trial(scratch, trial)
+
+    monkeypatch.setattr(execution, "run_trial", interrupting)
+    with pytest.raises(KeyboardInterrupt):
+        campaign(PLANTED)
+    with Path("runs/tiny-1/runs.jsonl").open("a") as journal:
+        journal.write('{"number":2,"se')
+    result = campaign(PLANTED)
+    assert (result.folder.name, result.counts["runs"], len(result.shrunk)) == ("tiny-1", 3, 1)
+    assert len(ran) == len(set(ran))
+
+
+def test_a_killed_script_resumes_from_its_folder():
+    Path("tiny.toml").write_text(SPEC)
+    Path("mine.py").write_text(
+        "import birdhouse\nbirdhouse.campaign('tiny.toml', seeds=30, workers=2, out='out')"
+    )
+    journal = Path("out/runs.jsonl")
+    with subprocess.Popen([sys.executable, "mine.py"], stderr=subprocess.PIPE) as script:
+        while script.poll() is None and not (journal.exists() and b"\n" in journal.read_bytes()):
+            time.sleep(0.01)
+        script.kill()
+        assert b"Traceback" not in script.stderr.read()
+    before = journal.read_bytes()
+    Path("tiny.toml").unlink()
+    ended = CliRunner().invoke(app, "campaign out --workers 1 --no-report --json")
+    assert json.loads(ended.stdout)["counts"]["runs"] == 30
+    assert journal.read_bytes().startswith(before)
+    assert journal.read_bytes().count(b"}}\n") == 30
+    assert not Path("out/scratch").exists()
+
+
+def test_a_folder_takes_one_campaign():
+    campaign(seeds=1, out="out")
+    with pytest.raises(InputError, match="differs in the spec, seeds"):
+        campaign(CALM, seeds=2, out="out")
+    with locked(Path("out")), pytest.raises(InputError, match="already running"):
+        topologies.campaign("out")
+
+
+def test_dask_gives_the_same_results():
+    from distributed import LocalCluster
+
+    with LocalCluster(
+        n_workers=1,
+        threads_per_worker=1,
+        processes=False,
+        protocol="tcp",
+        host="127.0.0.1",
+        dashboard_address="127.0.0.1:0",
+    ) as cluster:
+        remote = campaign(scheduler=cluster.scheduler_address)
+        assert cluster.workers[0].state.executed_count == 3
+    assert remote.table() == campaign().table()
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        ({"seeds": 0}, "cannot run 0 seeds"),
+        ({"seeds": 10**30}, "at most 1,000,000 runs"),
+        ({"kill": 9}, "cannot kill 9 devices"),
+        ({"workers": 0}, "cannot use 0 workers"),
+        ({"figure": "availabilty"}, "did you mean 'availability'"),
+        ({"architectures": ["sta"]}, "did you mean 'star'"),
+        ({"settings": {"deadline_s": [2, 2]}}, "needs distinct values"),
+        ({"settings": {"random_fault.0.devices": ["hub", "nobody"]}}, "nobody"),
+        ({"settings": {"random_fault.0.mtbf_s": [1, 2]}, "kill": 1}, "has no effect"),
+        ({"fabric": "mininet", "workers": 2}, "one run at a time"),
+    ],
+)
+def test_bad_input_leaves_no_folder(options, message):
+    with pytest.raises(InputError, match=message):
+        campaign(**options)
+    assert not Path("runs").exists()

@@ -1,0 +1,175 @@
+"""Starts or resumes a campaign: the missing runs, then shrinking, then the files for people."""
+
+from __future__ import annotations
+
+import csv
+import shlex
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from functools import partial
+from pathlib import Path
+from time import monotonic
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from topologies import quickstart
+from topologies.campaigns.design import Design, Grid
+from topologies.campaigns.journal import RUNS, SHRUNK, Journal, folder_for, locked, read_design, write_json
+from topologies.campaigns.probing import PROBES_MAX, Prober
+from topologies.campaigns.results import Campaign
+from topologies.campaigns.trial import FIGURES, Outcome, Trial, run_trial
+from topologies.metrics.comparison import seconds
+from topologies.running.parallel import Workers, dask_workers, local_workers, worker_count
+from topologies.running.runner import OnMessage, quiet
+from topologies.spec.profiles import unknown
+from topologies.spec.reader import load_spec, to_toml
+from topologies.spec.text_files import decode
+from underlay.errors import InputError
+
+SEEDS = 100
+PROGRESS_INTERVAL_S = 15.0
+
+
+def campaign(
+    spec: Path | str | None = None,
+    *,
+    architectures: Sequence[str] = (),
+    fabric: str | None = None,
+    seed: int | None = None,
+    seeds: int | None = None,
+    settings: Mapping[str, Any] | None = None,
+    kill: int | None = None,
+    shrink: int = 3,
+    figure: str | None = None,
+    workers: int | None = None,
+    scheduler: str = "",
+    out: Path | str | None = None,
+    say: OnMessage = quiet,
+    report: bool = True,
+) -> Campaign:
+    """Run a spec with many seeds, find its worst runs, and shrink those that fail.
+
+    After an interrupt, the same call makes only the missing runs.
+
+    Args:
+        spec: a spec, or the folder of a campaign to resume. Defaults to the bundled quickstart.
+        fabric: `mininet` makes one run at a time. The default is the simulation, unless the spec says so.
+        seeds: runs for each architecture, swept setting and number of failures; 100 by default.
+        shrink: how many different failures to shrink.
+        figure: the share that the charts of a sweep show, such as `availability`.
+        workers: simulations to run at once; by default one per core.
+        scheduler: the address of a Dask scheduler whose workers run the simulations.
+
+    Other arguments and errors are as in `compare`. A run that raises is an outcome, not an error.
+    """
+    path = quickstart() if spec is None else Path(spec)
+    if figure is not None and figure not in FIGURES:
+        raise unknown("figure", figure, FIGURES, "--figure")
+    if not path.is_dir():
+        design = _design(path, settings or {}, fabric, SEEDS if seeds is None else seeds)
+        design = replace(design, architectures=tuple(architectures), seed=seed, kill=kill)
+    elif architectures or settings or any(each is not None for each in (fabric, seed, seeds, kill, out)):
+        hint = "omit the options that choose runs, or name a spec"
+        raise InputError("a campaign resumes with the runs that it planned", file=path, hint=hint)
+    else:
+        design, out = read_design(path), path
+    emulated = design.fabric == "mininet"
+    if emulated and (scheduler or (workers or 1) > 1):
+        raise InputError("Mininet makes one run at a time", hint="omit --workers and --scheduler")
+    count = 1 if emulated else worker_count(workers)
+    grid = Grid(design)
+    for warning in dict.fromkeys(grid.check()):
+        say(warning)
+    with ExitStack() as stack:
+        pool = stack.enter_context(dask_workers(scheduler) if scheduler else local_workers(count))
+        design = replace(design, inputs=grid.inputs)
+        folder = folder_for(design, grid.specs[0].name, None if out is None else Path(out))
+        with locked(folder) as scratch, stack:  # the workers end before their files are removed
+            run = partial(run_trial, None if scheduler else scratch)
+            try:
+                _run_missing(Campaign(folder), pool, run, say)
+                result = Campaign(folder)
+                _write_runs(result)
+                _shrink(result, shrink, pool, run, say)
+            except (KeyboardInterrupt, Exception):
+                with suppress(OSError):  # after SIGHUP the terminal is gone
+                    say(f"finished runs are kept; `birdhouse campaign {shlex.quote(str(folder))}` goes on")
+                raise
+            if report:
+                from topologies.campaigns.report import write_report  # imports matplotlib
+
+                write_report(result, figure)
+    return result
+
+
+def _design(path: Path, settings: Mapping[str, Any], fabric: str | None, seeds: int) -> Design:
+    lists = [
+        (key, each if isinstance(each, list | tuple | range) else [each]) for key, each in settings.items()
+    ]
+    try:  # as they will be read back
+        data = msgspec.json.encode([(key, list(values)) for key, values in lists])
+    except TypeError as error:
+        raise InputError(str(error), key="settings", hint="use lists of plain numbers and strings") from error
+    stored = msgspec.json.decode(data, type=tuple[tuple[str, tuple[Any, ...]], ...])
+    first = load_spec(path, [(key, values[0]) for key, values in stored if values])
+    fabric = str(fabric or first.fabric.default)
+    return Design(
+        file=str(path.absolute()),
+        text=decode(path.read_bytes()),
+        seeds=seeds,
+        settings=stored,
+        fabric="simulation" if fabric == "auto" else fabric,
+    )
+
+
+def _run_missing(begun: Campaign, pool: Workers, run: Callable[[Trial], Outcome], say: OnMessage) -> None:
+    grid, journal = begun.grid, Journal(begun.folder / RUNS, Outcome)
+    before, failed = begun.counts["runs"], begun.counts["failed"]
+    left = len(grid) - before
+    if before:
+        say(f"resuming {begun.folder}: {before:,} of {len(grid):,} runs are done")
+    if left and grid.design.fabric == "mininet":
+        least_s = sum(grid.specs[number % len(grid.specs)].duration_s for number in begun.missing())
+        say(f"{left:,} runs on Mininet, one at a time, into {begun.folder}: at least {seconds(least_s)}")
+    elif left:
+        say(f"{left:,} simulations, {pool.count} at a time, into {begun.folder}")
+    start_s = monotonic()
+    next_s = 3.0
+    for done, outcome in enumerate(pool.unordered(run, map(grid.trial, begun.missing())), 1):
+        journal.append(outcome)
+        failed += bool(outcome.failures)
+        spent_s = monotonic() - start_s
+        progress = f"[{before + done}/{len(grid)}] {failed} failed"
+        if done == left:
+            say(f"{progress}, took {seconds(spent_s)}")
+        elif done >= pool.count and spent_s >= next_s:
+            say(f"{progress}, about {seconds(spent_s / done * (left - done))} left")
+            next_s = spent_s + PROGRESS_INTERVAL_S
+
+
+def _write_runs(result: Campaign) -> None:
+    columns = dict.fromkeys(column for row in result.rows() for column in row)
+    with (result.folder / "summary.csv").open("w", newline="", encoding="utf-8") as file:
+        writer = csv.DictWriter(file, columns)
+        writer.writeheader()
+        writer.writerows(result.rows())
+    for rank, outcome in enumerate(result.worst, 1):
+        text = to_toml(result.grid.trial(outcome.number).spec)
+        (result.folder / f"worst-{rank}.toml").write_text(text, encoding="utf-8")
+
+
+def _shrink(
+    result: Campaign, most: int, pool: Workers, run: Callable[[Trial], Outcome], say: OnMessage
+) -> None:
+    shrunk = list(result.shrunk)
+    for outcome, _ in result.findings[len(shrunk) : max(most, 0)]:
+        say(
+            f"shrinking {len(outcome.schedule)} faults of {result.grid.condition(outcome.number).label()}, "
+            f"seed {outcome.seed} ({', '.join(outcome.failures)}): "
+            f"up to {PROBES_MAX[result.grid.design.fabric]} candidates"
+        )
+        prober = Prober(result.folder, result.grid.trial(outcome.number).spec, outcome, pool, run, say)
+        shrunk.append(prober.shrink_to(f"shrunk-{len(shrunk) + 1}.toml"))
+    write_json(result.folder / SHRUNK, shrunk)

@@ -1,0 +1,116 @@
+"""A campaign's folder: its design, its lock, and the append-only files from which it resumes."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Generic, TypeVar
+
+import msgspec
+
+from topologies.campaigns.design import Design
+from topologies.running.folders import DEFAULT_PARENT, atomic_folder, hand_over, new_folder
+from underlay.errors import InputError, RunFailed
+
+DESIGN = "campaign.json"
+RUNS = "runs.jsonl"
+PROBES = "shrinking.jsonl"
+SHRUNK = "shrunk.json"
+"""Written when all runs and all shrinking are done."""
+SCRATCH = "scratch"
+
+Record = TypeVar("Record")
+
+
+class Journal(Generic[Record]):
+    """A file with one JSON record per line. A line that a crash has torn is ignored."""
+
+    def __init__(self, path: Path, kind: type[Record]) -> None:
+        self._path = path
+        self._decoder = msgspec.json.Decoder(kind)
+
+    def scan(self) -> Iterator[tuple[int, Record]]:
+        """Each record with its offset."""
+        with suppress(FileNotFoundError), self._path.open("rb") as file:
+            offset = 0
+            for line in file:
+                with suppress(msgspec.DecodeError, UnicodeDecodeError):
+                    yield offset, self._decoder.decode(line)
+                offset += len(line)
+
+    def at(self, offset: int) -> Record:
+        with self._path.open("rb") as file:
+            file.seek(offset)
+            return self._decoder.decode(file.readline())
+
+    def append(self, record: Record) -> None:
+        with self._path.open("a+b") as file:
+            file.seek(max(0, file.tell() - 1))
+            torn = file.read(1) not in (b"", b"\n")
+            file.write(b"\n" * torn + msgspec.json.encode(record) + b"\n")
+            file.flush()
+            os.fsync(file.fileno())
+
+
+def read_design(folder: Path) -> Design:
+    """Raises InputError if the folder holds no campaign."""
+    try:
+        return msgspec.json.decode((folder / DESIGN).read_bytes(), type=Design)
+    except (OSError, ValueError, msgspec.DecodeError) as error:
+        reason = error.strerror if isinstance(error, OSError) else error
+        hint = "name a spec, or the folder of a campaign"
+        raise InputError(f"cannot read {DESIGN}: {reason}", file=folder, hint=hint) from error
+
+
+def folder_for(design: Design, name: str, out: Path | None) -> Path:
+    """The folder in which this design was begun, or a new one. Raises InputError if `out` holds another."""
+    if out is not None and (out / DESIGN).exists():
+        begun = read_design(out)
+        if changed := [
+            key for key in design.__struct_fields__ if getattr(design, key) != getattr(begun, key)
+        ]:
+            words = {"file": "the spec's name", "text": "the spec", "inputs": "the files that the spec names"}
+            problem = f"holds a campaign that differs in {', '.join(words.get(key, key) for key in changed)}"
+            raise InputError(problem, file=out, hint="choose another --out")
+        return out
+    for folder in sorted(DEFAULT_PARENT.glob(f"{name}-*[0-9]")) if out is None else ():
+        with suppress(InputError):
+            if not (folder / SHRUNK).exists() and read_design(folder) == design:
+                return folder
+    folder = new_folder(name, out)
+    with atomic_folder(folder) as partial:
+        write_json(partial / DESIGN, design)
+    return folder
+
+
+def write_json(path: Path, value: object) -> None:
+    """Replace a file atomically."""
+    new = path.with_suffix(".new")
+    with new.open("wb") as file:
+        file.write(msgspec.json.format(msgspec.json.encode(value), indent=2) + b"\n")
+        file.flush()
+        os.fsync(file.fileno())
+    new.replace(path)
+
+
+@contextmanager
+def locked(folder: Path) -> Iterator[Path]:
+    """Lock the folder and yield a subfolder for temporary files. Raises InputError if it is in use."""
+    import fcntl  # not on every system that can import this module
+
+    with (folder / DESIGN).open("rb") as file:
+        try:
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError as error:
+            raise InputError("this campaign is already running", file=folder) from error
+        try:
+            (folder / SCRATCH).mkdir(exist_ok=True)
+            yield (folder / SCRATCH).absolute()
+        except OSError as error:
+            raise RunFailed(f"the results could not be written: {error}") from error
+        finally:
+            shutil.rmtree(folder / SCRATCH, ignore_errors=True)
+            hand_over(folder)

@@ -1,0 +1,111 @@
+"""Runs the candidates that `shrinking` proposes. Their results are journalled, so none is run twice."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import islice
+from pathlib import Path
+
+import msgspec
+
+from topologies.build.faults.explicit import with_faults
+from topologies.campaigns.journal import PROBES, Journal
+from topologies.campaigns.results import Shrunk
+from topologies.campaigns.shrinking import Schedule, shrink
+from topologies.campaigns.trial import Outcome, Trial, planned_schedule
+from topologies.running.parallel import Workers
+from topologies.running.runner import OnMessage
+from topologies.spec.faults import FaultSettings
+from topologies.spec.model import Spec
+from topologies.spec.reader import parse_spec, to_toml
+from underlay.errors import InputError
+
+PROBES_MAX = {"simulation": 300, "mininet": 30}
+"""The most candidates for one schedule, by fabric."""
+
+
+class Probe(msgspec.Struct, frozen=True):
+    """One line of `shrinking.jsonl`."""
+
+    digest: str
+    failures: tuple[str, ...]
+    sentence: str
+
+
+class Prober:
+    """Shrinks one failing run. The result does not depend on the number of workers."""
+
+    def __init__(
+        self,
+        folder: Path,
+        spec: Spec,
+        outcome: Outcome,
+        pool: Workers,
+        run: Callable[[Trial], Outcome],
+        say: OnMessage,
+    ) -> None:
+        self._folder, self._spec, self._outcome, self._pool, self._say = folder, spec, outcome, pool, say
+        self._probe = partial(_probe, run, spec)
+        self._journal = Journal(folder / PROBES, Probe)
+        self._known = {probe.digest: probe for _, probe in self._journal.scan()}
+        self._tried: set[str] = set()
+        self._budget = PROBES_MAX[spec.fabric.default]
+        self._sentence, self._faults = outcome.sentence, len(outcome.schedule)
+
+    def shrink_to(self, file: str) -> Shrunk:
+        """Shrink, and write a spec that replays the result."""
+        outcome, spec = self._outcome, self._spec
+        start = self._first_failing([outcome.schedule])
+        if start is None:
+            start = self._first_failing([planned_schedule(spec)])
+        if start is None:
+            start = faults = outcome.schedule
+            note = "Not shrunk: the run did not fail again with its faults at fixed times."
+        else:
+            faults = shrink(start, self._first_failing, spec.duration_s)
+            spec = _scheduled(spec, faults)
+            spent = len(self._tried) >= self._budget
+            note = f"Stopped after {self._budget} candidates; a smaller schedule may exist." if spent else ""
+        (self._folder / file).write_text(to_toml(spec), encoding="utf-8")
+        faults = tuple(sorted(faults, key=lambda fault: fault["at_s"]))
+        return Shrunk(outcome.number, outcome.seed, len(start), faults, self._sentence, note, file)
+
+    def _first_failing(self, candidates: Iterable[Schedule]) -> Schedule | None:
+        rest = ((self._digest(each), each) for each in candidates)
+        while batch := dict(islice(rest, self._pool.count)):
+            for digest, schedule in batch.items():
+                if len(self._tried) >= self._budget:
+                    return None
+                self._tried.add(digest)
+                if digest not in self._known:
+                    self._run([item for item in batch.items() if item[0] not in self._known])
+                if set(self._known[digest].failures) & set(self._outcome.failures):
+                    if len(schedule) < self._faults:
+                        self._say(f"  still fails with {len(schedule)} of the faults")
+                    self._sentence, self._faults = self._known[digest].sentence, len(schedule)
+                    return schedule
+        return None
+
+    def _run(self, batch: list[tuple[str, Schedule]]) -> None:
+        for probe in self._pool.unordered(self._probe, batch):
+            self._journal.append(probe)
+            self._known[probe.digest] = probe
+
+    def _digest(self, schedule: Schedule) -> str:
+        data = msgspec.json.encode((self._outcome.number, schedule), order="sorted")
+        return hashlib.blake2b(data, digest_size=12).hexdigest()
+
+
+def _probe(run: Callable[[Trial], Outcome], spec: Spec, candidate: tuple[str, Schedule]) -> Probe:
+    digest, schedule = candidate
+    try:
+        outcome = run(Trial(0, parse_spec(to_toml(_scheduled(spec, schedule)))))
+    except (InputError, msgspec.ValidationError) as error:  # such as `for_s` on a fault that has no end
+        return Probe(digest, (), str(error))
+    return Probe(digest, outcome.failures, outcome.sentence)
+
+
+def _scheduled(spec: Spec, schedule: Schedule) -> Spec:
+    return with_faults(spec, msgspec.convert(schedule, tuple[FaultSettings, ...]))

@@ -1,0 +1,106 @@
+"""Chooses a campaign's charts and writes its one report."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+import jinja2
+
+from topologies.campaigns import charts, wording
+from topologies.campaigns.results import Campaign, Estimate
+from topologies.campaigns.trial import FIGURES
+from topologies.reporting.palette import Palette
+
+CHARTS_MAX = 24
+_BANDS = "Bands are 95 % intervals."
+_DEFINITIONS = {
+    "availability": "Share of time in which a birdhouse’s newest data at the sink is within the deadline.",
+    "storage_availability": "Share of time in which no write has waited for over a second.",
+}
+
+
+class _Chart(NamedTuple):
+    title: str
+    caption: str
+    draw: Callable[..., str]
+
+
+def write_report(campaign: Campaign, figure: str | None = None) -> None:
+    """Write `report.html`. `figure` is the share that the charts of a sweep show."""
+    here = Path(__file__).parent
+    environment = jinja2.Environment(
+        loader=jinja2.FileSystemLoader([here, here.parent / "reporting"]),
+        autoescape=True,
+        trim_blocks=True,
+        undefined=jinja2.StrictUndefined,
+    )
+    found = list(_charts(campaign, figure))
+    page = environment.get_template("campaign.html.j2").render(
+        name=campaign.grid.specs[0].name,
+        design=campaign.grid.design,
+        headline=wording.headline(campaign),
+        notes=wording.notes(campaign),
+        findings=list(wording.findings(campaign)),
+        charts=[
+            (each, each.draw(name=f"chart{n}", about=each.title)) for n, each in enumerate(found[:CHARTS_MAX])
+        ],
+        omitted=len(found[CHARTS_MAX:]),
+        cells=wording.cell_rows(campaign),
+        worst=wording.worst_rows(campaign),
+    )
+    (campaign.folder / "report.html").write_text(page, encoding="utf-8")
+
+
+def _charts(campaign: Campaign, figure: str | None) -> Iterator[_Chart]:
+    design = campaign.grid.design
+    swept, shown = design.swept, figure or wording.main_figure(campaign)
+    if len(swept) > 1:
+        x, y, *_ = swept.items()
+        yield from _heat_maps(campaign, shown, x, y)
+    if design.kill:
+        yield from _curves(campaign, "Survivability", "survivability", "k", "permanently failed machines")
+    for key, values in swept.items():
+        if key.endswith("mtbf_s"):
+            for each in dict.fromkeys((*_DEFINITIONS, figure or "availability")):
+                yield from _curves(campaign, f"{FIGURES[each].capitalize()} against MTBF", each, key, key)
+        elif len(swept) == 1 and all(type(value) in (int, float) for value in values):
+            yield from _curves(campaign, FIGURES[shown].capitalize(), shown, key, key)
+
+
+def _curves(campaign: Campaign, title: str, figure: str, key: str, axis: str) -> Iterator[_Chart]:
+    """One chart for each combination of the other keys."""
+    palette = Palette(dict.fromkeys(each.architecture for each in campaign.grid.conditions))
+    panels: defaultdict[str, dict[str, dict[float, Estimate]]] = defaultdict(dict)
+    bounds: defaultdict[str, dict[float, Estimate]] = defaultdict(dict)
+    for cell in campaign.cells:
+        if figure in cell.figures:
+            condition = cell.condition
+            others = condition.label(key).removeprefix(condition.architecture)
+            x = condition.settings.get(key, condition.k)
+            panels[others].setdefault(condition.architecture, {})[x] = cell.figures[figure]
+            if key == "k":
+                bounds[others][x] = cell.figures["reachable"]
+    about = "Delivered in time among survivors; the dashed line is the share that still had a path."
+    caption = f"{about if key == 'k' else _DEFINITIONS.get(figure, '')} {_BANDS}"
+    for others, lines in panels.items():
+        yield _Chart(title + others, caption, partial(charts.curves, lines, bounds[others], axis, palette))
+
+
+def _heat_maps(campaign: Campaign, figure: str, x: charts.Axis, y: charts.Axis) -> Iterator[_Chart]:
+    """One map for each architecture and combination of the other keys, all on one scale."""
+    maps: defaultdict[str, dict[tuple[int, int], Estimate]] = defaultdict(dict)
+    lowest = 0.9  # so that tiny losses do not look dramatic
+    for cell in campaign.cells:
+        if figure in cell.figures:
+            column, row = (values.index(cell.condition.settings[key]) for key, values in (x, y))
+            maps[cell.condition.label(x[0], y[0])][column, row] = cell.figures[figure]
+            lowest = min(lowest, cell.figures[figure].mean)
+    caption = "Mean and 95 % interval. Darker is worse, on the same scale in every map."
+    for label, cells in maps.items():
+        yield _Chart(
+            f"{FIGURES[figure].capitalize()}: {label}", caption, partial(charts.heat_map, cells, x, y, lowest)
+        )

@@ -1,0 +1,85 @@
+"""Minimises a failing fault schedule: first the faults, then their durations and times.
+
+Faults are removed by delta debugging (Zeller and Hildebrandt 2002). Every step makes the schedule smaller in
+(faults, durations, times), so the search ends. Its result is a local minimum.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import partial
+from math import ceil
+from typing import Any
+
+Schedule = tuple[dict[str, Any], ...]
+"""`[[fault]]` tables, each with `at_s`."""
+FirstFailing = Callable[[Iterable[Schedule]], Schedule | None]
+"""Returns the first candidate that still fails. It may try several at once."""
+
+SHORTEST_S = 0.1
+
+
+def shrink(schedule: Schedule, first_failing: FirstFailing, duration_s: float) -> Schedule:
+    """A failing schedule from which no fault can be removed, for a run of `duration_s`."""
+    if first_failing([()]) is not None:
+        return ()
+    while True:
+        before = schedule = _fewest(schedule, first_failing)
+        indices = range(len(schedule))
+        steps = [partial(_shorter, index, duration_s) for index in indices]
+        steps += [partial(_earlier, indices), *(partial(_earlier, indices[n : n + 1]) for n in indices)]
+        for step in steps:
+            while (smaller := first_failing(step(schedule))) is not None:
+                schedule = smaller
+        if schedule == before:
+            return schedule
+
+
+def _fewest(schedule: Schedule, first_failing: FirstFailing) -> Schedule:
+    """Remove halves, then quarters and so on, until no single fault can go."""
+    size = len(schedule)
+    while True:
+        size, before, start = ceil(min(size, len(schedule)) / 2) or 1, schedule, 0
+        while (smaller := first_failing(_without(schedule, start, size))) is not None:
+            # The parts before the removed one were needed a moment ago, so they are not tried again now.
+            while start < len(smaller) and smaller[start] is schedule[start]:
+                start += 1
+            schedule = smaller
+        if size == 1 and schedule == before:
+            return schedule
+
+
+def _without(schedule: Schedule, start: int, size: int) -> Iterator[Schedule]:
+    return (schedule[:at] + schedule[at + size :] for at in range(start, len(schedule), size))
+
+
+def _shorter(index: int, duration_s: float, schedule: Schedule) -> Iterator[Schedule]:
+    """One fault ends sooner, or starts later. A permanent fault gets an end."""
+    fault = schedule[index]
+    lasts_s = min(fault.get("for_s", duration_s), duration_s - fault["at_s"])
+    for whole_s in _below(lasts_s):
+        if (for_s := whole_s or SHORTEST_S) < lasts_s:
+            for at_s in (fault["at_s"], round(fault["at_s"] + lasts_s - for_s, 6)):
+                yield (*schedule[:index], fault | {"at_s": at_s, "for_s": for_s}, *schedule[index + 1 :])
+
+
+def _earlier(indices: range, schedule: Schedule) -> Iterator[Schedule]:
+    """Some faults move together, so that the first of them starts at an earlier whole second."""
+    first_s = min(schedule[index]["at_s"] for index in indices)
+    for at_s in _below(first_s):
+        yield tuple(
+            fault | {"at_s": round(fault["at_s"] - first_s + at_s, 6)} if index in indices else fault
+            for index, fault in enumerate(schedule)
+        )
+
+
+def _below(value: float) -> Iterator[float]:
+    """Whole numbers below `value`, by ever smaller steps.
+
+    >>> list(_below(15.3))
+    [0.0, 8.0, 12.0, 14.0, 15.0]
+    """
+    step = top = ceil(value)
+    while step > 0:
+        yield float(top - step)
+        step //= 2

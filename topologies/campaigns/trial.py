@@ -1,0 +1,162 @@
+"""Makes one run in a temporary folder and reduces it to an outcome."""
+
+from __future__ import annotations
+
+import tempfile
+import traceback
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any, Literal
+
+import msgspec
+
+from topologies.build.experiment import Experiment, build_experiment
+from topologies.build.faults.explicit import explicit_faults, recorded_faults
+from topologies.build.plan import build_plan
+from topologies.build.topology import build_topology
+from topologies.campaigns.shrinking import Schedule
+from topologies.metrics.summary import Summary, summary_of
+from topologies.metrics.trace_data import TraceData
+from topologies.running.fabrics import choose_fabric
+from topologies.running.runner import record_run
+from topologies.spec.faults import FaultSettings
+from topologies.spec.model import Spec
+from underlay.errors import InputError, RunFailed
+
+State = Literal["safe", "degraded", "broken", "error"]
+STATES: tuple[State, ...] = ("safe", "degraded", "broken", "error")
+"""The verdicts from best to worst. `error` is a run that raised an exception."""
+FIGURES = {
+    "delivery": "delivered in time",
+    "survivability": "delivered among survivors",
+    "reachable": "reachable at all",
+    "availability": "availability",
+    "storage_availability": "storage availability",
+    "safe": "safe runs",
+    "passed": "runs that did not fail",
+}
+"""The shares that a campaign estimates, with their headings."""
+
+
+class Trial(msgspec.Struct, frozen=True):
+    """One planned run. The spec has one architecture and names its fabric."""
+
+    number: int
+    spec: Spec
+    killed: tuple[str, ...] = ()
+    weight: float = 1.0
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """What is kept of a run: one line of `runs.jsonl`."""
+
+    number: int
+    seed: int
+    killed: tuple[str, ...] = ()
+    weight: float = 1.0
+    state: State
+    sentence: str
+    failures: tuple[str, ...] = ()
+    """Why the run fails: its exception, else its broken checks, else its unmet expectations."""
+    promises_kept: bool = False
+    figures: dict[str, float]
+    """Those of `FIGURES` that the run has."""
+    row: dict[str, Any] = {}
+    """The run's row of `summary.csv`."""
+    schedule: Schedule = ()
+    """The faults of a failing run."""
+    traceback: str = ""
+
+    @property
+    def badness(self) -> tuple[float, ...]:
+        """A sort key that is largest for the worst run."""
+        delivered = self.figures.get("survivability" if self.killed else "delivery", 1.0)
+        available = self.figures.get("availability", 1.0) * self.figures.get("storage_availability", 1.0)
+        return bool(self.failures), STATES.index(self.state), -delivered, -available, -self.number
+
+
+def run_trial(scratch: Path | None, trial: Trial) -> Outcome:
+    """Run in a temporary folder below `scratch`. Only bad input and this machine's troubles raise."""
+    experiment = build_experiment(trial.spec, trial.spec.architectures[0])
+    outcome, late = _attempt(scratch, trial, experiment)
+    return _attempt(scratch, trial, experiment)[0] if late else outcome
+
+
+def _attempt(scratch: Path | None, trial: Trial, experiment: Experiment) -> tuple[Outcome, bool]:
+    """The outcome, and whether it is invalid because the machine was late."""
+    with tempfile.TemporaryDirectory(prefix="birdhouse-", dir=scratch) as name:
+        folder, late = Path(name), False
+        try:
+            manifest = record_run(experiment, build_plan(experiment), choose_fabric(trial.spec), folder)
+            outcome, late = (
+                _finished(trial, summary_of(TraceData.of(folder))),
+                manifest.verdict.machine_was_late,
+            )
+        except (InputError, OSError, MemoryError):
+            raise
+        except Exception as error:
+            if isinstance(error, RunFailed) and isinstance(error.__cause__, OSError):
+                raise
+            outcome = _raised(trial, error)
+        schedule: Schedule = ()
+        if outcome.failures and (folder / "trace.jsonl").exists():
+            schedule = _tables(recorded_faults(folder / "trace.jsonl"))
+    return msgspec.structs.replace(outcome, killed=trial.killed, weight=trial.weight, schedule=schedule), late
+
+
+def planned_schedule(spec: Spec) -> Schedule:
+    """The faults that are known before a run. The trace of a run that raised may lack the last ones."""
+    return _tables(explicit_faults(spec, build_topology(spec)))
+
+
+def _finished(trial: Trial, summary: Summary) -> Outcome:
+    verdict = summary.verdict
+    failures = verdict.named("broken") or tuple(f"expect.{each.figure}" for each in summary.unmet)
+    stale = summary.age.share_above
+    stored = 1 - summary.tier.unavailable_s / summary.run.duration_s
+    figures = {
+        "delivery": summary.delivery.ratio,
+        "survivability": summary.survivors.ratio,
+        "reachable": summary.survivors.reachable_ratio,
+        "availability": None if stale is None else max(0.0, 1 - stale),
+        "storage_availability": None if summary.tier.kind == "sink" else max(0.0, stored),
+        "safe": verdict.state == "safe",
+        "passed": not failures,
+    }
+    return Outcome(
+        number=trial.number,
+        seed=trial.spec.seed,
+        state=verdict.state,
+        sentence=" ".join([verdict.sentence, *(f"The spec {each}." for each in summary.unmet)]),
+        failures=failures,
+        promises_kept=verdict.promises_kept,
+        figures={name: float(value) for name, value in figures.items() if value is not None},
+        row=summary.row,
+    )
+
+
+def _raised(trial: Trial, error: BaseException) -> Outcome:
+    text = "".join(traceback.format_exception(error))
+    while error.__cause__ is not None and error.__cause__.__traceback__ is not None:
+        error = error.__cause__
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    place = f"{type(error).__name__} in {frame.name} ({Path(frame.filename).name}:{frame.lineno})"
+    return Outcome(
+        number=trial.number,
+        seed=trial.spec.seed,
+        state="error",
+        sentence=": ".join([place, *str(error)[:300].splitlines()[:1]]),
+        failures=(place,),
+        figures={"safe": 0.0, "passed": 0.0},
+        traceback=text,
+    )
+
+
+def _tables(faults: Iterable[FaultSettings]) -> Schedule:
+    """The faults as they are in the journal, without the keys that have their defaults."""
+    defaults = {field.name: field.default for field in msgspec.structs.fields(FaultSettings)}
+    tables = [
+        {key: value for key, value in msgspec.structs.asdict(fault).items() if value != defaults[key]}
+        for fault in faults
+    ]
+    return tuple(msgspec.json.decode(msgspec.json.encode(tables)))

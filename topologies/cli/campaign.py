@@ -1,0 +1,120 @@
+"""`birdhouse campaign`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from topologies.cli.options import (
+    ArchitecturesOption,
+    FabricName,
+    JsonOption,
+    OutOption,
+    ReportOption,
+    SeedOption,
+    SweepOption,
+    WorkersOption,
+    log,
+)
+
+if TYPE_CHECKING:
+    from topologies.campaigns.results import Campaign
+
+
+def campaign(
+    spec: Annotated[
+        Path | None,
+        typer.Argument(
+            metavar="SPEC", help="A spec, or a campaign's folder to resume. Default: the quickstart."
+        ),
+    ] = None,
+    architectures: ArchitecturesOption = None,
+    fabric: Annotated[
+        FabricName | None,
+        typer.Option(help="mininet needs root and makes one run at a time. auto is the simulation."),
+    ] = None,
+    seed: SeedOption = None,
+    seeds: Annotated[
+        int | None, typer.Option(metavar="N", min=1, help="Runs per architecture and setting. Default: 100.")
+    ] = None,
+    settings: SweepOption = None,
+    kill: Annotated[
+        int | None,
+        typer.Option(
+            metavar="K", min=1, help="Replace the spec's faults with 0, 1, ... K crashes, as in compare."
+        ),
+    ] = None,
+    shrink: Annotated[
+        int, typer.Option(metavar="N", min=0, help="How many different failures to shrink.")
+    ] = 3,
+    figure: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME",
+            help="What the charts of a sweep show: delivery, survivability, reachable, availability, "
+            "storage_availability, safe or passed.",
+        ),
+    ] = None,
+    workers: WorkersOption = None,
+    scheduler: Annotated[
+        str, typer.Option(metavar="ADDRESS", help="Run on this Dask scheduler's workers.")
+    ] = "",
+    out: OutOption = None,
+    as_json: JsonOption = False,
+    with_report: ReportOption = True,
+) -> None:
+    """Run many seeds and fault schedules, find the worst, and shrink those that fail.
+
+    The exit code is 3 if a run is broken, raises an error or misses an expectation.
+    After an interrupt, the same command makes only the missing runs.
+    """
+    import topologies
+    from topologies.cli.expectations import EXIT_UNMET
+    from topologies.cli.settings import parse_settings
+    from topologies.cli.tables import print_json
+
+    result = topologies.campaign(
+        spec,
+        architectures=architectures or (),
+        fabric=fabric,
+        seed=seed,
+        seeds=seeds,
+        settings=parse_settings(settings or []),
+        kill=kill,
+        shrink=shrink,
+        figure=figure,
+        workers=workers,
+        scheduler=scheduler,
+        out=out,
+        say=log,
+        report=with_report,
+    )
+    if as_json:
+        print_json(
+            {
+                "folder": str(result.folder),
+                "counts": result.counts,
+                "cells": result.cells,
+                "worst": result.worst,
+                "shrunk": result.shrunk,
+            }
+        )
+    else:
+        _print(result)
+        print(f"report: {result.folder / 'report.html'}" if with_report else f"results: {result.folder}")
+    if result.counts["failed"]:
+        raise typer.Exit(EXIT_UNMET)
+
+
+def _print(result: Campaign) -> None:
+    from topologies.campaigns import wording
+    from topologies.cli.tables import console, rows_table
+
+    print(wording.headline(result))
+    console().print(rows_table(wording.cell_rows(result)))
+    print(*wording.notes(result), sep="\n")
+    console().print(rows_table(wording.worst_rows(result)))
+    for finding in wording.findings(result):
+        print(finding.title, *finding.sentences, *finding.faults, finding.command, sep="\n  ", end="\n\n")
