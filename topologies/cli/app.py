@@ -15,7 +15,7 @@ from typing import Annotated
 
 import typer
 
-from topologies.cli import campaign, data, job, kv, live, routes
+from topologies.cli import campaign, data, job, kv, live, routes, timeline
 from topologies.cli.group import Commands
 from topologies.cli.live import RunOption
 from topologies.cli.options import (
@@ -60,6 +60,7 @@ class Topic(StrEnum):
     profiles = "profiles"
     shapes = "shapes"
     devices = "devices"
+    disks = "disks"
     faults = "faults"
     examples = "examples"
 
@@ -403,6 +404,7 @@ def diff(
         console().print(fitted(table_of(found)))
 
 
+app.command()(timeline.timeline)
 app.command()(live.clean)
 
 

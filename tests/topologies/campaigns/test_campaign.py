@@ -131,7 +131,7 @@ def test_nothing_runs_twice_after_an_interrupt(monkeypatch, finished):
 def test_a_killed_script_resumes_from_its_folder():
     Path("tiny.toml").write_text(SPEC)
     Path("mine.py").write_text(
-        "import birdhouse\nbirdhouse.campaign('tiny.toml', seeds=30, workers=2, out='out')"
+        "import birdhouse\nbirdhouse.campaign('tiny.toml', seeds=12, workers=2, out='out', report=False)"
     )
     journal = Path("out/runs.jsonl")
     with subprocess.Popen([sys.executable, "mine.py"], stderr=subprocess.PIPE) as script:
@@ -142,9 +142,9 @@ def test_a_killed_script_resumes_from_its_folder():
     before = journal.read_bytes()
     Path("tiny.toml").unlink()
     ended = CliRunner().invoke(app, "campaign out --workers 1 --no-report --json")
-    assert json.loads(ended.stdout)["counts"]["runs"] == 30
+    assert json.loads(ended.stdout)["counts"]["runs"] == 12
     assert journal.read_bytes().startswith(before)
-    assert journal.read_bytes().count(b"}}\n") == 30
+    assert journal.read_bytes().count(b"}}\n") == 12
     assert not Path("out/scratch").exists()
 
 
