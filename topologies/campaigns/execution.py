@@ -29,7 +29,8 @@ from topologies.spec.text_files import decode
 from underlay.errors import InputError
 
 SEEDS = 100
-PROGRESS_INTERVAL_S = 15.0
+FIRST_ESTIMATE_S = 3.0
+PROGRESS_INTERVAL_S = 20.0
 
 
 def campaign(
@@ -136,7 +137,7 @@ def _run_missing(begun: Campaign, pool: Workers, run: Callable[[Trial], Outcome]
     elif left:
         say(f"{left:,} simulations, {pool.count} at a time, into {begun.folder}")
     start_s = monotonic()
-    next_s = 3.0
+    next_s = first_s = 0.0
     for done, outcome in enumerate(pool.unordered(run, map(grid.trial, begun.missing())), 1):
         journal.append(outcome)
         failed += bool(outcome.failures)
@@ -144,8 +145,14 @@ def _run_missing(begun: Campaign, pool: Workers, run: Callable[[Trial], Outcome]
         progress = f"[{before + done}/{len(grid)}] {failed} failed"
         if done == left:
             say(f"{progress}, took {seconds(spent_s)}")
-        elif done >= pool.count and spent_s >= next_s:
-            say(f"{progress}, about {seconds(spent_s / done * (left - done))} left")
+        elif done == pool.count:
+            # The first runs include the workers' start, so they set the pace only if they are long.
+            first_s, next_s = spent_s, spent_s + FIRST_ESTIMATE_S
+            if first_s > PROGRESS_INTERVAL_S:
+                say(f"{progress}, about {seconds(first_s / done * (left - done))} left")
+        elif done >= 2 * pool.count and spent_s >= next_s:
+            pace_s = (spent_s - first_s) / (done - pool.count)
+            say(f"{progress}, about {seconds(pace_s * (left - done))} left")
             next_s = spent_s + PROGRESS_INTERVAL_S
 
 

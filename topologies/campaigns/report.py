@@ -99,7 +99,7 @@ def _heat_maps(campaign: Campaign, figure: str, x: charts.Axis, y: charts.Axis) 
             column, row = (values.index(cell.condition.settings[key]) for key, values in (x, y))
             maps[cell.condition.label(x[0], y[0])][column, row] = cell.figures[figure]
             lowest = min(lowest, cell.figures[figure].mean)
-    caption = "Mean and 95 % interval. Darker is worse, on the same scale in every map."
+    caption = "Mean and 95 % interval. Darker is worse; all maps share one scale."
     for label, cells in maps.items():
         yield _Chart(
             f"{FIGURES[figure].capitalize()}: {label}", caption, partial(charts.heat_map, cells, x, y, lowest)

@@ -45,7 +45,7 @@ def notes(campaign: Campaign) -> Iterator[str]:
     yield "Figures are means with 95 % intervals, in which a run counts as one trial."
     if not counts["failed"]:
         most = max(1 - cell.figures["passed"].low for cell in campaign.cells)
-        yield f"No run failed. With this many seeds, each row may still fail {percent(most)} of the time."
+        yield f"No run was broken, but this many seeds cannot rule out that {percent(most)} of runs are."
     if unchecked := counts["safe"] + counts["degraded"] - counts["promises_kept"]:
         yield f"In {_counted(unchecked, 'run')}, a promise could not be checked; summary.csv says why."
     if counts["error"]:

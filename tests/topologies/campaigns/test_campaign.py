@@ -131,7 +131,7 @@ def test_nothing_runs_twice_after_an_interrupt(monkeypatch, finished):
 def test_a_killed_script_resumes_from_its_folder():
     Path("tiny.toml").write_text(SPEC)
     Path("mine.py").write_text(
-        "import birdhouse\nbirdhouse.campaign('tiny.toml', seeds=12, workers=2, out='out', report=False)"
+        "import birdhouse\nbirdhouse.campaign('tiny.toml', seeds=12, workers=1, out='out', report=False)"
     )
     journal = Path("out/runs.jsonl")
     with subprocess.Popen([sys.executable, "mine.py"], stderr=subprocess.PIPE) as script:

@@ -24,7 +24,7 @@ fault = [
 """
 
 
-def test_the_schedule_is_shrunk_to_the_three_crashes_that_lose_a_write(tmp_path, monkeypatch):
+def test_the_schedule_is_shrunk_to_the_crashes_that_lose_a_write(tmp_path, monkeypatch):
     spec = tmp_path / "store.toml"
     spec.write_text(SPEC)
     options = {"seeds": 6, "workers": 1, "report": False, "shrink": 1}
@@ -35,8 +35,8 @@ def test_the_schedule_is_shrunk_to_the_three_crashes_that_lose_a_write(tmp_path,
     (shrunk,) = result.shrunk
     assert "lost" in result.worst[0].failures
     assert shrunk.faults_before > 8
-    assert sorted((fault["kind"], fault["device"]) for fault in shrunk.faults) == [
-        ("crash", f"store{n}") for n in (1, 2, 3)
-    ]
+    # The followers must miss the write. The leader's crash is needed only if they do not depose it anyway.
+    left = sorted(f"{fault['kind']} {fault['device']}" for fault in shrunk.faults)
+    assert left in (["crash store2", "crash store3"], ["crash store1", "crash store2", "crash store3"])
     replayed = topologies.run(result.folder / shrunk.file, out=tmp_path / "again", report=False)
     assert replayed.summary.verdict.state == "broken"
