@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from topologies.build.experiment import build_experiment
+from topologies.build.faults.triggers import describe_triggers
 from topologies.build.feasibility import expected_observations, warnings_of
 from topologies.build.plan import build_plan
 from topologies.build.topology import Topology, build_topology
@@ -49,6 +50,8 @@ class Checked(msgspec.Struct, frozen=True):
     """What was not used of it."""
     labels: dict[str, str] = {}
     """The names that a network file writes differently, by device."""
+    triggers: tuple[str, ...] = ()
+    """The faults whose times only a run shows."""
 
 
 def check_spec(
@@ -89,6 +92,7 @@ def check_spec(
         taken=topology.provenance.taken,
         left=topology.provenance.left,
         labels=dict(topology.labels),
+        triggers=describe_triggers(loaded),
     )
     return checked, topology
 

@@ -62,7 +62,7 @@ class Lifetime(msgspec.Struct, frozen=True):
 
         In the beta-factor model (IEC 61508-6), a group has `thinned(beta)` and a member `thinned(1 - beta)`.
         """
-        if ratio == 0:
+        if ratio < 1e-15:  # The scales would overflow.
             return Lifetime(())
         return Lifetime(tuple(Weibull(c.scale / ratio ** (1 / c.shape), c.shape) for c in self.causes))
 

@@ -1,4 +1,4 @@
-"""Checks which keys of the failure tables go together. Devices are checked in `topologies.build.faults`."""
+"""Checks which keys of the failure tables go together. Devices are checked in `topologies.build`."""
 
 from __future__ import annotations
 
@@ -32,6 +32,8 @@ def check_faults(spec: Spec) -> None:
         with errors_in_table(key):
             if table.devices is not None or table.site is not None:
                 _at_most_one(table, *TARGET_KEYS)
+            if isinstance(table, FaultSettings | Cascade):
+                _not_empty(table, "devices", "site")
             if table.count and given(table, "device", "between", "groups"):
                 hint = "it picks among `devices` or `site`; `times` limits repetitions"
                 raise InputError("there is only one target", key="count", hint=hint)
@@ -101,6 +103,7 @@ def _check_fault(fault: FaultSettings) -> None:
 
 
 def _check_condition(when: Condition) -> None:
+    _not_empty(when, "leader", "on")
     _at_least_one(when, *_CONDITIONS)
     _at_most_one(when, *_CONDITIONS)
     _at_most_one(when, "leader", "on")
@@ -142,6 +145,12 @@ def _at_least_one(table: Table, first: str, *others: str) -> None:
 def _at_most_one(table: Table, *keys: str) -> None:
     if len(found := given(table, *keys)) > 1:
         raise InputError(f"does not go with `{found[0]}`", key=found[1], hint="remove one of them")
+
+
+def _not_empty(table: Table, *keys: str) -> None:
+    for key in given(table, *keys):
+        if not getattr(table, key):
+            raise InputError("is empty", key=key, hint='give a name, or "*" for all')
 
 
 def _needs(table: Table, key: str, *others: str) -> None:

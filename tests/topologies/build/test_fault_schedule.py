@@ -7,10 +7,9 @@ import pytest
 
 from tests.underlay.test_lifetimes import follows, tub_survival
 from topologies.build.experiment import build_experiment
-from topologies.build.faults import schedule
 from topologies.build.faults.explicit import explicit_faults
 from topologies.build.plan import build_plan
-from topologies.build.timeline import timeline
+from topologies.build.timeline import schedule, timeline
 from topologies.build.topology import build_topology
 from topologies.spec.profiles import device_profile, disk_profile
 from topologies.spec.reader import parse_spec
@@ -20,6 +19,7 @@ from underlay.faults import describe
 NETWORK = """
 warmup_s = 2
 deadline_s = 3
+links.radio.loss_ratio = 0
 network = { shape = "tree", birdhouses = 4, relays = 2 }
 site = [{ name = "north", devices = ["relay1", "cam1", "cam3"] }, { name = "south", devices = "cam[24]" }]
 """
@@ -174,6 +174,7 @@ def test_beta_is_the_share_of_common_failures_and_keeps_the_rate(group, size):
         ("fault", "when={backlog=1}, every_s=0.001", ": the run would have more than 1,000 faults"),
         ("fault", 'name="a", after="a"', ".after: the fault waits for itself"),
         ("fault", 'name="storm", after="strom"', ".after: there is no fault 'strom'"),
+        ("fault", "at_s=1, devices=[]", ".devices: is empty"),
         ("fault", "when={}", ".when.leader: is missing"),
         ("fault", 'when={leader="*"}', ".when.leader: only a storage host"),
         ("fault", 'when={event="spool-ful"}', ".when.event: there is no event 'spool-ful' (did you mean"),

@@ -1,1 +1,1 @@
-"""How faults come: by the clock, by a law, after each other, on a condition, or from load."""
+"""Faults that a run decides (triggers and cascades), and the export of all faults as plain tables."""

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import tomllib
+from collections.abc import Sequence
+from itertools import starmap, zip_longest
 from pathlib import Path
 
 import msgspec
@@ -34,7 +36,13 @@ def export_timeline(run: Path | str) -> str:
     reasons = {number: each["reason"] for each in records for number in each.get("numbers", ())}
     fabric = msgspec.structs.replace(spec.fabric, default=manifest.chosen.fabric)
     spec = msgspec.structs.replace(spec, architectures=(manifest.architecture,), fabric=fabric)
-    faults = (_fault_toml(table, reasons.get(number)) for number, table in tables)
+    spec = with_faults(spec, (table for _, table in tables))
+    return timeline_toml(spec, [reasons.get(number) for number, _ in tables])
+
+
+def timeline_toml(spec: Spec, reasons: Sequence[str | None] = ()) -> str:
+    """A spec whose faults are plain tables, as TOML without its defaults. `reasons` become their comments."""
+    faults = starmap(_fault_toml, zip_longest(spec.fault, reasons))
     return "\n".join((_without_defaults(with_faults(spec, ())), *faults))
 
 

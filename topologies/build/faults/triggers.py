@@ -8,9 +8,10 @@ from math import floor
 from topologies.build.experiment import Experiment
 from topologies.build.faults.cascades import LoadWatch
 from topologies.build.faults.conditions import Watch, check_condition, handlers_of
-from topologies.build.faults.schedule import Schedule, Source
-from topologies.spec.fault_rules import errors_in_table
+from topologies.build.timeline.schedule import Schedule, Source
+from topologies.spec.fault_rules import causes_of, errors_in_table, fault_tables, given
 from topologies.spec.faults import Cascade, FaultSettings
+from topologies.spec.model import Spec
 from underlay.trace import FaultTriggered
 from underlay.watching import Readers, WatchedRun, Watcher
 
@@ -28,6 +29,22 @@ def watcher_of(experiment: Experiment) -> Watcher | None:
         elif isinstance(source.table, Cascade):
             trial.triggered(source, 0.0, source.watched[:1])
     return partial(_watch, experiment)
+
+
+def describe_triggers(spec: Spec) -> tuple[str, ...]:
+    """A line for each table whose faults depend on the run."""
+    tables = fault_tables(spec)
+    found: dict[str, str] = {}
+    for key, cause in causes_of(tables).items():
+        table = tables[key]
+        if isinstance(table, Cascade):
+            found[key] = "from load"
+        elif isinstance(table, FaultSettings) and (when := table.when) is not None:
+            names = given(when, *when.__struct_fields__)
+            found[key] = "when " + ", ".join(f"{name} = {getattr(when, name)}" for name in names)
+        elif cause in found:
+            found[key] = f"after {cause}"
+    return tuple(f"{key}: {table.kind} {found[key]}" for key, table in tables.items() if key in found)
 
 
 def _watch(experiment: Experiment, run: WatchedRun) -> Readers:

@@ -11,7 +11,7 @@ from math import inf
 from random import Random
 from typing import NamedTuple
 
-from topologies.build.faults.targets import Target, Targets
+from topologies.build.timeline.targets import Target, Targets
 from topologies.spec.faults import RandomFault
 from topologies.spec.profiles import device_profile, disk_of
 from underlay.errors import InputError

@@ -1,13 +1,13 @@
 """The fault timeline: the faults that are known before a run, numbered and sorted by time.
 
-`topologies.build.faults` expands the spec's tables, and `underlay.network_state` decides a fault's effect.
+`schedule` expands the spec's tables, and `underlay.network_state` decides a fault's effect.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from topologies.build.faults.schedule import Schedule, Span
+from topologies.build.timeline.schedule import Schedule, Span
 from topologies.build.topology import Topology
 from topologies.spec.model import Spec
 from underlay.fault_requests import VERBS

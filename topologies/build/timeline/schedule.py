@@ -11,8 +11,8 @@ from math import inf
 from random import Random
 from typing import NamedTuple
 
-from topologies.build.faults.laws import Occurrence, draw
-from topologies.build.faults.targets import Target, Targets, verbs_of
+from topologies.build.timeline.laws import Occurrence, draw
+from topologies.build.timeline.targets import Target, Targets, verbs_of
 from topologies.build.topology import Topology
 from topologies.spec.fault_rules import TARGET_KEYS, causes_of, errors_in_table, fault_tables, given
 from topologies.spec.faults import Cascade, FaultKeys, FaultSettings, RandomFault
@@ -146,7 +146,8 @@ class Schedule:
         while pending:
             source, coming = pending.popleft()
             with errors_in_table(source.key):
-                occurrences = list(self._within_limit(coming))
+                # A drawn time may have been rounded up to the end of the run.
+                occurrences = [each for each in self._within_limit(coming) if each.start_s < self.end_s]
             for each in occurrences:
                 for verb in verbs_of(source.table, each.targets):
                     streams = _link_streams(source.table, each) if isinstance(verb, Degrade) else (None,)
