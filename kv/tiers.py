@@ -161,7 +161,7 @@ class Tier(msgspec.Struct, frozen=True):
         for replica in (*replicas, *coming):
             host, _, name = replica.partition("/")
             place = {"replaces": self.replaces[replica]} if replica in self.replaces else {}
-            yield host, NodePlan(name, partial(make, **place), port_of(name))
+            yield host, NodePlan(name, partial(make, **place), port_of(name), large_store=True)
 
 
 def tier(

@@ -30,6 +30,8 @@ class NodePlan(msgspec.Struct, frozen=True):
     make: Callable[[], Node]
     port: int
     """UDP and TCP port in the emulation, the same for nodes of that name on every device."""
+    large_store: bool = False
+    """Its store may outgrow memory, so an emulated device with this node uses RocksDB."""
 
 
 class BindingHost(Protocol):

@@ -102,6 +102,10 @@ class OrderedMap:
         """Whether writes are waiting for `take_batch`."""
         return bool(self._batch)
 
+    @property
+    def batch_bytes(self) -> int:
+        return size_of(self._batch)
+
     def get(self, key: bytes) -> bytes | None:
         return self._values.get(key)
 
@@ -205,6 +209,10 @@ class DamagedStore:
     def dirty(self) -> bool:
         return self._wiped or self._fresh.dirty
 
+    @property
+    def batch_bytes(self) -> int:
+        return self._fresh.batch_bytes
+
     def get(self, key: bytes) -> bytes | None:
         return self._readable().get(key)
 
@@ -238,6 +246,11 @@ class DamagedStore:
         if self.damaged:
             raise Damaged("the store is corrupt: a committed record cannot be read")
         return self._fresh
+
+
+def size_of(batch: Batch) -> int:
+    """Total bytes of the batch's keys and values."""
+    return sum(map(len, batch)) + sum(map(len, filter(None, batch.values())))
 
 
 def prefix_end(prefix: bytes) -> bytes | None:

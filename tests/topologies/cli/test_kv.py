@@ -17,7 +17,7 @@ from redis.cluster import RedisCluster
 
 from kv import service as kv_service
 from kv.client.sync_client import StoreFailed
-from underlay.emulation.device.store_log import rot
+from underlay.emulation.device.disks import rot
 
 INTERRUPTIBLE = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)"
 """Tests that a script starts in the background inherit an ignored SIGINT."""

@@ -9,16 +9,15 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from time import monotonic
 from typing import Any
 
+from underlay.emulation.device.disks import NodeStore, open_disk
 from underlay.emulation.device.incarnation import Incarnation
-from underlay.emulation.device.store_log import Disk
 from underlay.emulation.device.streams import Streams
 from underlay.emulation.device.timers import Timers
 from underlay.node import Address, address
-from underlay.store import DamagedStore, OrderedMap
 from underlay.trace import (
     Event,
     MessagesSent,
@@ -53,14 +52,15 @@ class DeviceLoop:
         self.failure: asyncio.Future[None] = loop.create_future()
         """Holds the exception of a handler; never completes otherwise."""
         self.timers = Timers(loop)
-        self.disk = Disk(incarnation.store)
+        large = {node.name: node.large_store for node in incarnation.plan.nodes}
+        self.disk = open_disk(incarnation.store, large=any(large.values()), nodes=tuple(large))
         self.listeners: list[Callable[[], None]] = []
         """Called after a turn that leaves the device not busy, to resume reading from external clients."""
         self._t0_s: float | None = None
         self._started = False
         self._trace = TraceWriter(trace) if trace is not None else None
         self._slow_commit_s = 0.0
-        self._syncing: list[OrderedMap | DamagedStore] = []
+        self._syncing: Sequence[NodeStore] = []
         """The stores in the slow commit that is under way."""
         self._after_sync: list[tuple[Callable[..., None], tuple[Any, ...]]] = []
         self._disk_fails = False
@@ -102,16 +102,14 @@ class DeviceLoop:
             self._turn_due = True
             self.loop.call_soon(self._turn)
 
-    def send(self, store: OrderedMap | DamagedStore, action: Callable[..., None], *arguments: Any) -> None:
+    def send(self, store: NodeStore, action: Callable[..., None], *arguments: Any) -> None:
         """Do `action` at the end of this turn, after the commit if anything was written to `store` in it."""
         if store.dirty:
             self._late.append((action, arguments))
         else:
             (self._after_sync if store in self._syncing else self._early).append((action, arguments))
 
-    def when_durable(
-        self, store: OrderedMap | DamagedStore, action: Callable[..., None], *arguments: Any
-    ) -> None:
+    def when_durable(self, store: NodeStore, action: Callable[..., None], *arguments: Any) -> None:
         """Do `action` after this turn, once everything written to `store` is durable."""
         if self._slow_commit_s or self._syncing:
             self.send(store, action, *arguments)  # It must not wait for the writes of other nodes.

@@ -23,6 +23,7 @@ import msgspec
 import uvloop
 
 from underlay.clock import DeviceClock
+from underlay.emulation.device.disks import lose, rot
 from underlay.emulation.device.incarnation import Incarnation
 from underlay.emulation.device.log_file import sync_folder
 from underlay.emulation.device.logs import last_lines
@@ -39,7 +40,6 @@ from underlay.emulation.device.process import (
     run_until_stopped,
     send_message,
 )
-from underlay.emulation.device.store_log import lose, rot
 from underlay.emulation.device.trace_file import open_trace
 from underlay.errors import InputError, RunFailed
 from underlay.faults import DiskFault, FailDisk, LoseDisk, RotDisk, SlowDisk, inverse_of

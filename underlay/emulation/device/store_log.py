@@ -13,7 +13,7 @@ from time import monotonic
 
 import msgspec
 
-from underlay.emulation.device.log_file import LogFile, Seal, flip_bit, free_bytes, read_log, sync_folder
+from underlay.emulation.device.log_file import LogFile, Seal, free_bytes, read_log, sync_folder
 from underlay.store import Batch, DamagedStore, OrderedMap
 
 COMPACTED_BYTES_MIN = 8 << 20
@@ -32,7 +32,8 @@ _Record = list[tuple[str, bool, Batch]]
 class Disk:
     """The durable state of a device. The first commit creates the file.
 
-    Raises OSError if the file is unreadable. `torn` says whether recovery discarded a partial commit.
+    Raises OSError if the file is unreadable. `torn` says whether recovery discarded a partial commit, and
+    `damaged` whether it found an acknowledged one unreadable.
     """
 
     def __init__(self, path: Path) -> None:
@@ -47,7 +48,7 @@ class Disk:
         self._room_bytes = inf
         self._measured_s = -inf
         self._encode = msgspec.msgpack.Encoder().encode
-        self._damaged = False
+        self.damaged = False
         self.torn = False
         _new(path).unlink(missing_ok=True)
         if path.exists():
@@ -73,8 +74,12 @@ class Disk:
         """Return the store of a node, creating it if needed."""
         store = self._stores.get(node)
         if store is None:
-            store = self._stores[node] = DamagedStore() if self._damaged else OrderedMap()
+            store = self._stores[node] = DamagedStore() if self.damaged else OrderedMap()
         return store
+
+    def intact_stores(self) -> dict[str, OrderedMap]:
+        """The stores that recovery could read, by node."""
+        return {node: store for node, store in self._stores.items() if isinstance(store, OrderedMap)}
 
     def commit(self) -> None:
         """Block until all writes are durable. An OSError from here must end the process."""
@@ -121,7 +126,7 @@ class Disk:
         decode = msgspec.msgpack.Decoder(_Record).decode
         for payload in contents.records:
             if payload is None:
-                self._damaged = True
+                self.damaged = True
                 whole.clear()
                 continue
             for node, wiped, batch in decode(payload):
@@ -131,7 +136,7 @@ class Disk:
                     whole[node] = None
                 _replay(batch, mine)
         for node, mine in items.items():
-            damaged = self._damaged and node not in whole
+            damaged = self.damaged and node not in whole
             self._stores[node] = DamagedStore() if damaged else OrderedMap(mine)
         self.torn = contents.torn
         self._log = LogFile(self._path, contents)
@@ -212,16 +217,10 @@ class _Compaction:
         return size_bytes >= bytes_min
 
 
-def lose(path: Path) -> None:
-    """Delete all files of a store."""
-    for file in (path, _new(path), _seal(path)):
+def remove_side_files(path: Path) -> None:
+    """Delete the files that accompany the log."""
+    for file in (_new(path), _seal(path)):
         file.unlink(missing_ok=True)
-
-
-def rot(path: Path, chance: int) -> None:
-    """Flip one bit of a store, selected by the random number `chance`."""
-    if path.exists():
-        flip_bit(path, chance)
 
 
 def _replay(batch: Batch, items: dict[bytes, bytes]) -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 from time import monotonic
 from typing import Any, Protocol
 
+from underlay.emulation.device.disks import lose, rot
 from underlay.emulation.device.incarnation import Incarnation
 from underlay.emulation.device.logs import last_lines
 from underlay.emulation.device.process import (
@@ -25,7 +26,6 @@ from underlay.emulation.device.process import (
     receive_message,
     send_message,
 )
-from underlay.emulation.device.store_log import lose, rot
 from underlay.emulation.kernel.cgroups import Cgroup
 from underlay.emulation.kernel.namespace import end_processes, signal_processes
 from underlay.emulation.kernel.reactor import Reactor

@@ -12,8 +12,9 @@ from time import sleep
 import pytest
 
 from underlay.emulation.device import log_file, store_log
+from underlay.emulation.device.disks import lose, rot
 from underlay.emulation.device.log_file import flip_bit
-from underlay.emulation.device.store_log import Disk, lose, rot
+from underlay.emulation.device.store_log import Disk
 from underlay.emulation.kernel.processes import run_to_end
 from underlay.store import Damaged, OrderedMap, Store
 

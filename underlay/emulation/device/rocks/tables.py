@@ -1,0 +1,242 @@
+"""RocksDB, through rocksdict: its settings, its errors and its iterators.
+
+RocksDB's own write-ahead log is off, because it cannot tell a truncated file from a torn write. A write is
+durable after `flush`, and `journal` covers it until then.
+"""
+
+from __future__ import annotations
+
+import errno
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from time import perf_counter, sleep
+from typing import Any, ClassVar
+from weakref import WeakSet
+
+import rocksdict
+
+from underlay.store import Batch, Damaged
+
+CACHE_BYTES = 128 << 20
+"""Size of the block cache, which also holds the indexes and Bloom filters."""
+SLOW_SEEK_S = 100e-6
+"""After a seek this slow, the range that it skipped is remembered as empty."""
+_GAPS_MAX = 16
+
+Range = tuple[bytes, bytes]
+"""Keys from the first bound up to, but without, the second."""
+
+
+class Tables:
+    """An open database. Its methods raise OSError, or call `on_damage` and raise `Damaged`."""
+
+    _open: ClassVar[set[Tables]] = set()
+
+    def __init__(self, folder: Path, *, create: bool = False) -> None:
+        self.on_damage: Callable[[Damaged], None] = lambda _: None
+        self._cursors = WeakSet[Cursor]()
+        self._gaps: dict[bytes, bytes] = {}
+        """Ranges without keys. Every scan of a queue would otherwise step over the deletions at its head."""
+        options = _options(create)
+        try:
+            # Without the column family, rocksdict takes its options from the folder.
+            self._db: Any = rocksdict.Rdict(str(folder), options, {"default": options})
+        except Exception as error:
+            self._end_idle_threads()
+            raise _translated(error) from None
+        unlogged: Any = rocksdict.WriteOptions()
+        unlogged.disable_wal = True
+        self._db.set_write_options(unlogged)
+        self._open.add(self)
+
+    @property
+    def size_bytes(self) -> int:
+        """Size of the table files."""
+        return int(self._db.property_int_value("rocksdb.live-sst-files-size"))
+
+    def get(self, key: bytes) -> bytes | None:
+        try:
+            value: bytes | None = self._db.get(key)
+        except Exception as error:
+            raise self._failure(error) from None
+        return value
+
+    def cursor(self, end: bytes) -> Cursor:
+        """Return the present state of all keys before `end`."""
+        options = rocksdict.ReadOptions()
+        options.set_iterate_upper_bound(end)
+        options.set_background_purge_on_iterator_cleanup(True)
+        cursor = Cursor(self._db.iter(options), end, self._gaps, self._failure)
+        self._cursors.add(cursor)
+        return cursor
+
+    def write(self, ranges: Iterable[Range], prefix: bytes, batch: Batch) -> None:
+        """Delete the ranges, then apply the batch with `prefix` before each key."""
+        writes = rocksdict.WriteBatch(raw_mode=True)
+        for start, end in ranges:
+            writes.delete_range(start, end)
+        added, put = [], writes.put
+        for key in sorted(batch):
+            value, stored_key = batch[key], prefix + key
+            if value is None:
+                writes.delete(stored_key)
+            else:
+                put(stored_key, value)
+                added.append(stored_key)
+        self._gaps = gaps = self._gaps.copy()  # Open cursors keep the gaps of their own state.
+        for start, end in gaps.items():
+            at = bisect_left(added, start)
+            if at < len(added) and added[at] < end:
+                gaps[start] = added[at]
+        try:
+            self._db.write(writes)
+        except Exception as error:
+            raise self._failure(error) from None
+
+    def flush(self, *, compact: bool = False) -> None:
+        """Make all writes durable. Another thread may call this, so it does not call `on_damage`."""
+        try:
+            self._db.flush(True)
+            if compact:
+                self._db.compact_range(None, None)
+        except Exception as error:
+            raise _translated(error) from None
+
+    def close(self) -> None:
+        for cursor in self._cursors:
+            cursor.close()
+        with suppress(Exception):  # Closing flushes, and the journal makes up for a failure.
+            self._db.close()
+        self._db = None
+        self._open.discard(self)
+        self._end_idle_threads()
+
+    def _end_idle_threads(self) -> None:
+        """A process that is forked later would wait for threads that it does not have."""
+        if not self._open:
+            pools = rocksdict.Env()
+            pools.set_low_priority_background_threads(0)
+            pools.set_high_priority_background_threads(0)
+            while any(map(_is_pool_thread, Path("/proc/self/task").iterdir())):
+                sleep(0.001)
+
+    def _failure(self, error: Exception) -> Exception:
+        failure = _translated(error)
+        if isinstance(failure, Damaged):
+            self.on_damage(failure)
+        return failure
+
+
+class Cursor:
+    """One state of the database. Its scans share an iterator, as those of rocksdict's snapshots are live."""
+
+    def __init__(
+        self, iterator: Any, end: bytes, gaps: dict[bytes, bytes], failure: Callable[[Exception], Exception]
+    ) -> None:
+        self._iterator, self._end, self._gaps, self._failure = iterator, end, gaps, failure
+        self._at: bytes | None = None
+
+    def scan(self, start: bytes, end: bytes, prefix_bytes: int) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the items of a range, without the first `prefix_bytes` of each key."""
+        key = self._seek(start)
+        while key < end:
+            yield key[prefix_bytes:], self._iterator.value()
+            if self._at is key:
+                self._iterator.next()
+                key = self._key()
+            else:
+                key = self._seek(key + b"\0")
+
+    def close(self) -> None:
+        self._iterator = self._at = None
+
+    def _seek(self, start: bytes) -> bytes:
+        if self._iterator is None:
+            raise Damaged("the store was replaced while it was being read")
+        gaps, target = self._gaps, start
+        for low, high in gaps.items():
+            if low <= target < high:
+                start, target = min(start, low), high
+        if target >= self._end:
+            return self._end
+        began_s = perf_counter()
+        self._iterator.seek(target)
+        key = self._key()
+        if target > start or (key > start and perf_counter() - began_s > SLOW_SEEK_S):
+            gaps.pop(start, None)
+            gaps[start] = key
+            if len(gaps) > _GAPS_MAX:
+                del gaps[next(iter(gaps))]
+        return key
+
+    def _key(self) -> bytes:
+        """The iterator's key, or the upper bound at the end. An iterator also ends at a damaged block."""
+        if self._iterator.valid():
+            key: bytes = self._iterator.key()
+            self._at = key
+            return key
+        self._at = None
+        try:
+            self._iterator.status()
+        except Exception as error:
+            raise self._failure(error) from None
+        return self._end
+
+
+def _is_pool_thread(task: Path) -> bool:
+    try:
+        return (task / "comm").read_text().startswith("rocksdb:")
+    except OSError:  # It has just ended.
+        return False
+
+
+def _translated(error: Exception) -> Exception:
+    """rocksdict raises a plain Exception with the text of RocksDB's status."""
+    text = str(error)
+    if type(error) is not Exception:
+        return error
+    if "No space left" in text:
+        return OSError(errno.ENOSPC, text)
+    if any(cause in text for cause in ("Too many open files", "Permission denied")):
+        return OSError(text)  # RocksDB calls any table that it cannot open corrupt.
+    if text.startswith("Corruption") or any(sign in text for sign in ("No such file", "does not exist")):
+        return Damaged(f"the store is corrupt: {text}")
+    return OSError(text)
+
+
+def _options(create: bool) -> rocksdict.Options:
+    blocks = rocksdict.BlockBasedOptions()
+    blocks.set_block_cache(rocksdict.Cache(CACHE_BYTES))
+    blocks.set_format_version(6)  # The first with a checksum of the footer.
+    blocks.set_bloom_filter(10, False)
+    blocks.set_index_type(rocksdict.BlockBasedIndexType.two_level_index_search())
+    blocks.set_partition_filters(True)
+    blocks.set_cache_index_and_filter_blocks(True)
+    blocks.set_pin_l0_filter_and_index_blocks_in_cache(True)
+
+    options = rocksdict.Options(raw_mode=True)
+    options.create_if_missing(create)
+    options.set_block_based_table_factory(blocks)
+    options.set_compression_type(rocksdict.DBCompressionType.lz4())
+    options.set_write_buffer_size(32 << 20)
+    options.set_max_write_buffer_number(4)
+    options.set_memtable_whole_key_filtering(True)
+    options.set_memtable_prefix_bloom_ratio(0.02)
+    options.set_target_file_size_base(16 << 20)
+    options.add_compact_on_deletion_collector_factory(8192, 8000, 0.0)
+    # A write stall would stop the event loop. If compaction lags, reads get slower instead.
+    options.set_level_zero_slowdown_writes_trigger(200)
+    options.set_level_zero_stop_writes_trigger(250)
+    options.set_bytes_per_sync(1 << 20)  # One large sync would delay those of the journal.
+    options.set_avoid_unnecessary_blocking_io(True)
+    options.set_max_open_files(500)
+    options.set_max_file_opening_threads(1)
+    options.set_manifest_preallocation_size(0)
+    options.set_max_total_wal_size(4096)  # Limits the space that is reserved for the unused log.
+    options.set_max_manifest_file_size(8 << 20)
+    options.set_max_log_file_size(1 << 20)
+    options.set_keep_log_file_num(2)
+    options.set_stats_dump_period_sec(0)
+    return options
