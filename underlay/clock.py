@@ -34,3 +34,26 @@ class DeviceClock(msgspec.Struct, frozen=True):
     def global_delay(self, delay_s: float) -> float:
         """Global seconds that pass while the device's clock advances by `delay_s`."""
         return delay_s / (1.0 + self.drift_ppm * 1e-6)
+
+
+class SkewedClock:
+    """A device's clock under `SkewClock` faults.
+
+    Like a real one, `monotonic` changes its rate but never jumps. The time of day is `step_s` ahead of it.
+    """
+
+    def __init__(self, planned: DeviceClock) -> None:
+        self.monotonic = self._planned = planned
+        self.step_s = 0.0
+        self._corrected_s = 0.0
+        """What drifts that have ended added to `monotonic`."""
+
+    def skew(self, t_s: float, offset_s: float, drift_ppm: float) -> None:
+        """Set the faults in force from global time `t_s`. The end of a drift corrects the time of day."""
+        before, planned = self.monotonic, self._planned
+        turned = msgspec.structs.replace(before, drift_ppm=planned.drift_ppm + drift_ppm)
+        jump_s = turned.read(t_s) - before.read(t_s)
+        self.monotonic = msgspec.structs.replace(turned, offset_s=turned.offset_s - jump_s)
+        if not drift_ppm:
+            self._corrected_s = self.monotonic.offset_s - planned.offset_s
+        self.step_s = offset_s - self._corrected_s

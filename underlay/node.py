@@ -91,6 +91,10 @@ class Context(Protocol):
         set, so use it for dates and `now` for durations. A simulation starts in 1970: there it is `now`."""
 
     @property
+    def clock_step_s(self) -> float:
+        """How far faults have set the time of day ahead. `unix_now` includes it; `now` never jumps."""
+
+    @property
     def rng(self) -> Random:
         """Seeded from (run seed, node address, incarnation)."""
 

@@ -26,10 +26,11 @@ from topologies.spec.model import (
     LinkSettings,
     Spec,
 )
-from topologies.spec.profiles import device_profile, link_profile, radio_of
+from topologies.spec.profiles import device_profile, disk_profile, link_profile, radio_of
 from topologies.spec.shapes import NetworkFile
 from topologies.spec.text_files import decode
 from underlay.clock import DeviceClock
+from underlay.device_usage import Drive
 from underlay.energy import Radio
 from underlay.errors import InputError
 from underlay.link import LinkSpec
@@ -47,6 +48,7 @@ PROFILE_OF_ROLE: dict[Role, str] = {
     "storage": "server",
 }
 """Default device profiles."""
+_HARDWARE_KEYS = ("enforce_profile", "disk", "disk_endurance_bytes")
 
 
 class Topology(Roles, frozen=True, dict=True, kw_only=True):
@@ -301,6 +303,8 @@ def _devices(spec: Spec, layout: Layout, names: Roles, radios: Mapping[str, Radi
     for n, settings in enumerate(spec.device):
         if settings.profile is not None:
             device_profile(settings.profile, f"device[{n}].profile")
+        if settings.disk is not None:
+            disk_profile(settings.disk, f"device[{n}].disk")
         for device in names.devices(settings.devices, f"device[{n}].devices"):
             settings_of[device].append(settings)
     described = any(edge.wired for edge in layout.edges)
@@ -314,13 +318,23 @@ def _devices(spec: Spec, layout: Layout, names: Roles, radios: Mapping[str, Radi
 def _device(place: Place, settings: Sequence[DeviceSettings], radio: Radio | None) -> Device:
     given: dict[str, Any] = {}
     for one in settings:
-        fields = ("profile", "battery_j", "cpu_share", "memory_mb")
+        fields = ("profile", "battery_j", "cpu_share", "memory_mb", *_HARDWARE_KEYS)
         given |= {field: getattr(one, field) for field in fields if getattr(one, field) is not None}
         if one.clock_offset_s or one.drift_ppm:
             given["clock"] = DeviceClock(one.clock_offset_s, one.drift_ppm)
     profile_name = given.pop("profile", PROFILE_OF_ROLE[place.role])
+    profile = device_profile(profile_name)
+    enforced, disk, endurance_bytes = (given.pop(key, None) for key in _HARDWARE_KEYS)
+    given["message_cpu_ms"] = profile.message_cpu_ms
+    if enforced:
+        given.setdefault("cpu_share", profile.cpu_share)
+    if enforced or disk or endurance_bytes:
+        medium = disk_profile(disk or profile.disk)
+        given["drive"] = Drive(
+            disk or profile.disk, medium.sync_ms, endurance_bytes or medium.endurance_bytes
+        )
     if place.role not in ("hub", "sink", "storage"):  # these are mains-powered with any profile
-        given.setdefault("battery_j", device_profile(profile_name).battery_j)
+        given.setdefault("battery_j", profile.battery_j)
     return Device(name=place.name, profile=profile_name, radio=radio, x=place.x, y=place.y, **given)
 
 

@@ -11,7 +11,7 @@ from topologies import quickstart
 from topologies.build.timeline import VERBS
 from topologies.results import Row
 from topologies.spec.options import VARIANTS
-from topologies.spec.profiles import device_profiles, link_profiles
+from topologies.spec.profiles import device_profiles, disk_profiles, link_profiles
 from topologies.spec.shapes import SHAPES
 
 
@@ -62,8 +62,18 @@ def _devices() -> list[Row]:
             "memory_mb": profile.memory_mb,
             "battery_j": profile.battery_j,
             "mtbf_h": profile.mtbf_h,
+            "service_ms": round(profile.service_ms, 3),
+            "disk": profile.disk,
         }
         for name, profile in device_profiles().items()
+    ]
+
+
+def _disks() -> list[Row]:
+    keys = ("sync_ms", "capacity_gb", "write_cycles", "fails_by", "mtbf_h", "usd_per_gb")
+    return [
+        {"name": name, "about": profile.title, **{key: getattr(profile, key) for key in keys}}
+        for name, profile in disk_profiles().items()
     ]
 
 
@@ -86,6 +96,7 @@ TOPICS: dict[str, Callable[[], list[Row]]] = {
     "profiles": _profiles,
     "shapes": _shapes,
     "devices": _devices,
+    "disks": _disks,
     "faults": _faults,
     "examples": _examples,
 }

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 
+from underlay.clock import SkewedClock
+from underlay.device_usage import CPU_PERIOD_S, DeviceUsage
 from underlay.network import Device, seeded
 from underlay.plan import Plan
 from underlay.simulation.disk import Disk
@@ -16,13 +18,14 @@ from underlay.trace import Cause, TraceWriter
 class Processor:
     """Runs work in FIFO order. Each item takes its cost divided by the CPU share."""
 
-    __slots__ = ("_defer", "_events", "_queue", "_share")
+    __slots__ = ("_defer", "_due_s", "_events", "_queue", "_share")
 
     def __init__(
         self, events: EventQueue, share: float, defer: Callable[[Call, object, object], bool]
     ) -> None:
         self._events = events
         self._share = share
+        self._due_s = 0.0
         self._defer = defer
         self._queue: deque[tuple[float, Call, object, object]] = deque()
 
@@ -36,8 +39,20 @@ class Processor:
         """Discard all work, including the current item."""
         self._queue = deque()
 
+    def set_share(self, share: float) -> None:
+        """Change the speed, also for the rest of the current item."""
+        left_s = max(0.0, self._due_s - self._events.now) * self._share
+        self._share = share
+        if self._queue:
+            self._queue = deque(self._queue)  # The event of the old queue is ignored.
+            self._run_for(left_s)
+
     def _begin(self) -> None:
-        self._events.at(self._events.now + self._queue[0][0] / self._share, self._end, self._queue)
+        self._run_for(self._queue[0][0])
+
+    def _run_for(self, cost_s: float) -> None:
+        self._due_s = self._events.now + cost_s / self._share
+        self._events.at(self._due_s, self._end, self._queue)
 
     def _end(self, queue: object, _: object) -> None:
         if self._queue is not queue or self._defer(self._end, queue, None):
@@ -67,34 +82,64 @@ class Computer:
         stored_bytes: Callable[[], int],
     ) -> None:
         self.name = device.name
-        self.clock = device.clock
+        self.clock = SkewedClock(device.clock)
         self.seed = plan.seed
         self.events = events
         self.listeners = listeners
         self.trace = trace
         self.paused = False
-        self.backlog: list[tuple[Call, object, object]] = []
+        """Whether handlers wait in `backlog`, because the device is frozen or saturated."""
+        self.frozen = False
+        self.backlog: deque[tuple[Call, object, object]] = deque()
+        self.service_s = device.message_cpu_ms * 1e-3 / (device.cpu_share or 1.0)
+        self.dropped = 0
+        """Datagrams that found the backlog full since the last record."""
+        self.sync_ms = device.drive.sync_ms if device.drive else plan.disk_sync_ms
+        self._saturated = False
+        self._busy_s = self._busy_until_s = 0.0
         self.end_nodes = end_nodes
         self.make_disk: Callable[[], Disk] = lambda: Disk(
             events,
             lambda: seeded(plan.seed, "disk", device.name),
-            plan.disk_sync_ms * 1e-3,
+            self.sync_ms * 1e-3,
             self.defer_if_paused,
-            lambda: end_nodes("disk-failed"),
+            end_nodes,
             stored_bytes,
         )
         self.disk = self.make_disk()
         """Shared by nodes and bindings. Each program gets a separate `Disk`."""
+        if device.drive and device.drive.endurance_bytes is not None:
+            self.disk.endurance_bytes = device.drive.endurance_bytes
         self.processor = Processor(events, device.cpu_share or 1.0, self.defer_if_paused)
 
+    def serve(self) -> None:
+        """Charge one message. Handlers wait while the device is over `CPU_PERIOD_S` behind."""
+        now_s, until_s = self.events.now, self._busy_until_s
+        self._busy_s += self.service_s
+        self._busy_until_s = until_s = (until_s if until_s > now_s else now_s) + self.service_s
+        if until_s - CPU_PERIOD_S > now_s:
+            self.paused = self._saturated = True
+            self.events.at(until_s - CPU_PERIOD_S, self._catch_up)
+
+    def usage(self) -> DeviceUsage | None:
+        """The use since the last call. None if there was none, or if messages cost this device nothing."""
+        disk = self.disk
+        if not (self._busy_s or (self.service_s and (self.dropped or disk.written_bytes))):
+            self.dropped = disk.written_bytes = 0
+            return None
+        ahead_s = min(self._busy_s, max(0.0, self._busy_until_s - self.events.now))
+        record = DeviceUsage(round(self._busy_s - ahead_s, 6), self.dropped, disk.written_bytes)
+        self._busy_s, self.dropped, disk.written_bytes = ahead_s, 0, 0
+        return record
+
     def pause(self) -> None:
-        self.paused = True
+        self.paused = self.frozen = True
 
     def resume(self) -> None:
         """Run the deferred calls in order of arrival."""
-        self.paused = False
-        backlog, self.backlog = self.backlog, []
-        for call, a, b in backlog:
+        self.frozen, self.paused = False, self._saturated
+        while self.backlog and not self.paused:
+            call, a, b = self.backlog.popleft()
             call(a, b)
 
     def defer_if_paused(self, call: Call, a: object, b: object) -> bool:
@@ -102,3 +147,8 @@ class Computer:
         if self.paused:
             self.backlog.append((call, a, b))
         return self.paused
+
+    def _catch_up(self, _: object, __: object) -> None:
+        self._saturated = False
+        if not self.frozen:
+            self.resume()

@@ -11,8 +11,10 @@ from collections.abc import Callable, Iterable
 from math import inf
 from random import Random
 
+from underlay.device_usage import written_bytes
 from underlay.simulation.event_queue import Call, EventQueue
 from underlay.store import Batch, DamagedStore, OrderedMap
+from underlay.trace import Cause
 
 Waiting = tuple[Call, object, object]
 
@@ -20,12 +22,13 @@ Waiting = tuple[Call, object, object]
 class Commit:
     """Batches that become durable together, and the calls that wait for that, in order."""
 
-    __slots__ = ("batches", "waiting")
+    __slots__ = ("batches", "size_bytes", "waiting")
 
     def __init__(self) -> None:
         self.batches: list[tuple[str, bool, Batch]] = []
         """Node name, whether it first wiped its damaged store, and its writes."""
         self.waiting: list[Waiting] = []
+        self.size_bytes = 0
 
 
 class Disk:
@@ -41,7 +44,8 @@ class Disk:
 
     __slots__ = (
         "_corrupt", "_damaged", "_defer", "_durable", "_events", "_failed", "_make_rng", "_next", "_rng",
-        "_stored_bytes", "_sync_s", "_syncing", "failing", "lost", "size_bytes", "slow_s", "torn",
+        "_stops", "_stored_bytes", "_sync_s", "_syncing", "_wear_bytes", "endurance_bytes", "failing", "lost",
+        "size_bytes", "slow_s", "torn", "written_bytes",
     )  # fmt: skip
 
     def __init__(
@@ -50,7 +54,7 @@ class Disk:
         rng: Callable[[], Random],
         sync_s: float,
         defer: Callable[[Call, object, object], bool],
-        failed: Callable[[], None],
+        failed: Callable[[Cause], None],
         stored_bytes: Callable[[], int],
     ) -> None:
         self.size_bytes = inf
@@ -63,6 +67,11 @@ class Disk:
         """The disk is erased at the next start."""
         self.torn = False
         """The next start finds a partially written commit."""
+        self.endurance_bytes = inf
+        """Commits fail once this much is written, until the disk is lost and so replaced."""
+        self.written_bytes = 0
+        """Since the last usage record."""
+        self._wear_bytes = self._stops = 0
         self._events = events
         self._make_rng = rng
         self._rng: Random | None = None
@@ -98,11 +107,13 @@ class Disk:
                 # Deferred, so that other handlers of this instant share the sync.
                 self._events.soon(self._begin, commit)
         wiped = isinstance(store, DamagedStore) and store.take_wiped()
+        commit.size_bytes += store.batch_bytes
         commit.batches.append((node, wiped, store.take_batch()))
         return commit
 
     def stop(self) -> None:
         """Discard uncommitted writes, because the writing process has ended."""
+        self._stops += 1
         cut_short, self._syncing, self._next = self._syncing, None, None
         if cut_short is not None:
             match self._chance.randrange(3):
@@ -114,6 +125,7 @@ class Disk:
     def start(self, nodes: Iterable[str]) -> bool:
         """The process of `nodes` reads the disk. Returns whether it found and discarded a torn write."""
         if self.lost:
+            self._wear_bytes = 0
             self._durable.clear()
             self._damaged.clear()
         elif self._corrupt:
@@ -143,14 +155,24 @@ class Disk:
         if self._syncing is not commit:
             return
         if self.failing or self.room_bytes < 0:
-            self._failed()
+            self._failed("disk-failed")
             return
         self._syncing = None
+        size_bytes = written_bytes(commit.size_bytes)
+        self._wear_bytes += size_bytes
+        if self._wear_bytes > self.endurance_bytes:
+            self._failed("disk-worn-out")
+            return
+        self.written_bytes += size_bytes
         self._apply(commit)
         if self._next is not None:
             self._begin(self._next, None)
-        for call, a, b in commit.waiting:
-            if not self._defer(call, a, b):
+        self._release(commit, self._stops)
+
+    def _release(self, commit: Commit, stops: int) -> None:
+        """Deferred as a whole, because handlers that wait before it may still add calls to the commit."""
+        if stops == self._stops and not self._defer(self._release, commit, stops):
+            for call, a, b in commit.waiting:
                 call(a, b)
 
     def _apply(self, commit: Commit) -> None:

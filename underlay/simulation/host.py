@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from underlay.faults import LoseDisk, RotDisk
+from underlay.device_usage import MESSAGE_CPU_MS
+from underlay.faults import LoseDisk, RotDisk, SkewClock, SlowDevice, StartService, StopService
 from underlay.network import Device
 from underlay.network_state import Change, NetworkState
 from underlay.plan import Plan
+from underlay.services import providers
 from underlay.simulation.computer import Computer
 from underlay.simulation.event_queue import EventQueue
 from underlay.simulation.incarnation import Endpoint, Incarnation
@@ -28,36 +30,48 @@ class Host(Computer):
         super().__init__(device, plan, events, listeners, trace, self.end, self._stored_bytes)
         self.endpoints: dict[str, Endpoint] = {}
         self._state = state
-        self._sync_ms = plan.disk_sync_ms
+        self._device = device
+        self._plan = plan.devices[device.name]
         self._powered = True
 
     def apply(self, change: Change) -> None:
         """Carry out a change of this device's state."""
         state, name = self._state, self.name
         self.disk.failing = state.disk_fails(name)
-        self.disk.slow_s = state.slow_commit_s(name, self._sync_ms)
-        if isinstance(change.fault, LoseDisk):
-            for endpoint in self.endpoints.values():
-                endpoint.disk.lost = True
-        elif isinstance(change.fault, RotDisk):
-            self.disk.rot()
+        self.disk.slow_s = state.slow_commit_s(name, self.sync_ms)
+        match change.fault:
+            case LoseDisk():
+                for endpoint in self.endpoints.values():
+                    endpoint.disk.lost = True
+            case RotDisk():
+                self.disk.rot()
+            case SlowDevice():
+                self._set_speed()
+            case SkewClock():
+                self._set_clock()
+            case StopService():
+                for provider in providers(state.stopped(name), self._plan):
+                    self._kill(provider)
         was_powered, self._powered = self._powered, state.powered(name)
         if not self._powered:
             self.lose_power()
-        elif change.revived or not was_powered:
+        elif change.revived or not was_powered or isinstance(change.fault, StartService):
             self._start_when_resumed(None, None)
         elif state.paused(name):
             self.pause()
-        elif self.paused:
+        elif self.frozen:
             self.resume()
 
     def start(self) -> None:
-        """Start a new incarnation of every endpoint that is not running."""
-        started = [endpoint for endpoint in self.endpoints.values() if endpoint.live is None]
+        """Start a new incarnation of every endpoint that is not running, unless a failure keeps it down."""
+        down = (*providers(self._state.stopped(self.name), self._plan), *self._state.dead(self.name))
+        kept_down = [endpoint for provider in down for endpoint in self._endpoints_of(provider)]
+        started = [each for each in self.endpoints.values() if each.live is None and each not in kept_down]
+        nodes_start = NODES not in down and all(each.live is None for each in self._endpoints_of(NODES))
         for endpoint in started:
             if endpoint.is_program:
                 endpoint.disk.start(())
-        if self.disk.start(endpoint.name for endpoint in started):
+        if nodes_start and self.disk.start(endpoint.name for endpoint in started):
             self.trace.write(self.events.now, TornWrite(), self.name)
         for endpoint in started:
             endpoint.incarnation += 1
@@ -78,21 +92,45 @@ class Host(Computer):
         for endpoint in self.endpoints.values():
             self._drop(endpoint)
             endpoint.disk.stop()
+            endpoint.waiting = 0
         self.backlog.clear()
-        self.paused = False
+        self.resume()
         self.processor.stop()
 
     def end(self, cause: Cause = "killed") -> None:
         """Terminate the process of the nodes and bindings. The kernel resets their streams."""
-        for endpoint in self.endpoints.values():
-            if not endpoint.is_program:
-                streams = self._drop(endpoint)
-                for stream in streams:
-                    stream.send_rst()
-        self.disk.stop()
-        self.processor.stop()
+        self._kill(NODES)
         self._state.process_died(self.name, NODES)
         self.trace.write(self.events.now, ProcessEnded(NODES, 1, cause=cause), self.name)
+
+    def _endpoints_of(self, provider: str) -> list[Endpoint]:
+        if provider == NODES:
+            return [endpoint for endpoint in self.endpoints.values() if not endpoint.is_program]
+        return [self.endpoints[provider]] if provider in self.endpoints else []
+
+    def _kill(self, provider: str) -> None:
+        for endpoint in self._endpoints_of(provider):
+            for stream in self._drop(endpoint):
+                stream.send_rst()
+            if endpoint.is_program:
+                endpoint.disk.stop()
+        if provider == NODES:
+            self.disk.stop()
+            self.processor.stop()
+
+    def _set_speed(self) -> None:
+        device = self._device
+        share = self._state.cpu_share(self.name, device.cpu_share)
+        # The fault also slows a device whose messages are otherwise free.
+        cpu_ms = device.message_cpu_ms or (0.0 if share == device.cpu_share else MESSAGE_CPU_MS)
+        self.service_s = cpu_ms * 1e-3 / (share or 1.0)
+        self.processor.set_share(share or 1.0)
+
+    def _set_clock(self) -> None:
+        self.clock.skew(self.events.now, *self._state.skew(self.name))
+        for endpoint in self.endpoints.values():
+            if endpoint.live is not None:
+                endpoint.live.follow_clock()
 
     def _start_when_resumed(self, _: object, __: object) -> None:
         if not self.defer_if_paused(self._start_when_resumed, None, None):
@@ -105,5 +143,4 @@ class Host(Computer):
     def _drop(self, endpoint: Endpoint) -> list[Stream]:
         """Stop the endpoint's incarnation and return its streams."""
         incarnation, endpoint.live = endpoint.live, None
-        endpoint.waiting = 0
         return [] if incarnation is None else incarnation.shut_down()

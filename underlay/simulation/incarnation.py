@@ -21,7 +21,7 @@ from underlay.store import Damaged, DamagedStore, OrderedMap
 from underlay.trace import Event, MessagesSent
 
 BACKLOG_DATAGRAMS = 256
-"""Limit for a paused node: the number of small datagrams that fit Linux's default receive buffer."""
+"""Limit for a paused or saturated node: the small datagrams that fit Linux's default receive buffer."""
 
 
 class Transport(Protocol):
@@ -86,13 +86,18 @@ class Endpoint:
         live = self.live
         if live is None:
             return
-        if not self.host.paused:
+        host = self.host
+        if not host.paused:
+            if host.service_s:
+                host.serve()
             live.handle(live, sender, message)
             if live.uses_store:
                 live.finish()
         elif self.waiting < BACKLOG_DATAGRAMS:
             self.waiting += 1
-            self.host.backlog.append((self._receive_late, sender, message))
+            host.backlog.append((self._receive_late, sender, message))
+        else:
+            host.dropped += 1
 
     def count(self, message: Message, size_bytes: int, hops: int, copies: int = 1) -> None:
         """Count a sent message. A broadcast has one copy for each link and channel."""
@@ -156,8 +161,7 @@ class Incarnation:
         self._on_timer = self._guarded(self.node.on_timer)
         self._on_peer_down = self._guarded(self.node.on_peer_down)
         self._events = self.host.events
-        self._clock_offset_s = self.host.clock.read(0.0)
-        self._clock_rate = 1.0 / self.host.clock.global_delay(1.0)
+        self.follow_clock()
         self._rng: Random | None = None
         self._store: OrderedMap | DamagedStore | None = None
         self._timers: dict[Timer, int] = {}
@@ -177,7 +181,11 @@ class Incarnation:
 
     @property
     def unix_now(self) -> float:
-        return self.now
+        return self.now + self.host.clock.step_s
+
+    @property
+    def clock_step_s(self) -> float:
+        return self.host.clock.step_s
 
     @property
     def rng(self) -> Random:
@@ -244,6 +252,12 @@ class Incarnation:
         self._on_start(self)
         self.finish()
 
+    def follow_clock(self) -> None:
+        """Take over the device's clock. Timers that are already set keep their times."""
+        clock = self.host.clock.monotonic
+        self._clock_offset_s: float = clock.read(0.0)
+        self._clock_rate: float = 1.0 / clock.global_delay(1.0)
+
     def shut_down(self) -> list[Stream]:
         """Cancel timers and work, and return the streams. Their peers have not been notified."""
         self.alive = False
@@ -252,7 +266,7 @@ class Incarnation:
         return self.streams.shut_down()
 
     def receive_local(self, sender: Address, message: Message) -> None:
-        """Deliver a stream message or a local one. Unlike datagrams, these are never dropped in a pause."""
+        """Deliver a local message. Unlike a datagram, it is never dropped in a pause."""
         if self.alive and not self.host.defer_if_paused(self.receive_local, sender, message):
             self.handle(self, sender, message)
             self.finish()
@@ -293,7 +307,12 @@ class Incarnation:
             self.host.end_nodes("disk-damaged")
 
     def _receive_streamed(self, peer: Address, message: Message) -> None:
-        self.receive_local(peer, self.endpoint.recoded(message))
+        host = self.host
+        if self.alive and not host.defer_if_paused(self._receive_streamed, peer, message):
+            if host.service_s:
+                host.serve()
+            self.handle(self, peer, self.endpoint.recoded(message))
+            self.finish()
 
     def _peer_down(self, peer: Address, _: object) -> None:
         if self.alive and not self.host.defer_if_paused(self._peer_down, peer, None):

@@ -19,6 +19,7 @@ from underlay.network import seeded
 from underlay.network_state import Change, NetworkState
 from underlay.node import Address, Node
 from underlay.plan import Plan
+from underlay.services import absence
 from underlay.simulation.event_queue import EventQueue
 from underlay.simulation.forwarding import IpLayer
 from underlay.simulation.host import Host
@@ -131,6 +132,7 @@ class World:
         self.state.check(fault)
         self._faults += 1
         change = self.state.apply(fault, number, ends)
+        change.warning = change.warning or absence(fault, self.plan)
         self.emit(msgspec.structs.replace(change.event(), stream=stream))
         self.carrier.apply(change, self._faults if stream is None else stream)
         if isinstance(fault, DeviceFault) and fault.device in self.hosts:
@@ -194,6 +196,9 @@ class World:
     def _write_usage(self) -> None:
         for usage in self.carrier.media.usage(self.now):
             self.emit(usage)
+        for host in self.hosts.values():
+            if (used := host.usage()) is not None:
+                self._trace.write(self.now, used, host.name)
         for endpoint in self.endpoints.values():
             for counter in endpoint.sent.values():
                 if counter.count:

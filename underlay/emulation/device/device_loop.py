@@ -13,10 +13,15 @@ from collections.abc import Callable, Sequence
 from time import monotonic
 from typing import Any
 
+import msgspec
+
+from underlay.clock import DeviceClock
+from underlay.device_usage import DeviceUsage, written_bytes
 from underlay.emulation.device.disks import NodeStore, open_disk
 from underlay.emulation.device.incarnation import Incarnation
 from underlay.emulation.device.streams import Streams
 from underlay.emulation.device.timers import Timers
+from underlay.emulation.device.wear import Wear
 from underlay.node import Address, address
 from underlay.trace import (
     Event,
@@ -54,6 +59,12 @@ class DeviceLoop:
         self.timers = Timers(loop)
         large = {node.name: node.large_store for node in incarnation.plan.nodes}
         self.disk = open_disk(incarnation.store, large=any(large.values()), nodes=tuple(large))
+        endurance_bytes = incarnation.endurance_bytes
+        self.wear = None if endurance_bytes is None else Wear(incarnation.store, endurance_bytes)
+        self.clock = incarnation.clock
+        self.clock_step_s = 0.0
+        self.dropped = self._written_bytes = 0
+        """For the next `DeviceUsage`."""
         self.listeners: list[Callable[[], None]] = []
         """Called after a turn that leaves the device not busy, to resume reading from external clients."""
         self._t0_s: float | None = None
@@ -156,6 +167,11 @@ class DeviceLoop:
     def _commit(self) -> None:
         if self._disk_fails:
             raise DiskFailed("a fail-disk fault made the commit fail")
+        if self._trace is not None:
+            size_bytes = written_bytes(sum(store.batch_bytes for store in self.disk.dirty_stores()))
+            if self.wear is not None:
+                self.wear.add(size_bytes)
+            self._written_bytes += size_bytes
         if self._slow_commit_s:
             self._syncing = self.disk.dirty_stores()
             self._after_sync, self._late = self._late, []
@@ -197,6 +213,13 @@ class DeviceLoop:
         """Global seconds since the run's start; 0 before it."""
         return monotonic() - self._t0_s if self._t0_s is not None else 0.0
 
+    def set_clock(self, clock: DeviceClock, step_s: float) -> None:
+        """Follow a clock fault. The news comes late, which must not turn the monotonic clock back."""
+        t_s = self.t()
+        ahead_s = max(0.0, self.clock.read(t_s) - clock.read(t_s)) if self._started else 0.0
+        self.clock = msgspec.structs.replace(clock, offset_s=clock.offset_s + ahead_s)
+        self.clock_step_s = step_s - ahead_s
+
     def trace(self, event: Event, node: str | None) -> None:
         """Buffer a trace event of a node, or of the device if `node` is None."""
         t_s = self.t()
@@ -230,6 +253,10 @@ class DeviceLoop:
                 t_s, MessagesSent(message, count, size_bytes, payload, hops), self.incarnation.device, sender
             )
         self._sent.clear()
+        if self.dropped or self._written_bytes:
+            usage = DeviceUsage(dropped=self.dropped, written_bytes=self._written_bytes)
+            self._trace.write(t_s, usage, self.incarnation.device)
+            self.dropped = self._written_bytes = 0
         self._trace.flush()
 
     # ---------------------------------------------------------------------------------------------- addresses

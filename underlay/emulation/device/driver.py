@@ -17,6 +17,7 @@ class Driver(DeviceLoop):
         self, incarnation: Incarnation, loop: asyncio.AbstractEventLoop, trace: TraceFile | None
     ) -> None:
         super().__init__(incarnation, loop, trace)
+        self._switching: asyncio.Task[None] | None = None
         self.nodes: dict[str, NodeContext] = {}
         self.hosts = {plan.name: BindingHost(self, plan, self.nodes) for plan in incarnation.plan.bindings}
         for plan in incarnation.plan.nodes:
@@ -29,11 +30,30 @@ class Driver(DeviceLoop):
         for host in self.hosts.values():
             await host.engine.start(host)
 
+    def stop_bindings(self, names: tuple[str, ...]) -> None:
+        """Close these bindings, and start the others again."""
+        earlier = self._switching
+
+        async def switch() -> None:
+            try:
+                if earlier is not None:
+                    await earlier
+                for name, host in self.hosts.items():
+                    await host.set_stopped(name in names)
+            except Exception as error:
+                self.fail(error)
+
+        self._switching = self.loop.create_task(switch())
+
     async def close(self) -> None:
         """Flush the counters and close bindings, sockets and the disk."""
         self.flush_usage()
+        if self._switching is not None:
+            await self._switching
         for host in self.hosts.values():
-            await host.engine.close()
+            await host.set_stopped(True)
         for context in self.nodes.values():
             await context.close()
         self.disk.close()
+        if self.wear is not None:
+            self.wear.close()

@@ -39,3 +39,5 @@ class Incarnation(msgspec.Struct, frozen=True):
     """Name of the run, used to find its control socket; None outside a run."""
     on_loopback: bool = False
     """Whether the device shares the host's loopback with others, and so receives no broadcasts."""
+    endurance_bytes: float | None = None
+    """That of the device's `Drive`."""

@@ -37,7 +37,6 @@ class NodeContext:
         self._device_loop = device_loop
         self._nodes = nodes
         self._hosts = hosts
-        self._clock = incarnation.clock
         self._datagrams: Datagrams | None = None
         self._streams = Streams(
             device_loop.loop,
@@ -57,11 +56,15 @@ class NodeContext:
 
     @property
     def now(self) -> float:
-        return self._clock.read(self._device_loop.t())
+        return self._device_loop.clock.read(self._device_loop.t())
 
     @property
     def unix_now(self) -> float:
-        return time() + self._clock.error_s(self._device_loop.t())
+        return time() + self._device_loop.clock.error_s(self._device_loop.t()) + self.clock_step_s
+
+    @property
+    def clock_step_s(self) -> float:
+        return self._device_loop.clock_step_s
 
     @property
     def room_bytes(self) -> float:
@@ -77,7 +80,7 @@ class NodeContext:
         elif peer.startswith("@"):
             host = self._hosts.get(peer)
             if host is not None:
-                device_loop.send(self.store, host.engine.send, self.plan.name, message)
+                device_loop.send(self.store, host.send, self.plan.name, message)
         elif message.transport == "local":
             raise ValueError(f"{type(message).__name__} is local and cannot leave {self.device} for {peer}")
         else:
@@ -90,7 +93,7 @@ class NodeContext:
     give_up = reset_stream  # The released name.
 
     def set_timer(self, key: Timer, delay_s: float) -> None:
-        delay_s = max(0.0, self._clock.global_delay(delay_s))
+        delay_s = max(0.0, self._device_loop.clock.global_delay(delay_s))
         self._device_loop.timers.set((self.plan.name, key), delay_s, self._announce, key)
 
     def cancel_timer(self, key: Timer) -> None:
@@ -165,6 +168,7 @@ class NodeContext:
 
     def _datagram(self, ip: str, port: int, data: memoryview) -> None:
         if self._device_loop.busy(2):
+            self._device_loop.dropped += 1
             return  # Drop it, as a full receive buffer would.
         sender = self._device_loop.address_at(ip, port)
         if sender is None:
@@ -199,6 +203,22 @@ class BindingHost:
         self._device_loop = device_loop
         self._nodes = nodes
         self._name = plan.name
+        self._make_engine = plan.engine
+        self.stopped = False
+
+    async def set_stopped(self, stopped: bool) -> None:
+        """Close the engine, or start a new one."""
+        if stopped and not self.stopped:
+            self.stopped = True
+            await self.engine.close()
+        elif self.stopped and not stopped:
+            self.engine, self.stopped = self._make_engine(), False
+            await self.engine.start(self)
+
+    def send(self, node: str, message: Message) -> None:
+        """Pass a node's message to the engine."""
+        if not self.stopped:
+            self.engine.send(node, message)
 
     def ip_of(self, device: str) -> str:
         return self._device_loop.incarnation.addresses[device]
@@ -207,7 +227,7 @@ class BindingHost:
         return self._device_loop.device_at(ip)
 
     def now(self) -> float:
-        return self._device_loop.incarnation.clock.read(self._device_loop.t())
+        return self._device_loop.clock.read(self._device_loop.t())
 
     def deliver(self, node: str, message: Message) -> None:
         context = self._nodes.get(node)

@@ -13,11 +13,13 @@ from contextlib import suppress
 import msgspec
 import uvloop
 
+from underlay.clock import DeviceClock
 from underlay.emulation.device.device_loop import DiskFailed
 from underlay.emulation.device.driver import Driver
 from underlay.emulation.device.incarnation import Incarnation
 from underlay.emulation.device.preload import loaded
 from underlay.emulation.device.trace_file import open_trace
+from underlay.emulation.device.wear import WornOut
 from underlay.emulation.kernel.namespace import Namespace
 from underlay.emulation.kernel.processes import (
     CLONE_NEWNET,
@@ -71,12 +73,26 @@ class DiskState(msgspec.Struct, frozen=True, tag=True):
     """The next commit fails."""
 
 
+class ClockState(msgspec.Struct, frozen=True, tag=True):
+    """Gives the device the readings of its `SkewedClock`."""
+
+    monotonic: DeviceClock
+    step_s: float
+
+
+class StoppedBindings(msgspec.Struct, frozen=True, tag=True):
+    """Tells the device which of its bindings a fault keeps down."""
+
+    names: tuple[str, ...]
+
+
 class Stop(msgspec.Struct, frozen=True, tag=True):
     """Tells the device to shut down."""
 
 
 FromDevice = Ready | Failed
-ToDevice = Go | Hops | DiskState | Stop
+Condition = DiskState | ClockState | StoppedBindings
+ToDevice = Go | Hops | Condition | Stop
 
 
 def fork_device(incarnation: Incarnation, namespace: Namespace | None) -> tuple[int, socket.socket]:
@@ -150,6 +166,8 @@ def _child(incarnation: Incarnation, namespace: Namespace | None, channel: socke
 def _cause(error: Exception) -> Cause:
     if isinstance(error, DiskFailed):
         return "disk-failed"
+    if isinstance(error, WornOut):
+        return "disk-worn-out"
     return "disk-damaged" if isinstance(error, Damaged) else "error"
 
 
@@ -168,6 +186,10 @@ async def _serve(incarnation: Incarnation, channel: socket.socket, trace: TraceF
                 driver.hops = hops
             case DiskState(commit_s, fails):
                 driver.disturb_disk(commit_s, fails)
+            case ClockState(clock, step_s):
+                driver.set_clock(clock, step_s)
+            case StoppedBindings(names):
+                driver.stop_bindings(names)
             case Stop():
                 stopped.set()
 

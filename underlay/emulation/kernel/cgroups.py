@@ -8,10 +8,15 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from contextlib import suppress
+from math import inf
 from pathlib import Path
 
+from underlay.device_usage import CPU_PERIOD_S
+
 ROOT = Path("/sys/fs/cgroup")
-PERIOD_US = 100_000
+PERIOD_US = round(CPU_PERIOD_S * 1e6)
+_QUOTA_US_MIN, _PERIOD_US_MAX = 1000, 1_000_000
+"""The kernel's limits."""
 
 
 class Cgroup:
@@ -32,17 +37,13 @@ def limit(
 ) -> Cgroup | None:
     """Create `<hierarchy>/birdhouse-<run>/<device>` with these limits, or return None if that fails.
 
+    An existing group gets the new limits. An infinite share lifts the CPU limit.
     `record` is called with each directory before it is created, parents first.
     """
     wanted: dict[str, dict[str, str]] = {}
     second = (ROOT / "cgroup.controllers").exists()
     if cpu_share is not None:
-        quota_us = max(1000, round(cpu_share * PERIOD_US))
-        wanted["cpu"] = (
-            {"cpu.max": f"{quota_us} {PERIOD_US}"}
-            if second
-            else {"cpu.cfs_period_us": str(PERIOD_US), "cpu.cfs_quota_us": str(quota_us)}
-        )
+        wanted["cpu"] = _cpu_settings(cpu_share, second)
     if memory_mb is not None:
         wanted["memory"] = {("memory.max" if second else "memory.limit_in_bytes"): str(memory_mb << 20)}
     directories: list[Path] = []
@@ -65,6 +66,14 @@ def limit(
     except OSError:
         return None
     return Cgroup(directories) if directories else None
+
+
+def _cpu_settings(share: float, second: bool) -> dict[str, str]:
+    period_us = min(_PERIOD_US_MAX, max(PERIOD_US, round(_QUOTA_US_MIN / share)))
+    quota_us = None if share == inf else max(_QUOTA_US_MIN, round(share * period_us))
+    if second:
+        return {"cpu.max": f"{quota_us or 'max'} {period_us}"}
+    return {"cpu.cfs_period_us": str(period_us), "cpu.cfs_quota_us": str(quota_us or -1)}
 
 
 def _make(directory: Path, record: Callable[[Path], None]) -> None:

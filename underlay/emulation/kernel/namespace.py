@@ -204,6 +204,14 @@ def signal_processes(namespaces: Collection[Namespace], number: signal.Signals) 
         os.close(pidfd)
 
 
+def processes_in(namespace: Namespace) -> list[int]:
+    """The ids of the processes that live in `namespace`."""
+    found = _pidfds_in({f"net:[{namespace.inode}]"})
+    for pidfd in found.values():
+        os.close(pidfd)
+    return list(found)
+
+
 def _pidfds_in(inodes: Collection[str]) -> dict[int, int]:
     """A pidfd for each process in those namespaces but this one, by process id. Zombies are in none."""
     if os.readlink("/proc/self") != str(os.getpid()):

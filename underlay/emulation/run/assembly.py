@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 
 from underlay.emulation.device.incarnation import Incarnation
-from underlay.emulation.kernel.cgroups import Cgroup, limit
+from underlay.emulation.kernel.cgroups import limit
 from underlay.emulation.kernel.processes import bind_mount
 from underlay.emulation.kernel.reactor import Reactor
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.run.cleanup import Journal
 from underlay.emulation.run.layout import Layout
 from underlay.emulation.run.machine import Machine, Watcher
+from underlay.emulation.run.processor import Processor
 from underlay.emulation.run.programs import Program
 from underlay.network import Device
 from underlay.plan import DevicePlan, Plan
@@ -54,7 +56,7 @@ class Assembly:
                 network[device.name],
                 self._incarnation_factory(device),
                 self._programs(network, device.name),
-                self._cgroup(device, findings),
+                self._processor(device, findings),
                 reactor,
                 watcher,
             )
@@ -87,6 +89,7 @@ class Assembly:
             trace_bytes_max=layout.shard_bytes_max,
             log=layout.logs / f"{name}.log",
             run=self._journal.run,
+            endurance_bytes=device.drive.endurance_bytes if device.drive else None,
         )
 
     def _programs(self, network: Network, device: str) -> list[Program]:
@@ -102,17 +105,12 @@ class Assembly:
             for program in self._device_plan(device).programs
         ]
 
-    def _cgroup(self, device: Device, findings: list[str]) -> Cgroup | None:
-        if device.cpu_share is None and device.memory_mb is None:
-            return None
-        made = limit(
-            self._journal.run,
-            device.name,
-            device.cpu_share,
-            device.memory_mb,
-            lambda path: self._journal.record("cgroup", path),
+    def _processor(self, device: Device, findings: list[str]) -> Processor:
+        run, record = self._journal.run, partial(self._journal.record, "cgroup")
+        made = Processor(
+            device.cpu_share, lambda share: limit(run, device.name, share, device.memory_mb, record)
         )
-        if made is None:
+        if made.cgroup is None and (device.cpu_share or device.memory_mb):
             findings.append(
                 f"{device.name}: cannot create a control group, so CPU share and memory are not limited"
             )

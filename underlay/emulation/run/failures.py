@@ -6,7 +6,7 @@ recent events for `status`. Whether a dead process fails the whole run is the su
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from itertools import chain
 from math import inf
@@ -15,16 +15,31 @@ from typing import Any, Protocol
 
 import msgspec
 
-from underlay.emulation.device.process import DiskState
+from underlay.clock import SkewedClock
+from underlay.device_usage import DeviceUsage
+from underlay.emulation.device.process import ClockState, DiskState
 from underlay.emulation.run.control import Injected
 from underlay.emulation.run.machine import Machine
 from underlay.emulation.run.medium import Medium
 from underlay.errors import InputError
 from underlay.fault_requests import FaultRequest, resolve
-from underlay.faults import AnyFault, DeviceFault, LoseDisk, RotDisk, TimedFault, describe, inverse_of
+from underlay.faults import (
+    AnyFault,
+    DeviceFault,
+    LoseDisk,
+    RotDisk,
+    SkewClock,
+    SlowDevice,
+    StartService,
+    StopService,
+    TimedFault,
+    describe,
+    inverse_of,
+)
 from underlay.network import seeded
 from underlay.network_state import Change, NetworkState
-from underlay.plan import Plan
+from underlay.plan import DevicePlan, Plan
+from underlay.services import absence, providers
 from underlay.trace import NODES, Event, ProcessEnded
 
 LISTED_MAX = 50
@@ -59,8 +74,20 @@ class Failures:
         self._medium = medium
         self._machines = machines
         self._run = run
-        self._chance = seeded(plan.seed, "disk")
+        self._devices = {device.name: device for device in plan.network.devices}
+        self._clocks = {device.name: SkewedClock(device.clock) for device in plan.network.devices}
+        self._rots: Counter[str] = Counter()
         self._events: deque[dict[str, Any]] = deque(maxlen=LISTED_MAX)
+        for machine in machines.values():
+            self._set_disk(machine)
+        for timed in plan.faults:
+            self._obstacle(timed.fault)  # Creates control groups now, so that their faults are not late.
+
+    def start(self) -> None:
+        """Begin to record the devices' usage. Their boot does not count."""
+        for machine in self._machines.values():
+            machine.processor.usage()
+        self._run.at(self._plan.usage_interval_s, self._record_usage)
 
     def schedule(self, timed: TimedFault) -> None:
         """Apply a fault at its time."""
@@ -72,6 +99,8 @@ class Failures:
         fault = resolve(wanted, plan.network, plan.aliases) if isinstance(wanted, FaultRequest) else wanted
         coming = (timed.fault for timed in plan.faults if timed.at_s >= self._run.t())
         self._medium.check(fault, chain(self._state.holds.values(), coming))
+        if obstacle := self._obstacle(fault):
+            raise InputError(obstacle)
         undo = inverse_of(fault)
         if for_s is not None and undo is None:
             raise InputError(f"{describe(fault)} does not take `for_s`", key="for_s")
@@ -104,6 +133,7 @@ class Failures:
     def _apply(self, fault: AnyFault, number: int | None = None, ends: int | None = None) -> Change:
         t_s = self._run.t()
         change = self._state.apply(fault, number, ends)
+        change.warning = change.warning or self._obstacle(fault)
         self._medium.follow(change)  # First, so that peers do not hear a crashed device close its sockets.
         self._record(change, t_s)
         if isinstance(fault, DeviceFault):
@@ -112,15 +142,43 @@ class Failures:
             self._run.at(t_s + self._plan.route_convergence_s, self._run.converge)
         return change
 
+    def _obstacle(self, fault: AnyFault) -> str:
+        """Why the fault can have no effect in this run, or nothing."""
+        if isinstance(fault, SlowDevice) and (machine := self._machines.get(fault.device)):
+            able = machine.processor.prepare(machine.host.namespace)
+            return "" if able else f"{describe(fault)} has no effect: cannot create a control group"
+        return absence(fault, self._plan)
+
     def _follow(self, machine: Machine, change: Change) -> None:
         state, name = self._state, machine.name
-        commit_s = state.slow_commit_s(name, self._plan.disk_sync_ms)
-        machine.set_disk(DiskState(commit_s or 0.0, state.disk_fails(name)))
-        if isinstance(change.fault, LoseDisk):
-            machine.lose_disk()
-        elif isinstance(change.fault, RotDisk):
-            machine.rot_disk(self._chance.getrandbits(64))
-        elif machine.up and not state.powered(name):
+        self._set_disk(machine)
+        match change.fault:
+            case LoseDisk():
+                machine.lose_disk()
+            case RotDisk():
+                self._rots[name] += 1
+                machine.rot_disk(seeded(self._plan.seed, "disk", name, self._rots[name]).getrandbits(64))
+            case SlowDevice():
+                machine.processor.set_share(state.cpu_share(name, machine.processor.planned))
+            case SkewClock():
+                clock = self._clocks[name]
+                clock.skew(self._run.t(), *state.skew(name))
+                machine.set_condition(ClockState(clock.monotonic, clock.step_s))
+            case StopService() | StartService():
+                machine.keep_down(providers(state.stopped(name), self._plan.devices.get(name, DevicePlan())))
+            case _:
+                self._follow_power(machine, change)
+
+    def _set_disk(self, machine: Machine) -> None:
+        name, drive = machine.name, self._devices[machine.name].drive
+        commit_s = self._state.slow_commit_s(name, drive.sync_ms if drive else self._plan.disk_sync_ms)
+        if commit_s is None:
+            commit_s = drive.sync_ms * 1e-3 if drive else 0.0
+        machine.set_condition(DiskState(commit_s, self._state.disk_fails(name)))
+
+    def _follow_power(self, machine: Machine, change: Change) -> None:
+        state, name = self._state, machine.name
+        if machine.up and not state.powered(name):
             machine.crash()
         elif state.powered(name) and not machine.up:
             machine.start_programs(machine.start_nodes)
@@ -130,6 +188,17 @@ class Failures:
             machine.pause()
         elif machine.paused:
             machine.resume()
+
+    def _record_usage(self, index: int = 0) -> None:
+        """One device at a time, so that a fault that is due does not wait for a thousand of them."""
+        t_s, interval_s, devices = self._run.t(), self._plan.usage_interval_s, self._plan.network.devices
+        if index == len(devices):
+            self._run.at((t_s // interval_s + 1) * interval_s, self._record_usage)
+            return
+        name = devices[index].name
+        if (usage := self._machines[name].processor.usage()) != DeviceUsage():
+            self._run.write(usage, name)
+        self._run.at(t_s, lambda: self._record_usage(index + 1))
 
     def _record(self, change: Change, t_s: float) -> None:
         self._run.write(change.event(), t_s=t_s)

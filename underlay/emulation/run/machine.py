@@ -15,21 +15,23 @@ from underlay.emulation.device.disks import lose, rot
 from underlay.emulation.device.incarnation import Incarnation
 from underlay.emulation.device.logs import last_lines
 from underlay.emulation.device.process import (
-    DiskState,
+    Condition,
     Failed,
     Go,
     Hops,
     Ready,
     Stop,
+    StoppedBindings,
     ToDevice,
     fork_device,
     receive_message,
     send_message,
 )
-from underlay.emulation.kernel.cgroups import Cgroup
+from underlay.emulation.device.wear import wear_file
 from underlay.emulation.kernel.namespace import end_processes, signal_processes
 from underlay.emulation.kernel.reactor import Reactor
 from underlay.emulation.kernel.sock_diag import destroy_sockets
+from underlay.emulation.run.processor import Processor
 from underlay.emulation.run.programs import Program, connected
 from underlay.errors import InputError
 from underlay.trace import NODES, Cause, ProcessEnded
@@ -65,13 +67,14 @@ class Machine:
         host: Any,
         make_incarnation: Callable[[int], Incarnation] | None,
         programs: list[Program],
-        cgroup: Cgroup | None,
+        processor: Processor,
         reactor: Reactor,
         watcher: Watcher,
     ) -> None:
         self.name = name
         self.host = host
         self.programs = programs
+        self.processor = processor
         self.incarnation = 0
         self.up = False
         self.paused = False
@@ -81,7 +84,6 @@ class Machine:
         self.imported: Sequence[str] = ()
         """The modules that the nodes' process imported while it started."""
         self._make_incarnation = make_incarnation
-        self._cgroup = cgroup
         self._reactor = reactor
         self._watcher = watcher
         self._channel: socket.socket | None = None
@@ -90,7 +92,8 @@ class Machine:
         self._failure: Failed | None = None
         self._started = False
         """Whether the run has begun."""
-        self._disk = DiskState()
+        self._conditions: dict[type, Condition] = {}
+        self._stopped: tuple[str, ...] = ()
         self._disk_lost = False
 
     # -------------------------------------------------------------------------------------------------- power
@@ -107,19 +110,21 @@ class Machine:
 
     def start_nodes(self) -> None:
         """Second step of booting: fork the nodes' process, which leads to `Watcher.booted`."""
-        if self._make_incarnation is None:
+        if self._make_incarnation is None or NODES in self._stopped:
             self._watcher.booted(self)
             return
         incarnation = self._make_incarnation(self.incarnation)
         if self._disk_lost:
             lose(incarnation.store)
+            wear_file(incarnation.store).unlink(missing_ok=True)
         self._disk_lost, self._failure = False, None
         self._log = incarnation.log
         self.pid, self._channel = fork_device(incarnation, self.host.namespace)
-        self._add_to_cgroup(self.pid)
+        self.processor.add(self.pid)
         self._watch(self.pid, self._nodes_ended, NODES)
         self._reactor.watch(self._channel.fileno(), self._on_message)
-        self._send(self._disk)
+        for condition in self._conditions.values():
+            self._send(condition)
 
     def revive(self, names: Collection[str]) -> None:
         """Start dead processes again; the others are left alone."""
@@ -143,11 +148,24 @@ class Machine:
         """Send new hop counts to the nodes' process."""
         self._send(Hops(hops))
 
-    def set_disk(self, disk: DiskState) -> None:
-        """Set how the nodes' disk behaves, in this incarnation and later ones."""
-        if disk != self._disk:
-            self._disk = disk
-            self._send(disk)
+    def set_condition(self, condition: Condition) -> None:
+        """Tell the nodes' process about faults, in this incarnation and later ones."""
+        if condition != self._conditions.get(type(condition)):
+            self._conditions[type(condition)] = condition
+            self._send(condition)
+
+    def keep_down(self, providers: tuple[str, ...]) -> None:
+        """Stop these (see `underlay.services`), and start those again that are no longer listed."""
+        released = [name for name in self._stopped if name not in providers and name not in self.failures]
+        self._stopped = providers
+        self.set_condition(StoppedBindings(providers))
+        for pidfd, name in list(self._pidfds.items()):
+            if name in providers:
+                self._unwatch(pidfd)
+                with self.processor.unlimited():
+                    self._kill(name)
+        if self.up:
+            self.revive(released)
 
     def lose_disk(self) -> None:
         """Each process finds nothing stored at its next start."""
@@ -167,8 +185,9 @@ class Machine:
         """
         self._unwatch_all()
         self._signal_nodes(signal.SIGKILL)
-        end_processes([self.host.namespace])
-        self._reap()
+        with self.processor.unlimited():
+            end_processes([self.host.namespace])
+            self._reap()
         destroy_sockets(self.host.namespace)
         self.up = self.paused = False
         self.failures.clear()
@@ -188,6 +207,7 @@ class Machine:
         """Ask the nodes to shut down. `running` becomes false when they have."""
         if self.paused:
             self.resume()
+        self.processor.set_share(None)
         self._send(Stop())
 
     @property
@@ -224,7 +244,7 @@ class Machine:
         self._reactor.at(monotonic() + pause_s, lambda: self._await_ports(waiting, then, number, deadline_s))
 
     def _wait_is_over(self, program: Program, deadline_s: float) -> bool:
-        if self._started and program.plan.name in self.failures:
+        if self._started and program.plan.name in (*self.failures, *self._stopped):
             return True
         with program.probe() as attempt:
             if connected(attempt):
@@ -236,6 +256,8 @@ class Machine:
         return True
 
     def _start_program(self, program: Program) -> None:
+        if program.plan.name in self._stopped:
+            return
         try:
             pid = program.start()
         except InputError as error:
@@ -243,7 +265,7 @@ class Machine:
                 raise
             self._ended(ProcessEnded(program.plan.name, CANNOT_START, (error.problem,), "error"))
             return
-        self._add_to_cgroup(pid)
+        self.processor.add(pid)
         self._watch(pid, lambda: self._program_ended(program), program.plan.name)
 
     def _on_message(self) -> None:
@@ -292,27 +314,33 @@ class Machine:
             self.failures[event.program] = _explain(event)
         self._watcher.ended(self, event)
 
-    def _add_to_cgroup(self, pid: int) -> None:
-        if self._cgroup is not None:
-            self._cgroup.add(pid)
+    def _kill(self, name: str) -> None:
+        if name == NODES and self.pid is not None:
+            self._signal_nodes(signal.SIGKILL)
+            os.waitpid(self.pid, 0)
+            self._close_channel()
+            self.pid = None
+        else:
+            next(program for program in self.programs if program.plan.name == name).kill()
 
     def _watch(self, pid: int, ended: Callable[[], None], name: str) -> None:
         pidfd = os.pidfd_open(pid)
         self._pidfds[pidfd] = name
 
         def gone() -> None:
-            self._reactor.unwatch(pidfd)
-            os.close(pidfd)
-            del self._pidfds[pidfd]
+            self._unwatch(pidfd)
             ended()
 
         self._reactor.watch(pidfd, gone)
 
+    def _unwatch(self, pidfd: int) -> None:
+        self._reactor.unwatch(pidfd)
+        os.close(pidfd)
+        del self._pidfds[pidfd]
+
     def _unwatch_all(self) -> None:
-        for pidfd in self._pidfds:
-            self._reactor.unwatch(pidfd)
-            os.close(pidfd)
-        self._pidfds.clear()
+        for pidfd in list(self._pidfds):
+            self._unwatch(pidfd)
         self._close_channel()
 
     def _close_channel(self, *, drain: bool = False) -> None:
@@ -347,6 +375,8 @@ def _explain(event: ProcessEnded) -> str:
             return f"{who} was killed by signal {-event.status}"
         case "disk-failed":
             return f"{who} ended because a commit failed"
+        case "disk-worn-out":
+            return f"{who} ended because its disk is worn out; lose-disk and restart replace it"
         case "disk-damaged":
             return f"{who} ended because its disk is damaged; lose-disk and restart start it empty"
     last = f"; its last line: {event.last_lines[-1][:200]}" if event.last_lines else ""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import os
 import shutil
+import signal
 import socket
 from pathlib import Path
 from subprocess import DEVNULL, STDOUT, Popen
@@ -65,6 +66,13 @@ class Program:
         attempt: socket.socket = self._host.namespace.socket(kind=socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
         attempt.connect_ex((self._ip, self.plan.ready_port))
         return attempt
+
+    def kill(self) -> None:
+        """Kill the running program with its process group, and wait for its exit."""
+        assert self.process is not None
+        os.killpg(self.process.pid, signal.SIGKILL)
+        self.process.wait()
+        self.process = None
 
     def ended(self) -> int:
         """Wait for the exit, and return the status or the negated signal number."""
