@@ -62,7 +62,7 @@ const linkSubject = (link) => `Link ${JSON.parse(linkKey(link)).join(" – ")}`;
 // Returns the keys of `noticed` that a fault may change. A link can be named in either direction.
 function subjectsOf(fault) {
   switch (fault?.fault) {
-    case "crash": case "restart": case "pause": case "resume":
+    case "crash": case "restart": case "pause": case "resume": case "empty-battery": case "recharge":
       return [fault.device];
     case "link-down": case "link-up":
       return [linkSubject(fault), linkSubject({ a: fault.b, b: fault.a })];

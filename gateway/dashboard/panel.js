@@ -32,10 +32,13 @@ export class Panel {
     if (!subject) return;
     put(byId("h-panel"), kind === "device" ? subject.name : `${subject.a} – ${subject.b}`);
     set(byId("panel"), "data-state", kind === "device" ? standing(subject) : subject.up ? "up" : linkState(subject));
-    this.facts.show(kind === "device" ? deviceFacts(subject) : linkFacts(subject));
+    const held = faultsOn(subject, state.faults ?? []);
+    const [status, ...facts] = kind === "device" ? deviceFacts(subject) : linkFacts(subject);
+    this.facts.show([status, ...(held.length ? [["faults", held.map(({ text }) => text).join("; ")]] : []), ...facts]);
     const box = byId("panel-actions");
     const focused = box.contains(document.activeElement);
-    this.actions.show(kind === "device" ? deviceActions(subject) : linkActions(subject), (action) => action.fault.fault);
+    const actions = kind === "device" ? deviceActions(subject, held) : linkActions(subject);
+    this.actions.show([...actions, ...undoActions(held)], (action) => action.label);
     // The focused button was replaced, so keep the focus in the panel.
     if (focused && !box.contains(document.activeElement)) box.querySelector("button")?.focus();
   }
@@ -83,7 +86,20 @@ function linkFacts(link) {
   return facts;
 }
 
-function deviceActions(device) {
+// The faults in force on a device or link, without those that its status and usual buttons cover.
+function faultsOn({ name, a, b }, faults) {
+  const concerns = (fault) => (name ? fault.device === name : [fault.a, fault.b].every((end) => end === a || end === b));
+  return faults.filter(({ fault, undo }) => concerns(fault) && !["restart", "resume", "link-up"].includes(undo.fault));
+}
+
+// One button ends all faults of a kind.
+function undoActions(held) {
+  const byLabel = new Map(held.map(({ fault, undo }) => [fault.service ? `Start ${fault.service}` : `End ${fault.fault}`, undo]));
+  return [...byLabel].map(([label, fault]) => ({ fault, label, breaks: false }));
+}
+
+function deviceActions(device, held) {
+  if (held.some(({ fault }) => fault.fault === "empty-battery")) return [];
   if (!device.role) return []; // a sender outside the network
   const name = device.name;
   const verb = (fault, label, breaks) => ({ fault: { fault, device: name }, label: `${label} ${name}`, breaks });

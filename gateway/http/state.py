@@ -99,6 +99,7 @@ class Feed:
                 }
                 for each in letters
             ],
+            "faults": seen.get("faults", []),
             "events": list(self._supervisor.faults),
             "problems": problems,
         }

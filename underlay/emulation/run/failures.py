@@ -126,7 +126,10 @@ class Failures:
         holds = list(self._state.holds.items())[-LISTED_MAX:]
         return {
             "cut": [list(pair) for pair in self._state.cut],
-            "faults": [{"number": number, **_listed(fault)} for number, fault in holds],
+            "faults": [
+                {"number": number, **_listed(fault), "undo": msgspec.to_builtins(inverse_of(fault))}
+                for number, fault in holds
+            ],
             "events": list(self._events),
         }
 
