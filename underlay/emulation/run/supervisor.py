@@ -185,6 +185,7 @@ class Supervisor:
         if self._plan.watcher is not None:
             run = WatchedRun(self._state, self.t, self.at, self._failures.schedule, self.write)
             TraceFollower(self._layout.shards, self._plan.watcher(run)).follow(run)
+        self._failures.start()
         self._cpu.start(self._reactor)
         self._wake_lag.start(self._reactor)
         self._send(PREPARED)
