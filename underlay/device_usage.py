@@ -8,7 +8,7 @@ from underlay.trace import Event
 
 CPU_PERIOD_S = 0.1
 """A CPU share is an average over this time, as in Linux's scheduler. Shorter bursts run at full speed."""
-MESSAGE_CPU_MS = 0.05
+MESSAGE_CPU_MS = 0.04
 """Time of a whole core to receive and answer a message, from `python -m bench.devices`."""
 PAGE_BYTES = 4096
 

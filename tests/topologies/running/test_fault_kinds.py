@@ -29,6 +29,7 @@ def test_a_spec_stops_services_and_wears_out_a_card(tmp_path):
     records = simulate(
         tmp_path,
         """
+        deadline_s = 5
         fault = [
             { at_s = 5, for_s = 3, kind = "stop-service", device = "hub", service = "broker" },
             { at_s = 25, for_s = 3, kind = "stop-service", device = "sink", service = "gateway" },
