@@ -117,8 +117,10 @@ class Manifest(msgspec.Struct, frozen=True):
     schema: int = SCHEMA_VERSION
     set_aside: tuple[str, ...] = ()
     """For each earlier attempt that this run replaces, why it was invalid."""
+    kills: int | None = None
+    """How many devices `--kill` crashed."""
     weight: float = 1.0
-    """The sampling weight of the devices that `--kill` crashed."""
+    """The sampling weight of those devices."""
     expect: dict[str, float | str] = {}
     """The spec's `[expect]`."""
 

@@ -1,6 +1,7 @@
 """Chooses the devices that `--kill K` crashes.
 
 They crash together, a quarter into the counted period, and stay down. The spec's own faults are dropped.
+Its cascades stay.
 """
 
 from __future__ import annotations
@@ -15,7 +16,6 @@ from typing import NamedTuple
 import msgspec
 
 from topologies.build.experiment import Experiment
-from topologies.build.faults.explicit import with_faults
 from topologies.build.timeline import timeline
 from topologies.build.topology import Topology
 from topologies.spec.model import FaultSettings, Spec
@@ -41,7 +41,7 @@ def with_crashes(experiment: Experiment, victims: Sequence[str]) -> Experiment:
 def crashing(spec: Spec, victims: Sequence[str]) -> Spec:
     """The spec with its faults replaced by crashes of `victims`."""
     faults = tuple(FaultSettings(at_s=kill_time_s(spec), kind="crash", device=victim) for victim in victims)
-    return with_faults(spec, faults)
+    return msgspec.structs.replace(spec, fault=faults, random_fault=())
 
 
 def kill_time_s(spec: Spec) -> float:

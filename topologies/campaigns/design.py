@@ -174,6 +174,6 @@ def _check_arguments(design: Design) -> None:
     for key, values in design.settings:
         if not values or any(value in values[:n] for n, value in enumerate(values)):
             raise InputError(f"{key} needs distinct values", key="--set", hint="name each once")
-        if design.kill and key.startswith(("fault", "random_fault", "cascade")):
+        if design.kill and key.startswith(("fault", "random_fault")):
             problem = f"{key} has no effect, because --kill replaces the spec's faults"
             raise InputError(problem, key="--set", hint="run two campaigns")

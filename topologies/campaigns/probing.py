@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from topologies.build.faults.explicit import with_faults
+from topologies.build.faults.export import timeline_toml
 from topologies.campaigns.journal import PROBES, Journal
 from topologies.campaigns.results import Shrunk
 from topologies.campaigns.shrinking import Schedule, shrink
@@ -62,13 +63,14 @@ class Prober:
             start = self._first_failing([planned_schedule(spec)])
         if start is None:
             start = faults = outcome.schedule
+            text = to_toml(spec)
             note = "Not shrunk: the run did not fail again with its faults at fixed times."
         else:
             faults = shrink(start, self._first_failing, spec.duration_s)
-            spec = _scheduled(spec, faults)
+            text = timeline_toml(_scheduled(spec, faults))
             spent = len(self._tried) >= self._budget
             note = f"Stopped after {self._budget} candidates; a smaller schedule may exist." if spent else ""
-        (self._folder / file).write_text(to_toml(spec), encoding="utf-8")
+        (self._folder / file).write_text(text, encoding="utf-8")
         faults = tuple(sorted(faults, key=lambda fault: fault["at_s"]))
         return Shrunk(outcome.number, outcome.seed, len(start), faults, self._sentence, note, file)
 

@@ -95,6 +95,8 @@ def check_table(checked: Checked) -> Table:
         table.add_row(
             "", f"and {len(checked.faults) - FAULTS_SHOWN} more until {last_s:g} s (--json lists all)"
         )
+    if checked.triggers:
+        table.add_row("triggered faults", _literal(checked.triggers))
     weak = [f"{_device(checked, name)} cuts off {n}" for name, n in checked.single_points_of_failure.items()]
     table.add_row("single points of failure", _literal([_listed(weak) or "none"]))
     return table

@@ -20,7 +20,7 @@ class Survivors(msgspec.Struct, frozen=True):
     """
 
     k: int
-    """Number of devices that crashed and never restarted."""
+    """Number of devices that crashed and never restarted. With `--kill`, only those that it crashed."""
     failed: tuple[str, ...]
     expected: int
     on_time: int
@@ -65,7 +65,7 @@ def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Surv
         return 0.0 if rows.any() else None
 
     return Survivors(
-        len(since),
+        len(since) if manifest.kills is None else manifest.kills,
         tuple(since),
         left.expected,
         on_time,

@@ -237,7 +237,7 @@ def _run_case(
     label = case.label(many_seeds)
     folder = partial / label
     run = functools.partial(
-        run_experiment, experiment, chosen, folder, command=command, say=say, weight=weight
+        run_experiment, experiment, chosen, folder, command=command, say=say, kills=case.kills, weight=weight
     )
     folder.mkdir()
     verdict = run().verdict

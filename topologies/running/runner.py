@@ -41,12 +41,13 @@ def run_experiment(
     command: str = "",
     say: OnMessage = quiet,
     set_aside: tuple[str, ...] = (),
+    kills: int | None = None,
     weight: float = 1.0,
 ) -> Manifest:
     """Run an experiment into an existing empty folder. Raises RunFailed.
 
     The manifest records `command`, which reproduces the run, and `set_aside`, the reasons why earlier
-    attempts were invalid, and the sampling `weight`.
+    attempts were invalid, as well as `kills` and `weight`.
     """
     plan = build_plan(experiment)
     unsimulated = _unsimulated(plan) if chosen.fabric == "simulation" else []
@@ -56,7 +57,15 @@ def run_experiment(
     (folder / "spec.toml").write_text(to_toml(experiment.spec), encoding="utf-8")
     notes = (*warnings, *_not_modelled(plan, chosen))
     manifest = record_run(
-        experiment, plan, chosen, folder, command=command, notes=notes, set_aside=set_aside, weight=weight
+        experiment,
+        plan,
+        chosen,
+        folder,
+        command=command,
+        notes=notes,
+        set_aside=set_aside,
+        kills=kills,
+        weight=weight,
     )
     summarize(folder)
     if experiment.jobs:

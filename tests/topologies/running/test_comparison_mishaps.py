@@ -136,3 +136,10 @@ def test_each_experiment_is_built_once_for_all_numbers_of_failures(compare, monk
     assert len(compare(architectures=["star"], seed=1, seeds=2, kill=1).runs) == 4
     assert [experiment.spec.seed for experiment in built] == [1, 2]
     assert built[0].topology is built[1].topology
+
+
+def test_the_victims_of_a_cascade_do_not_move_a_run_to_another_k(compare):
+    cascade = [{"devices": "cam1", "capacity_kbps": 0.001}]
+    comparison = compare(architectures=["star"], kill=1, settings={"cascade": [cascade]})
+    assert comparison.runs[0].summary.survivors.failed == ("cam1",)
+    assert [point.k for point in comparison.survivability()[0].points] == [0, 1]
