@@ -15,7 +15,7 @@ import threading
 import traceback
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
+from concurrent.futures import FIRST_COMPLETED, CancelledError, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from itertools import islice
@@ -108,7 +108,7 @@ def local_workers(count: int | None = None) -> Iterator[Workers]:
 def dask_workers(scheduler: str) -> Iterator[Workers]:
     """The workers of the Dask scheduler at an address. Raises Unavailable."""
     try:
-        from distributed import Client
+        from distributed import Client, KilledWorker
     except ImportError as error:
         raise Unavailable("Dask is not installed", hint="pip install 'birdhouse[cluster]'") from error
     try:
@@ -121,7 +121,10 @@ def dask_workers(scheduler: str) -> Iterator[Workers]:
         if not count:
             hint = f"start some with `dask worker {scheduler} --nworkers auto --nthreads 1`"
             raise Unavailable("the Dask scheduler has no workers", key="--scheduler", hint=hint)
-        yield Workers(count, client.get_executor(pure=False).submit)
+        try:
+            yield Workers(count, client.get_executor(pure=False).submit)
+        except (KilledWorker, CancelledError) as error:
+            raise RunFailed(f"the Dask cluster at {scheduler} lost a run: {error!r}") from error
 
 
 class _Processes:

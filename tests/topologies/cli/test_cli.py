@@ -21,7 +21,7 @@ from topologies import api
 from topologies.cli.app import app
 from topologies.cli.catalogue import TOPICS, examples
 from topologies.cli.settings import parse_settings
-from topologies.running import campaign, fabrics, runner
+from topologies.running import comparison, fabrics, runner
 from topologies.spec.model import Spec
 from underlay.errors import InputError, Unavailable
 
@@ -32,7 +32,7 @@ ROOT = Path(__file__).parents[3]
 def somewhere_else(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Results go to the current directory."""
     monkeypatch.chdir(tmp_path)
-    for module in (runner, campaign, api):
+    for module in (runner, comparison, api):
         monkeypatch.setattr(module, "write_page", lambda _, target, names=(): target.write_text("<html>"))
 
 
