@@ -1,7 +1,7 @@
 """Measures the cost of executing an operation on the key-value machine and of checkpointing it.
 
 `python -m bench.machine` prints microseconds per operation, the median of five runs. Changed records are
-collected after every 1,000 operations.
+written to an in-memory store after every 1,000 operations.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ from statistics import median
 
 from kv.machine import KeyValueMachine
 from kv.operations import Command, Operation
+from kv.state.records import Records, apply
+from underlay.store import OrderedMap
 
 OPERATIONS = 50_000
 SESSIONS = 64
@@ -37,7 +39,8 @@ def measure(make: Callable[[bytes, int], Command], tagged: bool, seed: int) -> t
         Operation(make(pattern % rng.randrange(1000), number), 1 + number % SESSIONS, number + 1)
         for number in range(OPERATIONS)
     ]
-    machine = KeyValueMachine()
+    machine, store = KeyValueMachine(), OrderedMap()
+    machine.open(Records(store))
     executed_s = taken_s = 0.0
     gc.collect()
     for first in range(0, OPERATIONS, TAKEN_EVERY):
@@ -46,7 +49,8 @@ def measure(make: Callable[[bytes, int], Command], tagged: bool, seed: int) -> t
             machine.execute(operations[number], number / 10_000)
         executed_s += time.perf_counter() - began_s
         began_s = time.perf_counter()
-        machine.take_changes()
+        machine.save()
+        apply(store, b"", machine.records.take_changes().items())
         taken_s += time.perf_counter() - began_s
     return executed_s / OPERATIONS * 1e6, taken_s / OPERATIONS * 1e6
 

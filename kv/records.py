@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from zlib import crc32
 
-from underlay.store import Damaged, Store
+from underlay.store import Damaged, Readable, Store, delete_range, snapshot
 
 __all__ = ["CHECKSUM_BYTES", "ChecksummedStore", "Damaged", "DamagedRecord"]
 
@@ -25,7 +25,22 @@ class DamagedRecord(Damaged):
         self.key = key
 
 
-class ChecksummedStore:
+class _ChecksummedReader:
+    __slots__ = ("_store",)
+
+    def __init__(self, store: Readable) -> None:
+        self._store = store
+
+    def get(self, key: bytes) -> bytes | None:
+        stored = self._store.get(key)
+        return None if stored is None else _unsealed(key, stored)
+
+    def scan(self, start: bytes = b"", end: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
+        for key, stored in self._store.scan(start, end):
+            yield key, _unsealed(key, stored)
+
+
+class ChecksummedStore(_ChecksummedReader):
     """A `Store` over a store; reads raise `DamagedRecord` where a record does not match its checksum.
 
     >>> from underlay.store import OrderedMap
@@ -40,18 +55,17 @@ class ChecksummedStore:
     kv.records.DamagedRecord: the record b'b' does not match its checksum
     """
 
-    __slots__ = ("_store",)
+    __slots__ = ()
+    _store: Store
 
     def __init__(self, store: Store) -> None:
-        self._store = store
+        super().__init__(store)
 
-    def get(self, key: bytes) -> bytes | None:
-        stored = self._store.get(key)
-        return None if stored is None else _unsealed(key, stored)
+    def snapshot(self) -> Readable:
+        return _ChecksummedReader(snapshot(self._store))
 
-    def scan(self, start: bytes = b"", end: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
-        for key, stored in self._store.scan(start, end):
-            yield key, _unsealed(key, stored)
+    def delete_range(self, start: bytes, end: bytes | None) -> None:
+        delete_range(self._store, start, end)
 
     def put(self, key: bytes, value: bytes) -> None:
         self._store.put(key, crc32(value, crc32(key)).to_bytes(CHECKSUM_BYTES, "big") + value)

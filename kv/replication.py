@@ -13,16 +13,29 @@ peers and the disk. A `Machine` executes operations. Any machine runs on any rep
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from typing import Protocol
 
 from kv.operations import Command, Operation, Outcome
+from kv.state.records import Records
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
-from underlay.store import Batch
 
 Token = Hashable
 """Matches a callback to the server's proposal or read."""
+
+
+class Referenced(Protocol):
+    """A set of digests of large objects, which may be too large for memory."""
+
+    def __contains__(self, digest: bytes) -> bool:
+        """Whether any record refers to the object."""
+
+    def after(self, digest: bytes = b"") -> Iterator[bytes]:
+        """The digests above this one, in order. The iterator is valid until the next operation."""
+
+    def take_added(self) -> list[bytes] | None:
+        """The digests added since the last call, or None if any of them may be new."""
 
 
 class Machine(Protocol):
@@ -49,17 +62,22 @@ class Machine(Protocol):
     def wakes_at_s(self) -> float | None:
         """Log time of the next expiry, at which the leader should propose `(b"@tick",)`."""
 
-    def referenced(self) -> Collection[bytes]:
-        """Digests of the large objects that values, old versions and session outcomes refer to."""
+    @property
+    def references(self) -> Referenced:
+        """The large objects that values, old versions and session outcomes refer to."""
 
-    def take_changes(self) -> Batch:
-        """Return the records changed since the last call or `restore`. None marks a deletion."""
+    def open(self, records: Records) -> None:
+        """Forget the present state, and read and write these records from now on."""
 
-    def freeze(self) -> Iterator[tuple[bytes, bytes]]:
-        """Iterate over a snapshot of all records in key order. Later operations do not affect it."""
+    def save(self) -> None:
+        """Put the state that is held in memory, such as counters, into the records."""
 
-    def restore(self, records: Iterable[tuple[bytes, bytes]]) -> None:
-        """Replace the state with these records."""
+    @property
+    def upgrading(self) -> bool:
+        """Whether the records have an earlier layout. No operation may execute until it is converted."""
+
+    def upgrade(self) -> None:
+        """Convert some more records. The progress is part of the records."""
 
 
 class Owner(Protocol):
@@ -98,6 +116,9 @@ class Replication(Protocol):
 
     def on_start(self, ctx: Context) -> None:
         """Recover from the disk and start."""
+
+    def abandon(self, ctx: Context) -> None:
+        """Step down and forget what the damaged disk held. `on_start` follows, on the wiped disk."""
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         """Handle a message of `protocol`, or a local message to itself."""

@@ -11,7 +11,7 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from kv.events import LeftOffice, TookOffice
+from kv.events import DamageFound, LeftOffice, TookOffice
 from kv.machine import Reference
 from kv.machine.commands import too_large
 from kv.machine.slot import VALUE_BYTES_MAX
@@ -23,6 +23,7 @@ from kv.replication import Machine, Owner, Replication, Token
 from kv.slots import SLOTS
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, device_of
+from underlay.store import Damaged
 
 OPERATION_BYTES_MAX = 62 * 1024
 """Limit of an encoded command without its large value (`kv.objects`). A log entry must fit one message."""
@@ -63,7 +64,8 @@ class PendingReply(msgspec.Struct, frozen=True):
 class Server(Node):
     """A replica of `group`, which is also the node's name.
 
-    Subclasses add `messages`, override handlers and `refuse`, and propose internal commands with `order`.
+    Subclasses add `messages`, override `handle_message`, `handle_timer` and `refuse`, and propose internal
+    commands with `order`.
     """
 
     messages: ClassVar[tuple[type[Message], ...]] = ()
@@ -72,6 +74,8 @@ class Server(Node):
     def __init__(self, group: str, replicate: Replicate, machine: Machine) -> None:
         self.group = group
         self.machine = machine
+        self.damages: list[str] = []
+        """The problems for which this incarnation wiped its store."""
         self.replication = replicate(self, machine)
         self.objects = Objects(machine, self._members, self.holders)
         types = (*CLIENT_MESSAGES, *OBJECT_MESSAGES, *self.messages, *self.replication.protocol)
@@ -82,10 +86,38 @@ class Server(Node):
         self._unresolved: list[PendingReply] = []
 
     def on_start(self, ctx: Context) -> None:
-        self.replication.on_start(ctx)
-        self.objects.on_start(ctx)
+        try:
+            self._start(ctx)
+        except Damaged as damage:
+            self._heal(ctx, damage)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        try:
+            self.handle_message(ctx, sender, message)
+        except Damaged as damage:
+            self._heal(ctx, damage)
+            if isinstance(message, Submit) and self._only_reads(message):
+                ctx.send(sender, NotHere(message.number, ""))
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        try:
+            self.handle_timer(ctx, timer)
+        except Damaged as damage:
+            self._heal(ctx, damage)
+
+    def _start(self, ctx: Context) -> None:
+        self.objects.on_start(ctx)
+        self.replication.on_start(ctx)
+
+    def _heal(self, ctx: Context, damage: Damaged) -> None:
+        """Start again on an empty disk. The group then sends its state."""
+        self.damages.append(str(damage))
+        ctx.emit(DamageFound(str(damage)))
+        ctx.store.wipe()
+        self.replication.abandon(ctx)
+        self._start(ctx)
+
+    def handle_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if isinstance(message, Submit):
             self.on_submit(ctx, sender, message)
         elif isinstance(message, AskStatus):
@@ -95,7 +127,7 @@ class Server(Node):
         elif not isinstance(message, CLIENT_MESSAGES):
             self.replication.on_message(ctx, sender, message)
 
-    def on_timer(self, ctx: Context, timer: Timer) -> None:
+    def handle_timer(self, ctx: Context, timer: Timer) -> None:
         if timer == _TICK:
             self._tick_at_s = None
             if self.replication.leading:

@@ -1,121 +1,177 @@
-"""The machine's state: slots, version history, expiry, sessions and reference counts of large objects.
+"""The machine's state: keys, version history, expiry, sessions and reference counts of large objects.
 
-Commands write only through `put` and `remove`, which keep all of these consistent. Each operation first
-expires a bounded number of keys and sessions by log time. The order depends only on the records, so it is the
-same after a restore.
+All of it is in records (`kv.machine.records`). Commands write only through `put`, `remove` and `flush`, which
+keep them consistent. Each operation first expires a bounded number of keys and sessions by log time. What it
+does depends only on the records, so it is the same after a restart.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
-from collections import deque
-from collections.abc import Callable, Collection, Iterable, Iterator
-from heapq import heapify, heappop, heappush
-from itertools import islice
+from collections.abc import Callable, Iterator
 
-from kv.machine.slot import Reference, Session, Slot, Value, Version
+from kv.machine import records as layout
+from kv.machine.indexes import NEVER_MS, CompactionQueue, Deadlines, References, SlotTable
+from kv.machine.records import Header, Session, decode_session, decode_version, encode, newest_key, older_key
+from kv.machine.slot import Reference, Slot, Value, Version
 from kv.operations import Operation, Outcome
+from kv.slots import SLOTS
+from kv.state.records import Records
 
 HISTORY = 1_000
-"""Number of past revisions that stay readable. It bounds the memory used by old versions."""
+"""Number of past revisions that stay readable. It bounds the disk space used by old versions."""
 
 SESSION_TTL_MS = 86_400_000
-"""Idle time after which a session expires. A client's deadline is at most an hour."""
+"""Idle time after which a session expires, at the next minute. A client's deadline is at most an hour."""
 
 EXPIRE_BATCH_MAX = 500
-"""Limit of the keys, and of the sessions, that one operation expires. It keeps handlers short."""
+EXPIRE_BYTES_MAX = 1024 * 1024
+"""Limits of the keys, and of the sessions, that one operation expires. They keep handlers short."""
 
-NEVER_MS = 1 << 63
+_COMPACTED_PER_REVISION = 8
+"""Obsolete records deleted at each revision, besides one for each record that becomes obsolete."""
+_MINUTE_MS = 60_000
 _64_BITS = (1 << 64) - 1
 
 
 class Keyspace:
     """Slots, and one revision counter over all of them."""
 
-    def __init__(self, history: int = HISTORY) -> None:
+    def __init__(self, records: Records, history: int = HISTORY) -> None:
+        self.records = records
         self.history = history
         self.serves: Callable[[int], bool] = lambda slot: True
         """Whether keyless commands such as SCAN include a slot."""
-        self.clear()
-
-    def clear(self) -> None:
-        self.revision = 0
-        self.now_ms = 0
+        self.cursors: dict[int, bytes] = {}
+        """The next key of recent SCAN cursors. It is local to this replica."""
+        self.dropped_through = (0, b"")
+        """The slot that is being dropped and its last deleted record. It only saves time."""
+        data = records.get(layout.HEADER)
+        header = self._saved = Header() if data is None else layout.decode_header(data)
+        self.revision = header.revision
+        self.now_ms = header.now_ms
         """Log time. It is an integer so that expiry does not depend on rounding."""
-        self.slots: dict[int, Slot] = {}
-        self._numbers: list[int] = []
-        """The sorted keys of `slots`."""
-        self.marked = (0, 0)
-        """Revision and log time when changes were last taken."""
-        self.changed_slots: dict[int, None] = {}
-        """Slots whose `changed` is not empty."""
-        self.generation = 0
-        self.due_ms = NEVER_MS
-        """A lower bound for the next expiry."""
+        self.flushed = header.flushed
+        """Revision of the last flush."""
+        self.arrived = header.arrived
+        """The highest revision at which another group gave a slot to this one."""
+        self.upgrade_from = header.upgrade_from
+        """The records from this key on still have layout 1. Empty if none has."""
+        self.references = References(records)
+        self.used = SlotTable(records, layout.USED)
+        """1 for each slot that may have records."""
+        self._session_deadlines = Deadlines(records, layout.SESSION_DEADLINE)
+        self._open_key_indexes(header.queue)
         self._changing = False
-        self._expiring: list[tuple[int, int, bytes]] = []
-        self._expiring_max = 1024
-        self._session_expiries: list[tuple[int, int, int]] = []
-        self._superseded: deque[tuple[int, int]] = deque()
-        """(revision, slot) for each item of a slot's `superseded`, in order."""
-        self._references: dict[bytes, int] = {}
+
+    def _open_key_indexes(self, queue: tuple[int, int, int]) -> None:
+        self.counts = SlotTable(self.records, layout.COUNTS)
+        """Number of keys without tombstones."""
+        self._deletions = SlotTable(self.records, layout.DELETIONS)
+        self._deadlines = Deadlines(self.records, layout.DEADLINE)
+        self.obsolete = CompactionQueue(self.records, queue)
+
+    def save(self) -> None:
+        """Put the counters and the changed pages into the records."""
+        for index in (self.used, self.counts, self._deletions, self.obsolete):
+            index.save()
+        header = Header(
+            self.revision, self.now_ms, self.flushed, self.arrived, self.obsolete.position, self.upgrade_from
+        )
+        if header != self._saved:
+            self._saved = header
+            self.records.put(layout.HEADER, layout.encode_header(header))
 
     def slot(self, number: int) -> Slot:
-        """A slot for reading. An unused slot is returned empty and not stored."""
-        return self.slots.get(number) or Slot(number, self.generation)
-
-    def writable(self, number: int) -> Slot:
-        """A slot for writing, copied first if a snapshot shares it."""
-        slot = self.slots.get(number)
-        if slot is None:
-            insort(self._numbers, number)
-            slot = self.slots[number] = Slot(number, self.generation)
-        elif slot.generation != self.generation:
-            slot = self.slots[number] = slot.shared(self.generation)
-        return slot
-
-    def from_slot(self, number: int) -> Iterator[Slot]:
-        """The slots in use from that number on, in order."""
-        for at in range(bisect_left(self._numbers, number), len(self._numbers)):
-            yield self.slots[self._numbers[at]]
+        return Slot(number, self)
 
     @property
     def oldest(self) -> int:
         """The oldest revision that can be read."""
-        return max(0, self.revision - self.history)
+        return max(self.flushed, self.revision - self.history)
+
+    @property
+    def expires_next_s(self) -> float | None:
+        """No key expires before this log time."""
+        return None if self._deadlines.due_ms == NEVER_MS else self._deadlines.due_ms / 1000
+
+    def newest(self, slot: int, key: bytes) -> Version | None:
+        """The key's newest version. A deleted key has a tombstone until it is compacted."""
+        data = self.records.get(newest_key(slot, key))
+        return None if data is None else decode_version(data)
+
+    def walk(
+        self, first: int, start: bytes, last: int, end: bytes = b""
+    ) -> Iterator[tuple[int, bytes, Version]]:
+        """Slot, key and newest version, from `start` in slot `first` to before `end`, if any, in `last`."""
+        stop = newest_key(last, end) if end else newest_key(last + 1, b"")
+        for record, data in self.records.scan(newest_key(first, start), stop):
+            yield record[1] << 8 | record[2], record[4:], decode_version(data)
+
+    def as_of(self, slot: int, key: bytes, newest: Version, revision: int) -> Version | None:
+        """The key's version at a readable revision."""
+        if newest.revision <= revision:
+            return newest
+        wanted = newest.previous
+        if wanted is not None and wanted > revision:
+            wanted = next(self._older(slot, key, revision + 1, newest.revision), newest).previous
+        if wanted is None:
+            return max(self._older(slot, key, 0, revision + 1), key=lambda v: v.revision, default=None)
+        data = self.records.get(older_key(slot, key, wanted)) if wanted else None
+        return None if data is None else decode_version(data)
+
+    def changed_since(self, slot: Slot, key: bytes, revision: int) -> bool:
+        """Whether the key was written, deleted or flushed after that revision. In doubt, it was."""
+        version = self.newest(slot.number, key)
+        if version is not None and (version.value is not None or version.revision > self.oldest):
+            return version.revision > revision or 0 < version.expires_ms <= self.now_ms
+        if revision < max(self.flushed, self.arrived):
+            return True
+        return revision < min(self.oldest, self._deletions.values[slot.number])
 
     def begin(self, time_s: float) -> None:
         """Start an operation: advance the log time and expire keys and sessions."""
         now_ms = int(time_s * 1000 + 0.5)
         if now_ms > self.now_ms:
             self.now_ms = now_ms
-        self._changing = False
-        if self.now_ms >= self.due_ms:
-            self._expire()
-            self._forget_sessions()
-            self._find_due()
+        if self.now_ms >= self._deadlines.due_ms:
             self._changing = False
+            self._expire(self._deadlines, self._expire_key)
+        if self.now_ms >= self._session_deadlines.due_ms:
+            self._expire(self._session_deadlines, self._expire_session)
+        self._changing = False
 
     def put(self, slot: Slot, key: bytes, value: Value | None, expires_ms: int = 0) -> None:
-        """Write a key at the operation's revision; None deletes it. At most once per key and operation."""
+        """Write a key at the operation's revision; None deletes it."""
         if not self._changing:
             self._changing = True
             self.revision += 1
-            if self._superseded and self._superseded[0][0] <= self.revision - self.history:
-                self._compact()
-        revision = self.revision
-        previous = slot.versions.get(key)
-        version = Version(revision, value, expires_ms, previous)
-        slot.put(key, version)
-        slot.changed[key] = None
-        if previous is not None:
-            slot.changed[key, previous.revision] = None
-            self._supersedes(slot, key, version)
-        if expires_ms:
-            self._schedule_expiry(expires_ms, slot.number, key)
-        if type(value) is Reference:
-            self.retain(value)
-        self.changed_slots[slot.number] = None
+            self._compact(_COMPACTED_PER_REVISION)
+        records, number, revision = self.records, slot.number, self.revision
+        record = newest_key(number, key)
+        data = records.get(record)
+        old = None if data is None else decode_version(data)
+        previous: int | None = 0
+        if old is not None and data is not None:
+            if old.revision < revision:
+                previous = old.revision
+                older = older_key(number, key, previous)
+                records.put(older, data)
+                self.obsolete.push((revision, older, type(old.value) is Reference))
+            else:  # this operation has written the key before
+                previous = old.previous
+                if type(old.value) is Reference:
+                    self.references.count(old.value, -1)
+        new = Version(revision, expires_ms, value, previous)
+        records.put(record, encode(new))
+        self.index(number, key, old, new)
+        if value is None:
+            self.obsolete.push((revision, record, True))
+            self._deletions.set(number, revision)
+            self._compact(1)
+        elif type(value) is Reference:
+            self.references.count(value, 1)
+        if old is not None:
+            self._compact(1)
 
     def remove(self, slot: Slot, key: bytes) -> bool:
         """Delete a key and return whether it existed."""
@@ -124,10 +180,32 @@ class Keyspace:
         self.put(slot, key, None)
         return True
 
+    def flush(self) -> None:
+        """Delete all keys with their history. Sessions stay, so that a retried write is not repeated."""
+        self.revision = self.flushed = self.revision + 1
+        self.records.truncate(layout.QUEUE)
+        self._open_key_indexes((0, 0, 0))
+
+    def index(self, slot: int, key: bytes, old: Version | None, new: Version | None) -> None:
+        """Update the counts and deadlines after a key's newest version has changed."""
+        change = 0
+        if old is not None:
+            change -= old.value is not None
+            if old.expires_ms:
+                self._deadlines.remove(old.expires_ms, slot.to_bytes(2) + key)
+        elif not self.used.values[slot]:
+            self.used.set(slot, 1)
+        if new is not None:
+            change += new.value is not None
+            if new.expires_ms:
+                self._deadlines.add(new.expires_ms, slot.to_bytes(2) + key)
+        if change:
+            self.counts.set(slot, self.counts.values[slot] + change)
+
     def repeated(self, slot: Slot, operation: Operation) -> Outcome | None:
         """The stored outcome for a retry, STALE for an older operation, or None for a new one."""
-        last = slot.sessions.get(operation.session & _64_BITS)
-        if last is None or operation.sequence > last.sequence:
+        data = self.records.get(layout.SESSION + _session_name(slot, operation))
+        if data is None or operation.sequence > (last := decode_session(data)).sequence:
             return None
         if operation.sequence == last.sequence:
             return last.outcome
@@ -135,192 +213,83 @@ class Keyspace:
 
     def remember(self, slot: Slot, operation: Operation, outcome: Outcome) -> None:
         """Store the session's latest outcome in this slot."""
-        session = operation.session & _64_BITS
-        last = slot.sessions.get(session)
-        if last is None:
-            self._schedule_session(self.now_ms + SESSION_TTL_MS, slot.number, session)
-        elif type(last.outcome.value) is Reference:
-            self.release(last.outcome.value)
-        if type(outcome.value) is Reference:
-            self.retain(outcome.value)
-        slot.sessions[session] = Session(operation.sequence, outcome, self.now_ms)
-        slot.changed[session] = None
-        self.changed_slots[slot.number] = None
+        if slot.number < SLOTS and not self.used.values[slot.number]:
+            self.used.set(slot.number, 1)
+        self.put_session(_session_name(slot, operation), Session.of(operation.sequence, self.now_ms, outcome))
 
-    def retain(self, reference: Reference) -> None:
-        """Increment the object's reference count."""
-        self._references[reference.digest] = self._references.get(reference.digest, 0) + 1
-
-    def release(self, reference: Reference) -> None:
-        """Decrement the object's reference count."""
-        count = self._references[reference.digest] - 1
-        if count:
-            self._references[reference.digest] = count
+    def put_session(self, name: bytes, new: Session | None) -> None:
+        """Write or delete the session with this name: its slot and its id."""
+        data = self.records.get(layout.SESSION + name)
+        old_ms = new_ms = 0
+        if new is None:
+            self.records.delete(layout.SESSION + name)
         else:
-            del self._references[reference.digest]
+            self.records.put(layout.SESSION + name, encode(new))
+            new_ms = _deadline_ms(new)
+            self._count_references(new, 1)
+        if data is not None:
+            old = decode_session(data)
+            old_ms = _deadline_ms(old)
+            self._count_references(old, -1)
+        if old_ms not in (0, new_ms):
+            self._session_deadlines.remove(old_ms, name)
+        if new_ms not in (0, old_ms):
+            self._session_deadlines.add(new_ms, name)
 
-    def referenced(self) -> Collection[bytes]:
-        """Digests of the objects that any version or session outcome refers to."""
-        return self._references.keys()
+    def _count_references(self, session: Session, change: int) -> None:
+        if session.result is not None:
+            for reference in layout.references_in(session.result):
+                self.references.count(reference, change, layout.SESSION_REFERENCES)
 
-    def load_newest(self, slot: Slot, key: bytes, newest: Version) -> None:
-        """Load a key's newest version. Call `finish_loading` after the last record."""
-        slot.put(key, newest)
-        if newest.value is None:
-            self._supersedes(slot, key, newest)
-        if newest.expires_ms:
-            self._expiring.append((newest.expires_ms, slot.number, key))
-        if type(newest.value) is Reference:
-            self.retain(newest.value)
+    def _older(self, slot: int, key: bytes, first: int, end: int) -> Iterator[Version]:
+        start = older_key(slot, key, first)
+        for record, data in self.records.scan(start, older_key(slot, key, end)):
+            if len(record) == len(start):  # otherwise it belongs to a longer key
+                yield decode_version(data)
 
-    def load_older(self, slot: Slot, key: bytes, older: Version) -> bool:
-        """Load an older version, after the newest and in ascending order. False if the key has expired."""
-        after = newest = slot.versions.get(key)
-        if after is None:
-            return False
-        while after.previous is not None and after.previous.revision > older.revision:
-            after = after.previous
-        if after.previous is None and (after is not newest or after.value is not None):
-            self._supersedes(slot, key, after)
-        older.previous, after.previous = after.previous, older
-        if older.previous is not None:
-            self._supersedes(slot, key, older)
-        if type(older.value) is Reference:
-            self.retain(older.value)
-        return True
-
-    def _supersedes(self, slot: Slot, key: bytes, version: Version) -> None:
-        slot.superseded.append((version.revision, key, version))
-        self._superseded.append((version.revision, slot.number))
-
-    def load_session(self, slot: Slot, session: int, last: Session) -> None:
-        """Load a session's latest operation in this slot."""
-        slot.sessions[session] = last
-        self._session_expiries.append((last.time_ms + SESSION_TTL_MS, slot.number, session))
-        if type(last.outcome.value) is Reference:
-            self.retain(last.outcome.value)
-
-    def finish_loading(self, slots: Iterable[Slot]) -> None:
-        """Sort the expiry and compaction queues."""
-        for slot in slots:
-            slot.superseded = deque(sorted(slot.superseded))
-        self._superseded = deque(sorted(self._superseded))
-        heapify(self._expiring)
-        heapify(self._session_expiries)
-        self._find_due()
-
-    def drop(self, slot: Slot, records_max: int) -> int:
-        """Delete sessions and whole keys until `records_max` records or all are gone. Return the count."""
-        dropped = 0
-        for session in list(islice(slot.sessions, records_max)):
-            self._forget_session(slot, session)
-            dropped += 1
-        while slot.keys and dropped < records_max:
-            key = slot.keys[-1]
-            slot.changed[key] = None
-            version: Version | None = slot.versions[key]
-            slot.forget(key)
-            while version is not None:
-                if type(version.value) is Reference:
-                    self.release(version.value)
-                previous, version.previous = version.previous, None
-                if previous is not None:
-                    slot.changed[key, previous.revision] = None
-                version = previous
-                dropped += 1
-        if not slot.keys:
-            slot.superseded.clear()
-        self.changed_slots[slot.number] = None
-        return dropped
-
-    @property
-    def expires_next_s(self) -> float | None:
-        """Log time at which the next key expires."""
-        heap = self._expiring
-        while heap and not self._expires(*heap[0]):
-            heappop(heap)
-        return heap[0][0] / 1000 if heap else None
-
-    def _expires(self, expires_ms: int, number: int, key: bytes) -> bool:
-        """Whether a heap entry is still valid. Replaced deadlines stay in the heap."""
-        slot = self.slots.get(number)
-        version = slot.versions.get(key) if slot is not None else None
-        return version is not None and version.expires_ms == expires_ms
-
-    def _expire(self) -> None:
-        now_ms, heap = self.now_ms, self._expiring
-        for _ in range(EXPIRE_BATCH_MAX):
-            while heap and heap[0][0] <= now_ms and not self._expires(*heap[0]):
-                heappop(heap)
-            if not heap or heap[0][0] > now_ms:
+    def _expire(self, deadlines: Deadlines, delete: Callable[[bytes], int]) -> None:
+        """`delete` what is due. It returns the size of what it deleted."""
+        size_bytes = 0
+        for name in deadlines.due(self.now_ms, EXPIRE_BATCH_MAX):
+            size_bytes += delete(name)
+            if size_bytes > EXPIRE_BYTES_MAX:
                 break
-            _, number, key = heappop(heap)
-            self.put(self.writable(number), key, None)
+        deadlines.due(0, 1)
 
-    def _forget_sessions(self) -> None:
-        heap, forgotten = self._session_expiries, 0
-        while heap and heap[0][0] <= self.now_ms and forgotten < EXPIRE_BATCH_MAX:
-            due_ms, number, session = heappop(heap)
-            slot = self.slots.get(number)
-            last = slot.sessions.get(session) if slot is not None else None
-            if last is None:
-                continue
-            if last.time_ms + SESSION_TTL_MS == due_ms:
-                self._forget_session(self.writable(number), session)
-                forgotten += 1
-            else:
-                # The session was used since. Requeue it even if due, so that only records decide the order.
-                heappush(heap, (last.time_ms + SESSION_TTL_MS, number, session))
+    def _expire_key(self, name: bytes) -> int:
+        number, key = int.from_bytes(name[:2]), name[2:]
+        version = self.newest(number, key)
+        assert version is not None, "every deadline has its key"
+        self.put(Slot(number, self), key, None)
+        return len(key) + (len(version.value) if type(version.value) is bytes else 0)
 
-    def _forget_session(self, slot: Slot, session: int) -> None:
-        value = slot.sessions.pop(session).outcome.value
-        if type(value) is Reference:
-            self.release(value)
-        slot.changed[session] = None
-        self.changed_slots[slot.number] = None
+    def _expire_session(self, name: bytes) -> int:
+        size_bytes = len(self.records.get(layout.SESSION + name) or b"")
+        self.put_session(name, None)
+        return size_bytes
 
-    def _schedule_expiry(self, expires_ms: int, number: int, key: bytes) -> None:
-        heap = self._expiring
-        heappush(heap, (expires_ms, number, key))
-        self.due_ms = min(self.due_ms, expires_ms)
-        if len(heap) > self._expiring_max:
-            # Drop replaced deadlines. Doubling the threshold makes this amortised O(1).
-            self._expiring = heap = sorted({due for due in heap if self._expires(*due)})
-            self._expiring_max = max(1024, 2 * len(heap))
-
-    def _schedule_session(self, due_ms: int, number: int, session: int) -> None:
-        heappush(self._session_expiries, (due_ms, number, session))
-        self.due_ms = min(self.due_ms, due_ms)
-
-    def _find_due(self) -> None:
-        expires_ms = self._expiring[0][0] if self._expiring else NEVER_MS
-        forgets_ms = self._session_expiries[0][0] if self._session_expiries else NEVER_MS
-        self.due_ms = min(expires_ms, forgets_ms)
-
-    def _compact(self) -> None:
-        """Drop the versions that no readable revision needs."""
+    def _compact(self, count: int) -> None:
+        """Delete up to `count` versions that no readable revision needs."""
         horizon = self.revision - self.history
-        while self._superseded and self._superseded[0][0] <= horizon:
-            _, number = self._superseded.popleft()
-            slot = self.slots.get(number)
-            if slot is not None and slot.superseded and slot.superseded[0][0] <= horizon:
-                slot = self.writable(number)
-                _, key, version = slot.superseded.popleft()
-                self._cut(slot, key, version)
+        while count and (item := self.obsolete.pop(horizon)) is not None:
+            count -= 1
+            _, record, must_read = item
+            if must_read:
+                data = self.records.get(record)
+                if data is None:
+                    continue
+                version = decode_version(data)
+                if record[:1] == layout.NEWEST and (version.value is not None or version.revision > horizon):
+                    continue  # the tombstone was overwritten
+                if type(version.value) is Reference:
+                    self.references.count(version.value, -1)
+            self.records.delete(record)
 
-    def _cut(self, slot: Slot, key: bytes, version: Version) -> None:
-        previous = version.previous
-        if previous is not None:
-            version.previous = None
-            mark = (key, previous.revision)
-            # A record that is still marked was never written, so it needs no deletion.
-            if mark in slot.changed:
-                del slot.changed[mark]
-            else:
-                slot.changed[mark] = None
-            if type(previous.value) is Reference:
-                self.release(previous.value)
-        if version.value is None and slot.versions.get(key) is version:
-            slot.forget(key)
-            slot.changed[key] = None
-        self.changed_slots[slot.number] = None
+
+def _session_name(slot: Slot, operation: Operation) -> bytes:
+    return (slot.number << 64 | operation.session & _64_BITS).to_bytes(10)
+
+
+def _deadline_ms(session: Session) -> int:
+    """Rounded up, so that a busy session rewrites its deadline only once a minute."""
+    return -(-(session.time_ms + SESSION_TTL_MS) // _MINUTE_MS) * _MINUTE_MS

@@ -7,14 +7,16 @@ Reads are not deduplicated.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
-from kv.machine import keys, reading, records, strings
+from kv.machine import keys, moving, reading, strings
 from kv.machine.commands import COMMANDS, Refused, malformed, slot_of_keys
+from kv.machine.indexes import References
 from kv.machine.keyspace import HISTORY, Keyspace
-from kv.machine.slot import Slot
+from kv.machine.slot import Value
 from kv.operations import OK, Command, Operation, Outcome
-from underlay.store import Batch
+from kv.slots import SLOTS
+from kv.state.records import Records
 
 IMPLEMENTED_IN = (strings, keys, reading)
 """Importing these modules registers their commands."""
@@ -29,7 +31,30 @@ class KeyValueMachine:
     """
 
     def __init__(self, history: int = HISTORY) -> None:
-        self._space = Keyspace(history)
+        self._space = Keyspace(Records(), history)
+
+    def open(self, records: Records) -> None:
+        serves = self._space.serves
+        self._space = Keyspace(records, self._space.history)
+        self._space.serves = serves
+
+    def save(self) -> None:
+        self._space.save()
+
+    @property
+    def records(self) -> Records:
+        return self._space.records
+
+    @property
+    def references(self) -> References:
+        return self._space.references
+
+    @property
+    def upgrading(self) -> bool:
+        return bool(self._space.upgrade_from)
+
+    def upgrade(self) -> None:
+        moving.upgrade(self._space)
 
     @property
     def revision(self) -> int:
@@ -46,8 +71,7 @@ class KeyValueMachine:
             return failed
         try:
             number = slot_of_keys(command)
-            assert number is not None, "every write has a key"
-            slot = space.writable(number)
+            slot = space.slot(NO_SLOT if number is None else number)
             if operation.session and (known := space.repeated(slot, operation)) is not None:
                 return known
         except Refused as refused:
@@ -56,7 +80,7 @@ class KeyValueMachine:
             outcome = spec.execute(space, slot, command)
         except Refused as refused:
             outcome = Outcome(failure=str(refused))
-        if operation.session:
+        if operation.session and outcome.executed:
             space.remember(slot, operation, outcome)
         return outcome
 
@@ -68,12 +92,14 @@ class KeyValueMachine:
     def query(self, command: Command) -> Outcome:
         if (failed := malformed(command)) is not None:
             return failed
+        if self._space.upgrade_from:
+            return Outcome(failure="LOADING the stored records are being upgraded")
         spec = COMMANDS[command[0]]
         if spec.writes:
             return Outcome(failure=f"ERR '{spec.name.lower()}' is a write command but was sent as a read")
         try:
             number = slot_of_keys(command)
-            slot = NO_SLOT if number is None else self._space.slot(number)
+            slot = self._space.slot(NO_SLOT if number is None else number)
             return spec.execute(self._space, slot, command)
         except Refused as refused:
             return Outcome(failure=str(refused))
@@ -82,14 +108,15 @@ class KeyValueMachine:
     def wakes_at_s(self) -> float | None:
         return self._space.expires_next_s
 
-    def take_changes(self) -> Batch:
-        return records.take_changes(self._space)
-
-    def freeze(self) -> Iterator[tuple[bytes, bytes]]:
-        return records.freeze(self._space)
-
-    def restore(self, source: Iterable[tuple[bytes, bytes]]) -> None:
-        records.restore(self._space, source)
+    def export(self) -> Iterator[tuple[int, bytes, Value, int]]:
+        """Slot, key, value and deadline in ms of all keys as of this call, by slot. It reads lazily."""
+        self.save()
+        frozen = Keyspace(self.records.frozen())
+        return (
+            (number, key, version.value, version.expires_ms)
+            for number, key, version in frozen.walk(0, b"", SLOTS - 1)
+            if version.value is not None
+        )
 
     def slot_of(self, command: Command) -> int | None:
         """The command's slot; None if it has no keys or is invalid."""
@@ -104,20 +131,17 @@ class KeyValueMachine:
 
     def slot_records(self, slot: int, after: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """The iterator is valid only until the next operation."""
-        return records.slot_records(self._space, slot, after)
+        return moving.slot_records(self._space, slot, after)
 
     def install(self, source: Iterable[tuple[bytes, bytes]], revision: int) -> None:
-        records.install(self._space, source, revision)
+        moving.install(self._space, source, revision)
 
     def drop(self, slot: int, records_max: int) -> int:
-        return self._space.drop(self._space.writable(slot), records_max)
-
-    def referenced(self) -> Collection[bytes]:
-        return self._space.referenced()
+        return moving.drop(self._space, slot, records_max)
 
 
 TICK = (b"@tick",)
 """A no-op that advances the log time, so that keys expire."""
 
-NO_SLOT = Slot(-1, 0)
-"""The slot passed to commands without keys."""
+NO_SLOT = SLOTS
+"""The slot passed to commands without keys. It holds only sessions and never moves."""

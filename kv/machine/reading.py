@@ -1,25 +1,30 @@
-"""Scans, range reads and reads of past revisions.
+"""Commands over many keys: counts, scans, range reads, reads of past revisions, and flushing.
 
-A SCAN cursor is `slot * 2^32 + CRC-32` of the next key. Writes do not change this order, so scans are
-stateless and any replica can answer the next page.
+Scans go by slot and key. Clients expect a SCAN cursor of 64 bits, so it is `slot * 2^32 + CRC-32` of the next
+key, and the replica remembers the keys of its recent cursors. For any other cursor it seeks the key at the
+start of the slot, or else repeats the slot. As in Redis, a scan may repeat a key but never misses one.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from zlib import crc32
 
 from kv.machine.commands import SYNTAX, Refused, command, integer
 from kv.machine.keyspace import Keyspace
 from kv.machine.patterns import Pattern
-from kv.machine.slot import Reference, Slot, Value
-from kv.operations import Command, Outcome
+from kv.machine.slot import Reference, Slot, Value, Version
+from kv.operations import OK, Command, Outcome
 from kv.slots import SLOTS, slot_of
 
 RANGE_BYTES_MAX = 32 * 1024
 """Size limit of a page, so that it fits a message. The first item may exceed it."""
 
-EXAMINED_MAX = 2000
-"""Limit of the keys examined for one page of BH.READ, which keeps handlers short."""
+PAGE_WORK = 1200
+"""Limit of the `Records.work` for one page, which keeps handlers short. A small key costs 1."""
+
+CURSORS_MAX = 1024
+"""Number of SCAN cursors that a replica remembers."""
 
 KEYS_MAX = 10_000
 """KEYS is refused above this many keys, because it would block other clients."""
@@ -27,44 +32,109 @@ KEYS_MAX = 10_000
 
 @command("DBSIZE", 1, keys=(0, 0, 0))
 def dbsize(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    return Outcome(sum(slot.live for slot in _served(space)))
+    return Outcome(_size(space))
 
 
 @command("BH.COUNT", 2, keys=(0, 0, 0))
 def count(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     """`BH.COUNT slot`: the number of keys in a slot; 0 if it is not served."""
     number = integer(command[1])
-    present = space.slots.get(number)
-    return Outcome(present.live if present is not None and space.serves(number) else 0)
+    return Outcome(space.counts.values[number] if 0 <= number < SLOTS and space.serves(number) else 0)
+
+
+@command("FLUSHALL", -1, writes=True, keys=(0, 0, 0))
+@command("FLUSHDB", -1, writes=True, keys=(0, 0, 0))
+def flush(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    if [option.upper() for option in command[1:]] not in ([], [b"SYNC"], [b"ASYNC"]):
+        raise Refused(SYNTAX)
+    space.flush()
+    return OK
 
 
 @command("KEYS", 2, keys=(0, 0, 0))
 def keys(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    if sum(len(slot.keys) for slot in _served(space)) > KEYS_MAX:
+    if _size(space) > KEYS_MAX:
         raise Refused(f"ERR KEYS is for at most {KEYS_MAX} keys; use SCAN")
     matches = Pattern(command[1]).matches
-    live = (key for slot in _served(space) for key in slot.keys if slot.get(key) is not None)
+    live = (key for _, key, version in _walk_served(space, 0, b"") if version.is_live(space.now_ms))
     return Outcome([key for key in live if matches(key)])
+
+
+@command("BH.KEYS", -3, keys=(0, 0, 0))
+def keys_in_slot(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    """`BH.KEYS slot count [after]`: a page of a slot's keys; empty at the end or if it is not served."""
+    if len(command) > 4:
+        raise Refused(SYNTAX)
+    number, _ = _slot_range(command[1], command[1])
+    start = command[3] + b"\0" if len(command) == 4 else b""
+    return Outcome(_first_keys(space, number, start, integer(command[2])) if space.serves(number) else [])
+
+
+@command("BH.RANDOMKEY", 2, keys=(0, 0, 0))
+def random_key(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    """`BH.RANDOMKEY seed`: one of the first thousand keys of a slot, both chosen by the seed; or None."""
+    seed, numbers = integer(command[1]), list(filter(space.serves, space.counts.nonzero()))
+    if not numbers:
+        return Outcome()
+    seed, at = divmod(seed, len(numbers))
+    found = _first_keys(space, numbers[at], b"", 1000)
+    return Outcome(found[seed % len(found)] if found else None)
+
+
+def _first_keys(space: Keyspace, number: int, start: bytes, count: int) -> list[bytes]:
+    found: list[bytes] = []
+    limit, size_bytes = space.records.work + PAGE_WORK, 0
+    for _, key, version in space.walk(number, start, number) if space.counts.values[number] else ():
+        if len(found) >= count or size_bytes > RANGE_BYTES_MAX or (found and space.records.work > limit):
+            break
+        if version.is_live(space.now_ms):
+            found.append(key)
+            size_bytes += len(key)
+    return found
 
 
 @command("SCAN", -2, keys=(0, 0, 0))
 def scan(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     cursor, pattern, count = _scan_arguments(command)
     found: list[bytes] = []
-    following = 0
-    for present in space.from_slot(cursor >> 32):
-        if not space.serves(present.number):
-            continue
-        if len(found) >= count:
-            following = present.number << 32
-            break
-        place = cursor & 0xFFFF_FFFF if present.number == cursor >> 32 else 0
-        page, onwards = present.page(place, count - len(found))
-        found += page
-        if onwards is not None:
-            following = present.number << 32 | onwards
-            break
-    return Outcome([b"%d" % following, [key for key in found if pattern is None or pattern.matches(key)]])
+    start = _key_of_cursor(space, cursor)
+    limit, size_bytes = space.records.work + PAGE_WORK, 0
+    for number, key, version in _walk_served(space, cursor >> 32, start):
+        if count == 0 or size_bytes > RANGE_BYTES_MAX or space.records.work > limit:
+            return Outcome([b"%d" % _remember_cursor(space, number, key), found])
+        if version.is_live(space.now_ms):
+            count -= 1
+            if pattern is None or pattern.matches(key):
+                found.append(key)
+                size_bytes += len(key)
+    return Outcome([b"0", found])
+
+
+def _cursor(number: int, key: bytes) -> int:
+    return number << 32 | (crc32(key) or 1)
+
+
+def _remember_cursor(space: Keyspace, number: int, key: bytes) -> int:
+    cursor, cursors = _cursor(number, key), space.cursors
+    while cursors.get(cursor, key) != key:  # another key has the same CRC
+        cursor = _cursor(number, cursor.to_bytes(8))
+    cursors[cursor] = cursors.pop(cursor, key)
+    if len(cursors) > CURSORS_MAX:
+        del cursors[next(iter(cursors))]
+    return cursor
+
+
+def _key_of_cursor(space: Keyspace, cursor: int) -> bytes:
+    if cursor in space.cursors:
+        return space.cursors[cursor]
+    number, limit = cursor >> 32, space.records.work + PAGE_WORK
+    if cursor & 0xFFFF_FFFF and number < SLOTS:
+        for _, key, _ in space.walk(number, b"", number):
+            if _cursor(number, key) == cursor:
+                return key
+            if space.records.work > limit:
+                break
+    return b""
 
 
 def _scan_arguments(command: Command) -> tuple[int, Pattern | None, int]:
@@ -89,8 +159,20 @@ def _scan_arguments(command: Command) -> tuple[int, Pattern | None, int]:
     return int(command[1]), pattern if known else Pattern.nothing(), min(count, 1000)
 
 
-def _served(space: Keyspace) -> Iterator[Slot]:
-    return (slot for slot in space.from_slot(0) if space.serves(slot.number))
+def _size(space: Keyspace) -> int:
+    return sum(map(space.counts.values.__getitem__, filter(space.serves, space.counts.nonzero())))
+
+
+def _walk_served(space: Keyspace, first: int, start: bytes) -> Iterator[tuple[int, bytes, Version]]:
+    """`Keyspace.walk` to the end, without the slots that are not served."""
+    while first < SLOTS:
+        for number, key, version in space.walk(first, start, SLOTS - 1):
+            if not space.serves(number):
+                first, start = next(filter(space.serves, range(number, SLOTS)), SLOTS), b""
+                break
+            yield number, key, version
+        else:
+            return
 
 
 @command("BH.RANGE", -4)
@@ -106,11 +188,14 @@ def range_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     keys: list[bytes] = []
     values: list[Value] = []
     size_bytes = 0
-    for key in slot.between(start, end):
-        version = slot.versions[key].as_of(revision)
+    work_max = space.records.work + PAGE_WORK
+    for _, key, newest in space.walk(slot.number, start, slot.number, end):
+        if keys and space.records.work > work_max:
+            return Outcome([revision, keys, values, 1])
+        version = space.as_of(slot.number, key, newest, revision)
         if version is None or version.value is None:
             continue
-        size_bytes += len(key) + (0 if isinstance(version.value, Reference) else len(version.value))
+        size_bytes += len(key) + _size_bytes(version.value)
         if len(keys) == limit_keys or (keys and size_bytes > RANGE_BYTES_MAX):
             return Outcome([revision, keys, values, 1])
         keys.append(key)
@@ -122,8 +207,8 @@ def range_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 def getat(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     """`BH.GETAT key revision`: the value that the key had at that revision."""
     revision = _readable(space, command[2])
-    newest = slot.versions.get(command[1])
-    version = newest.as_of(revision) if newest is not None else None
+    newest = space.newest(slot.number, command[1])
+    version = space.as_of(slot.number, command[1], newest, revision) if newest is not None else None
     return Outcome(None if version is None else version.value)
 
 
@@ -145,16 +230,8 @@ def slots(space: Keyspace, slot: Slot, command: Command) -> Outcome:
                 ends[-1] = number
             else:
                 ends += [number, number]
-    held = [present for present in space.from_slot(first) if present.number <= last and present.live]
-    served = [present for present in held if space.serves(present.number)]
-    return Outcome(
-        [
-            space.revision,
-            ends,
-            [present.number for present in served],
-            [present.live for present in served],
-        ]
-    )
+    served = [number for number in space.counts.nonzero() if first <= number <= last and space.serves(number)]
+    return Outcome([space.revision, ends, served, [space.counts.values[number] for number in served]])
 
 
 @command("BH.READ", -6, keys=(0, 0, 0))
@@ -177,26 +254,24 @@ def read(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     after_slot = slot_of(after) if after else -1
     keys: list[bytes] = []
     values: list[Value] = []
-    size_bytes = examined = 0
-    reached = after
-    for present in space.from_slot(max(first, after_slot)):
-        if present.number > last:
-            break
-        start = after + b"\0" if present.number == after_slot else b""
-        for key in present.between(start, b""):
-            if examined == EXAMINED_MAX:
+    size_bytes, reached, work_max = 0, after, space.records.work + PAGE_WORK
+    start = after + b"\0" if after_slot >= first else b""
+    for number, key, newest in space.walk(max(first, after_slot), start, last):
+        if space.records.work > work_max:
+            return Outcome([revision, keys, values, 1, reached])
+        version = space.as_of(number, key, newest, revision) if pattern.matches(key) else None
+        if version is not None and version.value is not None:
+            size_bytes += len(key) + _size_bytes(version.value)
+            if len(keys) == limit_keys or (keys and size_bytes > RANGE_BYTES_MAX):
                 return Outcome([revision, keys, values, 1, reached])
-            examined += 1
-            version = present.versions[key].as_of(revision) if pattern.matches(key) else None
-            if version is not None and version.value is not None:
-                value = version.value
-                size_bytes += len(key) + (value.size_bytes if isinstance(value, Reference) else len(value))
-                if len(keys) == limit_keys or (keys and size_bytes > RANGE_BYTES_MAX):
-                    return Outcome([revision, keys, values, 1, reached])
-                keys.append(key)
-                values.append(value)
-            reached = key
+            keys.append(key)
+            values.append(version.value)
+        reached = key
     return Outcome([revision, keys, values, 0, reached])
+
+
+def _size_bytes(value: Value) -> int:
+    return value.size_bytes if isinstance(value, Reference) else len(value)
 
 
 def _slot_range(first: bytes, last: bytes) -> tuple[int, int]:

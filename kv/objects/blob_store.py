@@ -1,4 +1,4 @@
-"""Stores one replica's objects in chunks, under the record prefix `o`.
+"""Stores one replica's objects in chunks, under the record prefix `o`, with an index under `n`.
 
 An object's hash is verified when its last chunk arrives. Record checksums protect it afterwards.
 """
@@ -7,66 +7,87 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from hashlib import sha256
+from itertools import islice
 
-from underlay.store import Store, prefix_end
+from underlay.store import Damaged, Store, prefix_end
 
 OBJECT_BYTES_MAX = 512 * 1024
 CHUNK_BYTES = 48 * 1024
 
 _PREFIX = b"o"
-_DIGEST_BYTES = 32
+_INDEX = b"n"
+_INDEXED_TO = b"pn"
+"""Holds the key from which chunks may lack an index, as in stores of layout 1. It is empty if none does."""
+_INDEXED_CHUNKS_MAX = 32
 
 
 class BlobStore:
-    """An index of the complete and partial objects on the disk."""
+    """The complete and partial objects in a store. An index record has a byte for each chunk: 1 if stored."""
 
-    def __init__(self) -> None:
-        self._chunks: dict[bytes, dict[int, None]] = {}
-        self._of: dict[bytes, int] = {}
+    def __init__(self, store: Store) -> None:
+        self._store = store
+        indexed_to = store.get(_INDEXED_TO)
+        self._indexed_to = _PREFIX if indexed_to is None else indexed_to
 
-    def load(self, store: Store) -> None:
-        """Rebuild the index from the disk."""
-        self._chunks.clear()
-        self._of.clear()
-        for key, value in store.scan(_PREFIX, prefix_end(_PREFIX)):
-            digest, number = key[1 : 1 + _DIGEST_BYTES], int.from_bytes(key[1 + _DIGEST_BYTES :], "big")
-            self._note(digest, number, int.from_bytes(value[:2], "big"))
+    @property
+    def indexed(self) -> bool:
+        """Whether the index is complete. Until then, lookups are slower and `after` misses objects."""
+        return not self._indexed_to
+
+    def index_more(self) -> None:
+        """Add the next few chunks to an incomplete index."""
+        chunks = list(islice(self._store.scan(self._indexed_to, prefix_end(_PREFIX)), _INDEXED_CHUNKS_MAX))
+        for digest in dict.fromkeys(key[1:-2] for key, _ in chunks):
+            self._store.put(_INDEX + digest, self._present(digest))
+        self._indexed_to = chunks[-1][0] + b"\0" if len(chunks) == _INDEXED_CHUNKS_MAX else b""
+        self._store.put(_INDEXED_TO, self._indexed_to)
 
     def __contains__(self, digest: bytes) -> bool:
-        chunks = self._chunks.get(digest)
-        return chunks is not None and len(chunks) == self._of[digest]
+        present = self._present(digest)
+        return bool(present) and all(present)
 
-    def __iter__(self) -> Iterator[bytes]:
-        """Digests, also of objects that are not complete yet."""
-        return iter(self._chunks)
+    def after(self, digest: bytes = b"") -> Iterator[bytes]:
+        """The digests above this one, also of objects that are not complete yet."""
+        return (key[1:] for key, _ in self._store.scan(_INDEX + digest + b"\0", prefix_end(_INDEX)))
 
-    def put(self, store: Store, digest: bytes, number: int, of: int, data: bytes) -> None:
+    def put(self, digest: bytes, number: int, of: int, data: bytes) -> None:
         """Store a chunk. Discard the object if it is complete and does not match its digest."""
-        if digest in self or not 0 <= number < of or self._of.get(digest, of) != of:
+        if not 0 <= number < of < 1 << 16:
             return
-        store.put(_key(digest, number), of.to_bytes(2, "big") + data)
-        self._note(digest, number, of)
-        if digest in self and sha256(self.read(store, digest)).digest() != digest:
-            self.delete(store, digest)
+        present = bytearray(self._present(digest) or bytes(of))
+        if len(present) != of or all(present):
+            return
+        present[number] = 1
+        self._store.put(_key(digest, number), of.to_bytes(2, "big") + data)
+        self._store.put(_INDEX + digest, bytes(present))
+        if all(present) and sha256(self.read(digest)).digest() != digest:
+            self.delete(digest)
 
-    def read(self, store: Store, digest: bytes) -> bytes:
+    def read(self, digest: bytes) -> bytes:
         """The content of a complete object."""
-        return b"".join(data for _, data in self.chunks(store, digest))
+        return b"".join(data for _, data in self.chunks(digest))
 
-    def chunks(self, store: Store, digest: bytes) -> Iterator[tuple[int, bytes]]:
-        for number in range(self._of[digest]):
-            stored = store.get(_key(digest, number))
-            assert stored is not None, f"chunk {number} of {digest.hex()} is indexed but missing"
+    def chunks(self, digest: bytes) -> Iterator[tuple[int, bytes]]:
+        for number in range(len(self._present(digest))):
+            stored = self._store.get(_key(digest, number))
+            if stored is None:
+                raise Damaged(f"chunk {number} of the object {digest.hex()} is missing")
             yield number, stored[2:]
 
-    def delete(self, store: Store, digest: bytes) -> None:
-        for number in self._chunks.pop(digest, ()):
-            store.delete(_key(digest, number))
-        self._of.pop(digest, None)
+    def delete(self, digest: bytes) -> None:
+        for number in range(len(self._present(digest))):
+            self._store.delete(_key(digest, number))
+        self._store.delete(_INDEX + digest)
 
-    def _note(self, digest: bytes, number: int, of: int) -> None:
-        self._chunks.setdefault(digest, {})[number] = None
-        self._of[digest] = of
+    def _present(self, digest: bytes) -> bytes:
+        known = self._store.get(_INDEX + digest)
+        if known is not None or self.indexed:
+            return known or b""
+        present = bytearray()
+        for key, value in self._store.scan(_PREFIX + digest, prefix_end(_PREFIX + digest)):
+            present = present or bytearray(int.from_bytes(value[:2], "big"))
+            present[int.from_bytes(key[-2:], "big")] = 1
+        return bytes(present)
 
 
 def cut(content: bytes) -> list[bytes]:

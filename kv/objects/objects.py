@@ -12,9 +12,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
+from itertools import islice
 from typing import Any
 
 from kv.machine import Reference
+from kv.objects.backlog import Backlog
 from kv.objects.blob_store import BlobStore, cut
 from kv.objects.messages import AskKept, Fetch, Keep, Kept, KeptHere, KeptOf, Lacking
 from kv.operations import Outcome
@@ -33,10 +35,14 @@ FETCHES_MAX = 4
 """Maximum number of concurrent fetches."""
 FETCH_S = 3.0
 """Timeout before another replica is asked. It is long so that retries do not saturate a slow link."""
-DIGESTS_MAX = 1000
-"""Maximum number of digests in one `AskKept`."""
+DIGESTS_MAX = 128
+"""Limit of the objects that one handler checks."""
+REMEMBERED_MAX = 100_000
+"""Limit of the digests in each of the lists that are kept in memory."""
 
 _CHECK: Timer = ("objects", "check")
+_MORE: Timer = ("objects", "more")
+_MORE_S = 0.005
 _SWEEP_CHECKS = 20
 
 Then = Callable[[Context, Reference | None], None]
@@ -73,32 +79,39 @@ class Objects:
         self._machine = machine
         self._members = members
         self._holders = holders
-        self._blobs = BlobStore()
-        self._touched_s: dict[bytes, float] = {}
+        self.pinned = False
+        """While this is set, no object is deleted."""
+        self._unused_since_s: dict[bytes, float] = {}
+        self._swept_to = b""
+        self._unchecked = Backlog()
+        """Referenced objects that may be missing here."""
+        self._unconfirmed = Backlog()
+        """Referenced objects that this leader does not know to be on a majority."""
         self._pending: dict[bytes, PendingObject] = {}
         self._missing: dict[bytes, int] = {}
         """Referenced objects that are missing here, with the number of `Lacking` replies."""
         self._fetching: dict[bytes, float] = {}
         """Start times of the fetches in flight."""
-        self._replicated: dict[bytes, None] = {}
-        """Objects that this leader knows to be on a majority."""
+        self._replicated: dict[bytes, bool] = {}
+        """Objects that this leader has just stored on a majority, which need no confirmation."""
         self._under_replicated: dict[bytes, dict[Address, None]] = {}
         self._waiters: list[Callable[[Context], None]] = []
         self._checks = 0
         self._turn = 0
 
     def on_start(self, ctx: Context) -> None:
-        """Load the index. Call this after the machine is restored."""
-        self._blobs.load(ChecksummedStore(ctx.store))
-        self._touched_s = dict.fromkeys(self._blobs, ctx.now)
+        """Call this again after the disk was wiped."""
+        self._blobs = BlobStore(ChecksummedStore(ctx.store))
+        if not self._blobs.indexed:
+            self._blobs.index_more()
         ctx.set_timer(_CHECK, CHECK_S)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> bool:
         """Handle a message; return False if it is not about objects."""
         match message:
             case Keep(digest, number, of, data):
-                self._touched_s[digest] = ctx.now
-                self._blobs.put(ChecksummedStore(ctx.store), digest, number, of, data)
+                self._touch(digest)
+                self._blobs.put(digest, number, of, data)
                 if digest in self._blobs:
                     ctx.send(sender, Kept(digest))
                     self._arrived(ctx, digest)
@@ -114,7 +127,7 @@ class Objects:
                 self._fetch_elsewhere(ctx, digest)
             case AskKept(digests):
                 kept = tuple(digest for digest in digests if digest in self._blobs)
-                self._touched_s.update(dict.fromkeys(kept, ctx.now))
+                self._touch(*kept)
                 ctx.send(sender, KeptOf(kept))
             case KeptOf(digests):
                 self._record_holder(ctx, sender, digests)
@@ -124,21 +137,31 @@ class Objects:
 
     def on_timer(self, ctx: Context, timer: Timer) -> bool:
         """Handle a timer; return False if it belongs to another component."""
+        if timer == _MORE:
+            self._find_missing(ctx)
+            if not self._under_replicated:
+                self._ask_kept(ctx)
+            return True
         if timer != _CHECK:
             return False
         ctx.set_timer(_CHECK, CHECK_S)
         self._checks += 1
+        self._take_added()
+        self._missing = {digest: 0 for digest in self._missing if digest in self._machine.references}
+        self._fetching = {d: at_s for d, at_s in self._fetching.items() if ctx.now - at_s < FETCH_S}
         self._find_missing(ctx)
         self._retry_pending(ctx)
         self._ask_kept(ctx)
-        if self._checks % _SWEEP_CHECKS == 0:
+        if self._swept_to or self._checks % _SWEEP_CHECKS == 0:
             self._sweep(ctx)
         return True
 
     @property
     def complete(self) -> bool:
-        """Whether all referenced objects are stored here."""
-        return all(digest in self._blobs for digest in self._machine.referenced())
+        """Whether all referenced objects are known to be stored here."""
+        self._take_added()
+        self._check_more()
+        return not (self._unchecked or self._missing or self._machine.upgrading)
 
     def replicate(self, ctx: Context, content: bytes, then: Then) -> None:
         """Store an object on a majority. `then` gets its reference, or None after `REPLICATE_TIMEOUT_S`."""
@@ -146,28 +169,25 @@ class Objects:
         pending = self._pending.get(digest)
         if pending is None:
             pending = self._pending[digest] = PendingObject(content, ctx.now + REPLICATE_TIMEOUT_S)
-            self._touched_s[digest] = ctx.now
+            self._touch(digest)
             self._send(ctx, pending)
             for number, data in enumerate(pending.chunks):
-                self._blobs.put(ChecksummedStore(ctx.store), digest, number, len(pending.chunks), data)
+                self._blobs.put(digest, number, len(pending.chunks), data)
             ctx.when_durable(KeptHere(digest))
         pending.waiting.append(then)
 
     def when_replicated(self, ctx: Context, then: Callable[[Context], None]) -> None:
         """As leader, call `then` once a majority has all currently referenced objects."""
-        known = (self._replicated, self._under_replicated)
-        for digest in sorted(self._machine.referenced()):
-            if not any(digest in digests for digests in known):
-                self._under_replicated[digest] = {}
+        self._take_added()
         self._waiters.append(then)
         self._find_missing(ctx)
         self._ask_kept(ctx)
-        self._notify_if_replicated(ctx)
 
     def stepped_down(self) -> None:
         """Drop the leader's callbacks and acknowledgements."""
         self._pending.clear()
         self._replicated.clear()
+        self._unconfirmed = Backlog()
         self._under_replicated.clear()
         self._waiters.clear()
 
@@ -187,7 +207,7 @@ class Objects:
     def _content(self, ctx: Context, value: Any) -> Any:
         if type(value) is Reference:
             if value.digest in self._blobs:
-                return self._blobs.read(ChecksummedStore(ctx.store), value.digest)
+                return self._blobs.read(value.digest)
             self._fetch(ctx, value.digest)
             return _ABSENT
         if type(value) in (list, tuple):
@@ -203,6 +223,9 @@ class Objects:
         members = self._members()
         if 2 * sum(1 for member in members if member in pending.kept) > len(members):
             del self._pending[digest]
+            if len(self._replicated) >= REMEMBERED_MAX:
+                self._replicated.clear()
+            self._replicated[digest] = True
             for then in pending.waiting:
                 then(ctx, pending.reference)
 
@@ -223,14 +246,27 @@ class Objects:
             elif ctx.now >= pending.resend_at_s:
                 self._send(ctx, pending)
 
+    def _take_added(self) -> None:
+        """Queue the checks of the objects that became referenced."""
+        added = self._machine.references.take_added()
+        self._touch(*added or ())
+        self._unchecked.add(added)
+        self._unconfirmed.add(added and [d for d in added if not self._replicated.pop(d, False)])
+
+    def _check_more(self) -> None:
+        if not self._blobs.indexed:
+            self._blobs.index_more()
+        elif self._unchecked and len(self._missing) < DIGESTS_MAX:
+            for digest in self._unchecked.take(self._machine.references, DIGESTS_MAX):
+                if digest not in self._blobs:
+                    self._missing[digest] = 0
+
     def _find_missing(self, ctx: Context) -> None:
-        """Find and fetch the missing objects."""
-        # Always rescan: an arriving slot need not change the machine's revision.
-        self._missing = dict.fromkeys(
-            sorted(d for d in self._machine.referenced() if d not in self._blobs), 0
-        )
-        self._fetching = {d: at_s for d, at_s in self._fetching.items() if ctx.now - at_s < FETCH_S}
+        """Find and fetch some of the missing objects."""
+        self._check_more()
         self._fetch_more(ctx)
+        if self._unchecked and len(self._missing) < DIGESTS_MAX:
+            ctx.set_timer(_MORE, _MORE_S)
 
     def _fetch_more(self, ctx: Context) -> None:
         for digest in self._missing:
@@ -256,15 +292,15 @@ class Objects:
     def _arrived(self, ctx: Context, digest: bytes) -> None:
         self._fetching.pop(digest, None)
         if self._missing.pop(digest, None) is not None:
-            self._fetch_more(ctx)
+            self._find_missing(ctx)
         self._record_holder(ctx, ctx.address, (digest,))
 
     def _on_fetch(self, ctx: Context, to: Address, digest: bytes) -> None:
         if digest not in self._blobs:
             ctx.send(to, Lacking(digest))
             return
-        self._touched_s[digest] = ctx.now
-        chunks = list(self._blobs.chunks(ChecksummedStore(ctx.store), digest))
+        self._touch(digest)
+        chunks = list(self._blobs.chunks(digest))
         for number, data in chunks:
             ctx.send(to, Keep(digest, number, len(chunks), data))
 
@@ -272,6 +308,10 @@ class Objects:
         """Ask each member about the under-replicated objects that it has not confirmed."""
         if not self._waiters:
             return
+        referenced, waiting = self._machine.references, self._under_replicated
+        for digest in self._unconfirmed.take(referenced, DIGESTS_MAX - len(waiting)):
+            waiting.setdefault(digest, {})
+        self._under_replicated = {digest: by for digest, by in waiting.items() if digest in referenced}
         self._record_holder(
             ctx, ctx.address, tuple(digest for digest in self._under_replicated if digest in self._blobs)
         )
@@ -281,7 +321,7 @@ class Objects:
                     digest for digest, holders in self._under_replicated.items() if member not in holders
                 ]
                 if asked:
-                    ctx.send(member, AskKept(tuple(asked[:DIGESTS_MAX])))
+                    ctx.send(member, AskKept(tuple(asked)))
 
     def _record_holder(self, ctx: Context, who: Address, digests: Iterable[bytes]) -> None:
         members = self._members()
@@ -291,27 +331,38 @@ class Objects:
                 holders[who] = None
                 if 2 * sum(1 for member in members if member in holders) > len(members):
                     del self._under_replicated[digest]
-                    self._replicated[digest] = None
         self._notify_if_replicated(ctx)
 
     def _notify_if_replicated(self, ctx: Context) -> None:
-        referenced = self._machine.referenced() if self._under_replicated else ()
-        if any(digest in referenced for digest in self._under_replicated):
+        if self._under_replicated or not self._waiters:
             return
-        self._under_replicated.clear()
+        if self._unconfirmed:
+            ctx.set_timer(_MORE, 0.0)
+            return
         waiters, self._waiters = self._waiters, []
         for then in waiters:
             then(ctx)
 
     def _sweep(self, ctx: Context) -> None:
-        """Delete objects that have been unreferenced and unused for `UNREFERENCED_S`."""
-        referenced = self._machine.referenced()
-        for digest in list(self._blobs):
+        """Visit the next stored objects, and delete those unreferenced and unused for `UNREFERENCED_S`."""
+        if self.pinned or self._machine.upgrading:
+            return
+        referenced, unused = self._machine.references, self._unused_since_s
+        digests = list(islice(self._blobs.after(self._swept_to), DIGESTS_MAX))
+        self._swept_to = digests[-1] if len(digests) == DIGESTS_MAX else b""
+        for digest in digests:
             if digest in referenced or digest in self._pending:
-                self._touched_s[digest] = ctx.now
-            elif ctx.now - self._touched_s.get(digest, ctx.now) > UNREFERENCED_S:
-                self._blobs.delete(ChecksummedStore(ctx.store), digest)
-                self._touched_s.pop(digest, None)
+                self._touch(digest)
+            elif digest not in unused:
+                if len(unused) < REMEMBERED_MAX:
+                    unused[digest] = ctx.now
+            elif ctx.now - unused[digest] > UNREFERENCED_S:
+                self._blobs.delete(digest)
+                del unused[digest]
+
+    def _touch(self, *digests: bytes) -> None:
+        for digest in digests:
+            self._unused_since_s.pop(digest, None)
 
 
 class _Absent:

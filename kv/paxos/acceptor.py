@@ -15,6 +15,8 @@ from kv.paxos.messages import NO_BALLOT, Ballot, Vote
 from underlay.store import Store
 
 _PROMISED = b"pb"
+_MISSED_BYTES_MAX = 1024 * 1024
+"""A candidate that lacks more of the chosen entries must leave the election to a replica that has them."""
 
 
 class Acceptor:
@@ -72,8 +74,11 @@ class Acceptor:
                 yield Vote(position, slot.ballot, slot.entry)
 
     def reaches_back_to(self, position: int) -> bool:
-        """Whether the log still has all votes above `position`."""
-        return self.log.first <= position + 1
+        """Whether the log still has all votes above `position`, and the chosen ones fit a promise."""
+        if self.log.first > position + 1:
+            return False
+        missed = range(position + 1, self.chosen + 1)
+        return sum(len(self.log.entry(each)) for each in missed) <= _MISSED_BYTES_MAX
 
     def install(self, store: Store, position: int) -> None:
         """Truncate the log after a snapshot at `position` was installed."""

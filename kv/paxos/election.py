@@ -116,7 +116,8 @@ class Election:
         replica.step_down(ctx)
         self.candidacy = None
         self._wait_for_votes(ctx)
-        if not replica.votes:
+        # A chosen entry that is not executed yet may change the members.
+        if not replica.votes or self._execution.behind(self._acceptor.chosen):
             return
         rounds = max(self._acceptor.promised.round, self._highest_round)
         ballot = Ballot(rounds + 1, replica.me.disk)

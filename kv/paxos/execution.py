@@ -1,32 +1,25 @@
-"""Applies log entries to the state machine, writes checkpoints and installs snapshots.
-
-Checkpoints are incremental and use the record prefix `m`. A received snapshot is staged as a new generation
-of records, which then replaces the current one atomically.
-"""
+"""The state machine of a Paxos replica, with the membership that its log has decided."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
-from kv.operations import Outcome
-from kv.paxos.log import Log
-from kv.paxos.messages import Entry, Members
+from kv.operations import Operation
+from kv.paxos.log import decode_entry
+from kv.paxos.messages import Members
 from kv.paxos.settings import Settings
 from kv.replication import Machine
-from underlay.store import Store, prefix_end
-
-_STATE = b"ps"
-_RECORDS = b"m"
-_SWEEP_RECORDS = 500
+from kv.state.stored import STATE, StoredMachine
+from underlay.store import Store
 
 
 class State(msgspec.Struct, frozen=True, array_like=True):
     """Metadata of a checkpoint or snapshot."""
 
     applied: int
-    """Last log position that the records reflect."""
+    """Last log position that the records reflect completely."""
     time_s: float
     members: Members
     """The voters for positions after `applied`."""
@@ -34,120 +27,71 @@ class State(msgspec.Struct, frozen=True, array_like=True):
     generation: int = 0
     stored_from: int = 1
     """First position in the log."""
+    offset: int = 0
+    """Number of operations of the next entry that the records reflect."""
 
 
-class Execution:
+class Execution(StoredMachine):
     """Executes entries in order. `members` is empty until the replica belongs to a group."""
 
     def __init__(self, machine: Machine) -> None:
-        self.machine = machine
-        self.applied = 0
-        self.time_s = 0.0
+        super().__init__(machine)
         self.members: Members = ()
         self.founders: Members = ()
-        self.operations = 0
-        """Number of operations since the last checkpoint."""
-        self.checkpointed = 0
-        self._generation = 0
+        self.stored_from = 1
+        """First position in the log, as the next checkpoint records it."""
+        self.snapshots = 0
+        """Number of snapshots that this incarnation began to send."""
+        self._entry_bytes = 0
 
     def bootstrap(self, store: Store, members: Members) -> None:
         """Begin at position 0 with an empty machine."""
-        self._adopt(State(0, 0.0, members, members))
-        self._write_state(store, 1)
+        self._adopt(store, State(0, 0.0, members, members))
+        store.put(STATE, self.encoded_state())
 
     def load(self, store: Store) -> int | None:
-        """Recover the last checkpoint; returns where the log begins, or None if there is no group here."""
-        data = store.get(_STATE)
-        if data is None:
-            return None
-        state = msgspec.msgpack.decode(data, type=State)
-        self._adopt(state)
-        self.machine.restore(self._records(store))
-        return state.stored_from
+        """Open the last checkpoint; returns where the log begins, or None if there is no group here."""
+        data = store.get(STATE)
+        self._adopt(store, State(0, 0.0, (), ()) if data is None else decode_state(data))
+        return None if data is None else self.stored_from
 
-    def execute(self, entry: Entry) -> Sequence[Outcome]:
-        """Execute the entry after the last; returns an outcome for each of its operations."""
-        self.applied += 1
-        self.time_s = time_s = max(self.time_s, entry.time_s)
-        self.operations += len(entry.operations)
-        if entry.members:
-            self.members = entry.members
-        execute = self.machine.execute
-        return [execute(operation, time_s) for operation in entry.operations]
-
-    def checkpoint_is_due(self, settings: Settings, log: Log) -> bool:
-        """Whether enough operations, entries or log bytes have accumulated."""
-        entries = self.applied - self.checkpointed
-        return entries > 0 and (
-            self.operations >= settings.checkpoint_operations
-            or entries >= settings.checkpoint_entries
-            or log.size_bytes >= 2 * settings.retained_bytes
+    def checkpoint_is_due(self, settings: Settings) -> bool:
+        """Whether enough changes, operations, entries or log bytes have accumulated."""
+        return (
+            self.full
+            or self.operations >= settings.checkpoint_operations
+            or self.applied - self.checkpointed >= settings.checkpoint_entries
+            or self._entry_bytes > settings.retained_bytes
         )
 
-    def checkpoint(self, store: Store, stored_from: int) -> None:
-        """Write the changed records, and note that the log starts at `stored_from`."""
-        prefix = _prefix(self._generation)
-        for key, value in self.machine.take_changes().items():
-            if value is None:
-                store.delete(prefix + key)
-            else:
-                store.put(prefix + key, value)
-        self._write_state(store, stored_from)
+    def checkpoint(self) -> None:
+        self._entry_bytes = 0
+        super().checkpoint()
 
-    def state(self) -> State:
-        """The metadata for a snapshot taken now."""
-        return State(self.applied, self.time_s, self.members, self.founders)
+    def install(self, state: State) -> None:
+        """Switch to the staged generation."""
+        state = msgspec.structs.replace(state, generation=self.generation + 1, stored_from=state.applied + 1)
+        self._adopt(self.store, state)
+        self.store.put(STATE, self.encoded_state())
 
-    def stage(self, store: Store, records: Iterable[tuple[bytes, bytes]]) -> None:
-        """Write snapshot records into the next generation."""
-        prefix = _prefix(self._generation + 1)
-        for key, value in records:
-            store.put(prefix + key, value)
+    def encoded_state(self) -> bytes:
+        group = self.members, self.founders
+        return msgspec.msgpack.encode(
+            State(self.applied, self.time_s, *group, self.generation, self.stored_from, self.offset)
+        )
 
-    def install(self, store: Store, state: State) -> None:
-        """Switch to the staged generation. `sweep` deletes the old one."""
-        generation = self._generation + 1
-        self._adopt(msgspec.structs.replace(state, generation=generation))
-        self._write_state(store, state.applied + 1)
-        self.machine.restore(self._records(store))
+    def _begin_entry(self, data: bytes) -> tuple[float, Sequence[Operation]]:
+        entry = decode_entry(data)
+        self._entry_bytes += len(data)
+        if entry.members:  # such an entry has no operations, so it is finished at once
+            self.members = entry.members
+        return entry.time_s, entry.operations
 
-    def sweep(self, store: Store, *, staged: bool = False) -> bool:
-        """Delete some obsolete records, optionally `staged` ones too. Return whether more may remain."""
-        keep = range(self._generation, self._generation + (1 if staged else 2))
-        swept = 0
-        for key, _ in list(_first(store, _RECORDS, _prefix(keep[0]), _SWEEP_RECORDS)):
-            store.delete(key)
-            swept += 1
-        after = _prefix(keep[-1] + 1)
-        for key, _ in list(_first(store, after, prefix_end(_RECORDS), _SWEEP_RECORDS - swept)):
-            store.delete(key)
-            swept += 1
-        return swept >= _SWEEP_RECORDS
-
-    def _adopt(self, state: State) -> None:
-        self.applied = self.checkpointed = state.applied
-        self.time_s = state.time_s
-        self.members, self.founders = state.members, state.founders
-        self._generation = state.generation
-        self.operations = 0
-
-    def _write_state(self, store: Store, stored_from: int) -> None:
-        self.operations = 0
-        self.checkpointed = self.applied
-        state = msgspec.structs.replace(self.state(), generation=self._generation, stored_from=stored_from)
-        store.put(_STATE, msgspec.msgpack.encode(state))
-
-    def _records(self, store: Store) -> Iterator[tuple[bytes, bytes]]:
-        prefix = _prefix(self._generation)
-        for key, value in store.scan(prefix, prefix_end(prefix)):
-            yield key[len(prefix) :], value
+    def _adopt(self, store: Store, state: State) -> None:
+        self.applied, self.offset, self.time_s = state.applied, state.offset, state.time_s
+        self.members, self.founders, self.stored_from = state.members, state.founders, state.stored_from
+        self.open(store, state.generation)
 
 
-def _prefix(generation: int) -> bytes:
-    return _RECORDS + generation.to_bytes(4, "big")
-
-
-def _first(store: Store, start: bytes, end: bytes | None, limit: int) -> Iterator[tuple[bytes, bytes]]:
-    if limit > 0:
-        for _, item in zip(range(limit), store.scan(start, end), strict=False):
-            yield item
+def decode_state(data: bytes) -> State:
+    return msgspec.msgpack.decode(data, type=State)

@@ -1,4 +1,4 @@
-"""The leader's flow control for one follower: a window of entries, or one snapshot chunk at a time.
+"""The leader's flow control for one follower: a window of entries, or of snapshot chunks.
 
 Acknowledgements are cumulative, so a lost one is harmless.
 """
@@ -6,16 +6,19 @@ Acknowledgements are cumulative, so a lost one is harmless.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterable
 from math import inf
 
 from kv.paxos.acceptor import Acceptor
 from kv.paxos.execution import Execution
-from kv.paxos.messages import Accept, Ballot, Member
+from kv.paxos.messages import Accept, Ballot, Chunk, Member
 from kv.paxos.settings import Settings
-from kv.paxos.snapshot import Snapshot
+from kv.state.transfer import Part, Transfer
 from underlay.node import Context
 
 _PROGRESS_INTERVAL_S_MAX = 15.0
+_QUEUED_BYTES_MAX = 16 * 1024 * 1024
+"""A snapshot is given up when this many changes wait for a silent follower."""
 
 
 class Follower:
@@ -27,7 +30,9 @@ class Follower:
         self.member = member
         self.through: int | None = None
         """The follower's log matches the leader's up to here; None before its first reply."""
-        self.snapshot: Snapshot | None = None
+        self.snapshot: Transfer | None = None
+        self._snapshot_number = 0
+        self._acknowledged_s = -inf
         self._sent = 0
         self._in_flight: deque[tuple[int, int]] = deque()
         """Last position and size in bytes of each unacknowledged Accept."""
@@ -102,7 +107,7 @@ class Follower:
             self._timeout_s *= 2.0
             ctx.reset_stream(self.member.address)
             if self.snapshot is not None:
-                ctx.send(self.member.address, self.snapshot.chunk)
+                self._send_parts(ctx, self.snapshot.in_flight)
             else:
                 self.rewind()
 
@@ -115,28 +120,58 @@ class Follower:
 
     def begin_snapshot(self, ctx: Context) -> None:
         """Start sending a snapshot of the current state."""
-        self.snapshot = Snapshot(self._ballot, self._execution, self._settings.message_bytes_max)
+        self.end_snapshot()
+        self._execution.snapshots += 1
+        self._snapshot_number = self._execution.snapshots
+        self.snapshot = Transfer(self._execution, self._settings.message_bytes_max)
         self._progress_s = ctx.now
         self._in_flight.clear()
-        ctx.send(self.member.address, self.snapshot.chunk)
+        self._send_parts(ctx, self.snapshot.in_flight)
 
-    def stored(self, ctx: Context, position: int, next_: int) -> None:
-        """Handle the acknowledgement of all chunks before `next_` of the snapshot at `position`."""
+    def end_snapshot(self) -> None:
+        if self.snapshot is not None:
+            self.snapshot.close()
+            self.snapshot = None
+
+    def stored(self, ctx: Context, number: int, next_: int) -> None:
+        """Handle the acknowledgement of all chunks before `next_` of that snapshot."""
         snapshot = self.snapshot
-        if snapshot is None or snapshot.position != position:
+        if snapshot is None or number != self._snapshot_number:
             return
-        self._note_progress(ctx)
-        if next_ == 0 and snapshot.chunk.number > 0:
+        if next_ == 0 and snapshot.acknowledged:
             self.begin_snapshot(ctx)
-        elif next_ == snapshot.chunk.number + 1:
-            if snapshot.chunk.last:
-                self.snapshot = None
-                self.through = self._sent = max(self.through or 0, position)
-            else:
-                snapshot.advance()
-                ctx.send(self.member.address, snapshot.chunk)
+        elif next_ > snapshot.acknowledged:
+            self._note_progress(ctx)
+            self._send_parts(ctx, snapshot.acknowledge(next_))
+            if snapshot.done:
+                self.end_snapshot()
+                self.through = self._sent = max(self.through or 0, snapshot.position or 0)
+
+    def delays_writes(self, now_s: float) -> bool:
+        """Whether writes must wait for its snapshot. They never wait for a silent follower."""
+        return self.snapshot is not None and self.snapshot.outpaced and self._progresses(now_s)
+
+    def give_up_if_silent(self, now_s: float) -> None:
+        """Bound the memory of a snapshot that makes no progress."""
+        if self.snapshot and self.snapshot.queued_bytes > _QUEUED_BYTES_MAX and not self._progresses(now_s):
+            self.end_snapshot()
+            self.rewind()
+
+    def needs_log_after(self, now_s: float) -> int | None:
+        """The position from which it is catching up, or will after its snapshot."""
+        if self.snapshot is not None:
+            return self.snapshot.position
+        return self.through if self._progresses(now_s) else None
+
+    def _progresses(self, now_s: float) -> bool:
+        return now_s - self._acknowledged_s < self._settings.election_timeout_s
+
+    def _send_parts(self, ctx: Context, parts: Iterable[Part]) -> None:
+        for part in parts:
+            ctx.send(self.member.address, Chunk(self._ballot, self._snapshot_number, *part))
 
     def _note_progress(self, ctx: Context) -> None:
+        self._acknowledged_s = ctx.now
         took_s = min(ctx.now - self._progress_s, _PROGRESS_INTERVAL_S_MAX)
         self._progress_s = ctx.now
         self._timeout_s = max(self._settings.election_timeout_s, 2.0 * took_s)

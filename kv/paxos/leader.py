@@ -102,7 +102,9 @@ class Leader:
     def flush(self, ctx: Context) -> None:
         """Batch queued proposals into entries while the pipeline has room."""
         self._flush_due = False
-        room = self._settings.in_flight_max - (self._last - self._acceptor.chosen)
+        if not self._batcher or any(each.delays_writes(ctx.now) for each in self._followers.values()):
+            return
+        room = self._settings.in_flight_max - (self._last - self._execution.applied)
         entries: list[bytes] = []
         while self._batcher and len(entries) < room and not self._changing and not self._draining:
             operations, shares = self._batcher.take()
@@ -136,7 +138,8 @@ class Leader:
 
     def send_heartbeats(self, ctx: Context) -> None:
         heartbeat = Heartbeat(self.ballot, self.lease.begin_round(ctx.now), self._acceptor.chosen)
-        for address in self._followers:
+        for address, follower in self._followers.items():
+            follower.give_up_if_silent(ctx.now)
             ctx.send(address, heartbeat)
 
     def has_majority(self, now_s: float) -> bool:
@@ -165,11 +168,11 @@ class Leader:
                 follower.missed()
             follower.send_entries(ctx, self._last)
 
-    def stored(self, ctx: Context, member: Member, position: int, next_: int) -> None:
+    def stored(self, ctx: Context, member: Member, snapshot: int, next_: int) -> None:
         """Handle the reply to a snapshot chunk."""
         follower = self._follower(member)
         if follower is not None:
-            follower.stored(ctx, position, next_)
+            follower.stored(ctx, snapshot, next_)
             follower.send_entries(ctx, self._last)
 
     def lost(self, peer: Address) -> None:
@@ -182,10 +185,15 @@ class Leader:
         """The position up to which a majority has accepted in this ballot (Lamport 2001, section 2.2)."""
         return min(reached_by_majority(map(self._reached, self.members)), self._last)
 
-    def needed_from(self) -> int:
-        """The first log position needed by a follower that is receiving a snapshot."""
-        snapshots = [follower.snapshot for follower in self._followers.values()]
-        return min((s.position + 1 for s in snapshots if s is not None), default=self._last + 1)
+    def needed_from(self, now_s: float) -> int:
+        """The first log position needed by a follower that is catching up."""
+        positions = [follower.needs_log_after(now_s) for follower in self._followers.values()]
+        return min((position for position in positions if position is not None), default=self._last) + 1
+
+    def close(self) -> None:
+        """Give up the snapshots under way."""
+        for follower in self._followers.values():
+            follower.end_snapshot()
 
     def admit(self, ctx: Context, newcomer: Member, replaces: Address, *, empty: bool) -> None:
         """Bring a new replica up to date and schedule it to replace a member."""
@@ -233,6 +241,8 @@ class Leader:
         ctx.when_durable(Synced(self.ballot, self._last))
 
     def _follow(self, member: Member) -> Follower:
+        if member.address in self._followers:
+            self._followers[member.address].end_snapshot()
         follower = Follower(member, self.ballot, self._acceptor, self._execution, self._settings)
         self._followers[member.address] = follower
         return follower

@@ -54,6 +54,10 @@ class Log:
         """The vote given at `position`, if any."""
         return self._slots.get(position)
 
+    def entry(self, position: int) -> bytes:
+        """The encoded entry at a position that is known to have one."""
+        return self._slots[position].entry
+
     def add(self, position: int, slot: Slot) -> None:
         """Record a vote in memory. `write` stores it."""
         known = self._slots.get(position)

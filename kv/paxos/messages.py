@@ -136,15 +136,14 @@ class Heard(Message, frozen=True, array_like=True, tag=28):
 
 
 class Chunk(Message, frozen=True, array_like=True, tag=29):
-    """Snapshot records at `position`, in key order. Chunk 0 also carries the metadata in `state`."""
+    """A `kv.state.transfer.Part` of a snapshot. `snapshot` counts the leader's snapshots."""
 
     transport = "stream"
     carries_payload = True
     ballot: Ballot
-    position: int
+    snapshot: int
     number: int
-    records: tuple[tuple[bytes, bytes], ...]
-    last: bool
+    records: tuple[tuple[bytes, bytes | None], ...]
     state: bytes = b""
 
 
@@ -153,7 +152,7 @@ class ChunkStored(Message, frozen=True, array_like=True, tag=30):
 
     ballot: Ballot
     disk: int
-    position: int
+    snapshot: int
     next: int
 
 
@@ -210,9 +209,3 @@ class Synced(Message, frozen=True, array_like=True, tag=41):
     transport = "local"
     ballot: Ballot
     through: int
-
-
-class Sweep(Message, frozen=True, array_like=True, tag=42):
-    """Local: delete the next batch of records that a snapshot replaced."""
-
-    transport = "local"

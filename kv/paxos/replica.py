@@ -14,20 +14,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from kv.events import DamageFound
 from kv.operations import Operation
 from kv.paxos import messages as m
 from kv.paxos.acceptor import Acceptor
 from kv.paxos.batching import Proposal
 from kv.paxos.candidacy import Candidacy
 from kv.paxos.election import ELECTION, Election
-from kv.paxos.execution import Execution
+from kv.paxos.execution import Execution, decode_state
 from kv.paxos.joining import Joiner
 from kv.paxos.leader import Leader
-from kv.paxos.log import decode_entry
 from kv.paxos.settings import Settings
-from kv.paxos.snapshot import IncomingSnapshot
-from kv.records import ChecksummedStore, Damaged
+from kv.records import ChecksummedStore
 from kv.replication import Machine, Owner, Token
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
@@ -35,11 +32,12 @@ from underlay.store import Store
 
 _HEARTBEAT: Timer = ("replication", "heartbeat")
 _GREET: Timer = ("replication", "greet")
+_EXECUTE: Timer = ("replication", "execute")
 _DISK = b"pd"
-_RETAINED_FACTOR_MAX = 16
-"""During a snapshot transfer the log may grow to this multiple of `retained_entries`. Beyond that, the
-follower needs another snapshot.
-"""
+_RETAINED_FACTOR_MAX = 8
+"""For a follower that is catching up, the log may grow to this multiple of what is usually retained."""
+_TRUNCATED_ENTRIES_MAX = 1500
+"""Limit of the entries that one checkpoint deletes."""
 
 
 class Paxos:
@@ -63,11 +61,16 @@ class Paxos:
         self._initial = tuple(members)
         self._replaces = replaces
         self._leader_address: Address | None = None
-        self._incoming: IncomingSnapshot | None = None
         self._damaged = False
         self._begin_empty()
 
     def _begin_empty(self) -> None:
+        self._incoming = (m.NO_BALLOT, 0)
+        """Ballot and number of the latest snapshot that began to arrive."""
+        self._next_chunk = 0
+        self._step_due = False
+        self._withholding = False
+        """Whether the last acknowledgement was lower than the log."""
         self.acceptor = Acceptor()
         self.execution = Execution(self._machine)
         self.election = election = Election(self, self.acceptor, self.execution, self.settings)
@@ -88,7 +91,6 @@ class Paxos:
             m.Founded: self._on_founded,
             m.Flush: self._on_flush,
             m.Synced: self._on_synced,
-            m.Sweep: self._on_sweep,
         }
 
     @property
@@ -100,22 +102,24 @@ class Paxos:
         return self._leader_address
 
     def on_start(self, ctx: Context) -> None:
-        try:
-            self._begin(ctx, self._recover(self.disk(ctx)))
-        except Damaged as damage:
-            self._lose_disk(ctx, damage)
+        self._begin(ctx, self._recover(self.disk(ctx)))
+
+    def abandon(self, ctx: Context) -> None:
+        """The replica rejoins under a new identity, because promises may be lost too."""
+        self._damaged = True
+        self.step_down(ctx)
+        self._begin_empty()
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         handle = self._on.get(type(message))
         if handle is not None:
-            try:
-                handle(ctx, sender, message)
-            except Damaged as damage:
-                self._lose_disk(ctx, damage)
+            handle(ctx, sender, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         if timer == _HEARTBEAT:
             self._on_heartbeat_due(ctx)
+        elif timer == _EXECUTE:
+            self._on_step_due(ctx)
         elif timer == ELECTION:
             self.election.on_timer(ctx)
         elif timer == _GREET and not self.votes:
@@ -172,6 +176,7 @@ class Paxos:
         self._leader_address = None
         leader, self.leads = self.leads, None
         if leader is not None:
+            leader.close()
             ctx.cancel_timer(_HEARTBEAT)
             self.election.await_leader(ctx)
             if leader.serving:
@@ -193,7 +198,7 @@ class Paxos:
     def _on_heartbeat(self, ctx: Context, sender: Address, heartbeat: m.Heartbeat) -> None:
         if self._in_group and self._accept_leader(ctx, sender, heartbeat.ballot):
             self.acceptor.learn(heartbeat.chosen)
-            heard = m.Heard(heartbeat.ballot, self.me.disk, heartbeat.round, self.acceptor.through)
+            heard = m.Heard(heartbeat.ballot, self.me.disk, heartbeat.round, self._acknowledge())
             ctx.send(sender, heard)
             self._execute(ctx)
 
@@ -202,33 +207,44 @@ class Paxos:
             acceptor = self.acceptor
             taken = acceptor.accept(self.disk(ctx), accept.first, accept.entries)
             acceptor.learn(accept.chosen)
-            ctx.send(sender, m.Accepted(accept.ballot, self.me.disk, acceptor.through, not taken))
+            ctx.send(sender, m.Accepted(accept.ballot, self.me.disk, self._acknowledge(), not taken))
             self._execute(ctx)
+
+    def _acknowledge(self) -> int:
+        """The position to report. It stays near the executed one, which bounds the log of a slow follower."""
+        acceptor, applied = self.acceptor, self.execution.applied
+        limit = applied + 2 * self.settings.in_flight_max
+        self._withholding = applied < acceptor.chosen and limit < acceptor.through
+        return limit if self._withholding else acceptor.through
 
     def _on_chunk(self, ctx: Context, sender: Address, chunk: m.Chunk) -> None:
         if self._accept_leader(ctx, sender, chunk.ballot):
-            known = self._in_group and chunk.position <= self.execution.applied
-            next_ = chunk.number + 1 if known else self._take(ctx, chunk)
-            ctx.send(sender, m.ChunkStored(chunk.ballot, self.me.disk, chunk.position, next_))
+            next_ = self._take(ctx, chunk)
+            ctx.send(sender, m.ChunkStored(chunk.ballot, self.me.disk, chunk.snapshot, next_))
 
     def _take(self, ctx: Context, chunk: m.Chunk) -> int:
         """Store a snapshot chunk and return the next expected chunk number."""
-        store = self.disk(ctx)
-        if chunk.number == 0:
-            self._incoming = IncomingSnapshot(self.execution, store, chunk)
-        incoming = self._incoming
-        if incoming is None or incoming.of != (chunk.ballot, chunk.position):
+        snapshot = (chunk.ballot, chunk.snapshot)
+        if chunk.number == 0 and snapshot > self._incoming:
+            self._incoming, self._next_chunk = snapshot, 0
+            self.execution.discard_staged()
+        if snapshot != self._incoming:
             return 0
-        if incoming.take(store, chunk):
-            self._incoming = None
-            self.acceptor.install(store, chunk.position)
-            self.election.await_leader(ctx)
-            ctx.send(ctx.address, m.Sweep())
-        return incoming.next
+        if chunk.number == self._next_chunk:
+            self._next_chunk += 1
+            self.execution.stage(chunk.records)
+            if chunk.state:
+                self._install(ctx, chunk.state)
+        return self._next_chunk
 
-    def _on_sweep(self, ctx: Context, sender: Address, sweep: m.Sweep) -> None:
-        if self.execution.sweep(self.disk(ctx)):
-            ctx.send(ctx.address, sweep)
+    def _install(self, ctx: Context, encoded: bytes) -> None:
+        state = decode_state(encoded)
+        if self._in_group and state.applied <= self.execution.applied:
+            self.execution.discard_staged()
+        else:
+            self.execution.install(state)
+            self.acceptor.install(self.disk(ctx), state.applied)
+            self.election.await_leader(ctx)
 
     def _on_heartbeat_due(self, ctx: Context) -> None:
         leader = self.leads
@@ -257,7 +273,7 @@ class Paxos:
     def _on_chunk_stored(self, ctx: Context, sender: Address, stored: m.ChunkStored) -> None:
         leader = self.leads
         if leader is not None and leader.ballot == stored.ballot:
-            leader.stored(ctx, m.Member(sender, stored.disk), stored.position, stored.next)
+            leader.stored(ctx, m.Member(sender, stored.disk), stored.snapshot, stored.next)
             self._advance(ctx, leader)
 
     def _on_synced(self, ctx: Context, sender: Address, synced: m.Synced) -> None:
@@ -285,14 +301,37 @@ class Paxos:
             for token in self.leads.confirmed_reads(ctx):
                 self._owner.readable(ctx, token)
 
+    def _on_step_due(self, ctx: Context) -> None:
+        self._step_due = False
+        if self.execution.checkpoint_is_due(self.settings):
+            self._checkpoint(ctx)
+            return
+        self._execute(ctx)
+        if self.leads is not None:
+            self.leads.flush(ctx)
+        elif self._withholding and self._leader_address is not None:
+            accepted = m.Accepted(self.acceptor.promised, self.me.disk, self._acknowledge())
+            ctx.send(self._leader_address, accepted)
+
+    def _plan_step(self, ctx: Context) -> None:
+        """Leave the remaining entries and the checkpoint to handlers of their own."""
+        execution = self.execution
+        if not self._step_due and (
+            execution.behind(self.acceptor.chosen) or execution.checkpoint_is_due(self.settings)
+        ):
+            self._step_due = True
+            ctx.set_timer(_EXECUTE, 0.0)
+
     def _execute(self, ctx: Context) -> None:
-        """Execute the chosen entries, report their outcomes, and write a checkpoint if one is due."""
+        """Execute some of the chosen entries and report their outcomes."""
         acceptor, execution, leader = self.acceptor, self.execution, self.leads
+        if not execution.behind(acceptor.chosen):
+            return
+        if execution.full:
+            self._checkpoint(ctx)
+            return
         members = execution.members
-        while execution.applied < acceptor.chosen:
-            slot = acceptor.log.get(execution.applied + 1)
-            assert slot is not None, f"position {execution.applied + 1} is chosen, and not in the log"
-            outcomes = execution.execute(decode_entry(slot.entry))
+        for outcomes in execution.step(acceptor.chosen, acceptor.log.entry):
             if leader is not None:
                 start = 0
                 for proposal, count in leader.shares(execution.applied):
@@ -300,8 +339,7 @@ class Paxos:
                     start += count
                     if proposal.done:
                         self._owner.applied(ctx, proposal.token, proposal.outcomes)
-        if execution.checkpoint_is_due(self.settings, acceptor.log):
-            self._checkpoint(ctx)
+        self._plan_step(ctx)
         if execution.members != members:
             if leader is not None:  # the leader repeats Phase 1 with the new members
                 self.election.campaign(ctx, at_once=True)
@@ -313,10 +351,16 @@ class Paxos:
         first = log.first_to_retain(
             self.execution.applied, settings.retained_entries, settings.retained_bytes
         )
-        if self.leads is not None and len(log) < _RETAINED_FACTOR_MAX * settings.retained_entries:
-            first = min(first, self.leads.needed_from())
-        log.truncate(store, first)
-        self.execution.checkpoint(store, log.first)
+        if (
+            self.leads is not None
+            and len(log) < _RETAINED_FACTOR_MAX * settings.retained_entries
+            and log.size_bytes < _RETAINED_FACTOR_MAX * settings.retained_bytes
+        ):
+            first = min(first, self.leads.needed_from(ctx.now))
+        log.truncate(store, min(first, log.first + max(_TRUNCATED_ENTRIES_MAX, settings.checkpoint_entries)))
+        self.execution.stored_from = log.first
+        self.execution.checkpoint()
+        self._plan_step(ctx)
 
     @property
     def _in_group(self) -> bool:
@@ -332,23 +376,10 @@ class Paxos:
     def _recover(self, store: Store) -> int | None:
         """Load the stored state and return the disk id, or None if the disk is empty."""
         disk = store.get(_DISK)
-        if disk is None:
-            return None
         stored_from = self.execution.load(store)
         if stored_from is not None:
             self.acceptor.load(store, stored_from, self.execution.applied)
-        return int.from_bytes(disk, "big")
-
-    def _lose_disk(self, ctx: Context, damage: Damaged) -> None:
-        """Wipe a damaged disk and rejoin under a new identity, because promises may be lost too."""
-        self._damaged = True
-        ctx.emit(DamageFound(str(damage)))
-        self.step_down(ctx)
-        self._incoming = None
-        ctx.store.wipe()
-        self._machine.restore(())
-        self._begin_empty()
-        self._begin(ctx, None)
+        return None if disk is None else int.from_bytes(disk, "big")
 
     def _begin(self, ctx: Context, disk: int | None) -> None:
         if disk is None:
@@ -359,7 +390,6 @@ class Paxos:
         if self._in_group:
             self.election.restarted(ctx)
             self._execute(ctx)
-            ctx.send(ctx.address, m.Sweep())
         else:
             self._bootstrap_if_complete(ctx)
         if not self.votes:
@@ -387,11 +417,15 @@ class Paxos:
     def _bootstrap_if_complete(self, ctx: Context) -> None:
         founders = self._newcomer.founders()
         if founders is not None:
-            self.execution.bootstrap(self.disk(ctx), founders)
+            self._bootstrap(ctx, founders)
             self.broadcast(ctx, m.Founded(founders))
             self.election.campaign_after(ctx, 0.0 if len(founders) == 1 else self.settings.heartbeat_s)
 
     def _on_founded(self, ctx: Context, sender: Address, founded: m.Founded) -> None:
         if not self._in_group and self._newcomer.accepts(sender, founded):
-            self.execution.bootstrap(self.disk(ctx), founded.members)
+            self._bootstrap(ctx, founded.members)
             self.election.await_leader(ctx)
+
+    def _bootstrap(self, ctx: Context, founders: m.Members) -> None:
+        self._incoming = (m.NO_BALLOT, 0)  # its staged chunks are deleted
+        self.execution.bootstrap(self.disk(ctx), founders)

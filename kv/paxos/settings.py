@@ -30,9 +30,7 @@ class Settings(msgspec.Struct, frozen=True):
     message_bytes_max: int = 48 * 1024
     """Payload limit of an Accept, Promise or Chunk."""
     checkpoint_operations: int = 1000
-    """Operations between checkpoints; 1000 records take a few milliseconds to write. A larger value coalesces
-    more writes of hot keys but lengthens the replay at a restart.
-    """
+    """Limit of the operations between checkpoints. A larger value lengthens the replay at a restart."""
     checkpoint_entries: int = 1000
     retained_entries: int = 1024
     """Entries kept after a checkpoint. A follower that lags further gets a snapshot."""

@@ -17,28 +17,31 @@ from underlay.store import Store
 class Backup:
     """The state of a backup in one view."""
 
-    def __init__(self, view: int, primary: Member, journal: Journal) -> None:
+    def __init__(self, view: int, primary: Member, journal: Journal, lag_max: int) -> None:
+        self.chosen = 0
+        self.withholding = False
+        """Whether the last acknowledgement was lower than the log."""
+        self._lag_max = lag_max
         self._view = view
-        self._primary = primary.address
+        self.primary = primary.address
         self._journal = journal
         self._expected = 0
         """Number of the next chunk."""
-        self._state = b""
         self._installed = False
 
     def serves(self, sender: Address, view: int) -> bool:
         """Whether the sender is this backup's primary in this view."""
-        return sender == self._primary and view == self._view
+        return sender == self.primary and view == self._view
 
-    def store_chunk(self, store: Store, chunk: Chunk) -> int:
+    def store_chunk(self, chunk: Chunk) -> int:
         """Store a chunk and return the next expected chunk number."""
         if chunk.number == self._expected and not self._installed:
             if chunk.number == 0:
-                self._state = chunk.state
-            self._journal.stage(store, chunk.records, first=chunk.number == 0)
+                self._journal.discard_staged()
+            self._journal.stage(chunk.records)
             self._expected += 1
-            if chunk.last:
-                self._journal.install(store, msgspec.msgpack.decode(self._state, type=State))
+            if chunk.state:
+                self._journal.install(msgspec.msgpack.decode(chunk.state, type=State))
                 self._installed = True
         return self._expected
 
@@ -48,15 +51,19 @@ class Backup:
         return self._installed
 
     def log(self, store: Store, forward: Forward) -> Forwarded:
-        """Log the new entries and execute the chosen ones."""
+        """Log the new entries and note which are chosen."""
         journal = self._journal
         gap = forward.first > journal.last + 1
         if not gap:
             first = journal.last + 1
             journal.add(forward.entries[first - forward.first :])
             journal.write(store, first)
-        while journal.applied < min(forward.chosen, journal.last):
-            journal.execute_next()
-        journal.forget(journal.applied)
-        journal.checkpoint_if_due(store)
-        return Forwarded(self._view, journal.last, gap)
+        self.chosen = max(self.chosen, min(forward.chosen, journal.last))
+        return self.acknowledge(gap)
+
+    def acknowledge(self, gap: bool = False) -> Forwarded:
+        """Report at most `lag_max` entries beyond the executed ones, which bounds a slow backup's log."""
+        journal = self._journal
+        limit = journal.applied + self._lag_max
+        self.withholding = journal.applied < self.chosen and limit < journal.last
+        return Forwarded(self._view, limit if self.withholding else journal.last, gap)

@@ -108,14 +108,13 @@ class Forwarded(Message, frozen=True, array_like=True, tag=55):
 
 
 class Chunk(Message, frozen=True, array_like=True, tag=56):
-    """The primary's records in key order. Chunk 0 also carries the metadata in `state`."""
+    """A `kv.state.transfer.Part` of the primary's state."""
 
     transport = "stream"
     carries_payload = True
     view: int
     number: int
-    records: tuple[tuple[bytes, bytes], ...]
-    last: bool
+    records: tuple[tuple[bytes, bytes | None], ...]
     state: bytes = b""
 
 
@@ -167,9 +166,3 @@ class Logged(Message, frozen=True, array_like=True, tag=61):
     office: int
     """The view in which the server became primary."""
     through: int
-
-
-class Sweep(Message, frozen=True, array_like=True, tag=62):
-    """Local: delete the next batch of records that a state transfer replaced."""
-
-    transport = "local"

@@ -1,4 +1,4 @@
-"""The primary's flow control for its backup: one state chunk at a time, then a window of entries.
+"""The primary's flow control for its backup: a window of state chunks, then of entries.
 
 Acknowledgements are cumulative, so a lost one is harmless.
 """
@@ -6,15 +6,14 @@ Acknowledgements are cumulative, so a lost one is harmless.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable
 from enum import Enum
-
-import msgspec
 
 from kv.primary_backup.journal import Journal
 from kv.primary_backup.lease import Lease
 from kv.primary_backup.messages import Chunk, Confirm, Forward
 from kv.primary_backup.settings import Settings
+from kv.state.transfer import Part, Transfer
 from underlay.node import Address, Context
 
 
@@ -22,7 +21,7 @@ class Stage(Enum):
     """The backup's progress towards being synced."""
 
     TRANSFER = "transfer"
-    """The backup receives the state. Writes do not wait for it."""
+    """The backup receives the state. Writes are chosen without it."""
     CATCHING_UP = "catching up"
     """The backup receives the entries logged during the transfer. New writes wait for it."""
     SYNCED = "synced"
@@ -38,7 +37,7 @@ class Peer:
         self.stage = Stage.TRANSFER
         self.lease = Lease(settings.lease_s)
         self.through = journal.applied
-        """The last position that the backup has logged; during the transfer, the snapshot's position."""
+        """The last position that the backup has logged. It has no meaning during the transfer."""
         self._address = address
         self._view = view
         self._journal = journal
@@ -53,10 +52,21 @@ class Peer:
         self._timeout_s = settings.dead_s
         self._waits_since_s: float | None = ctx.now
         """Start of the current wait for a reply."""
-        self._records: Iterator[tuple[bytes, bytes]] = journal.machine.freeze()
-        self._ahead = next(self._records, None)
-        self._chunk = self._cut(0, msgspec.msgpack.encode(journal.state()))
-        ctx.send(address, self._chunk)
+        self.transfer = Transfer(journal, settings.message_bytes_max)
+        self._send_parts(ctx, self.transfer.in_flight)
+
+    @property
+    def needs_log_after(self) -> int | None:
+        """The position from which the backup needs entries, once that is known."""
+        return self.transfer.position if self.stage is Stage.TRANSFER else self.through
+
+    def delays_writes(self, now_s: float) -> bool:
+        """Whether writes must wait for the transfer. For a silent backup they wait only to bound memory."""
+        if self.stage is not Stage.TRANSFER:
+            return False
+        if self.silent(now_s):
+            return self.transfer.queued_bytes > self._settings.retained_bytes_max
+        return self.transfer.outpaced
 
     def silent(self, now_s: float) -> bool:
         """Whether a reply has been outstanding for more than `silent_s`."""
@@ -92,7 +102,7 @@ class Peer:
             self._timeout_s *= 2.0
             ctx.reset_stream(self._address)
             if self.stage is Stage.TRANSFER:
-                ctx.send(self._address, self._chunk)
+                self._send_parts(ctx, self.transfer.in_flight)
             else:
                 self._rewind()
         self.send_entries(ctx)
@@ -105,16 +115,15 @@ class Peer:
 
     def stored(self, ctx: Context, next_: int) -> None:
         """Handle the acknowledgement of all chunks before `next_`."""
-        if self.stage is not Stage.TRANSFER or next_ != self._chunk.number + 1:
+        if self.stage is not Stage.TRANSFER or next_ <= self.transfer.acknowledged:
             return
         self._answered(ctx)
-        if self._chunk.last:
+        self._send_parts(ctx, self.transfer.acknowledge(next_))
+        if self.transfer.done:
+            self.through = self._sent = self._announced = self.transfer.position or 0
             self.stage = Stage.CATCHING_UP
             self._waits_since_s = None
             self.send_entries(ctx)
-        else:
-            self._chunk = self._cut(next_, b"")
-            ctx.send(self._address, self._chunk)
 
     def forwarded(self, ctx: Context, through: int, gap: bool) -> None:
         """Handle an acknowledgement. Rewind only once for a gap, which every Forward in flight reports."""
@@ -156,14 +165,6 @@ class Peer:
         pending = self.stage is Stage.TRANSFER or self._sent > self.through or self.lease.in_flight
         self._waits_since_s = ctx.now if pending else None
 
-    def _cut(self, number: int, state: bytes) -> Chunk:
-        records: list[tuple[bytes, bytes]] = []
-        room_bytes = self._settings.message_bytes_max - len(state)
-        while self._ahead is not None:
-            key, value = self._ahead
-            room_bytes -= len(key) + len(value) + 10
-            if records and room_bytes < 0:
-                break
-            records.append((key, value))
-            self._ahead = next(self._records, None)
-        return Chunk(self._view, number, tuple(records), self._ahead is None, state)
+    def _send_parts(self, ctx: Context, parts: Iterable[Part]) -> None:
+        for part in parts:
+            ctx.send(self._address, Chunk(self._view, *part))

@@ -6,7 +6,7 @@ be on both disks. This is safe because only a synced backup may take over (`view
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from kv.operations import Outcome
 from kv.paxos.batching import Batcher, Proposal, Shares
@@ -19,7 +19,7 @@ from underlay.node import Address, Context
 
 
 class Primary:
-    """The state of a primary over consecutive views. It starts by treating its whole journal as chosen."""
+    """The state of a primary over consecutive views. It starts with its whole journal executed."""
 
     def __init__(self, ctx: Context, view: View, journal: Journal, settings: Settings) -> None:
         self.peer: Peer | None = None
@@ -30,19 +30,22 @@ class Primary:
         self._batcher = Batcher(settings.entry_bytes_max)
         self._shares: dict[int, Shares] = {}
         self._flush_due = False
-        while journal.applied < self.chosen:
-            journal.execute_next()
         self.follow(ctx, view)
 
     def follow(self, ctx: Context, view: View) -> list[Token]:
         """Continue in a new view. Return the waiting reads, which are safe: no other server was primary."""
         self.view = view
         tokens = self.peer.lease.take() if self.peer is not None else []
-        self.peer = None
+        self.drop_backup()
         if view.backup is not None:
             self.peer = Peer(ctx, view.backup.address, view.number, self._journal, self._settings)
         self._journal.forget(self._needed_through())
         return tokens
+
+    def drop_backup(self) -> None:
+        if self.peer is not None:
+            self.peer.transfer.close()
+            self.peer = None
 
     @property
     def synced(self) -> bool:
@@ -66,8 +69,10 @@ class Primary:
     def flush(self, ctx: Context) -> Sequence[bytes]:
         """Batch queued proposals into entries while the pipeline has room."""
         self._flush_due = False
+        if self.peer is not None and self.peer.delays_writes(ctx.now):
+            return ()
         journal, settings = self._journal, self._settings
-        room = settings.in_flight_max - (journal.last - self.chosen)
+        room = settings.in_flight_max - (journal.last - journal.applied)
         entries: list[bytes] = []
         while self._batcher and len(entries) < room and journal.size_bytes < settings.retained_bytes_max:
             operations, shares = self._batcher.take()
@@ -111,22 +116,20 @@ class Primary:
         if peer.through >= self.chosen:
             peer.stage = Stage.SYNCED
 
-    def execute_next(self) -> list[tuple[Token, list[Outcome]]] | None:
-        """Execute the next chosen entry and return the proposals it completes; None if there is no entry."""
+    def execute(self) -> Iterator[tuple[Token, list[Outcome]]]:
+        """Execute some of the chosen entries and yield the proposals that they complete."""
         journal = self._journal
-        if journal.applied >= self.chosen:
-            return None
-        outcomes = journal.execute_next()
+        for outcomes in journal.execute(self.chosen):
+            start = 0
+            for proposal, count in self._shares.pop(journal.applied, ()):
+                proposal.outcomes += outcomes[start : start + count]
+                start += count
+                if proposal.done:
+                    yield proposal.token, proposal.outcomes
         journal.forget(self._needed_through())
-        start, done = 0, []
-        for proposal, count in self._shares.pop(journal.applied, ()):
-            proposal.outcomes += outcomes[start : start + count]
-            start += count
-            if proposal.done:
-                done.append((proposal.token, proposal.outcomes))
-        return done
 
     def _needed_through(self) -> int:
         """Entries above this position are still to be executed, or sent."""
         applied = self._journal.applied
-        return applied if self.peer is None else min(applied, self.peer.through)
+        needed = None if self.peer is None else self.peer.needs_log_after
+        return applied if needed is None else min(applied, needed)

@@ -11,7 +11,6 @@ from typing import Any
 
 import msgspec
 
-from kv.events import DamageFound
 from kv.operations import Operation
 from kv.paxos.batching import Proposal
 from kv.primary_backup import messages as m
@@ -19,7 +18,7 @@ from kv.primary_backup.backup import Backup
 from kv.primary_backup.journal import Journal
 from kv.primary_backup.primary import Primary
 from kv.primary_backup.settings import Settings
-from kv.records import ChecksummedStore, Damaged
+from kv.records import ChecksummedStore
 from kv.replication import Machine, Owner, Token
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
@@ -27,6 +26,7 @@ from underlay.store import Store
 
 _PING: Timer = ("replication", "ping")
 _TAKEOVER: Timer = ("replication", "office")
+_EXECUTE: Timer = ("replication", "execute")
 _DISK = b"pd"
 _KNOWN = b"pv"
 
@@ -45,6 +45,7 @@ class PrimaryBackup:
         self._owner = owner
         self._views = views
         self._damaged = False
+        self._step_due = False
         self._known = 0
         """The highest view number seen with this disk, including before restarts."""
         self._primary: Primary | None = None
@@ -61,7 +62,6 @@ class PrimaryBackup:
             m.Confirmed: self._on_confirmed,
             m.Flush: self._on_flush,
             m.Logged: self._on_logged,
-            m.Sweep: self._on_sweep,
         }
 
     @property
@@ -73,23 +73,21 @@ class PrimaryBackup:
         return self.view.primary.address if self.view.primary is not None else None
 
     def on_start(self, ctx: Context) -> None:
-        try:
-            identity = self._recover(_store(ctx))
-        except Damaged as damage:
-            self._damaged = True
-            ctx.emit(DamageFound(str(damage)))
-            ctx.store.wipe()
-            identity = self._recover(_store(ctx))
+        identity = self._recover(_store(ctx))
         if identity is None:
             identity = (ctx.rng.getrandbits(63) | 1, 0)
         else:
             self._lease_granted_until_s = ctx.now + self.settings.takeover_delay_s
-            ctx.send(ctx.address, m.Sweep())
         disk, starts = identity
         self._me = m.Member(ctx.address, disk, starts + 1)
         _store(ctx).put(_DISK, msgspec.msgpack.encode((disk, starts + 1)))
         self._ping(ctx)
         ctx.set_timer(_PING, self.settings.ping_s)
+
+    def abandon(self, ctx: Context) -> None:
+        self._damaged = True
+        self.view, self._backup = m.View(), None
+        self._step_down(ctx)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         handle = self._on.get(type(message))
@@ -100,8 +98,11 @@ class PrimaryBackup:
         if timer == _PING:
             if self._primary is not None and self._primary.peer is not None:
                 self._primary.peer.tick(ctx)
+                self._flush(ctx)
             self._ping(ctx)
             ctx.set_timer(_PING, self.settings.ping_s)
+        elif timer == _EXECUTE:
+            self._on_step_due(ctx)
         elif timer == _TAKEOVER:
             self._become_primary(ctx)
 
@@ -160,21 +161,28 @@ class PrimaryBackup:
                 self._advance(ctx)
                 self._ping(ctx)
             return
+        self._step_down(ctx)
+        if view.backup == self._me and view.primary is not None:
+            self._backup = Backup(view.number, view.primary, self.journal, 2 * self.settings.in_flight_max)
+
+    def _step_down(self, ctx: Context) -> None:
         if self._primary is not None:
+            self._primary.drop_backup()
             self._primary = None
             self._owner.stepped_down(ctx)
-        if view.backup == self._me and view.primary is not None:
-            self._backup = Backup(view.number, view.primary, self.journal)
 
     def _become_primary(self, ctx: Context) -> None:
-        """Become primary as soon as the previous primary's lease has expired."""
+        """Become primary once the previous primary's lease has expired and the whole journal is executed."""
         if self._primary is not None or self.view.primary != self._me:
             return
         if ctx.now < self._lease_granted_until_s:
             ctx.set_timer(_TAKEOVER, self._lease_granted_until_s - ctx.now)
             return
+        if self.journal.behind(self.journal.last):
+            list(self.journal.execute(self.journal.last))
+            ctx.set_timer(_TAKEOVER, 0.0)
+            return
         self._primary = Primary(ctx, self.view, self.journal, self.settings)
-        self.journal.checkpoint_if_due(_store(ctx))
         self._ping(ctx)
         self._owner.became_leader(ctx)
 
@@ -189,16 +197,13 @@ class PrimaryBackup:
         backup = self._serving(ctx, sender, chunk.view)
         if backup is None:
             return
-        was_installed = backup.installed
-        next_ = backup.store_chunk(_store(ctx), chunk)
-        ctx.send(sender, m.ChunkStored(chunk.view, next_))
-        if backup.installed and not was_installed:
-            ctx.send(ctx.address, m.Sweep())
+        ctx.send(sender, m.ChunkStored(chunk.view, backup.store_chunk(chunk)))
 
     def _on_forward(self, ctx: Context, sender: Address, forward: m.Forward) -> None:
         backup = self._serving(ctx, sender, forward.view)
         if backup is not None and backup.installed:
             ctx.send(sender, backup.log(_store(ctx), forward))
+            self._execute_as_backup(ctx, backup)
 
     def _on_confirm(self, ctx: Context, sender: Address, confirm: m.Confirm) -> None:
         backup = self._serving(ctx, sender, confirm.view)
@@ -206,9 +211,29 @@ class PrimaryBackup:
             self._lease_granted_until_s = ctx.now + self.settings.takeover_delay_s
             ctx.send(sender, m.Confirmed(confirm.view, confirm.round))
 
-    def _on_sweep(self, ctx: Context, sender: Address, sweep: m.Sweep) -> None:
-        if self.journal.sweep(_store(ctx)):
-            ctx.send(ctx.address, sweep)
+    def _execute_as_backup(self, ctx: Context, backup: Backup) -> None:
+        for _ in self.journal.execute(backup.chosen):
+            self.journal.forget(self.journal.applied)
+        self._plan_step(ctx)
+
+    def _plan_step(self, ctx: Context) -> None:
+        """Leave the remaining entries and the checkpoint to handlers of their own."""
+        role, journal = self._primary or self._backup, self.journal
+        if role and not self._step_due and (journal.applied < role.chosen or journal.checkpoint_is_due):
+            self._step_due = True
+            ctx.set_timer(_EXECUTE, 0.0)
+
+    def _on_step_due(self, ctx: Context) -> None:
+        self._step_due = False
+        if self.journal.checkpoint_is_due:
+            self.journal.checkpoint()
+            self._plan_step(ctx)
+        elif (backup := self._backup) is not None:
+            self._execute_as_backup(ctx, backup)
+            if backup.withholding:
+                ctx.send(backup.primary, backup.acknowledge())
+        else:
+            self._advance(ctx)
 
     def _on_flush(self, ctx: Context, sender: Address, flush: m.Flush) -> None:
         self._flush(ctx)
@@ -247,10 +272,9 @@ class PrimaryBackup:
             return
         was_synced = primary.synced
         primary.choose()
-        while (done := primary.execute_next()) is not None:
-            for token, outcomes in done:
-                self._owner.applied(ctx, token, outcomes)
-        self.journal.checkpoint_if_due(_store(ctx))
+        for token, outcomes in primary.execute():
+            self._owner.applied(ctx, token, outcomes)
+        self._plan_step(ctx)
         if primary.synced and not was_synced:
             self._ping(ctx)
         self._flush(ctx)

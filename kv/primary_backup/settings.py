@@ -29,9 +29,9 @@ class Settings(msgspec.Struct, frozen=True):
     message_bytes_max: int = 48 * 1024
     """Payload limit of a Forward or Chunk."""
     retained_bytes_max: int = 16 * 1024 * 1024
-    """Limit of the entries buffered during a state transfer. Further writes wait."""
+    """Limit of the entries and changes buffered for the backup. Further writes wait."""
     checkpoint_operations: int = 1000
-    """Operations between checkpoints. More coalesce writes of hot keys but lengthen the replay at restart."""
+    """Limit of the operations between checkpoints. A larger value lengthens the replay at a restart."""
 
     @property
     def dead_s(self) -> float:

@@ -12,15 +12,16 @@ A group with slots applies configurations one at a time, so the history reaches 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 import msgspec
 
+from kv.machine.indexes import References
 from kv.operations import OK, Command, Operation, Outcome
 from kv.sharding.config import Configuration, join, leave, move, read_ranges
+from kv.state.records import Records
 from underlay.errors import InputError
-from underlay.store import Batch
 
 HISTORY_MAX = 256
 
@@ -37,7 +38,9 @@ class _Session(msgspec.Struct, frozen=True, array_like=True):
 
 
 class ControllerMachine:
-    """Implements `kv.replication.Machine`."""
+    """Implements `kv.replication.Machine`. Its state is small, so it also keeps all of it in memory."""
+
+    upgrading = False
 
     def __init__(self) -> None:
         self._history: dict[int, Configuration] = {}
@@ -45,8 +48,8 @@ class ControllerMachine:
         """The last configuration that each group reported as settled."""
         self._sessions: dict[int, _Session] = {}
         self._revision = 0
-        self._changed: Batch = {}
-        self.restore(())
+        self.references = References(Records())
+        self.open(Records())
 
     @property
     def revision(self) -> int:
@@ -94,26 +97,16 @@ class ControllerMachine:
         oldest = min((session.used_s for session in self._sessions.values()), default=None)
         return None if oldest is None else oldest + SESSION_S
 
-    def referenced(self) -> Collection[bytes]:
-        return ()
+    def save(self) -> None:
+        """Every change is already in the records."""
 
-    def take_changes(self) -> Batch:
-        changed, self._changed = self._changed, {}
-        return changed
+    def upgrade(self) -> None:
+        """The records have only one layout."""
 
-    def freeze(self) -> Iterator[tuple[bytes, bytes]]:
-        records = [
-            *((_CONFIGURATION + n.to_bytes(8), known.encode()) for n, known in self._history.items()),
-            *((_SETTLED + group.encode(), _encode(number)) for group, number in self._settled.items()),
-            *((_SESSION + key.to_bytes(8), _encode(session)) for key, session in self._sessions.items()),
-            (_REVISION, _encode(self._revision)),
-        ]
-        return iter(sorted(records))
-
-    def restore(self, records: Iterable[tuple[bytes, bytes]]) -> None:
+    def open(self, records: Records) -> None:
         self._history, self._settled, self._sessions, self._revision = {}, {}, {}, 0
-        self._changed = {}
-        for key, value in records:
+        self.records = records
+        for key, value in records.scan():
             match key[:1]:
                 case b"c":
                     self._history[int.from_bytes(key[1:])] = Configuration.decode(value)
@@ -185,11 +178,11 @@ class ControllerMachine:
         needed = min((self._step(group, self._settled.get(group, 0)) for group in self._named()), default=0)
         for number in [n for n in self._history if n < min(needed - 1, self.latest.number)]:
             del self._history[number]
-            self._changed[_CONFIGURATION + number.to_bytes(8)] = None
+            self.records.delete(_CONFIGURATION + number.to_bytes(8))
         named = self._named()
         for group in [group for group in self._settled if group not in named]:
             del self._settled[group]
-            self._changed[_SETTLED + group.encode()] = None
+            self.records.delete(_SETTLED + group.encode())
 
     def _named(self) -> list[str]:
         return sorted({group for configuration in self._history.values() for group in configuration.groups})
@@ -226,11 +219,11 @@ class ControllerMachine:
     def _forget_sessions(self, time_s: float) -> Outcome:
         for key in [key for key, session in self._sessions.items() if session.used_s + SESSION_S <= time_s]:
             del self._sessions[key]
-            self._changed[_SESSION + key.to_bytes(8)] = None
+            self.records.delete(_SESSION + key.to_bytes(8))
         return OK
 
     def _put(self, key: bytes, value: object) -> None:
-        self._changed[key] = _encode(value)
+        self.records.put(key, _encode(value))
 
     def _bump_revision(self) -> None:
         self._revision += 1

@@ -20,23 +20,26 @@ harmless.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
-from itertools import chain, compress
+from itertools import compress
 from operator import ne
 from typing import Any, Protocol
 
 import msgspec
 
 from kv.operations import OK, Command, Operation, Outcome
-from kv.replication import Machine
+from kv.replication import Machine, Referenced
 from kv.sharding.config import UNASSIGNED, Configuration, Range, compact, expand
 from kv.sharding.messages import Part
 from kv.slots import SLOTS
-from underlay.store import Batch
+from kv.state.records import Records
+from underlay.store import prefix_end
 
 DROPPED_RECORDS_MAX = 400
 """Limit of the records that one operation deletes, which keeps handlers short."""
+_SLOT_RECORDS = 8
+"""Finding the records of a slot costs as much as deleting this many."""
 
 _OWN = b"\x00"
 """Prefix of the wrapper's records. It sorts before all records of the inner machine."""
@@ -66,6 +69,10 @@ SERVED = (SlotState.OWNED, SlotState.LEAVING)
 class Slotted(Machine, Protocol):
     """A machine whose state is partitioned by slot."""
 
+    @property
+    def records(self) -> Records:
+        """The records that it has open."""
+
     def slot_of(self, command: Command) -> int | None:
         """The command's slot, or None if it has no keys."""
 
@@ -76,7 +83,7 @@ class Slotted(Machine, Protocol):
         """Add records, each slot's in key order, and raise the revision to at least `revision`."""
 
     def drop(self, slot: int, records_max: int) -> int:
-        """Delete up to `records_max` records and return the count. A lower count means the slot is empty."""
+        """Delete about `records_max` records; large ones count as several. A lower result means all."""
 
     def set_slot_filter(self, serves: Callable[[int], bool]) -> None:
         """Restrict key counts and scans to the served slots."""
@@ -98,7 +105,6 @@ class ShardMachine:
         """The last installed record key of each partly received slot."""
         self._unsettled = 0
         self._states_changed = False
-        self._changed: Batch = {}
         inner.set_slot_filter(lambda slot: self._states[slot] in SERVED)
 
     @property
@@ -110,6 +116,8 @@ class ShardMachine:
         moving = _COMMANDS.get(command[0]) if command else None
         if moving is not None:
             return moving(self, *command[1:])
+        if self._unsettled and command and command[0] in (b"FLUSHDB", b"FLUSHALL"):
+            return Outcome(failure="TRYAGAIN slots are moving")  # keys in transit would survive
         return self.redirect_for(command) or self.inner.execute(operation, time_s)
 
     def is_read(self, command: Command) -> bool:
@@ -122,29 +130,32 @@ class ShardMachine:
     def wakes_at_s(self) -> float | None:
         return self.inner.wakes_at_s
 
-    def referenced(self) -> Collection[bytes]:
-        return self.inner.referenced()
+    @property
+    def references(self) -> Referenced:
+        return self.inner.references
 
-    def take_changes(self) -> Batch:
+    @property
+    def records(self) -> Records:
+        return self.inner.records
+
+    @property
+    def upgrading(self) -> bool:
+        return self.inner.upgrading
+
+    def upgrade(self) -> None:
+        self.inner.upgrade()
+
+    def save(self) -> None:
         if self._states_changed:
-            self._changed[_STATES] = self._encoded_states()
-        changed, self._changed, self._states_changed = self._changed, {}, False
-        return self.inner.take_changes() | changed
+            self._states_changed = False
+            self.records.put(_STATES, self._encoded_states())
+        self.inner.save()
 
-    def freeze(self) -> Iterator[tuple[bytes, bytes]]:
-        own = [
-            (_BEFORE, self.before.encode()),
-            (_NOW, self.configuration.encode()),
-            (_STATES, self._encoded_states()),
-            *((_CURSOR + slot.to_bytes(2), cursor) for slot, cursor in sorted(self._cursors.items())),
-        ]
-        return chain(own, self.inner.freeze())
-
-    def restore(self, records: Iterable[tuple[bytes, bytes]]) -> None:
+    def open(self, records: Records) -> None:
         self.configuration = self.before = Configuration()
-        self._states, self._cursors = bytearray(SLOTS), {}
-        self._changed, self._states_changed = {}, False
-        self.inner.restore(self._restore_own(records))
+        self._states, self._cursors, self._states_changed = bytearray(SLOTS), {}, False
+        self.inner.open(records)
+        self._load_own()
         self._owners, self._sources = self.configuration.table(), self.before.table()
         self._count_unsettled()
 
@@ -200,8 +211,15 @@ class ShardMachine:
 
     def _configure(self, data: bytes) -> Outcome:
         following = Configuration.decode(data)
-        if not self.settled or not self._follows(following):
+        dropping = self.slots_in(SlotState.DROPPING) if self._unsettled else []
+        if self._unsettled > len(dropping) or not self._follows(following):
             return Outcome(self.configuration.number)
+        # The leader has finished dropping. A replica may have a few more records, because each
+        # upgrades an earlier layout at its own checkpoint and then discards old versions at other times.
+        for slot in dropping:
+            while self.inner.drop(slot, DROPPED_RECORDS_MAX):
+                pass
+            self._states[slot] = SlotState.ABSENT
         self.before, self.configuration = self.configuration, following
         self._sources, self._owners = self._owners, following.table()
         mine = self.group
@@ -211,8 +229,8 @@ class ShardMachine:
             elif self._owners[slot] == mine:
                 unassigned = self._sources[slot] == UNASSIGNED
                 self._states[slot] = SlotState.OWNED if unassigned else SlotState.ARRIVING
-        self._changed[_BEFORE] = self.before.encode()
-        self._changed[_NOW] = following.encode()
+        self.records.put(_BEFORE, self.before.encode())
+        self.records.put(_NOW, following.encode())
         self._slots_changed()
         return Outcome(following.number)
 
@@ -245,19 +263,20 @@ class ShardMachine:
         if part.last:
             self._states[part.slot] = SlotState.OWNED
             if self._cursors.pop(part.slot, None) is not None:
-                self._changed[key] = None
+                self.records.delete(key)
         else:
-            self._cursors[part.slot] = self._changed[key] = part.through
+            self._cursors[part.slot] = part.through
+            self.records.put(key, part.through)
 
     def _drop(self, number: bytes, ranges: bytes) -> Outcome:
         left = DROPPED_RECORDS_MAX
         for slot in self._those_in(number, ranges, SlotState.FROZEN, SlotState.DROPPING):
             self._states[slot] = SlotState.DROPPING
-            if next(self.inner.slot_records(slot), None) is not None:
-                left -= self.inner.drop(slot, left)
-                if left <= 0:
-                    break
-            self._states[slot] = SlotState.ABSENT
+            if left > 0:
+                dropped = self.inner.drop(slot, left)
+                if dropped < left:
+                    self._states[slot] = SlotState.ABSENT
+                left -= dropped + _SLOT_RECORDS if dropped else 0
         self._slots_changed()
         return OK
 
@@ -277,9 +296,8 @@ class ShardMachine:
     def _encoded_states(self) -> bytes:
         return _encode([(run[0][0], len(run[0])) for run in _RUN.finditer(self._states)])
 
-    def _restore_own(self, records: Iterable[tuple[bytes, bytes]]) -> Iterator[tuple[bytes, bytes]]:
-        """Restore the wrapper's records and yield the inner machine's."""
-        for key, value in records:
+    def _load_own(self) -> None:
+        for key, value in self.records.scan(_OWN, prefix_end(_OWN)):
             if key == _NOW:
                 self.configuration = Configuration.decode(value)
             elif key == _BEFORE:
@@ -289,8 +307,6 @@ class ShardMachine:
                 self._states = bytearray(b"".join(bytes([state]) * length for state, length in runs))
             elif key.startswith(_CURSOR):
                 self._cursors[int.from_bytes(key[len(_CURSOR) :])] = value
-            else:
-                yield key, value
 
 
 _encode: Callable[[Any], bytes] = msgspec.msgpack.Encoder().encode

@@ -40,6 +40,8 @@ PART_BYTES = 16
 """Encoding overhead of a part."""
 RECORD_BYTES = 8
 """Encoding overhead of a record."""
+CHUNK_WORK = 600
+"""Limit of the `Records.work` to read one chunk, which keeps the handlers of both sides short."""
 
 
 class Timings(msgspec.Struct, frozen=True):
@@ -268,6 +270,8 @@ class Source:
         """Fill one chunk from these slots, with at least one record."""
         shards = self._host.shards
         left = self._host.timings.chunk_bytes
+        stored = shards.records
+        limit = stored.work + CHUNK_WORK
         parts: list[Part] = []
         for slot in slots:
             if shards.state(slot) not in (SlotState.LEAVING, SlotState.FROZEN):
@@ -277,12 +281,12 @@ class Source:
             left -= PART_BYTES
             for key, value in shards.inner.slot_records(slot, after):
                 left -= len(key) + len(value) + RECORD_BYTES
-                if left < 0 and (records or parts):
+                if (left < 0 or stored.work > limit) and (records or parts):
                     break
                 records.append((key, value))
             else:
                 parts.append(Part(slot, after, tuple(records), last=True))
-                if left <= 0:
+                if left <= 0 or stored.work > limit:
                     break
                 continue
             if records:

@@ -88,7 +88,7 @@ class ShardServer(Server):
         self._requests = 0
         self._reset_leader_state()
 
-    def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+    def handle_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
             case Pull():
                 self._on_pull(ctx, sender, message)
@@ -105,15 +105,15 @@ class ShardServer(Server):
             case NotHere():
                 self._on_not_here(ctx, message)
             case _:
-                super().on_message(ctx, sender, message)
+                super().handle_message(ctx, sender, message)
 
-    def on_timer(self, ctx: Context, timer: Timer) -> None:
+    def handle_timer(self, ctx: Context, timer: Timer) -> None:
         if timer == _POLL:
             self._poll(ctx)
         elif timer == _MOVE:
             self._move(ctx)
         else:
-            super().on_timer(ctx, timer)
+            super().handle_timer(ctx, timer)
 
     def on_submit(self, ctx: Context, sender: Address, submit: Submit) -> None:
         if self.shards.settled or not self.replication.leading or not self._needs_arriving_slot(submit):

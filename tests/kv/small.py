@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
-
 import msgspec
 
+from kv.machine.indexes import References
 from kv.messages import CLIENT_MESSAGES, Answered, AskStatus, NotHere, Status, Submit
 from kv.operations import OK, Command, Operation, Outcome
+from kv.state.records import Records
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node
-from underlay.store import Batch
 
 _SESSIONS = b"s"
 _KEYS = b"k"
@@ -24,7 +23,9 @@ class SmallMachine:
         self.records: dict[bytes, bytes] = {}
         self.revision = 0
         self.wakes_at_s: float | None = None
-        self._changes: Batch = {}
+        self.upgrading = False
+        self.references = References(Records())
+        self._stored = Records()
 
     def execute(self, operation: Operation, time_s: float) -> Outcome:
         if not operation.session:
@@ -47,19 +48,14 @@ class SmallMachine:
             return Outcome(sum(key.startswith(_KEYS) for key in self.records))
         return Outcome(self.records.get(_KEYS + command[1]))
 
-    def referenced(self) -> Collection[bytes]:
-        return ()
+    def save(self) -> None:
+        """Every change is already in the records."""
 
-    def take_changes(self) -> Batch:
-        changes, self._changes = self._changes, {}
-        return changes
+    def upgrade(self) -> None:
+        """It has one layout."""
 
-    def freeze(self) -> Iterator[tuple[bytes, bytes]]:
-        return iter(sorted(self.records.items()))
-
-    def restore(self, records: Iterable[tuple[bytes, bytes]]) -> None:
-        self.records = dict(records)
-        self._changes = {}
+    def open(self, records: Records) -> None:
+        self._stored, self.records = records, dict(records.scan())
         self.revision = int.from_bytes(self.records.get(b"r", b""), "big")
         due = self.records.get(_DUE)
         self.wakes_at_s = float(due) if due else None
@@ -94,7 +90,8 @@ class SmallMachine:
         self._record(b"r", self.revision.to_bytes(8, "big"))
 
     def _record(self, key: bytes, value: bytes) -> None:
-        self.records[key] = self._changes[key] = value
+        self.records[key] = value
+        self._stored.put(key, value)
 
 
 class Asker(Node):

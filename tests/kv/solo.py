@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 
 import msgspec
 
 from kv.operations import Operation
 from kv.replication import Machine, Owner, Token
+from kv.state.records import Records, apply
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
-from underlay.store import prefix_end
 
 _META = b"p"
 _RECORDS = b"m"
@@ -36,9 +36,13 @@ class Solo:
         meta = ctx.store.get(_META)
         if meta is not None:
             self._position, self._time_s = msgspec.msgpack.decode(meta, type=tuple[int, float])
-        self._machine.restore(_records(ctx))
+        self._records = Records(ctx.store, _RECORDS)
+        self._machine.open(self._records)
         self.leading, self.leader = True, ctx.address
         self._owner.became_leader(ctx)
+
+    def abandon(self, ctx: Context) -> None:
+        self._owner.stepped_down(ctx)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         """It has no messages."""
@@ -53,11 +57,8 @@ class Solo:
         self._position += 1
         self._time_s = max(self._time_s, ctx.unix_now)
         outcomes = [self._machine.execute(operation, self._time_s) for operation in operations]
-        for key, value in self._machine.take_changes().items():
-            if value is None:
-                ctx.store.delete(_RECORDS + key)
-            else:
-                ctx.store.put(_RECORDS + key, value)
+        self._machine.save()
+        apply(ctx.store, _RECORDS, self._records.take_changes().items())
         ctx.store.put(_META, msgspec.msgpack.encode((self._position, self._time_s)))
         self._owner.applied(ctx, token, outcomes)
 
@@ -74,8 +75,3 @@ class Solo:
             "applied": self._position,
             "stored_from": self._position + 1,
         }
-
-
-def _records(ctx: Context) -> Iterator[tuple[bytes, bytes]]:
-    for key, value in ctx.store.scan(_RECORDS, prefix_end(_RECORDS)):
-        yield key[len(_RECORDS) :], value

@@ -10,6 +10,7 @@ import pytest
 
 from kv.machine import COMMANDS, VALUE_BYTES_MAX, KeyValueMachine, keys_of
 from kv.operations import Command, Operation, Outcome
+from tests.kv.stored import records_of, restore
 
 LARGEST = str((1 << 63) - 1)
 
@@ -305,8 +306,8 @@ def test_every_command_stands_any_number_of_strange_arguments(spec: Any) -> None
             assert isinstance(outcome, Outcome)
             assert outcome.failure or outcome.value is not None or outcome.executed
     restored = KeyValueMachine()
-    restored.restore(machine.freeze())
-    assert list(restored.freeze()) == list(machine.freeze())
+    restore(restored, records_of(machine))
+    assert records_of(restored) == records_of(machine)
 
 
 def test_the_table_says_where_keys_are() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kv.machine import KeyValueMachine
 from kv.operations import Operation, Outcome
+from tests.kv.stored import records_of, restore
 
 TICK = Operation((b"@tick",))
 
@@ -37,10 +38,10 @@ def test_a_restored_machine_finds_the_same_moment() -> None:
     machine, restored = KeyValueMachine(), KeyValueMachine()
     machine.execute(Operation((b"SET", b"k", b"1", b"PX", b"1")), 1.0)
     machine.execute(Operation((b"SET", b"k", b"1", b"PX", b"1")), 1.0004)
-    restored.restore(machine.freeze())
+    restore(restored, records_of(machine))
     for replica in (machine, restored):
         replica.execute(TICK, 1.0008)
-    assert list(machine.freeze()) == list(restored.freeze())
+    assert records_of(machine) == records_of(restored)
     assert machine.query((b"EXISTS", b"k")) == Outcome(0)
 
 
@@ -48,12 +49,12 @@ def test_a_deadline_that_was_replaced_does_not_count() -> None:
     machine = KeyValueMachine()
     machine.execute(Operation((b"SET", b"k", b"1", b"EX", b"1")), 0.0)
     machine.execute(Operation((b"SET", b"k", b"1", b"EX", b"5")), 0.0)
-    assert wakes_at_s(machine) == 5.0
     machine.execute(TICK, 4.9)
+    assert wakes_at_s(machine) == 5.0
     assert machine.query((b"EXISTS", b"k")) == Outcome(1)
     machine.execute(Operation((b"PERSIST", b"k")), 4.9)
-    assert wakes_at_s(machine) is None
     machine.execute(TICK, 9.0)
+    assert wakes_at_s(machine) is None
     assert machine.query((b"EXISTS", b"k")) == Outcome(1)
 
 
@@ -72,15 +73,16 @@ def test_a_crowd_expires_a_bounded_number_at_a_time() -> None:
     left = []
     while wakes_at_s(machine) is not None:
         machine.execute(TICK, 1.0)
+        assert not any(machine.query((b"EXISTS", b"%d" % number)).value for number in range(1200))
         left.append(machine.query((b"DBSIZE",)).value)
     assert left == [700, 200, 0]
 
 
-def test_deadlines_that_are_replaced_again_and_again_take_no_memory() -> None:
+def test_deadlines_that_are_replaced_again_and_again_leave_no_records() -> None:
     machine = KeyValueMachine()
     for number in range(10_000):
         machine.execute(Operation((b"SET", b"%d" % (number % 7), b"", b"EX", b"1000")), 0.0)
-    assert len(machine._space._expiring) <= 1024
+    assert sum(key.startswith(b"x") for key, _ in records_of(machine)) == 7
 
 
 def test_an_expired_value_can_be_read_as_of_when_it_was_there() -> None:

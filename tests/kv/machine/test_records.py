@@ -15,6 +15,7 @@ from kv.machine import KeyValueMachine
 from kv.operations import OK, Operation, Outcome
 from kv.slots import slot_of
 from tests.kv.machine.generated import Step, execute, histories, objects, reads, writes
+from tests.kv.stored import checkpoint, records_of, restore
 
 everything = histories(st.one_of(writes, writes, reads, objects), steps_max=60)
 SHORT = 5
@@ -29,7 +30,7 @@ def machine_after(steps: list[Step], history: int = SHORT) -> KeyValueMachine:
 
 def restored(machine: KeyValueMachine, history: int = SHORT) -> KeyValueMachine:
     other = KeyValueMachine(history)
-    other.restore(machine.freeze())
+    restore(other, records_of(machine))
     return other
 
 
@@ -37,13 +38,12 @@ def restored(machine: KeyValueMachine, history: int = SHORT) -> KeyValueMachine:
 def test_a_restored_machine_is_the_same_now_and_ever_after(before: list[Step], after: list[Step]) -> None:
     machine = machine_after(before)
     other = restored(machine)
-    machine.take_changes()
-    assert list(other.freeze()) == list(machine.freeze())
-    assert other.take_changes() == {}
+    checkpoint(machine)
+    assert records_of(other) == records_of(machine)
+    assert checkpoint(other) == {}
     assert execute(other, after) == execute(machine, after)
-    assert other.wakes_at_s == machine.wakes_at_s
-    assert list(other.freeze()) == list(machine.freeze())
-    assert other.take_changes() == machine.take_changes()
+    assert records_of(other) == records_of(machine)
+    assert checkpoint(other) == checkpoint(machine)
 
 
 @given(st.lists(everything, max_size=5))
@@ -52,34 +52,35 @@ def test_changes_applied_to_a_map_give_what_is_frozen(parts: list[list[Step]]) -
     stored: dict[bytes, bytes] = {}
     for part in parts:
         execute(machine, part)
-        for key, value in machine.take_changes().items():
+        for key, value in checkpoint(machine).items():
             if value is None:
                 stored.pop(key, None)
             else:
                 stored[key] = value
-        assert sorted(stored.items()) == [*machine.freeze()] or (not stored and machine.revision == 0)
-        assert machine.take_changes() == {}
+        assert sorted(stored.items()) == [*records_of(machine)] or (not stored and machine.revision == 0)
+        assert checkpoint(machine) == {}
 
 
 @given(everything, everything, everything)
-def test_a_frozen_copy_does_not_change_while_operations_are_executed(
+def test_an_export_does_not_change_while_operations_are_executed(
     before: list[Step], meanwhile: list[Step], later: list[Step]
 ) -> None:
     machine = machine_after(before)
-    expected = list(machine.freeze())
-    frozen = machine.freeze()
-    begun = [next(frozen)]
+    expected = list(machine.export())
+    assert len(expected) == machine.query((b"DBSIZE",)).value
+    frozen = machine.export()
     execute(machine, meanwhile)
-    second = list(machine.freeze())
-    again = machine.freeze()
+    checkpoint(machine)
+    second, again = list(machine.export()), machine.export()
     execute(machine, later)
-    assert begun + list(frozen) == expected
+    checkpoint(machine)
+    assert list(frozen) == expected
     assert list(again) == second
 
 
 def test_records_of_another_format_are_refused() -> None:
     with pytest.raises(ValueError, match="has format"):
-        KeyValueMachine().restore([(b"m", b"\x02...")])
+        restore(KeyValueMachine(), [(b"m", b"\x03...")])
 
 
 # ------------------------------------------------------------------------------------------ slots that move
@@ -122,21 +123,21 @@ def test_a_moved_slot_has_its_values_history_and_sessions(
 @given(everything, st.integers(1, 5))
 def test_moving_and_dropping_leave_exact_records_behind(steps: list[Step], part_records: int) -> None:
     here, there = machine_after(steps), KeyValueMachine(SHORT)
-    stored = dict(here.freeze())
-    here.take_changes()
+    stored = dict(records_of(here))
+    checkpoint(here)
     arrived: dict[bytes, bytes] = {}
     after = b""
     while part := list(here.slot_records(slot_of(b"{a}"), after))[:part_records]:
         there.install(part, here.revision)
         after = part[-1][0]
         update(arrived, there)
-        assert sorted(arrived.items()) == list(there.freeze())
-        assert list(restored(there).freeze()) == list(there.freeze())
+        assert sorted(arrived.items()) == records_of(there)
+        assert records_of(restored(there)) == records_of(there)
     while here.drop(slot_of(b"{a}"), part_records) >= part_records:
         update(stored, here)
-        assert sorted(stored.items()) == list(here.freeze())
+        assert sorted(stored.items()) == records_of(here)
     update(stored, here)
-    assert sorted(stored.items()) == list(here.freeze())
+    assert sorted(stored.items()) == records_of(here)
 
 
 def concerns(operation: Operation) -> int | None:
@@ -145,7 +146,7 @@ def concerns(operation: Operation) -> int | None:
 
 
 def update(stored: dict[bytes, bytes], machine: KeyValueMachine) -> None:
-    for key, value in machine.take_changes().items():
+    for key, value in checkpoint(machine).items():
         if value is None:
             stored.pop(key, None)
         else:
@@ -167,7 +168,7 @@ def test_a_key_that_expires_while_its_slot_arrives_keeps_its_history_in_order() 
         b"2",
         None,
     ]
-    assert list(restored(there, 1000).freeze()) == list(there.freeze())
+    assert records_of(restored(there, 1000)) == records_of(there)
 
 
 def test_a_session_goes_with_its_slot() -> None:
@@ -185,6 +186,7 @@ _DIGEST = """
 import hashlib, random
 from kv.machine import KeyValueMachine
 from kv.operations import Operation
+from tests.kv.stored import checkpoint, records_of
 rng, machine, told = random.Random(7), KeyValueMachine(50), hashlib.sha256()
 for number in range(3000):
     key = b"{%d}%d" % (rng.randrange(5), rng.randrange(20))
@@ -196,9 +198,9 @@ for number in range(3000):
     operation = Operation(command, rng.randrange(4), number)
     told.update(repr(machine.execute(operation, number * 0.1 if number < 2000 else number * 100.0)).encode())
     if number % 100 == 0:
-        told.update(repr(machine.take_changes()).encode())
-        told.update(repr(sorted(machine.referenced())).encode())
-told.update(repr(list(machine.freeze())).encode())
+        told.update(repr(checkpoint(machine)).encode())
+        told.update(repr(sorted(list(machine.references.after()))).encode())
+told.update(repr(records_of(machine)).encode())
 print(told.hexdigest())
 """
 
@@ -223,7 +225,7 @@ def test_a_large_machine_is_taken_in_small_changes() -> None:
     machine = KeyValueMachine()
     for number in range(1000):
         machine.execute(Operation((b"SET", b"{a}%d" % number, b"x"), session=number + 1, sequence=1), 1.0)
-    machine.take_changes()
+    checkpoint(machine)
     assert machine.execute(Operation((b"SET", b"{a}7", b"y"), session=8, sequence=2), 2.0) == OK
-    changes = machine.take_changes()
-    assert len(changes) == 4, "machine, newest version, older version, session"
+    changes = checkpoint(machine)
+    assert len(changes) == 5, "header, newest version, older version, compaction queue, session"

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from kv.machine import KeyValueMachine, Reference
 from kv.operations import OK, Operation, Outcome
 from tests.kv.machine.generated import DIGESTS, Step, histories, objects, writes
+from tests.kv.stored import records_of
 
 PHOTO = Reference(b"\x01" * 32, 60_000)
 
@@ -42,10 +43,10 @@ def test_an_object_is_unreferenced_when_the_last_old_version_is_compacted() -> N
     tell(machine, b"DEL", b"k")
     tell(machine, b"SET", b"l", b"x")
     for number in range(2):
-        assert PHOTO.digest in machine.referenced()
+        assert PHOTO.digest in machine.references
         tell(machine, b"SET", b"other", b"%d" % number)
     tell(machine, b"SET", b"other", b"2")
-    assert not machine.referenced()
+    assert not list(machine.references.after())
 
 
 def test_a_remembered_outcome_holds_its_object() -> None:
@@ -55,9 +56,9 @@ def test_a_remembered_outcome_holds_its_object() -> None:
     for number in range(5):
         tell(machine, b"SET", b"other", b"%d" % number)
     assert tell(machine, b"GETDEL", b"k", session=7, sequence=1) == Outcome(PHOTO)
-    assert PHOTO.digest in machine.referenced()
+    assert PHOTO.digest in machine.references
     tell(machine, b"GETDEL", b"k", session=7, sequence=2)
-    assert not machine.referenced()
+    assert not list(machine.references.after())
 
 
 @given(histories(st.one_of(objects, objects, writes), steps_max=60), st.booleans())
@@ -69,6 +70,6 @@ def test_exactly_what_the_records_name_is_referenced(steps: list[Step], dropped:
         slot = machine.slot_of((b"GET", b"{a}"))
         assert slot is not None
         machine.drop(slot, 10_000)
-    stored = b"".join(value for _, value in machine.freeze())
+    stored = b"".join(value for key, value in records_of(machine) if key[:1] in b"stS")
     for digest in DIGESTS:
-        assert (digest in machine.referenced()) == (digest in stored)
+        assert (digest in machine.references) == (digest in stored)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from kv.machine import KeyValueMachine
 from kv.operations import OK, Operation, Outcome
+from tests.kv.stored import checkpoint, records_of, restore
 
 DAY_S = 86_400.0
 
@@ -73,8 +74,8 @@ def test_numbers_beyond_64_bits_of_a_hostile_client_do_no_harm() -> None:
     outcomes = [machine.execute(append(1, session), 1.0) for session in (-1, -(1 << 63), (1 << 64) - 1)]
     assert outcomes == [Outcome(1), Outcome(2), Outcome(1)], "-1 and 2^64 - 1 are the same 64 bits"
     restored = KeyValueMachine()
-    restored.restore(machine.freeze())
-    assert list(restored.freeze()) == list(machine.freeze())
+    restore(restored, records_of(machine))
+    assert records_of(restored) == records_of(machine)
 
 
 def test_a_session_is_forgotten_a_day_after_its_last_use() -> None:
@@ -82,19 +83,19 @@ def test_a_session_is_forgotten_a_day_after_its_last_use() -> None:
     machine.execute(append(1), 0.0)
     machine.execute(append(2), 1000.0)
     assert machine.execute(append(1), DAY_S + 999.0).failure.startswith("STALE")
-    records = len(list(machine.freeze()))
-    machine.execute(Operation((b"@tick",)), DAY_S + 1000.0)
-    assert len(list(machine.freeze())) == records - 1
-    assert machine.execute(append(1), DAY_S + 1000.0) == Outcome(3)
+    records = len(records_of(machine))
+    machine.execute(Operation((b"@tick",)), DAY_S + 1020.0)
+    assert len(records_of(machine)) == records - 2, "the session and its deadline"
+    assert machine.execute(append(1), DAY_S + 1020.0) == Outcome(3)
 
 
 def test_many_sessions_are_forgotten_a_bounded_number_at_a_time() -> None:
     machine = KeyValueMachine()
     for session in range(1, 1201):
         assert machine.execute(Operation((b"SET", b"k", b""), session, 1), 0.0) == OK
-    machine.take_changes()
+    checkpoint(machine)
     forgotten = []
     for _ in range(4):
         machine.execute(Operation((b"@tick",)), DAY_S)
-        forgotten.append(sum(value is None for value in machine.take_changes().values()))
+        forgotten.append(sum(key.startswith(b"S") for key in checkpoint(machine)))
     assert forgotten == [500, 500, 200, 0]

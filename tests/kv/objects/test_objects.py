@@ -184,21 +184,22 @@ def test_what_nothing_refers_to_is_deleted_after_a_while() -> None:
 
 
 def test_content_that_is_not_what_its_name_says_is_thrown_away() -> None:
-    store, blobs = OrderedMap(), BlobStore()
+    store = OrderedMap()
+    blobs = BlobStore(store)
     digest = sha256(b"right").digest()
-    blobs.put(store, digest, 0, 1, b"wrong")
+    blobs.put(digest, 0, 1, b"wrong")
     assert digest not in blobs
     assert len(store) == 0
-    blobs.put(store, digest, 0, 1, b"right")
-    assert blobs.read(store, digest) == b"right"
+    blobs.put(digest, 0, 1, b"right")
+    assert blobs.read(digest) == b"right"
 
 
 def test_chunks_may_come_twice_and_in_any_order() -> None:
     content = bytes(CHUNK_BYTES) + b"end"
     digest = sha256(content).digest()
-    store, blobs = OrderedMap(), BlobStore()
+    store = OrderedMap()
+    blobs = BlobStore(store)
     for number in (1, 1, 0, 0):
-        blobs.put(store, digest, number, 2, content[number * CHUNK_BYTES :][:CHUNK_BYTES])
-    again = BlobStore()
-    again.load(store)
-    assert again.read(store, digest) == content
+        blobs.put(digest, number, 2, content[number * CHUNK_BYTES :][:CHUNK_BYTES])
+    again = BlobStore(store)
+    assert again.read(digest) == content

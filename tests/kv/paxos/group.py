@@ -156,7 +156,7 @@ class Agreement:
     def __init__(self, group: Group) -> None:
         self._group = group
         self.chosen: dict[int, Entry] = {}
-        self._states: dict[int, tuple[str, dict[bytes, bytes]]] = {}
+        self._states: dict[tuple[int, int], tuple[str, dict[bytes, bytes]]] = {}
         self._looked: dict[str, int] = {}
 
     def look(self) -> None:
@@ -171,7 +171,7 @@ class Agreement:
                 entry = decode_entry(slot.entry)
                 known = self.chosen.setdefault(position, entry)
                 assert known == entry, f"position {position}: {name} has {entry}, somebody had {known}"
-            applied = replica.execution.applied
+            applied = replica.execution.applied, replica.execution.offset
             records = self._group.machine(name).records
             other, state = self._states.setdefault(applied, (name, dict(records)))
             assert state == records, f"after {applied} entries {name} and {other} differ"

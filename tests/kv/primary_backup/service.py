@@ -131,7 +131,9 @@ class Service:
 
     def records(self, name: str) -> list[tuple[bytes, bytes]]:
         """The state of a server's machine."""
-        return list(self.replica(name).journal.machine.freeze())
+        journal = self.replica(name).journal
+        journal.machine.save()
+        return list(journal.records.scan())
 
     def up(self) -> list[str]:
         return [name for name in self.names if self.world.endpoints[f"{name}/g1"].live is not None]

@@ -149,7 +149,7 @@ def test_what_a_former_primary_forwarded_comes_too_late() -> None:
         last = service.replica(name).journal.last
         for number in (view, service.view().number):
             service.inject(name, Forward(number, last + 1, (late,), last + 1), "s1/g1")
-            service.inject(name, Chunk(number, 0, (), True, b""), "s1/g1")
+            service.inject(name, Chunk(number, 0, (), b"\x90"), "s1/g1")
         service.run(0.2)
         assert service.replica(name).journal.last == last
     assert service.do((b"GET", b"a")) == [b"1"]

@@ -6,6 +6,7 @@ from kv.operations import Operation, Outcome
 from kv.sharding import controller
 from kv.sharding.config import Configuration, join
 from kv.sharding.controller import SESSION_S, ControllerMachine
+from tests.kv.stored import checkpoint, records_of, restore
 
 
 def told(machine: ControllerMachine, *command: bytes, session: int = 0, sequence: int = 0) -> Outcome:
@@ -122,8 +123,8 @@ def test_it_is_the_same_machine_after_its_records_went_to_another() -> None:
     told(machine, b"BH.MOVE", b"100-200", b"g3", session=9, sequence=4)
     told(machine, b"BH.SETTLED", b"g1", b"2")
     copy = ControllerMachine()
-    copy.restore(machine.freeze())
-    assert list(copy.freeze()) == list(machine.freeze())
+    restore(copy, records_of(machine))
+    assert records_of(copy) == records_of(machine)
     assert told(copy, b"BH.MOVE", b"100-200", b"g3", session=9, sequence=4) == Outcome(4)
 
 
@@ -132,7 +133,7 @@ def test_its_changes_add_up_to_its_records() -> None:
     stored: dict[bytes, bytes] = {}
 
     def save() -> None:
-        for key, value in machine.take_changes().items():
+        for key, value in checkpoint(machine).items():
             if value is None:
                 stored.pop(key, None)
             else:
@@ -147,8 +148,8 @@ def test_its_changes_add_up_to_its_records() -> None:
     machine.execute(Operation((b"@tick",)), 2 * SESSION_S)
     save()
     copy = ControllerMachine()
-    copy.restore(sorted(stored.items()))
-    assert list(copy.freeze()) == list(machine.freeze())
+    restore(copy, sorted(stored.items()))
+    assert records_of(copy) == records_of(machine)
 
 
 @pytest.mark.parametrize(

@@ -18,6 +18,7 @@ from kv.sharding.machine import (
 )
 from kv.sharding.messages import Part
 from kv.slots import SLOTS, slot_of
+from tests.kv.stored import checkpoint, records_of, restore
 
 KEY = b"a"
 SLOT = slot_of(KEY)
@@ -212,20 +213,20 @@ def test_its_records_are_its_state(commands: list[Command], cut: int, group: str
     for place, command in enumerate(commands):
         if place == cut:
             made_again = ShardMachine(group, KeyValueMachine())
-            made_again.restore(made.freeze())
-            assert list(made_again.freeze()) == list(made.freeze())
-            made.take_changes()
-            stored = dict(made_again.freeze())
+            restore(made_again, records_of(made))
+            assert records_of(made_again) == records_of(made)
+            checkpoint(made)
+            stored = dict(records_of(made_again))
             made = made_again
         told(made, *command, session=5, sequence=place + 1)
-        for key, value in made.take_changes().items():
+        for key, value in checkpoint(made).items():
             if value is None:
                 stored.pop(key, None)
             else:
                 stored[key] = value
     copy = ShardMachine(group, KeyValueMachine())
-    copy.restore(sorted(stored.items()))
-    keys = [key for key, _ in made.freeze()]
+    restore(copy, sorted(stored.items()))
+    keys = [key for key, _ in records_of(made)]
     assert keys == sorted(keys)
-    fresh = dict(machine(group).freeze())
-    assert fresh | dict(copy.freeze()) == fresh | dict(made.freeze())
+    fresh = dict(records_of(machine(group)))
+    assert fresh | dict(records_of(copy)) == fresh | dict(records_of(made))

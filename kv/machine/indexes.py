@@ -1,0 +1,171 @@
+"""The indexes that a keyspace keeps in its records beside the keys. Each holds a bounded part in memory."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from heapq import merge
+from itertools import compress, groupby, islice
+
+import msgspec
+
+from kv.machine.records import QUEUE, REFERENCES, SESSION_REFERENCES
+from kv.machine.slot import Reference
+from kv.slots import SLOTS
+from kv.state.records import Records
+from underlay.store import prefix_end
+
+NEVER_MS = 1 << 63
+
+_PAGE_SLOTS = 256
+_PAGE_BYTES = 2048
+_ADDED_MAX = 10_000
+
+Obsolete = tuple[int, bytes, bool]
+"""The revision from which a record is obsolete, its key, and whether it must be read before its deletion."""
+
+_encode = msgspec.msgpack.Encoder().encode
+_decode_numbers = msgspec.msgpack.Decoder(list[int]).decode
+_decode_obsolete = msgspec.msgpack.Decoder(list[Obsolete]).decode
+
+
+class SlotTable:
+    """A number for each slot, stored in pages so that a checkpoint writes few records."""
+
+    def __init__(self, records: Records, prefix: bytes) -> None:
+        self.values = [0] * SLOTS
+        self._records = records
+        self._prefix = prefix
+        self._changed: dict[int, None] = {}
+        for key, data in records.scan(prefix, prefix_end(prefix)):
+            self.values[key[1] * _PAGE_SLOTS : (key[1] + 1) * _PAGE_SLOTS] = _decode_numbers(data)
+
+    def set(self, slot: int, value: int) -> None:
+        self.values[slot] = value
+        self._changed[slot // _PAGE_SLOTS] = None
+
+    def nonzero(self) -> Iterator[int]:
+        return compress(range(SLOTS), self.values)
+
+    def save(self) -> None:
+        for page in self._changed:
+            values = self.values[page * _PAGE_SLOTS : (page + 1) * _PAGE_SLOTS]
+            self._records.put(self._prefix + bytes([page]), _encode(values))
+        self._changed.clear()
+
+
+class Deadlines:
+    """Names in the order of their deadlines."""
+
+    def __init__(self, records: Records, prefix: bytes) -> None:
+        self._records = records
+        self._prefix = prefix
+        self._floor = prefix
+        """No record is below this key. A scan from it avoids the storage engine's tombstones."""
+        self.due_ms = NEVER_MS
+        """A lower bound of the first deadline."""
+        self.due(0, 1)
+
+    def add(self, due_ms: int, name: bytes) -> None:
+        key = self._prefix + due_ms.to_bytes(8) + name
+        self._records.put(key, b"")
+        if key < self._floor:
+            self._floor, self.due_ms = key, due_ms
+
+    def remove(self, due_ms: int, name: bytes) -> None:
+        self._records.delete(self._prefix + due_ms.to_bytes(8) + name)
+
+    def due(self, now_ms: int, count: int) -> list[bytes]:
+        """Up to `count` names whose time has come. This also makes `due_ms` exact."""
+        never = self._prefix + NEVER_MS.to_bytes(8)
+        later = self._prefix + (now_ms + 1).to_bytes(8)
+        first, names = never, []
+        for key, _ in islice(self._records.scan(self._floor, never), count):
+            first = min(first, key)
+            if key >= later:
+                break
+            names.append(key[9:])
+        self._floor, self.due_ms = first, int.from_bytes(first[1:9])
+        return names
+
+
+class CompactionQueue:
+    """A first-in, first-out queue of obsolete records. Only its first and last page are in memory."""
+
+    def __init__(self, records: Records, position: tuple[int, int, int]) -> None:
+        self._records = records
+        self._first, self._taken, self._last = position
+        self._tail = self._read(self._last)
+        self._tail_bytes = sum(len(key) for _, key, _ in self._tail)
+        self._saved = len(self._tail)
+        self._head = self._tail if self._first == self._last else self._read(self._first)
+
+    @property
+    def position(self) -> tuple[int, int, int]:
+        """The first page, the number of items taken from it, and the last page."""
+        return self._first, self._taken, self._last
+
+    def push(self, item: Obsolete) -> None:
+        if self._tail_bytes >= _PAGE_BYTES:
+            self.save()
+            self._last += 1
+            self._tail, self._tail_bytes, self._saved = [], 0, 0
+        self._tail.append(item)
+        self._tail_bytes += len(item[1])
+
+    def pop(self, revision: int) -> Obsolete | None:
+        """Remove and return the first item if it is obsolete at that revision."""
+        if self._taken == len(self._head):
+            if self._first == self._last:
+                return None
+            self._records.delete(QUEUE + self._first.to_bytes(8))
+            self._first, self._taken = self._first + 1, 0
+            self._head = self._tail if self._first == self._last else self._read(self._first)
+        item = self._head[self._taken]
+        if item[0] > revision:
+            return None
+        self._taken += 1
+        return item
+
+    def save(self) -> None:
+        if self._saved < len(self._tail):
+            self._saved = len(self._tail)
+            self._records.put(QUEUE + self._last.to_bytes(8), _encode(self._tail))
+
+    def _read(self, page: int) -> list[Obsolete]:
+        data = self._records.get(QUEUE + page.to_bytes(8))
+        return [] if data is None else _decode_obsolete(data)
+
+
+class References:
+    """Implements `kv.replication.Referenced`. Sessions are counted apart, because they survive a flush."""
+
+    def __init__(self, records: Records) -> None:
+        self._records = records
+        self._added: list[bytes] | None = None
+
+    def __contains__(self, digest: bytes) -> bool:
+        return any(self._records.get(prefix + digest) for prefix in (REFERENCES, SESSION_REFERENCES))
+
+    def after(self, digest: bytes = b"") -> Iterator[bytes]:
+        scans = [
+            (key[1:] for key, _ in self._records.scan(prefix + digest + b"\0", prefix_end(prefix)))
+            for prefix in (REFERENCES, SESSION_REFERENCES)
+        ]
+        return (found for found, _ in groupby(merge(*scans)))
+
+    def take_added(self) -> list[bytes] | None:
+        added, self._added = self._added, []
+        return added
+
+    def count(self, reference: Reference, change: int, prefix: bytes = REFERENCES) -> None:
+        """Add 1 or -1 to an object's count."""
+        key = prefix + reference.digest
+        before = int.from_bytes(self._records.get(key) or b"")
+        if before + change:
+            self._records.put(key, (before + change).to_bytes(8))
+        else:
+            self._records.delete(key)
+        if not before and self._added is not None:
+            self._added.append(reference.digest)
+            if len(self._added) > _ADDED_MAX:
+                self._added = None

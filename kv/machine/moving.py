@@ -1,0 +1,121 @@
+"""Takes a slot's records out of a keyspace and puts them into one, for slot moves and the layout upgrade.
+
+Records travel without the indexes, under these keys:
+
+| record | key |
+|---|---|
+| newest version | `s` slot `k` key |
+| older version | `s` slot `o` key revision |
+| session | `s` slot `s` session |
+
+Layout 1 stored exactly these. Upgrading a store is therefore like installing its own records.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from kv.machine.keyspace import Keyspace
+from kv.machine.records import NEWEST, OLDER, SESSION, decode_session, decode_version, newest_key
+from kv.machine.slot import Reference
+from kv.state.records import Record
+from underlay.store import prefix_end
+
+UPGRADE_RECORDS = 400
+"""Limit of the records that one handler upgrades."""
+
+_NEWEST, _OLDER, _SESSION = b"k", b"o", b"s"
+_RECORD_BYTES = 4096
+"""A larger record counts as several towards a limit."""
+
+
+def slot_records(space: Keyspace, number: int, after: bytes = b"") -> Iterator[Record]:
+    """A slot's records above `after`, in key order. The iterator is valid until the next operation."""
+    if not space.used.values[number]:
+        return
+    slot = number.to_bytes(2)
+    for kind, stored in (
+        (_NEWEST, newest_key(number, b"")),
+        (_OLDER, OLDER + slot),
+        (_SESSION, SESSION + slot),
+    ):
+        prefix = NEWEST + slot + kind
+        if after[:4] <= prefix:
+            start = stored + after[4:] + b"\0" if after[:4] == prefix else stored
+            for key, value in space.records.scan(start, prefix_end(stored)):
+                yield prefix + key[len(stored) :], value
+
+
+def install(space: Keyspace, records: Iterable[Record], revision: int) -> None:
+    """Add records of arriving slots in key order. A slot may span several calls."""
+    space.revision = max(space.revision, revision)
+    space.arrived = max(space.arrived, revision)
+    for key, value in records:
+        if key[3:4] == _NEWEST:
+            space.records.put(key, value)
+        _adopt(space, key, value)
+
+
+def drop(space: Keyspace, number: int, records_max: int) -> int:
+    """Delete about `records_max` records of a slot and return their count. A lower count means all."""
+    if not space.used.values[number]:
+        return 0
+    dropping, after = space.dropped_through
+    records, count = _first(slot_records(space, number, after if dropping == number else b""), records_max)
+    for key, value in records:
+        kind, name = key[3:4], key[1:3] + key[4:]
+        if kind == _SESSION:
+            space.put_session(name, None)
+            continue
+        version = decode_version(value)
+        space.records.delete(key if kind == _NEWEST else OLDER + name)
+        if kind == _NEWEST:
+            space.index(number, key[4:], version, None)
+        if type(version.value) is Reference:
+            space.references.count(version.value, -1)
+    if count < records_max:
+        space.used.set(number, 0)
+    space.dropped_through = (number, b"" if count < records_max else records[-1][0])
+    return count
+
+
+def upgrade(space: Keyspace) -> None:
+    """Convert the next records of layout 1."""
+    records, count = _first(space.records.scan(space.upgrade_from, prefix_end(NEWEST)), UPGRADE_RECORDS)
+    for key, value in records:
+        if key[3:4] != _NEWEST:
+            space.records.delete(key)
+        _adopt(space, key, value)
+    space.upgrade_from = b"" if count < UPGRADE_RECORDS else records[-1][0] + b"\0"
+
+
+def _adopt(space: Keyspace, key: bytes, value: bytes) -> None:
+    """Index a record, and store it unless it is a newest version, which keeps its key."""
+    number, kind, name = int.from_bytes(key[1:3]), key[3:4], key[1:3] + key[4:]
+    if not space.used.values[number]:
+        space.used.set(number, 1)
+    if kind == _SESSION:
+        space.put_session(name, decode_session(value))
+        return
+    version = decode_version(value)
+    if kind == _NEWEST:
+        space.index(number, key[4:], None, version)
+        if version.value is None:
+            space.obsolete.push((space.revision, key, True))
+    elif space.records.get(OLDER + name) is None:
+        space.records.put(OLDER + name, value)
+        space.obsolete.push((space.revision, OLDER + name, type(version.value) is Reference))
+    else:  # the key expired in both groups while its slot was moving
+        return
+    if type(version.value) is Reference:
+        space.references.count(version.value, 1)
+
+
+def _first(records: Iterable[Record], count_max: int) -> tuple[list[Record], int]:
+    found, count = [], 0
+    for key, value in records:
+        found.append((key, value))
+        count += 1 + (len(key) + len(value)) // _RECORD_BYTES
+        if count >= count_max:
+            break
+    return found, count

@@ -1,0 +1,37 @@
+"""Hands out referenced objects for a check, a few at a time and in bounded memory."""
+
+from __future__ import annotations
+
+from itertools import islice
+
+from kv.replication import Referenced
+
+DIGESTS_MAX = 10_000
+"""Beyond this many waiting digests, all referenced objects are checked instead."""
+
+
+class Backlog:
+    """The digests that wait for a check. At first these are all referenced ones."""
+
+    def __init__(self) -> None:
+        self._after: bytes | None = b""
+        """The position of a pass over all digests; None if there is none."""
+        self._digests: list[bytes] = []
+
+    def __bool__(self) -> bool:
+        return self._after is not None or bool(self._digests)
+
+    def add(self, digests: list[bytes] | None) -> None:
+        """Add digests; None stands for all."""
+        if digests is None or len(self._digests) + len(digests) > DIGESTS_MAX:
+            self._after, self._digests = b"", []
+        elif self._after != b"":
+            self._digests += digests
+
+    def take(self, referenced: Referenced, count: int) -> list[bytes]:
+        """Remove and return up to `count` digests."""
+        taken, self._digests = self._digests[:count], self._digests[count:]
+        if self._after is not None and len(taken) < count:
+            taken += islice(referenced.after(self._after), count - len(taken))
+            self._after = taken[-1] if len(taken) == count else None
+        return taken

@@ -1,0 +1,129 @@
+"""Executes log entries in short steps, writes checkpoints, and installs transferred states.
+
+The records have the prefix `m` and a generation number, and their metadata the key `ps`. A transferred state
+is staged as the next generation, which then replaces the current one atomically.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import islice
+
+from kv.operations import Operation, Outcome
+from kv.replication import Machine
+from kv.state.records import Change, Records, apply
+from underlay.store import OrderedMap, Store, delete_range, prefix_end
+
+STEP_WORK = 1000
+"""No further operation starts in a handler after this much `Records.work`, which takes about 3 ms."""
+CHECKPOINT_RECORDS = 1000
+CHECKPOINT_BYTES = 1024 * 1024
+"""Execution waits for a checkpoint when this many records or bytes have changed."""
+
+STATE = b"ps"
+_RECORDS = b"m"
+_OPERATION_WORK = 2
+
+
+class StoredMachine(ABC):
+    """A machine and its position in the log. A protocol's subclass encodes the entries and the metadata."""
+
+    def __init__(self, machine: Machine) -> None:
+        self.machine = machine
+        self.store: Store = OrderedMap()
+        self.records = Records()
+        self.generation = 0
+        self.applied = 0
+        """The last position that is completely executed."""
+        self.offset = 0
+        """Number of executed operations of the next entry."""
+        self.time_s = 0.0
+        self.checkpointed = 0
+        self.operations = 0
+        """Number of operations since the last checkpoint."""
+        self.observers: list[Callable[[Iterable[Change]], None]] = []
+        """Called with the changes of each checkpoint."""
+        self._entry: Sequence[Operation] | None = None
+        self._outcomes: list[Outcome] = []
+
+    @property
+    def prefix(self) -> bytes:
+        """The prefix of the machine's records in the store."""
+        return _prefix(self.generation)
+
+    @property
+    def full(self) -> bool:
+        """Whether execution waits for a checkpoint."""
+        records = self.records
+        return len(records.changes) >= CHECKPOINT_RECORDS or records.changed_bytes >= CHECKPOINT_BYTES
+
+    def open(self, store: Store, generation: int) -> None:
+        """Run the machine on the records of that generation, and delete all other generations."""
+        self.store, self.generation = store, generation
+        self._delete(_RECORDS, self.prefix)
+        self.discard_staged()
+        self.records = Records(store, self.prefix)
+        self.checkpointed, self.operations = self.applied, 0
+        self._entry, self._outcomes = None, []
+        self.machine.open(self.records)
+
+    def behind(self, position: int) -> bool:
+        """Whether `step` has work left up to that position."""
+        return self.applied < position or self.machine.upgrading
+
+    def step(self, last: int, entry_at: Callable[[int], bytes]) -> Iterator[list[Outcome]]:
+        """Do one handler's share of the entries up to `last`. Yields the outcomes of each finished entry."""
+        if self.machine.upgrading:
+            self.machine.upgrade()
+            self.checkpoint()
+            return
+        records, execute = self.records, self.machine.execute
+        limit = records.work + STEP_WORK
+        while self.applied < last:
+            if self._entry is None:
+                time_s, self._entry = self._begin_entry(entry_at(self.applied + 1))
+                self.time_s = max(self.time_s, time_s)
+            for operation in islice(self._entry, self.offset, None):
+                if records.work >= limit or self.full:
+                    return
+                self._outcomes.append(execute(operation, self.time_s))
+                records.work += _OPERATION_WORK
+                self.offset += 1
+                self.operations += 1
+            outcomes, self._outcomes = self._outcomes, []
+            self.applied, self.offset, self._entry = self.applied + 1, 0, None
+            yield outcomes
+
+    def checkpoint(self) -> None:
+        """Write the changed records and the metadata."""
+        self.machine.save()
+        changes = self.records.take_changes().items()
+        apply(self.store, self.prefix, changes)
+        for observer in self.observers:
+            observer(changes)
+        self.checkpointed, self.operations = self.applied, 0
+        self.store.put(STATE, self.encoded_state())
+
+    def stage(self, changes: Iterable[Change]) -> None:
+        """Write transferred records into the next generation."""
+        apply(self.store, _prefix(self.generation + 1), changes)
+
+    def discard_staged(self) -> None:
+        self._delete(_prefix(self.generation + 1), prefix_end(_RECORDS))
+
+    @abstractmethod
+    def encoded_state(self) -> bytes:
+        """The metadata of the present state."""
+
+    @abstractmethod
+    def _begin_entry(self, data: bytes) -> tuple[float, Sequence[Operation]]:
+        """Decode the next entry into its log time and operations."""
+
+    def _delete(self, start: bytes, end: bytes | None) -> None:
+        if next(self.store.scan(start, end), None) is not None:
+            delete_range(self.store, start, end)
+
+
+def _prefix(generation: int) -> bytes:
+    return _RECORDS + generation.to_bytes(4, "big")
