@@ -82,7 +82,7 @@ class Sensors(Node):
             id=ObservationId(ctx.device, sensor.sequence_offset + self._sequence(i, k)),
             kind=sensor.kind,
             t_event=sample.t_event,
-            t_gen=ctx.now,
+            t_gen=ctx.now + ctx.clock_step_s,
             payload=sample.payload,
         )
         size_bytes, digest = len(observation.encode()), observation.fingerprint().hex()

@@ -55,5 +55,5 @@ def _batteries(summary: Summary) -> list[str]:
     device = next(name for name, node in summary.energy.by_device.items() if node.lifetime_s == lifetime_s)
     return [
         f"the battery of {device} would be empty after {seconds(lifetime_s)}; "
-        "the device kept working, because an empty battery is not modelled"
+        "the device kept working, because only an empty-battery fault stops it"
     ]

@@ -201,6 +201,8 @@ def test_a_job_says_the_same_of_a_run_on_mininet_and_of_its_simulation(tmp_path:
     for fabric in ("simulation", "mininet"):
         made = topologies.run(spec, fabric=fabric, out=tmp_path / fabric)
         jobs += read_jobs(made.folder)
+        assert made.verdict.named("broken") == ()
+        assert made.verdict.checks["out_of_order"].result == "passed"
     simulated, emulated = jobs
     assert emulated.state == simulated.state == "done"
     assert emulated.records == simulated.records > 70

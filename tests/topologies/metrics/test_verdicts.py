@@ -15,6 +15,7 @@ from kv.messages import Answered
 from kv.operations import Outcome
 from topologies.cli.app import app
 from topologies.metrics.checks import store_history
+from topologies.metrics.comparison import describe_outage
 from topologies.metrics.verdict import STATES
 from topologies.spec.expectations import NUMBERS, WORDS
 from topologies.spec.reader import parse_spec
@@ -224,6 +225,35 @@ def test_the_busiest_link_has_the_utilisation_of_its_traffic(run):
     busiest = run(link + flow + "start_s = 8\nstop_s = 13").verdict.busiest_link
     assert (busiest.name, busiest.peak_at_s) == ("cam2 → relay1", 8)
     assert (busiest.peak_utilisation, busiest.utilisation) == pytest.approx((0.5, 0.5 * 5 / 13), rel=0.15)
+
+
+def test_a_distant_source_is_not_unavailable(run):
+    verdict = run('[[link]]\nbetween = ["cam2", "relay1"]\ndelay_ms = 1200', "gossip").verdict
+    assert verdict.checks["unavailable"].result == "passed"
+
+
+def test_a_slow_device_is_the_busiest(run):
+    busiest = run(fault("slow-device", 8, 5, "hub") + "cpu_share = 0.01").verdict.busiest_device
+    assert (busiest.name, busiest.peak_at_s) == ("hub", 8)
+
+
+def test_outages_name_batteries_services_clocks_and_frames(run):
+    faults = [
+        fault("empty-battery", 4, 2, "cam1"),
+        fault("stop-service", 7, 3, "sink") + 'service = "gateway"',
+        fault("skew-clock", 11, None, "sink") + "offset_s = 3600",
+        '[[fault]]\nkind = "duplicate-frames"\nat_s = 12\nbetween = ["hub", "sink"]\nratio = 0.5',
+    ]
+    summary = run(PAXOS + "\n".join(faults)).summary
+    assert list(map(describe_outage, summary.outages)) == [
+        "the battery of cam1 was empty",
+        "the gateway service on the sink was down",
+        "the clock of the sink was wrong",
+        "the link hub – sink duplicated frames",
+    ]
+    assert summary.verdict.state == "safe"
+    blamed = {text for each in summary.verdict.checks["unavailable"].evidence for text in each.blame}
+    assert {"empty-battery cam1 at 4.0 s", "stop-service gateway sink at 7.0 s"} <= blamed
 
 
 def test_every_figure_can_be_expected(run):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
 from math import floor, inf
@@ -46,13 +47,16 @@ def stale(trace: TraceData, blame: Blame) -> Check:
 
 
 def unavailability(trace: TraceData, to_sink: Pairs, outages: Sequence[Outage]) -> Periods:
-    """When storage kept writes waiting, and when a source was down or nothing new from it arrived."""
+    """When storage kept writes waiting, and when a source was down or had data of which none arrived."""
     manifest = trace.manifest
     noticed_s = min(manifest.deadline_s, max(UNAVAILABLE_AFTER_S, manifest.deadline_s / 10))
     periods: Periods = defaultdict(list)
-    heard_s: dict[str, float] = {}
-    for made, arrived_s in zip(reversed(to_sink.made), to_sink.arrived_s[::-1, 0].tolist(), strict=True):
-        next_s = heard_s[made.source] = min(heard_s.get(made.source, inf), arrived_s)
+    heard_s: defaultdict[str, list[float]] = defaultdict(list)
+    for row in np.argsort(to_sink.arrived_s[:, 0]):
+        heard_s[to_sink.made[row].source].append(float(to_sink.arrived_s[row, 0]))
+    for made in to_sink.made:
+        arrivals_s = heard_s[made.source]
+        next_s = arrivals_s[bisect_left(arrivals_s, made.t_s, hi=len(arrivals_s) - 1)]
         end_s = manifest.stop_s if next_s == inf else next_s
         if end_s - made.t_s > noticed_s:
             periods[made.source].append((made.t_s, end_s))

@@ -11,7 +11,7 @@ from topologies.metrics.losses import lost_observations, unaccounted, wipes
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
 
-NOT_READ_BACK = "Storage was not read back at the end"
+NOT_READ_BACK = "Storage was not fully read back at the end"
 _ONLY_DISK = "the only disk with a copy was destroyed"
 
 
