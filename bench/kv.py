@@ -1,119 +1,227 @@
-"""The storage tier beside etcd: three servers each, on loopback, on this machine, in the same run.
+"""The storage tier beside etcd and a Redis Cluster: three servers each, on loopback, in the same run.
 
-Both are driven by a client that is not the bottleneck (its use of the processor is printed): redis-benchmark
-for us, h2load for etcd's gRPC. Every client has one request under way, always on the same key, against the
-leader; values have 100 bytes; every write is on a majority's disks before it is acknowledged; reads are
-linearizable. In each round both stores are started anew, on the same file system, one after the other, and
-never run at once; what is printed is the median of the rounds, and the ratios are of these.
+The stores run one after the other on the same file system. Each is filled to 1000 keys and measured, and then
+filled to `--keys` and measured again. One generator (`bench.kv_load`) drives all three with random keys and
+100 random bytes a value. Figures are medians of the rounds; memory and disk are those of the largest server.
 
-    `python -m bench.kv [--rounds N] [--folder PATH]`
+Birdhouse and etcd acknowledge a write when a majority has it on disk, and their reads are linearizable. Redis
+is there for scale: its three masters sync every write, but each key has only one copy.
 
-`--folder` must be on a disk: a file system in memory has nothing to be durable on.
+    python -m bench.kv                                  # about 5 minutes
+    python -m bench.kv --keys 10000000                  # etcd needs about 12 GB of memory
+    python -m bench.kv --keys 10000000 --only birdhouse
 """
 
 from __future__ import annotations
 
 import argparse
 import os
+import shutil
 import sys
 import tempfile
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from functools import partial
 from pathlib import Path
 from statistics import median
+from time import perf_counter, process_time
+
+import msgspec
 
 from bench.kv_clusters import (
     HOSTS,
     SETTINGS,
-    VALUE_BYTES,
-    Load,
-    Measured,
+    Cluster,
+    Ours,
+    disk_bytes,
     etcd,
     file_system,
+    memory_bytes,
+    redis_cluster,
     running,
 )
+from bench.kv_load import BLOCK_KEYS, ClientFailed, Connection, drive, key_of
 from bench.programs import require
 from kv.tiers import tier
 
-WARM_UP = Load(clients=64, requests=3000)
-BESIDE_ETCD = {
-    "writes, 1 client": Load(1, 2_000),
-    "writes, 64 clients": Load(64, 20_000),
-    "writes, 256 clients": Load(256, 20_000),
-    "reads, 64 clients": Load(64, 40_000, writes=False),
+STORES: dict[str, Callable[[Path], AbstractContextManager[Cluster]]] = {
+    "etcd": etcd,
+    "birdhouse": partial(running, tier("paxos", HOSTS, settings=SETTINGS)),
+    "redis": redis_cluster,
 }
-BY_OURSELVES = {
-    "writes to 100,000 keys, 64 clients": Load(64, 20_000, keys=100_000),
-    "writes, 64 clients, 16 in a pipeline": Load(64, 80_000, pipeline=16),
-    "reads, 64 clients, 16 in a pipeline": Load(64, 160_000, writes=False, pipeline=16),
-}
-READS = "reads, 64 clients"
-PIPELINED = "writes, 64 clients, 16 in a pipeline"
-PIPELINED_PER_S = 10_000.0
-READS_RATIO = 2.0
-
-Round = dict[str, Measured]
+FEW_KEYS = 1000
+FILLING_CLIENTS = 9
+RESTART_S_MAX = 10.0
+MEMORY_MB_MAX = 512
 
 
-def one_round(folder: Path) -> tuple[Round, Round]:
-    """All loads on etcd, then all on ours."""
-    with etcd(folder / "etcd") as theirs:
-        theirs.measure(WARM_UP)
-        of_theirs = {name: theirs.measure(load) for name, load in BESIDE_ETCD.items()}
-    with running(tier("paxos", HOSTS, settings=SETTINGS), folder / "ours") as ours:
-        ours.measure(WARM_UP)
-        of_ours = {name: ours.measure(load) for name, load in (BESIDE_ETCD | BY_OURSELVES).items()}
-    return of_theirs, of_ours
+class Load(msgspec.Struct, frozen=True):
+    """A closed-loop load."""
+
+    name: str
+    clients: int
+    writes: bool
+    ratio_min: float
+    """The target, as a multiple of etcd's throughput."""
 
 
-def middle(rounds: list[Round], name: str) -> Measured:
-    """The median of each quantity."""
-    fields = Measured.__struct_fields__
-    return Measured(*(median(getattr(one[name], field) for one in rounds) for field in fields))
+WRITES = Load("writes, 64 clients", 64, True, 1.2)
+READS = Load("reads, 64 clients", 64, False, 2.5)
+LOADS = (Load("writes, 1 client", 1, True, 1.0), WRITES, READS)
+
+
+class Measured(msgspec.Struct, frozen=True):
+    """The result of one load."""
+
+    per_s: float
+    p50_ms: float
+    p99_ms: float
+    client_us: float
+    """Processor time of the generator for one request."""
+    servers_us: float
+    """The same for the three servers together."""
+
+
+Results = dict[tuple[int, Load], Measured]
+"""By number of keys and load."""
 
 
 def main() -> int:
-    """Print the medians, the ratios and the targets."""
+    """Print each store's figures, and then the ratios and the targets."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--folder", type=Path, default=None, help="where both keep their data")
+    parser.add_argument("--keys", type=int, default=1_000_000)
+    parser.add_argument("--only", nargs="+", choices=STORES, default=list(STORES))
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=3.0, help="duration of a load in one round")
+    parser.add_argument("--folder", type=Path, help="a folder on a disk, for the stores' data")
     arguments = parser.parse_args()
-    theirs, ours = list[Round](), list[Round]()
+    if arguments.keys <= FEW_KEYS or arguments.keys % BLOCK_KEYS:
+        parser.error(f"--keys must be a multiple of {BLOCK_KEYS} above {FEW_KEYS}")
+    if arguments.rounds < 1 or arguments.seconds < 0.1:
+        parser.error("--rounds must be at least 1, and --seconds at least 0.1")
+    if arguments.only != ["birdhouse"]:
+        require("kv")
+    results: dict[str, Results] = {}
     with tempfile.TemporaryDirectory(prefix="bench-kv-", dir=arguments.folder) as scratch:
         kind = file_system(Path(scratch))
         if kind in ("tmpfs", "ramfs"):
-            print(f"{scratch} is in memory ({kind}): name a --folder on a disk", file=sys.stderr)
-            return 1
-        print(f"{os.cpu_count()} cores, {kind}, values of {VALUE_BYTES} bytes, {arguments.rounds} rounds")
-        for number in range(arguments.rounds):
-            of_theirs, of_ours = one_round(Path(scratch) / str(number))
-            theirs.append(of_theirs)
-            ours.append(of_ours)
-    for name in BESIDE_ETCD:
-        _compare(name, middle(theirs, name), middle(ours, name), READS_RATIO if name == READS else 1.0)
-    for name in BY_OURSELVES:
-        measured = middle(ours, name)
-        verdict = f" (at least {PIPELINED_PER_S:,.0f}: {_met(measured.per_s >= PIPELINED_PER_S)})"
-        print(f"{name}:")
-        print(f"  ours  {_shown(measured)}{verdict if name == PIPELINED else ''}")
-    return 0
+            parser.error(f"{scratch} is in memory ({kind}): name a --folder on a disk")
+        print(f"{os.cpu_count()} cores, {kind}, {arguments.rounds} rounds of {arguments.seconds:g} s")
+        for name in arguments.only:
+            print(f"\n{name}", flush=True)
+            folder = Path(scratch, name)
+            try:
+                with STORES[name](folder) as cluster:
+                    results[name] = examine(
+                        cluster, folder, arguments.keys, arguments.rounds, arguments.seconds
+                    )
+            except ClientFailed as error:
+                print(f"  failed: {error}")
+            shutil.rmtree(folder)
+            os.sync()
+    if "etcd" in results and "birdhouse" in results:
+        compare(results["birdhouse"], results["etcd"])
+    return 0 if len(results) == len(arguments.only) else 1
 
 
-def _compare(name: str, theirs: Measured, ours: Measured, asked: float) -> None:
-    ratio = ours.per_s / theirs.per_s
-    faster = ours.p50_ms < theirs.p50_ms
-    print(f"{name}:")
-    print(f"  etcd  {_shown(theirs)}")
-    print(f"  ours  {_shown(ours)}")
-    print(
-        f"  ratio {ratio:.2f} (at least {asked:g}: {_met(ratio >= asked)}), "
-        f"p50 {ours.p50_ms / theirs.p50_ms:.2f} (lower: {_met(faster)})"
-    )
+def examine(cluster: Cluster, folder: Path, keys: int, rounds: int, duration_s: float) -> Results:
+    """Fill and measure one store at both sizes."""
+    results: Results = {}
+    empty_bytes = memory_bytes(cluster, "VmRSS")
+    for before, size in ((0, FEW_KEYS), (FEW_KEYS, keys)):
+        began_s = perf_counter()
+        slowest_s = fill(cluster, before, size)
+        print(
+            f"  {size:,} keys: filled in {perf_counter() - began_s:.1f} s, slowest request {slowest_s:.2f} s"
+        )
+        if size == keys:
+            held = keys * cluster.copies / len(HOSTS)
+            memory = (memory_bytes(cluster, "VmRSS") - empty_bytes) / held
+            disk = max(disk_bytes(folder / host) for host in HOSTS) / held
+            print(f"    bytes a key on one server: memory {memory:.0f}, disk {disk:.0f}")
+        for load in LOADS:
+            runs = [msgspec.structs.astuple(measure(cluster, size, load, duration_s)) for _ in range(rounds)]
+            one = results[size, load] = Measured(*map(median, zip(*runs, strict=True)))
+            print(
+                f"    {load.name:19}{one.per_s:7,.0f}/s, p50 {one.p50_ms:5.2f} ms, p99 {one.p99_ms:6.2f} ms; "
+                f"CPU a request: client {one.client_us:.0f} us, servers {one.servers_us:.0f} us",
+                flush=True,
+            )
+    peak_mb = memory_bytes(cluster, "VmHWM") / 1e6
+    if isinstance(cluster, Ours):
+        print(f"  peak memory {peak_mb:.0f} MB (under {MEMORY_MB_MAX}: {_met(peak_mb < MEMORY_MB_MAX)})")
+        restart(cluster, keys)
+    else:
+        print(f"  peak memory {peak_mb:.0f} MB")
+    return results
 
 
-def _shown(measured: Measured) -> str:
-    return (
-        f"{measured.per_s:8,.0f} a second, p50 {measured.p50_ms:6.2f} ms; "
-        f"cores: client {measured.client_cpu:.2f}, servers {measured.servers_cpu:.2f}"
-    )
+def fill(cluster: Cluster, before: int, keys: int) -> float:
+    """Add keys, a block in each request. Return the longest latency in seconds."""
+    connections = cluster.connect(FILLING_CLIENTS, range(before // BLOCK_KEYS, keys // BLOCK_KEYS))
+    left = {each.socket.getpeername(): iter(each.blocks) for each in connections}
+
+    def send(connection: Connection) -> bool:
+        block = next(left[connection.socket.getpeername()], None)
+        if block is not None:
+            connection.write(*(key_of(block, number) for number in range(BLOCK_KEYS)))
+        return block is not None
+
+    return max(drive(connections, send))
+
+
+def measure(cluster: Cluster, keys: int, load: Load, duration_s: float) -> Measured:
+    """Run a load on random keys."""
+    connections = cluster.connect(load.clients, range(keys // BLOCK_KEYS))
+    servers_s, client_s, began_s = _cpu_s(cluster), process_time(), perf_counter()
+
+    def send(connection: Connection) -> bool:
+        if connection.sent_s > began_s + duration_s:
+            return False
+        (connection.write if load.writes else connection.read)(connection.random_key())
+        return True
+
+    latencies_s = drive(connections, send)
+    took_s, count = perf_counter() - began_s, len(latencies_s)
+    client_s, servers_s = process_time() - client_s, _cpu_s(cluster) - servers_s
+    latencies_s.sort()
+    p50_ms, p99_ms = (1e3 * latencies_s[int(count * share)] for share in (0.5, 0.99))
+    return Measured(count / took_s, p50_ms, p99_ms, 1e6 * client_s / count, 1e6 * servers_s / count)
+
+
+def restart(ours: Ours, keys: int) -> None:
+    """Kill hosts right after writes, and time their start up to a write that needs them."""
+    followers = sorted(set(HOSTS) - {ours.leader()})
+    for name, started in (("one killed host serves", followers[:1]), ("three killed hosts serve", HOSTS)):
+        measure(ours, keys, WRITES, 1.0)
+        for host in ours.hosts.running if started == HOSTS else followers:
+            ours.hosts.kill(host)
+        began_s = perf_counter()
+        ours.hosts.start(*started)
+        ours.leader()
+        took_s = perf_counter() - began_s
+        measure(ours, keys, READS, 0.5)
+        print(
+            f"  {name} again after {took_s:.1f} s (within {RESTART_S_MAX:g}: {_met(took_s <= RESTART_S_MAX)})"
+        )
+
+
+def compare(ours: Results, theirs: Results) -> None:
+    """Print the ratios to etcd."""
+    print("\nbirdhouse / etcd")
+    for (keys, load), mine in ours.items():
+        other = theirs[keys, load]
+        ratio = mine.per_s / other.per_s
+        line = f"{load.name:19}{ratio:.2f} (at least {load.ratio_min:g}: {_met(ratio >= load.ratio_min)})"
+        if load.writes:
+            tail, limit = mine.p99_ms / mine.p50_ms, other.p99_ms / other.p50_ms
+            line += f"; p99/p50 {tail:.1f} (at most etcd's {limit:.1f}: {_met(tail <= limit)})"
+        print(f"  {keys:10,} keys, {line}")
+
+
+def _cpu_s(cluster: Cluster) -> float:
+    stats = (Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split() for pid in cluster.pids)
+    return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
 
 
 def _met(well: bool) -> str:
@@ -121,5 +229,4 @@ def _met(well: bool) -> str:
 
 
 if __name__ == "__main__":
-    require("kv")
     sys.exit(main())

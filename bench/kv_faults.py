@@ -21,7 +21,7 @@ from pathlib import Path
 from random import Random
 from statistics import median
 
-from bench.kv_clusters import HOSTS, SETTINGS, Load, Ours, file_system, running
+from bench.kv_clusters import HOSTS, SETTINGS, Ours, disk_bytes, file_system, memory_bytes, running
 from bench.programs import require
 from kv.client.directory import CONTROLLER
 from kv.client.retry_policy import Patience
@@ -41,8 +41,6 @@ MOVED_KEYS, TAGS = 10_000, 400
 """Keys that move, and the slots they are in."""
 WORKERS = 32
 PAUSE_MS_MAX = 300.0
-
-_PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
 
 
 # ------------------------------------------------------------------------------------------------------ kills
@@ -83,11 +81,11 @@ def grow(folder: Path, writes: int) -> None:
         print("  writes so far   log entries    memory MB      disk MB   (of the host that has most)")
         for number in range(SAMPLES + 1):
             if number:
-                ours.measure(Load(64, writes // SAMPLES, pipeline=16, keys=1000))
+                ours.overwrite(1000, writes // SAMPLES)
             status = _status(ours, ours.leader())
             entries = status.chosen - status.stored_from + 1
-            memory_mb = max(_memory_bytes(ours.hosts.pid(host)) for host in HOSTS) / 1e6
-            disk_mb = max(_disk_bytes(folder / host) for host in HOSTS) / 1e6
+            memory_mb = memory_bytes(ours, "VmRSS") / 1e6
+            disk_mb = max(disk_bytes(folder / host) for host in HOSTS) / 1e6
             done = number * (writes // SAMPLES)
             print(f"  {done:13,} {entries:13,} {memory_mb:12.1f} {disk_mb:12.1f}", flush=True)
         leader = ours.leader()
@@ -119,16 +117,6 @@ def _status(ours: Ours, host: str) -> Status:
             return status
 
     return asyncio.run(ask())
-
-
-def _memory_bytes(pid: int) -> int:
-    """Return the process's private resident memory."""
-    _, resident, shared, *_ = Path(f"/proc/{pid}/statm").read_text().split()
-    return (int(resident) - int(shared)) * _PAGE_BYTES
-
-
-def _disk_bytes(folder: Path) -> int:
-    return sum(path.stat().st_size for path in folder.iterdir())
 
 
 # ------------------------------------------------------------------------------------------------------ moves

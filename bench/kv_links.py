@@ -20,7 +20,8 @@ from statistics import median
 
 import msgspec
 
-from bench.kv_clusters import HOSTS, VALUE_BYTES
+from bench.kv_clusters import HOSTS
+from bench.kv_load import VALUE_BYTES
 from kv.client import Client, Reply
 from kv.messages import CLIENT_MESSAGES
 from kv.operations import Command

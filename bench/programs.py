@@ -9,20 +9,20 @@ PACKAGES = {
     "chromium": "chromium",
     "etcd": "etcd-server",
     "etcdctl": "etcd-client",
-    "h2load": "nghttp2-client",
     "iperf3": "iperf3",
     "mnexec": "mininet",
     "mosquitto": "mosquitto",
     "mosquitto_pub": "mosquitto-clients",
     "mosquitto_sub": "mosquitto-clients",
     "redis-benchmark": "redis-tools",
+    "redis-server": "redis-server",
 }
 OTHER_NAMES = {"chromium": ("chromium-browser", "google-chrome")}
 NEEDS = {
     "build": ("mnexec",),
     "processes": ("mnexec", "mosquitto"),
     "ether": ("iperf3",),
-    "kv": ("etcd", "etcdctl", "h2load", "redis-benchmark"),
+    "kv": ("etcd", "etcdctl", "redis-server"),
     "kv_faults": ("redis-benchmark",),
     "gateway": ("mosquitto", "mosquitto_pub", "mosquitto_sub"),
     "dashboard": ("mnexec", "mosquitto", "chromium"),
