@@ -17,6 +17,7 @@ Failures?" (USENIX ATC 2020).
 
 from __future__ import annotations
 
+import errno
 import mmap
 import os
 import struct
@@ -90,7 +91,7 @@ class LogFile:
         if end > self._allocated:
             self._allocate(end)
         if os.pwrite(self._fd, record, self.end) != len(record):
-            raise OSError("a write ended early: the disk is full")
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         if sync:
             os.fdatasync(self._fd)
         self._sequence, self.end = sequence, end

@@ -4,6 +4,7 @@ import errno
 import os
 import shutil
 import signal
+import time
 import traceback
 from contextlib import closing
 from itertools import count, islice
@@ -250,6 +251,21 @@ def test_a_damaged_block_is_found_when_it_is_read_and_healed_without_a_restart(p
         for lost in (second, view):
             with pytest.raises(Damaged):
                 lost.get(b"a")
+
+
+@pytest.mark.timeout(60)
+def test_deletions_give_room_back_on_a_full_disk_without_further_writes(path, monkeypatch):
+    monkeypatch.setattr(rocks, "free_bytes", lambda _: 3_000_000)
+    monkeypatch.setattr(rocks, "RECLAIM_S", 0.0)
+    with opened(path) as disk:
+        disk.store("g1").put(b"a", Random(0).randbytes(800_000))
+        disk.commit()
+    with opened(path) as disk:
+        assert disk.room_bytes < 200_000
+        disk.store("g1").delete(b"a")
+        disk.commit()
+        while disk.room_bytes < 800_000:
+            time.sleep(0.01)
 
 
 def test_a_disk_in_use_is_refused(path):

@@ -21,7 +21,7 @@ from time import monotonic
 import msgspec
 
 from underlay.emulation.device import store_log
-from underlay.emulation.device.log_file import free_bytes, sync_folder
+from underlay.emulation.device.log_file import ALLOCATED_BYTES, free_bytes, sync_folder
 from underlay.emulation.device.rocks import folder
 from underlay.emulation.device.rocks.journal import Journal, create_segment
 from underlay.emulation.device.rocks.store import RocksStore, Writes, prefix_of
@@ -32,8 +32,12 @@ SEGMENT_BYTES = 16 << 20
 """Journal bytes between checkpoints. More means less compaction, more memory and a slower start."""
 RANGES_MAX = 256
 """Deleted ranges between checkpoints. RocksDB sorts all that are in memory again after each new one."""
-COMPACTION_BYTES = 48 << 20
+COMPACTION_BYTES = 512 << 20
 """The most free space that is reserved for compaction."""
+SHORT_BYTES = 64 << 20
+"""A disk with less room is nearly full."""
+RECLAIM_S = 2.0
+"""On a nearly full disk, deletions start a checkpoint and a compaction at most this often."""
 MEASURED_S = 0.1
 """Free space is measured again after this long."""
 COPIED_KEYS = 256
@@ -73,6 +77,8 @@ class RocksDisk:
         self._thread = ThreadPoolExecutor(1, "checkpoint")
         self._checkpoint: Future[None] | None = None
         self._ranges = 0
+        self._has_deletions = True
+        self._reclaimed_s = -inf
         self._room_bytes, self._measured_s = inf, -inf
         try:
             if not path.is_dir():
@@ -94,11 +100,7 @@ class RocksDisk:
 
     @property
     def room_bytes(self) -> float:
-        if monotonic() > self._measured_s + MEASURED_S:
-            self._room_bytes, self._measured_s = free_bytes(str(self._path)), monotonic()
-            if self._tables is not None and self._journal is not None:
-                self._room_bytes -= self._journal.segment_bytes
-                self._room_bytes -= min(self._tables.size_bytes, COMPACTION_BYTES)
+        self._maintain()  # While nodes refuse writes for lack of room, no commit does this.
         return self._room_bytes
 
     def store(self, node: str) -> RocksStore:
@@ -120,12 +122,12 @@ class RocksDisk:
             record.append(self._heal(dirty))
         payload = _encode(record)
         self._journal.append(payload)
-        self._room_bytes -= 2 * len(payload)
+        self._room_bytes -= 3 * len(payload)
         try:
             self._apply(self._tables, record)
-            self._checkpoint_if_due(self._tables, self._journal)
         except Damaged as damage:  # A compaction found it. The nodes learn of it at their next call.
             self._on_damage(damage)
+        self._maintain()
 
     def close(self) -> None:
         self._close_files()
@@ -158,34 +160,46 @@ class RocksDisk:
         for ranges, prefix, batch in record:
             tables.write(ranges, prefix, batch)
             self._ranges += len(ranges)
+            self._has_deletions = self._has_deletions or bool(ranges) or None in batch.values()
 
-    def _checkpoint_if_due(self, tables: Tables, journal: Journal) -> None:
-        if self._checkpoint is not None:
-            if not self._checkpoint.done():
-                return
-            self._checkpoint.result()
-            self._checkpoint = None
-        size_bytes = journal.segment_bytes
-        # On a nearly full disk, deleted data must give its space back without waiting for more writes.
-        short = self.room_bytes < SEGMENT_BYTES
-        share = max(size_bytes / SEGMENT_BYTES, self._ranges / RANGES_MAX)
-        if share < 1 and not (short and (self._ranges or share > 1 / 8)):
+    def _maintain(self) -> None:
+        """Measure the room, and finish or begin a checkpoint, when these are due."""
+        tables, journal, now_s = self._tables, self._journal, monotonic()
+        if self._damage or tables is None or journal is None:
             return
-        spare_bytes = free_bytes(str(self._path)) - size_bytes - SEGMENT_BYTES / 8
-        if spare_bytes > 0:
-            journal.rotate()
-            self._begin_checkpoint(tables, journal, compact=short and spare_bytes > tables.size_bytes)
+        full = journal.segment_bytes >= SEGMENT_BYTES or self._ranges >= RANGES_MAX
+        if not full and now_s < self._measured_s + MEASURED_S:
+            return
+        spare_bytes = free_bytes(str(self._path)) - journal.segment_bytes - 2 * ALLOCATED_BYTES
+        self._room_bytes = spare_bytes - min(tables.size_bytes + journal.segment_bytes, COMPACTION_BYTES)
+        self._measured_s = now_s
+        reclaim = (
+            self._room_bytes < SHORT_BYTES and self._has_deletions and now_s > self._reclaimed_s + RECLAIM_S
+        )
+        try:
+            if self._checkpoint is not None and self._checkpoint.done():
+                self._checkpoint.result()
+                self._checkpoint = None
+            if self._checkpoint is None and (full or reclaim) and spare_bytes > 0:
+                journal.rotate()
+                self._begin_checkpoint(tables, journal, compact=reclaim)
+        except Damaged as damage:
+            self._on_damage(damage)
 
     def _begin_checkpoint(self, tables: Tables, journal: Journal, *, compact: bool = False) -> None:
         first = journal.segment
 
         def finish() -> None:
-            tables.flush(compact=compact)
+            tables.flush()
             journal.discard_before(first)
+            if compact and free_bytes(str(self._path)) > tables.size_bytes:
+                tables.compact()
 
         # RocksDB flushes in order, so this record is durable only if all earlier writes are.
         tables.write((), _OWN, {_FIRST_SEGMENT: b"%d" % first})
         self._ranges = 0
+        if compact:
+            self._has_deletions, self._reclaimed_s = False, monotonic()
         self._checkpoint = self._thread.submit(finish)
 
     def _on_damage(self, damage: Damaged) -> None:

@@ -95,14 +95,16 @@ class Tables:
         except Exception as error:
             raise self._failure(error) from None
 
-    def flush(self, *, compact: bool = False) -> None:
+    def flush(self) -> None:
         """Make all writes durable. Another thread may call this, so it does not call `on_damage`."""
         try:
             self._db.flush(True)
-            if compact:
-                self._db.compact_range(None, None)
         except Exception as error:
             raise _translated(error) from None
+
+    def compact(self) -> None:
+        """Free the space of deleted data now. RocksDB by itself waits for hundreds of megabytes."""
+        self._db.compact_range(None, None)
 
     def close(self) -> None:
         for cursor in self._cursors:
