@@ -148,7 +148,7 @@ def _run_missing(begun: Campaign, pool: Workers, run: Callable[[Trial], Outcome]
         elif done == pool.count:
             # The first runs include the workers' start, so they set the pace only if they are long.
             first_s, next_s = spent_s, spent_s + FIRST_ESTIMATE_S
-            if first_s > PROGRESS_INTERVAL_S:
+            if first_s > 3 * PROGRESS_INTERVAL_S:
                 say(f"{progress}, about {seconds(first_s / done * (left - done))} left")
         elif done >= 2 * pool.count and spent_s >= next_s:
             pace_s = (spent_s - first_s) / (done - pool.count)

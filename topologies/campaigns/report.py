@@ -80,7 +80,7 @@ def _curves(campaign: Campaign, title: str, figure: str, key: str, axis: str) ->
         if figure in cell.figures:
             condition = cell.condition
             others = condition.label(key).removeprefix(condition.architecture)
-            x = condition.settings.get(key, condition.k)
+            x = condition.settings.get(key, condition.k or 0)
             panels[others].setdefault(condition.architecture, {})[x] = cell.figures[figure]
             if key == "k":
                 bounds[others][x] = cell.figures["reachable"]

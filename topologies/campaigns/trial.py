@@ -72,7 +72,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """A sort key that is largest for the worst run."""
         delivered = self.figures.get("survivability" if self.killed else "delivery", 1.0)
         available = self.figures.get("availability", 1.0) * self.figures.get("storage_availability", 1.0)
-        return bool(self.failures), STATES.index(self.state), -delivered, -available, -self.number
+        severity = bool(self.failures), STATES.index(self.state), not self.promises_kept
+        return *severity, -delivered, -available, -self.number
 
 
 def run_trial(scratch: Path | None, trial: Trial) -> Outcome:

@@ -93,7 +93,7 @@ def worst_rows(campaign: Campaign) -> list[Row]:
 def findings(campaign: Campaign) -> Iterator[Finding]:
     by_number = {each.number: each for each in campaign.shrunk}
     for outcome, runs in campaign.findings:
-        title = f"{', '.join(outcome.failures)}: {_counted(runs, 'run')}, the worst {_run(campaign, outcome)}"
+        title = f"{', '.join(outcome.failures)} in {_counted(runs, 'run')}; worst: {_run(campaign, outcome)}"
         if (shrunk := by_number.get(outcome.number)) is None:
             yield Finding(
                 title, [outcome.sentence, "A larger --shrink shrinks it."], [], "", outcome.traceback

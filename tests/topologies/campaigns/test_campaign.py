@@ -42,7 +42,8 @@ def campaign(text=SPEC, **options):
 def test_the_worst_run_replays_from_its_file_with_the_specs_data_files():
     Path("slots.txt").write_text("1\n2\n")
     result = campaign(SPEC + 'links.radio.opportunities_file = "slots.txt"')
-    assert result.worst[0].row["delivery_ratio"] == min(row["delivery_ratio"] for row in result.table())
+    alike = [row["delivery_ratio"] for row in result.table() if row["verdict"] == result.worst[0].state]
+    assert result.worst[0].row["delivery_ratio"] == min(alike)
     assert topologies.run(result.folder / "worst-1.toml", report=False).table() == [result.worst[0].row]
     assert sum(path.stat().st_size for path in result.folder.rglob("*")) < 30_000
     Path("slots.txt").write_text("1\n3\n")
