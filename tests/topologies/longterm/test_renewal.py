@@ -1,0 +1,77 @@
+"""Sunlight, batteries and renewal processes against formulas."""
+
+from math import exp, inf
+
+import numpy as np
+import pytest
+
+from topologies.longterm.batteries import run_batteries
+from topologies.longterm.renewal import Part, draw_outages, loses_data
+from topologies.longterm.weather import Weather, draw_weather
+from topologies.spec.lifetime import LifetimeSettings
+from underlay.lifetimes import Lifetime
+
+
+@pytest.mark.parametrize(("latitude", "june", "december"), [(0, 3.5, 3.7), (30, 4.3, 2.1), (52, 4.3, 0.7)])
+def test_a_panels_daily_yield_follows_the_closed_formula(latitude, june, december):
+    weather = draw_weather(LifetimeSettings(latitude=latitude), 365 * 50, np.random.default_rng(1))
+    sun, celsius = (each.reshape(50, 365, 24).mean(axis=(0, 2)) for each in weather)
+    assert (24 * sun[151:181].mean(), 24 * sun[334:].mean()) == pytest.approx((june, december), abs=0.15)
+    assert (celsius[:31].mean(), celsius[181:212].mean()) == pytest.approx((1, 19), abs=1)
+
+
+def batteries(days, *, celsius=20.0, sun=0.0, life_h=100, devices=1, **settings):
+    """Batteries that last `life_h` hours at their load of one watt."""
+    weather = Weather(np.full((days, 24), sun), np.full((days, 24), celsius))
+    chosen = LifetimeSettings(**{"repair_days": "never", "shade_ratio": 0, **settings})
+    capacity_j, load_w = np.full(devices, life_h * 3600.0), np.ones(devices)
+    return run_batteries(chosen, capacity_j, load_w, [weather], range(24 * days), np.random.default_rng(1))
+
+
+@pytest.mark.parametrize(("celsius", "hours"), [(20, 100), (0, 80), (-10, 50)])
+def test_the_cold_shortens_a_batterys_life(celsius, hours):
+    assert np.count_nonzero(~batteries(10, celsius=celsius).flat) == hours
+
+
+def test_a_solar_device_dies_in_frost_although_the_sun_shines():
+    assert not batteries(10, celsius=1, sun=0.5, panel_w=10).flat.any()
+    assert batteries(10, celsius=-1, sun=0.5, panel_w=10).frozen[0, -1, 0]
+    assert not batteries(10, celsius=-1, sun=0.5, panel_w=0).frozen.any()
+
+
+def test_a_flat_battery_is_noticed_after_a_day_and_replaced_after_the_repair_time():
+    found = batteries(600, life_h=240, devices=100, repair_days=9)
+    assert found.flat.mean() == pytest.approx(10 / 20, abs=0.02)
+    assert found.replaced == pytest.approx(100 * 600 / 20, rel=0.05)
+
+
+def test_a_battery_that_cycles_wears_until_it_no_longer_lasts_the_night():
+    flat = batteries(700, sun=[1.0] * 12 + [0.0] * 12, life_h=13.75, panel_w=10).flat.ravel()
+    # The 12th dark hour fails below 12 / 13.75 of the capacity: after 318 cycles, at 12 / 13.75 a day.
+    assert flat.argmax() / 24 == pytest.approx(365, abs=5)
+
+
+def disks(count, mtbf_h, mttr_h):
+    return [Part(f"d{n}", "disk", "batch", mtbf_h, Lifetime(()), mttr_h) for n in range(count)]
+
+
+@pytest.mark.parametrize("beta", [0, 0.3, 1])
+def test_availability_is_mtbf_over_mtbf_plus_mttr_with_any_beta(beta):
+    outages = draw_outages(disks(1, 90, 10), 1e6, beta, 1, 0)
+    assert sum(each.end_h - each.start_h for each in outages) / 1e6 == pytest.approx(0.1, abs=0.005)
+
+
+def test_a_part_without_repair_fails_once_and_for_good():
+    assert [each.end_h for each in draw_outages(disks(1, 10, inf), 1000, 0, 1, 0)] == [1000]
+
+
+@pytest.mark.parametrize(
+    ("copies", "mttr_h", "beta", "until_loss_h"),
+    [(1, 5, 0, 100), (2, 5, 0, (3 * 0.01 + 0.2) / (2 * 0.01**2)), (3, 0.01, 0.1, 1000)],
+    ids=["one disk", "a mirror, by its Markov chain", "common causes decide among three copies"],
+)
+def test_the_chance_of_data_loss_follows_the_mean_time_to_loss(copies, mttr_h, beta, until_loss_h):
+    parts = disks(copies, 100, mttr_h)
+    histories = (list(draw_outages(parts, until_loss_h, beta, 1, n)) for n in range(1500))
+    lost = [loses_data(outages, [part.device for part in parts]) for outages in histories]
+    assert np.mean(lost) == pytest.approx(1 - exp(-1), abs=0.04)

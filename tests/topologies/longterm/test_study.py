@@ -1,0 +1,105 @@
+"""The two-level model as a whole, and against a long event run."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+
+from topologies.build.experiment import build_experiment
+from topologies.longterm.renewal import draw_outages, parts_of
+from topologies.longterm.states import measure
+from topologies.longterm.study import lifetime
+from topologies.spec.model import FaultSettings
+from topologies.spec.reader import load_spec
+from underlay.errors import InputError
+
+SPEC = """
+duration_s = 85
+deadline_s = 20
+network = { shape = "grid", birdhouses = 4, relays = 1 }
+sensor = [{ kind = "temperature", period_s = 60 }]
+device = [{ devices = "birdhouses", battery_j = 1e9 }]
+
+[lifetime]
+years = 0.01
+histories = 5
+states = 10
+repair_days = 0.5
+mtbf_h = { esp32-cam = 60, raspberry-pi = 60, laptop = 80 }
+"""
+
+
+@pytest.fixture
+def path(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "spec.toml").write_text(SPEC)
+    return tmp_path / "spec.toml"
+
+
+def outlook(path, architecture="star", **settings):
+    (found,) = lifetime(
+        path, architectures=[architecture], settings=settings, workers=1, report=False
+    ).outlooks
+    return found
+
+
+@pytest.mark.parametrize("architecture", ["star", "caching"])
+def test_the_model_agrees_with_one_long_event_run_of_the_same_outages(path, architecture):
+    """The event run plays the histories in a row, an hour in 30 s, which only adds to the transients."""
+    spec, hours, hour_s = load_spec(path), 88, 30
+    parts = list(parts_of(build_experiment(spec, architecture), {}))
+    faults = [
+        FaultSettings(
+            at_s=spec.warmup_s + (history * hours + start_h) * hour_s,
+            kind="crash",
+            device=part.device,
+            for_s=(end_h - start_h) * hour_s,
+        )
+        for history in range(5)
+        for part, start_h, end_h in draw_outages(parts, hours, spec.lifetime.beta, spec.seed, history)
+    ]
+    counted_s = 5 * hours * hour_s
+    long = replace(spec, fault=tuple(faults), duration_s=spec.warmup_s + counted_s + spec.deadline_s)
+    delivered = measure(build_experiment(long, architecture)).on_time.total() / (4 * counted_s / 60)
+    assert delivered < 0.85
+    assert outlook(path, architecture).delivery_ratio.mean == pytest.approx(delivered, abs=0.025)
+
+
+def test_batteries_drain_at_the_power_that_the_short_run_measured(path):
+    """Wi-Fi listens at 330 mW and the board takes 16 mW, so this battery lasts half of the 88 hours."""
+    path.write_text(SPEC.replace("1e9", str(0.346 * 44 * 3600)).replace("mtbf_h", "january_c = 40 #"))
+    found = outlook(path, **{"lifetime.repair_days": "never", "lifetime.mtbf_h": {"esp32-cam": 1e9}})
+    assert found.down_ratio["battery"] == pytest.approx(0.5, abs=0.04)
+    assert found.delivery_ratio.mean == pytest.approx(0.5, abs=0.04)
+
+
+def test_a_card_wears_out_by_the_bytes_that_the_short_run_wrote(path):
+    experiment = build_experiment(load_spec(path), "gossip")
+    written = measure(experiment).written_bytes_per_s
+    assert written["sink"] > 0
+    (card,) = (part for part in parts_of(experiment, {"cam1": 1e6}) if part[:2] == ("cam1", "disk"))
+    life_h = 32e9 * 3555 / 32 / 1e6 / 3600
+    assert card.ageing.survival(life_h) == pytest.approx(0.49, abs=0.01)
+
+
+def test_the_folder_has_the_figures_and_a_report_that_names_both_levels(path):
+    study = lifetime(path, architectures=["star"], workers=1, command="birdhouse lifetime '<b>.toml'")
+    (stored,) = json.loads((study.folder / "lifetime.json").read_bytes())["outlooks"]
+    assert stored["delivery_ratio"]["mean"] == outlook(study.folder / "spec.toml").delivery_ratio.mean
+    page = (study.folder / "report.html").read_text(encoding="utf-8")
+    assert all(text in page for text in ("Short event runs", "A renewal model", "&lt;b&gt;.toml"))
+
+
+@pytest.mark.parametrize(
+    ("settings", "message"),
+    [
+        ({"lifetime.mtbf_h": {"esp32cam": 100}}, "did you mean 'esp32-cam'"),
+        ({"lifetime.years": 10}, "more than 1000 times"),
+        ({"lifetime.histories": 200, "network.birdhouses": 200}, "at most 25,000"),
+        ({"duration_s": 60}, "use at least 85"),
+    ],
+)
+def test_a_spec_that_does_not_suit_the_model_is_refused_before_anything_is_written(path, settings, message):
+    with pytest.raises(InputError, match=message):
+        outlook(path, **settings)
+    assert list(path.parent.iterdir()) == [path]

@@ -1,0 +1,83 @@
+"""Lithium-ion batteries hour by hour, for all devices and histories at once.
+
+The figures are typical of 18650 data sheets. A battery ages even while its device is broken.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+
+from topologies.longterm.weather import Floats, Weather
+from topologies.spec.lifetime import LifetimeSettings
+
+USABLE_BY_CELSIUS = {-30.0: 0.1, -10.0: 0.5, 0.0: 0.8, 20.0: 1.0}
+"""The cold locks a part of the capacity until it gets warmer. The figure at -30 °C is an assumption."""
+SELF_DISCHARGE_PER_DAY = 0.025 / 30
+FADE_PER_CYCLE = 0.2 / 500
+WORN_RATIO = 0.6
+"""Below this share of its original capacity, a battery is due for replacement."""
+RESTART_RATIO = 0.05
+"""The usable charge at which a device starts again."""
+
+
+class BatteryHistories(NamedTuple):
+    flat: NDArray[np.bool_]
+    """Shape (histories, sampled hours, devices)."""
+    frozen: NDArray[np.bool_]
+    """The flat batteries that have refused sunlight in frost since they last charged."""
+    replaced: int
+    """In all histories together."""
+
+
+def run_batteries(
+    settings: LifetimeSettings,
+    capacity_j: Floats,
+    load_w: Floats,
+    weathers: Sequence[Weather],
+    sampled: range,
+    rng: np.random.Generator,
+) -> BatteryHistories:
+    """Start with full batteries, and record which are flat at the start of the `sampled` hours.
+
+    `capacity_j` and `load_w` have one entry per device, and `weathers` one per history. A battery that is
+    worn, or has been flat for a whole day, is replaced after `repair_days` on average.
+    """
+    shape = (len(weathers), len(capacity_j))
+    sun, celsius = (
+        np.stack([each.ravel() for each in part], 1)[..., None] for part in zip(*weathers, strict=True)
+    )
+    locked = 1 - np.interp(celsius, list(USABLE_BY_CELSIUS), list(USABLE_BY_CELSIUS.values()))
+    light, frost = sun > 0, celsius < 0
+    sun = np.where(frost, 0, sun)  # charging below 0 °C would destroy the cell
+    visit_chance = 0.0 if settings.repair_days == "never" else 1 / (settings.repair_days + 1)
+
+    # Energy is in units of each battery's original capacity.
+    panel = settings.panel_w * 3600 / capacity_j * (1 - settings.shade_ratio * rng.random(shape))
+    load = load_w * 3600 / capacity_j
+    health, charge, drawn = np.ones(shape), np.ones(shape), np.zeros(shape)
+    on, on_today = np.ones(shape, bool), np.zeros(shape, bool)
+    refused = np.zeros((len(weathers), 1), bool)
+    flat, frozen = (np.zeros((shape[0], len(sampled), shape[1]), bool) for _ in range(2))
+    replaced = 0
+    for hour in range(sampled.stop):
+        on = charge > health * (locked[hour] + RESTART_RATIO * ~on)
+        on_today |= on
+        refused = np.where(light[hour], frost[hour], refused)
+        if hour in sampled:
+            flat[:, sampled.index(hour)] = ~on
+            frozen[:, sampled.index(hour)] = ~on & refused & (panel > 0)
+        gain = panel * sun[hour] - load * on
+        drawn -= np.minimum(gain, 0)
+        charge = np.minimum(charge + gain, health)
+        if hour % 24 == 23:
+            charge *= 1 - SELF_DISCHARGE_PER_DAY
+            health = np.maximum(1 - FADE_PER_CYCLE * drawn, 0)
+            new = (~on_today | (health < WORN_RATIO)) & (rng.random(shape) < visit_chance)
+            health[new], charge[new], drawn[new] = 1, 1, 0
+            replaced += int(new.sum())
+            on_today[:] = False
+    return BatteryHistories(flat, frozen, replaced)

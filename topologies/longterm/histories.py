@@ -1,0 +1,74 @@
+"""Combines broken parts and flat batteries into network states, at evenly spaced hours of each history."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from itertools import compress, count
+from math import ceil, gcd
+
+import numpy as np
+
+from topologies.build.experiment import Experiment
+from topologies.longterm.batteries import run_batteries
+from topologies.longterm.renewal import Part, draw_outages
+from topologies.longterm.weather import Floats, draw_weather
+
+HOURS_PER_YEAR = 365 * 24
+SAMPLES_MAX = 4000
+CAUSES = ("board", "disk", "battery", "frost")
+
+
+class Histories:
+    """Who is down when.
+
+    Attributes:
+        hours: the sampled hours. Their step shares no factor with 24, so they cover all times of day.
+        states: the index of the network state, with shape (histories, hours).
+        down_ratio: the birdhouses' mean share of time down, by the first of `CAUSES` that applies.
+        replaced: parts and batteries that were replaced in all histories together, by kind.
+    """
+
+    def __init__(self, experiment: Experiment, parts: Sequence[Part], radio_w: Mapping[str, float]) -> None:
+        seed, settings = experiment.spec.seed, experiment.spec.lifetime
+        end_h = round(settings.years * HOURS_PER_YEAR)
+        self.hours = range(0, end_h, next(n for n in count(ceil(end_h / SAMPLES_MAX)) if gcd(n, 24) == 1))
+        self._column = {name: n for n, name in enumerate(experiment.topology.roles)}
+        self.replaced = Counter(board=0, disk=0, battery=0)
+
+        causes = np.full((settings.histories, len(self.hours), len(self._column)), len(CAUSES), np.uint8)
+        if powered := [device for device in experiment.topology.network.devices if device.battery_j]:
+            rng = np.random.default_rng(seed)
+            batteries = run_batteries(
+                settings,
+                np.array([device.battery_j for device in powered], float),
+                np.array([settings.board_mw / 1000 + radio_w.get(device.name, 0.0) for device in powered]),
+                [draw_weather(settings, ceil(end_h / 24), rng) for _ in range(settings.histories)],
+                self.hours,
+                rng,
+            )
+            for n, device in enumerate(powered):
+                its = causes[..., self._column[device.name]]
+                its[batteries.flat[..., n]] = CAUSES.index("battery")
+                its[batteries.frozen[..., n]] = CAUSES.index("frost")
+            self.replaced["battery"] = batteries.replaced
+        for history in range(settings.histories):
+            for part, start_h, repaired_h in draw_outages(parts, end_h, settings.beta, seed, history):
+                during = slice(ceil(start_h / self.hours.step), ceil(repaired_h / self.hours.step))
+                its = causes[history, during, self._column[part.device]]
+                np.minimum(its, CAUSES.index(part.kind), out=its)
+                self.replaced[part.kind] += repaired_h < end_h
+
+        birdhouses = causes[..., [self._column[name] for name in experiment.topology.birdhouses]]
+        self.down_ratio = {cause: float(np.mean(birdhouses == n)) for n, cause in enumerate(CAUSES)}
+        packed = np.packbits(causes < len(CAUSES), axis=2)
+        self._down, states = np.unique(packed.reshape(-1, packed.shape[2]), axis=0, return_inverse=True)
+        self.states = states.reshape(causes.shape[:2])
+
+    @property
+    def shares(self) -> Floats:
+        """Each state's share of the time."""
+        return np.bincount(self.states.ravel()) / self.states.size
+
+    def down(self, state: int) -> tuple[str, ...]:
+        return tuple(compress(self._column, np.unpackbits(self._down[state]).tolist()))

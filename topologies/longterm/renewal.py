@@ -1,0 +1,106 @@
+"""Boards and disks as alternating renewal processes: a part fails, waits for repair, and is new again."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterator, Mapping, Sequence
+from math import inf
+from random import Random
+from typing import Literal, NamedTuple
+
+from topologies.build.experiment import Experiment
+from topologies.spec.profiles import device_profile, disk_profile
+from underlay.lifetimes import WEAR_OUT_SHAPE, Lifetime, Weibull, bathtub
+from underlay.network import seeded
+from underlay.node import device_of
+
+
+class Part(NamedTuple):
+    """Something without which a device is down. Times are in hours."""
+
+    device: str
+    kind: Literal["board", "disk"]
+    batch: str
+    """Parts of one batch have common-cause failures."""
+    mtbf_h: float
+    """Between chance failures."""
+    ageing: Lifetime
+    """Its other causes of failure."""
+    mttr_h: float
+
+
+class Outage(NamedTuple):
+    part: Part
+    start_h: float
+    end_h: float
+
+
+def parts_of(experiment: Experiment, written_bytes_per_s: Mapping[str, float]) -> Iterator[Part]:
+    """The board of every device, and the disks that are written to."""
+    settings = experiment.spec.lifetime
+    repair_h = inf if settings.repair_days == "never" else 24 * settings.repair_days
+    for device in experiment.topology.network.devices:
+        role, board = experiment.topology.roles[device.name], device_profile(device.profile)
+        field_h = repair_h if role in ("birdhouse", "relay") else None
+        ageing = bathtub(
+            None, infant_ratio=board.infant_ratio, infancy=board.infancy_h, wear_out=board.wear_out_h
+        )
+        mtbf_h = settings.mtbf_h.get(device.profile, board.mtbf_h)
+        yield Part(device.name, "board", f"{role} {device.profile}", mtbf_h, ageing, field_h or board.mttr_h)
+
+        written_per_h = 3600 * written_bytes_per_s.get(device.name, 0.0)
+        if not written_per_h and role not in ("sink", "storage"):
+            continue
+        medium = device.drive.medium if device.drive else board.disk
+        disk = disk_profile(medium)
+        causes = [Weibull(disk.sector_mtbf_h)] if disk.sector_mtbf_h else []  # a damaged store is discarded
+        if written_per_h and (endurance_bytes := (device.drive or disk).endurance_bytes):
+            causes.append(Weibull.with_mean(endurance_bytes / written_per_h, WEAR_OUT_SHAPE))
+        mtbf_h = settings.mtbf_h.get(medium, disk.mtbf_h)
+        yield Part(
+            device.name, "disk", f"{role} {medium}", mtbf_h, Lifetime(tuple(causes)), field_h or disk.mttr_h
+        )
+
+
+def draw_outages(
+    parts: Sequence[Part], hours: float, beta: float, seed: int, history: int
+) -> Iterator[Outage]:
+    """One history. Each part has its own random stream, so all architectures lose the same boards."""
+    shocks_h: dict[str, list[float]] = {}
+    for part in parts:
+        chance = Lifetime((Weibull(part.mtbf_h),))
+        if part.batch not in shocks_h:
+            rng = seeded(seed, "common-cause", history, part.batch)
+            shocks_h[part.batch] = [*_arrivals(chance.thinned(beta), hours, rng), inf]
+        common = shocks_h[part.batch]
+        own = Lifetime((*chance.thinned(1 - beta).causes, *part.ageing.causes))
+        rng = seeded(seed, "renewal", history, part.device, part.kind)
+        new_h = 0.0
+        while (start_h := min(new_h + own.sample(rng), common[bisect_right(common, new_h)])) < hours:
+            new_h = min(hours, start_h + part.mttr_h * rng.expovariate(1.0))
+            yield Outage(part, start_h, new_h)
+
+
+def replica_sets(experiment: Experiment) -> list[tuple[str, ...]]:
+    """The sets of hosts that hold all copies of some stored data."""
+    if experiment.tier is None:
+        return [(experiment.topology.sink,)]
+    copies = 2 if experiment.tier.kind == "primary-backup" else None
+    return [tuple(map(device_of, replicas[:copies])) for replicas in experiment.tier.groups.values()]
+
+
+def loses_data(outages: Sequence[Outage], hosts: Sequence[str]) -> bool:
+    """Whether the disks of all `hosts` are ever broken at the same time."""
+    broken = [each for each in outages if each.part.kind == "disk" and each.part.device in hosts]
+    ends_h = dict.fromkeys(hosts, 0.0)
+    for outage in sorted(broken, key=lambda each: each.start_h):
+        ends_h[outage.part.device] = outage.end_h
+        if min(ends_h.values()) > outage.start_h:
+            return True
+    return False
+
+
+def _arrivals(gap: Lifetime, hours: float, rng: Random) -> Iterator[float]:
+    at_h = 0.0
+    while (at_h := at_h + gap.sample(rng)) < hours:
+        yield at_h

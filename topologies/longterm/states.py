@@ -1,0 +1,90 @@
+"""Measures one network state in a short simulated run.
+
+The run is the spec without its faults and jobs. The state's devices crash after the warm-up. Routes and
+protocols then get time to settle, and the spec's counted period follows.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from topologies.build.experiment import Experiment, build_experiment
+from topologies.build.plan import build_plan
+from topologies.manifest import FabricChoice, Verdict
+from topologies.metrics.delivery import Pairs
+from topologies.metrics.trace_data import TraceData
+from topologies.running.runner import manifest_of
+from topologies.spec.model import FaultSettings, Spec
+from underlay.energy import RadioTime, energy
+from underlay.simulation import Simulation
+from underlay.trace import read_trace
+
+
+class Measurement(NamedTuple):
+    """Figures of the counted period, by device."""
+
+    made: Counter[str]
+    on_time: Counter[str]
+    """Observations that reached a sink by their deadline."""
+    radio_w: dict[str, float]
+    written_bytes_per_s: dict[str, float]
+
+
+def state_spec(spec: Spec, down: tuple[str, ...]) -> Spec:
+    routes_s = 0.0 if spec.route_convergence_s == "never" else spec.route_convergence_s
+    settle_s = routes_s + spec.lifetime.settle_s
+    return replace(
+        spec,
+        warmup_s=spec.warmup_s + settle_s,
+        duration_s=spec.duration_s + settle_s,
+        fault=tuple(FaultSettings(at_s=spec.warmup_s, kind="crash", device=device) for device in down),
+        random_fault=(),
+        cascade=(),
+        job=(),
+    )
+
+
+def measure_state(
+    spec: Spec, architecture: str, folder: Path, state: tuple[int, tuple[str, ...]]
+) -> Measurement:
+    """`state` is a seed and who is down. `folder` is where the spec's file names start from."""
+    seed, down = state
+    return measure(build_experiment(state_spec(spec, down), architecture, folder), seed)
+
+
+def measure(experiment: Experiment, seed: int = 0) -> Measurement:
+    """`seed` decides packet loss and the protocols' choices, but not the layout."""
+    start_s, stop_s = experiment.spec.counted_s
+    transmit, receive, written = (defaultdict[str, float](float) for _ in range(3))
+    with TemporaryDirectory(prefix="birdhouse-") as name:
+        folder = Path(name)
+        Simulation().run(replace(build_plan(experiment), seed=seed), folder)
+        chosen = FabricChoice("simulation", "simulation", "simulation", "")
+        manifest_of(experiment, chosen, Verdict("valid", "")).write(folder)
+        pairs = Pairs.of(TraceData.of(folder), [experiment.topology.sink])
+        # The summary's totals include set-up and cool-down, which years of operation do not have.
+        for record in read_trace(folder / "trace.jsonl"):
+            if not start_s < record["t"] <= stop_s:
+                continue
+            if record["event"] == "link-usage":
+                transmit[record["source"]] += record["airtime_s"]
+                receive[record["target"]] += record["received_s"]
+            elif record["event"] == "device-usage":
+                written[record["device"]] += record.get("written_bytes", 0)
+    counted_s = stop_s - start_s
+    times = {name: RadioTime(counted_s, transmit[name], receive[name]) for name in experiment.topology.roles}
+    return Measurement(
+        Counter(made.source for made in pairs.made),
+        Counter(made.source for made in pairs.where(pairs.on_time[:, 0]).made),
+        {
+            device.name: energy(device.radio, times[device.name]).total_j / counted_s
+            for device in experiment.topology.network.devices
+            if device.radio
+        },
+        {device: size / counted_s for device, size in written.items()},
+    )

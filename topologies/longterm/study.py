@@ -1,0 +1,104 @@
+"""The entry point of the lifetime model: checks the spec, runs each architecture and writes the folder."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from topologies.build.experiment import Experiment, build_experiment
+from topologies.longterm.histories import HOURS_PER_YEAR
+from topologies.longterm.outlook import outlook_of
+from topologies.longterm.results import LifetimeStudy
+from topologies.running.folders import atomic_folder, new_folder
+from topologies.running.parallel import local_workers
+from topologies.running.runner import OnMessage, quiet
+from topologies.spec.profiles import device_profiles, disk_profiles, unknown
+from topologies.spec.reader import errors_in_file, load_spec, to_toml
+from underlay.errors import InputError
+
+DEVICE_HISTORIES_MAX = 25_000
+HISTORY_YEARS_MAX = 1000
+FAILURES_PER_PART_MAX = 1000
+
+
+def lifetime(
+    spec: Path | str,
+    *,
+    architectures: Sequence[str] = (),
+    seed: int | None = None,
+    settings: Mapping[str, Any] | None = None,
+    workers: int | None = None,
+    out: Path | str | None = None,
+    command: str = "",
+    say: OnMessage = quiet,
+    report: bool = True,
+) -> LifetimeStudy:
+    """Estimate delivery, repairs and data loss over the years in the spec's `[lifetime]` table.
+
+    `workers` defaults to one per core. Other arguments and errors are as in `run`.
+    """
+    path = Path(spec)
+    loaded = load_spec(path, [*(settings or {}).items(), *([] if seed is None else [("seed", seed)])])
+    with errors_in_file(path):
+        names = dict.fromkeys(architectures or loaded.architectures)
+        experiments = [build_experiment(loaded, name, path.parent) for name in names]
+        _check(experiments[0])
+    if loaded.fault or loaded.random_fault:
+        say("the spec's faults are left out; devices fail by their profiles and [lifetime]")
+    folder = new_folder(loaded.name, None if out is None else Path(out))
+    with atomic_folder(folder) as partial, local_workers(workers) as pool:
+        outlooks = []
+        for number, experiment in enumerate(experiments, 1):
+            say(f"{experiment.name} ({number} of {len(experiments)})")
+            with errors_in_file(path):
+                outlooks.append(outlook_of(experiment, path.parent, pool))
+        study = LifetimeStudy(
+            name=loaded.name,
+            folder=folder,
+            seed=loaded.seed,
+            birdhouses=len(experiments[0].topology.birdhouses),
+            settings=loaded.lifetime,
+            outlooks=tuple(outlooks),
+            command=command,
+        )
+        (partial / "spec.toml").write_text(to_toml(loaded), encoding="utf-8")
+        (partial / "lifetime.json").write_bytes(study.json())
+        if report:
+            from topologies.longterm.report import render  # imports matplotlib
+
+            (partial / "report.html").write_text(render(study), encoding="utf-8")
+    return study
+
+
+def _check(experiment: Experiment) -> None:
+    spec, settings, devices = experiment.spec, experiment.spec.lifetime, len(experiment.topology.roles)
+    profiles = [*device_profiles(), *disk_profiles()]
+    mtbf_h_min = settings.years * HOURS_PER_YEAR / FAILURES_PER_PART_MAX
+    for name, mtbf_h in settings.mtbf_h.items():
+        if name not in profiles:
+            raise unknown("device or disk profile", name, profiles, "lifetime.mtbf_h")
+        if mtbf_h < mtbf_h_min:
+            raise InputError(
+                f"a part would fail more than {FAILURES_PER_PART_MAX} times",
+                key=f"lifetime.mtbf_h.{name}",
+                hint=f"use at least {mtbf_h_min:g} hours, or fewer years",
+            )
+    for size, unit, limit in (
+        (devices, "devices", DEVICE_HISTORIES_MAX),
+        (settings.years, "years", HISTORY_YEARS_MAX),
+    ):
+        if size * settings.histories > limit:
+            raise InputError(
+                f"{settings.histories} histories of {size:g} {unit} are too many",
+                key="lifetime.histories",
+                hint=f"histories × {unit} can be at most {limit:,}",
+            )
+    start_s, stop_s = spec.counted_s
+    period_s = max(sensor.period_s for sensor in spec.sensor)
+    if stop_s - start_s < period_s:
+        raise InputError(
+            f"a run counts {stop_s - start_s:g} s, less than a sensor's period of {period_s:g} s",
+            key="duration_s",
+            hint=f"use at least {start_s + period_s + spec.effective_cooldown_s:g}",
+        )
