@@ -16,6 +16,7 @@ from underlay.store import prefix_end
 
 NEVER_MS = 1 << 63
 
+_NO_REVISION = 1 << 63
 _PAGE_SLOTS = 256
 _PAGE_BYTES = 2048
 _ADDED_MAX = 10_000
@@ -97,6 +98,8 @@ class CompactionQueue:
         self._tail = self._read(self._last)
         self._tail_bytes = sum(len(key) for _, key, _ in self._tail)
         self._saved = len(self._tail)
+        self.due = 0
+        """No item is obsolete before this revision."""
         self._head = self._tail if self._first == self._last else self._read(self._first)
 
     @property
@@ -109,22 +112,30 @@ class CompactionQueue:
             self.save()
             self._last += 1
             self._tail, self._tail_bytes, self._saved = [], 0, 0
+            self._drop_used_page()
         self._tail.append(item)
+        if item[0] < self.due:
+            self.due = item[0]
         self._tail_bytes += len(item[1])
 
     def pop(self, revision: int) -> Obsolete | None:
         """Remove and return the first item if it is obsolete at that revision."""
         if self._taken == len(self._head):
-            if self._first == self._last:
-                return None
-            self._records.delete(QUEUE + self._first.to_bytes(8))
-            self._first, self._taken = self._first + 1, 0
-            self._head = self._tail if self._first == self._last else self._read(self._first)
+            self.due = _NO_REVISION
+            return None
         item = self._head[self._taken]
+        self.due = item[0]
         if item[0] > revision:
             return None
         self._taken += 1
+        self._drop_used_page()
         return item
+
+    def _drop_used_page(self) -> None:
+        if self._taken == len(self._head) and self._first < self._last:
+            self._records.delete(QUEUE + self._first.to_bytes(8))
+            self._first, self._taken = self._first + 1, 0
+            self._head = self._tail if self._first == self._last else self._read(self._first)
 
     def save(self) -> None:
         if self._saved < len(self._tail):

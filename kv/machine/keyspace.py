@@ -8,14 +8,25 @@ does depends only on the records, so it is the same after a restart.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from heapq import merge
 
 from kv.machine import records as layout
+from kv.machine.history import OlderVersions
 from kv.machine.indexes import NEVER_MS, CompactionQueue, Deadlines, References, SlotTable
-from kv.machine.records import Header, Session, decode_session, decode_version, encode, newest_key, older_key
+from kv.machine.records import (
+    Header,
+    Session,
+    decode_session,
+    decode_version,
+    encode,
+    newest_key,
+    older_key,
+    tombstone_key,
+)
 from kv.machine.slot import Reference, Slot, Value, Version
 from kv.operations import Operation, Outcome
 from kv.slots import SLOTS
-from kv.state.records import Records
+from kv.state.records import Record, Records
 
 HISTORY = 1_000
 """Number of past revisions that stay readable. It bounds the disk space used by old versions."""
@@ -66,13 +77,15 @@ class Keyspace:
     def _open_key_indexes(self, queue: tuple[int, int, int]) -> None:
         self.counts = SlotTable(self.records, layout.COUNTS)
         """Number of keys without tombstones."""
-        self._deletions = SlotTable(self.records, layout.DELETIONS)
+        self.deletions = SlotTable(self.records, layout.DELETIONS)
+        """Revision of the last deletion; 0 if the slot never had a tombstone."""
         self._deadlines = Deadlines(self.records, layout.DEADLINE)
+        self.older = OlderVersions(self.records, self.history)
         self.obsolete = CompactionQueue(self.records, queue)
 
     def save(self) -> None:
         """Put the counters and the changed pages into the records."""
-        for index in (self.used, self.counts, self._deletions, self.obsolete):
+        for index in (self.used, self.counts, self.deletions, self.older, self.obsolete):
             index.save()
         header = Header(
             self.revision, self.now_ms, self.flushed, self.arrived, self.obsolete.position, self.upgrade_from
@@ -94,18 +107,35 @@ class Keyspace:
         """No key expires before this log time."""
         return None if self._deadlines.due_ms == NEVER_MS else self._deadlines.due_ms / 1000
 
-    def newest(self, slot: int, key: bytes) -> Version | None:
-        """The key's newest version. A deleted key has a tombstone until it is compacted."""
+    def present(self, slot: int, key: bytes) -> Version | None:
+        """The key's newest version, unless it is deleted."""
         data = self.records.get(newest_key(slot, key))
         return None if data is None else decode_version(data)
 
+    def newest(self, slot: int, key: bytes) -> Version | None:
+        """The key's newest version. A deleted key has a tombstone until it is compacted."""
+        record = newest_key(slot, key)
+        data = self.records.get(record) or self.records.get(tombstone_key(record))
+        return None if data is None else decode_version(data)
+
     def walk(
-        self, first: int, start: bytes, last: int, end: bytes = b""
+        self, first: int, start: bytes, last: int, end: bytes = b"", revision: int | None = None
     ) -> Iterator[tuple[int, bytes, Version]]:
-        """Slot, key and newest version, from `start` in slot `first` to before `end`, if any, in `last`."""
+        """Slot, key and newest version, from `start` in slot `first` to before `end`, if any, in `last`.
+
+        Deleted keys are included only if some of them may have existed at `revision`.
+        """
         stop = newest_key(last, end) if end else newest_key(last + 1, b"")
-        for record, data in self.records.scan(newest_key(first, start), stop):
+        deleted = revision is not None and max(self.deletions.values[first : last + 1], default=0) > revision
+        scan = self.scan_with_tombstones if deleted else self.records.scan
+        for record, data in scan(newest_key(first, start), stop):
             yield record[1] << 8 | record[2], record[4:], decode_version(data)
+
+    def scan_with_tombstones(self, start: bytes, end: bytes) -> Iterator[Record]:
+        """A range of newest versions, with the tombstones under the keys that they replace."""
+        tombstones = self.records.scan(tombstone_key(start), tombstone_key(end))
+        renamed = ((layout.NEWEST + key[1:], data) for key, data in tombstones)
+        return iter(merge(self.records.scan(start, end), renamed))
 
     def as_of(self, slot: int, key: bytes, newest: Version, revision: int) -> Version | None:
         """The key's version at a readable revision."""
@@ -116,7 +146,7 @@ class Keyspace:
             wanted = next(self._older(slot, key, revision + 1, newest.revision), newest).previous
         if wanted is None:
             return max(self._older(slot, key, 0, revision + 1), key=lambda v: v.revision, default=None)
-        data = self.records.get(older_key(slot, key, wanted)) if wanted else None
+        data = self.older.get(older_key(slot, key, wanted)) if wanted else None
         return None if data is None else decode_version(data)
 
     def changed_since(self, slot: Slot, key: bytes, revision: int) -> bool:
@@ -126,7 +156,7 @@ class Keyspace:
             return version.revision > revision or 0 < version.expires_ms <= self.now_ms
         if revision < max(self.flushed, self.arrived):
             return True
-        return revision < min(self.oldest, self._deletions.values[slot.number])
+        return revision < min(self.oldest, self.deletions.values[slot.number])
 
     def begin(self, time_s: float) -> None:
         """Start an operation: advance the log time and expire keys and sessions."""
@@ -145,33 +175,46 @@ class Keyspace:
         if not self._changing:
             self._changing = True
             self.revision += 1
-            self._compact(_COMPACTED_PER_REVISION)
+            if self.obsolete.due <= self.revision - self.history:
+                self._compact(_COMPACTED_PER_REVISION)
         records, number, revision = self.records, slot.number, self.revision
         record = newest_key(number, key)
         data = records.get(record)
+        if data is None and self.deletions.values[number] and (data := records.get(tombstone_key(record))):
+            records.delete(tombstone_key(record))
         old = None if data is None else decode_version(data)
         previous: int | None = 0
         if old is not None and data is not None:
             if old.revision < revision:
                 previous = old.revision
                 older = older_key(number, key, previous)
-                records.put(older, data)
-                self.obsolete.push((revision, older, type(old.value) is Reference))
+                refers = type(old.value) is Reference
+                if refers or not self.older.pack(older, data, revision):
+                    records.put(older, data)
+                    self.obsolete.push((revision, older, refers))
+                    self._compact(1)
             else:  # this operation has written the key before
                 previous = old.previous
                 if type(old.value) is Reference:
                     self.references.count(old.value, -1)
         new = Version(revision, expires_ms, value, previous)
-        records.put(record, encode(new))
         self.index(number, key, old, new)
         if value is None:
-            self.obsolete.push((revision, record, True))
-            self._deletions.set(number, revision)
+            self.put_tombstone(number, record, new)
             self._compact(1)
-        elif type(value) is Reference:
-            self.references.count(value, 1)
-        if old is not None:
-            self._compact(1)
+        else:
+            records.put(record, encode(new))
+            if type(value) is Reference:
+                self.references.count(value, 1)
+
+    def put_tombstone(self, slot: int, newest: bytes, tombstone: Version) -> None:
+        """Replace the record of a newest version."""
+        record = tombstone_key(newest)
+        self.records.delete(newest)
+        self.records.put(record, encode(tombstone))
+        self.obsolete.push((self.revision, record, True))
+        if tombstone.revision > self.deletions.values[slot]:
+            self.deletions.set(slot, tombstone.revision)
 
     def remove(self, slot: Slot, key: bytes) -> bool:
         """Delete a key and return whether it existed."""
@@ -183,7 +226,7 @@ class Keyspace:
     def flush(self) -> None:
         """Delete all keys with their history. Sessions stay, so that a retried write is not repeated."""
         self.revision = self.flushed = self.revision + 1
-        self.records.truncate(layout.QUEUE)
+        self.records.truncate(layout.RECENT)
         self._open_key_indexes((0, 0, 0))
 
     def index(self, slot: int, key: bytes, old: Version | None, new: Version | None) -> None:
@@ -243,7 +286,7 @@ class Keyspace:
 
     def _older(self, slot: int, key: bytes, first: int, end: int) -> Iterator[Version]:
         start = older_key(slot, key, first)
-        for record, data in self.records.scan(start, older_key(slot, key, end)):
+        for record, data in self.older.scan(start, older_key(slot, key, end)):
             if len(record) == len(start):  # otherwise it belongs to a longer key
                 yield decode_version(data)
 
@@ -258,7 +301,7 @@ class Keyspace:
 
     def _expire_key(self, name: bytes) -> int:
         number, key = int.from_bytes(name[:2]), name[2:]
-        version = self.newest(number, key)
+        version = self.present(number, key)
         assert version is not None, "every deadline has its key"
         self.put(Slot(number, self), key, None)
         return len(key) + (len(version.value) if type(version.value) is bytes else 0)
@@ -271,7 +314,7 @@ class Keyspace:
     def _compact(self, count: int) -> None:
         """Delete up to `count` versions that no readable revision needs."""
         horizon = self.revision - self.history
-        while count and (item := self.obsolete.pop(horizon)) is not None:
+        while count and self.obsolete.due <= horizon and (item := self.obsolete.pop(horizon)) is not None:
             count -= 1
             _, record, must_read = item
             if must_read:
@@ -279,8 +322,8 @@ class Keyspace:
                 if data is None:
                     continue
                 version = decode_version(data)
-                if record[:1] == layout.NEWEST and (version.value is not None or version.revision > horizon):
-                    continue  # the tombstone was overwritten
+                if record[:1] == layout.TOMBSTONE and version.revision > horizon:
+                    continue  # the key was deleted again
                 if type(version.value) is Reference:
                     self.references.count(version.value, -1)
             self.records.delete(record)

@@ -4,7 +4,7 @@ Records travel without the indexes, under these keys:
 
 | record | key |
 |---|---|
-| newest version | `s` slot `k` key |
+| newest version or tombstone | `s` slot `k` key |
 | older version | `s` slot `o` key revision |
 | session | `s` slot `s` session |
 
@@ -16,7 +16,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from kv.machine.keyspace import Keyspace
-from kv.machine.records import NEWEST, OLDER, SESSION, decode_session, decode_version, newest_key
+from kv.machine.records import (
+    NEWEST,
+    OLDER,
+    SESSION,
+    decode_session,
+    decode_version,
+    newest_key,
+    tombstone_key,
+)
 from kv.machine.slot import Reference
 from kv.state.records import Record
 from underlay.store import prefix_end
@@ -29,20 +37,30 @@ _RECORD_BYTES = 4096
 """A larger record counts as several towards a limit."""
 
 
-def slot_records(space: Keyspace, number: int, after: bytes = b"") -> Iterator[Record]:
-    """A slot's records above `after`, in key order. The iterator is valid until the next operation."""
+def slot_records(
+    space: Keyspace, number: int, after: bytes = b"", *, packed: bool = True
+) -> Iterator[Record]:
+    """A slot's records above `after`, in key order. The iterator is valid until the next operation.
+
+    Without `packed`, it omits the older versions that are deleted only with their page.
+    """
     if not space.used.values[number]:
         return
     slot = number.to_bytes(2)
-    for kind, stored in (
-        (_NEWEST, newest_key(number, b"")),
-        (_OLDER, OLDER + slot),
-        (_SESSION, SESSION + slot),
+    plain = space.records.scan
+    for kind, stored, scan in (
+        (
+            _NEWEST,
+            newest_key(number, b""),
+            space.scan_with_tombstones if space.deletions.values[number] else plain,
+        ),
+        (_OLDER, OLDER + slot, space.older.scan if packed else plain),
+        (_SESSION, SESSION + slot, plain),
     ):
         prefix = NEWEST + slot + kind
         if after[:4] <= prefix:
             start = stored + after[4:] + b"\0" if after[:4] == prefix else stored
-            for key, value in space.records.scan(start, prefix_end(stored)):
+            for key, value in scan(start, prefix_end(stored) or b""):
                 yield prefix + key[len(stored) :], value
 
 
@@ -61,16 +79,19 @@ def drop(space: Keyspace, number: int, records_max: int) -> int:
     if not space.used.values[number]:
         return 0
     dropping, after = space.dropped_through
-    records, count = _first(slot_records(space, number, after if dropping == number else b""), records_max)
+    remaining = slot_records(space, number, after if dropping == number else b"", packed=False)
+    records, count = _first(remaining, records_max)
     for key, value in records:
         kind, name = key[3:4], key[1:3] + key[4:]
         if kind == _SESSION:
             space.put_session(name, None)
             continue
         version = decode_version(value)
-        space.records.delete(key if kind == _NEWEST else OLDER + name)
         if kind == _NEWEST:
+            space.records.delete(tombstone_key(key) if version.value is None else key)
             space.index(number, key[4:], version, None)
+        else:
+            space.records.delete(OLDER + name)
         if type(version.value) is Reference:
             space.references.count(version.value, -1)
     if count < records_max:
@@ -101,7 +122,7 @@ def _adopt(space: Keyspace, key: bytes, value: bytes) -> None:
     if kind == _NEWEST:
         space.index(number, key[4:], None, version)
         if version.value is None:
-            space.obsolete.push((space.revision, key, True))
+            space.put_tombstone(number, key, version)
     elif space.records.get(OLDER + name) is None:
         space.records.put(OLDER + name, value)
         space.obsolete.push((space.revision, OLDER + name, type(version.value) is Reference))

@@ -189,7 +189,7 @@ def range_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     values: list[Value] = []
     size_bytes = 0
     work_max = space.records.work + PAGE_WORK
-    for _, key, newest in space.walk(slot.number, start, slot.number, end):
+    for _, key, newest in space.walk(slot.number, start, slot.number, end, revision):
         if keys and space.records.work > work_max:
             return Outcome([revision, keys, values, 1])
         version = space.as_of(slot.number, key, newest, revision)
@@ -256,7 +256,7 @@ def read(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     values: list[Value] = []
     size_bytes, reached, work_max = 0, after, space.records.work + PAGE_WORK
     start = after + b"\0" if after_slot >= first else b""
-    for number, key, newest in space.walk(max(first, after_slot), start, last):
+    for number, key, newest in space.walk(max(first, after_slot), start, last, revision=revision):
         if space.records.work > work_max:
             return Outcome([revision, keys, values, 1, reached])
         version = space.as_of(number, key, newest, revision) if pattern.matches(key) else None

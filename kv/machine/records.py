@@ -7,16 +7,18 @@
 | session deadline | `T` time slot session | empty |
 | slots in use | `U` page | flags of 256 slots |
 | header | `m` | `Header` |
+| small older versions | `p` page | last revision, and records that would be under `t` |
 | compaction queue | `q` page | old versions and tombstones, in the order of deletion |
 | references of versions | `r` digest | count |
 | newest version | `s` slot `k` key | `Version` |
 | older version | `t` slot key revision | `Version` |
+| tombstone, in place of a newest version | `u` slot `k` key | `Version` |
 | key counts | `v` page | numbers of 256 slots |
 | last deletions | `w` page | revisions of 256 slots |
 | key deadline | `x` time slot key | empty |
 
 Slots take 2 bytes; revisions, sessions and times 8, all big-endian. Values are MessagePack. The header starts
-with the layout number, and versions and sessions with their format number. A flush deletes all from `q` on.
+with the layout number, and versions and sessions with their format number. A flush deletes all from `p` on.
 """
 
 from __future__ import annotations
@@ -30,7 +32,8 @@ from kv.machine.slot import Reference, Version
 from kv.operations import Outcome
 
 SESSION_REFERENCES, SESSION, SESSION_DEADLINE, USED, HEADER = b"R", b"S", b"T", b"U", b"m"
-QUEUE, REFERENCES, NEWEST, OLDER, COUNTS, DELETIONS, DEADLINE = b"q", b"r", b"s", b"t", b"v", b"w", b"x"
+RECENT, QUEUE, REFERENCES, NEWEST, OLDER, TOMBSTONE = b"p", b"q", b"r", b"s", b"t", b"u"
+COUNTS, DELETIONS, DEADLINE = b"v", b"w", b"x"
 
 _LAYOUT = b"\x02"
 _FORMAT = b"\x01"
@@ -86,6 +89,11 @@ _decode_session = msgspec.msgpack.Decoder(Session).decode
 
 def newest_key(slot: int, key: bytes) -> bytes:
     return b"s%bk%b" % (slot.to_bytes(2), key)
+
+
+def tombstone_key(newest: bytes) -> bytes:
+    """Tombstones lie apart from the keys, so that a scan does not step over them."""
+    return TOMBSTONE + newest[1:]
 
 
 def older_key(slot: int, key: bytes, revision: int) -> bytes:

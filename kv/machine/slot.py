@@ -55,8 +55,8 @@ class Versions(Protocol):
 
     now_ms: int
 
-    def newest(self, slot: int, key: bytes) -> Version | None:
-        """The key's newest version, which may be a tombstone."""
+    def present(self, slot: int, key: bytes) -> Version | None:
+        """The key's newest version, unless it is deleted."""
 
 
 class Slot:
@@ -70,5 +70,5 @@ class Slot:
 
     def get(self, key: bytes) -> Version | None:
         """The newest version, or None if the key is absent, deleted or expired."""
-        version = self._versions.newest(self.number, key)
+        version = self._versions.present(self.number, key)
         return version if version is not None and version.is_live(self._versions.now_ms) else None

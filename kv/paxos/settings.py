@@ -23,7 +23,7 @@ class Settings(msgspec.Struct, frozen=True):
     entry_bytes_max: int = 40 * 1024
     """Size limit of an entry. Larger entries have less overhead but delay other traffic on the link."""
     in_flight_max: int = 64
-    """Limit of proposed but unchosen entries. At one per millisecond, 64 fill a round trip of 64 ms."""
+    """Limit of proposed but unexecuted entries. At one per millisecond, 64 fill a round trip of 64 ms."""
     window_max: int = 256
     """Limit of unacknowledged entries per follower."""
     window_bytes_max: int = 1024 * 1024

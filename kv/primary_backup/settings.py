@@ -23,7 +23,7 @@ class Settings(msgspec.Struct, frozen=True):
     entry_bytes_max: int = 40 * 1024
     """Size limit of an entry. Larger entries have less overhead but delay other traffic on the link."""
     in_flight_max: int = 64
-    """Limit of proposed but unchosen entries."""
+    """Limit of proposed but unexecuted entries."""
     window_bytes_max: int = 1024 * 1024
     """Limit of the entries that the backup has not acknowledged."""
     message_bytes_max: int = 48 * 1024

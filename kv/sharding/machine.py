@@ -222,13 +222,13 @@ class ShardMachine:
             self._states[slot] = SlotState.ABSENT
         self.before, self.configuration = self.configuration, following
         self._sources, self._owners = self._owners, following.table()
-        mine = self.group
+        mine, leaving, owned, arriving = self.group, SlotState.LEAVING, SlotState.OWNED, SlotState.ARRIVING
         for slot in compress(range(SLOTS), map(ne, self._sources, self._owners)):
             if self._sources[slot] == mine:
-                self._states[slot] = SlotState.LEAVING
+                self._states[slot] = leaving
             elif self._owners[slot] == mine:
                 unassigned = self._sources[slot] == UNASSIGNED
-                self._states[slot] = SlotState.OWNED if unassigned else SlotState.ARRIVING
+                self._states[slot] = owned if unassigned else arriving
         self.records.put(_BEFORE, self.before.encode())
         self.records.put(_NOW, following.encode())
         self._slots_changed()

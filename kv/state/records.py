@@ -101,7 +101,8 @@ class Records:
     def truncate(self, start: bytes) -> None:
         """Delete all records from `start` on, without reading them."""
         lowest = min(start, self.changes.pop(TRUNCATE, None) or start)
-        self.changes = {TRUNCATE: lowest} | {key: value for key, value in self.changes.items() if key < start}
+        kept = {key: value for key, value in self.changes.items() if key < start}
+        self.changes = {TRUNCATE: lowest, **kept}
         self._order = []
 
     def take_changes(self) -> Batch:

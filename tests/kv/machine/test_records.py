@@ -228,4 +228,4 @@ def test_a_large_machine_is_taken_in_small_changes() -> None:
     checkpoint(machine)
     assert machine.execute(Operation((b"SET", b"{a}7", b"y"), session=8, sequence=2), 2.0) == OK
     changes = checkpoint(machine)
-    assert len(changes) == 5, "header, newest version, older version, compaction queue, session"
+    assert len(changes) == 4, "header, newest version, older version, session"

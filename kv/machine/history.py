@@ -1,0 +1,87 @@
+"""Older versions of keys.
+
+An older version as a record of its own triples the writes of an overwrite: it is put and soon deleted. Small
+ones are therefore packed into a few pages, which are also in memory and are deleted whole.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import deque
+from collections.abc import Iterator
+from heapq import merge
+from itertools import groupby
+from operator import itemgetter
+
+import msgspec
+
+from kv.machine.records import RECENT
+from kv.state.records import Record, Records
+from underlay.store import prefix_end
+
+PACKED_BYTES_MAX = 512
+"""Limit of a packed version with its key."""
+
+_PAGE_VERSIONS = 64
+_REVISIONS_PER_PAGE = 50
+"""Sets the number of pages. It leaves room to spare if each revision overwrites one key."""
+
+
+class _Page(msgspec.Struct, array_like=True):
+    number: int
+    revision: int
+    """The revision that replaced its last version."""
+    versions: dict[bytes, bytes]
+
+
+class OlderVersions:
+    """Reads older versions by record key, wherever they are. The last `history` revisions need them."""
+
+    def __init__(self, records: Records, history: int) -> None:
+        self._records = records
+        self._history = history
+        stored = records.scan(RECENT, prefix_end(RECENT))
+        self._pages = deque(msgspec.msgpack.decode(data, type=_Page) for _, data in stored)
+        self._unsaved = False
+        self._sorted: list[Record] | None = None
+
+    def pack(self, key: bytes, data: bytes, revision: int) -> bool:
+        """Keep a version that was replaced at this revision. False if it needs a record of its own."""
+        if len(key) + len(data) > PACKED_BYTES_MAX:
+            return False
+        pages = self._pages
+        if not pages or len(pages[-1].versions) == _PAGE_VERSIONS:
+            self.save()
+            while pages and pages[0].revision <= revision - self._history:
+                self._records.delete(_key(pages.popleft()))
+            if len(pages) >= self._history // _REVISIONS_PER_PAGE:
+                return False
+            pages.append(_Page(pages[-1].number + 1 if pages else 0, revision, {}))
+        page = pages[-1]
+        page.versions[key], page.revision = data, revision
+        self._unsaved, self._sorted = True, None
+        return True
+
+    def get(self, key: bytes) -> bytes | None:
+        for page in reversed(self._pages):
+            if key in page.versions:
+                return page.versions[key]
+        return self._records.get(key)
+
+    def scan(self, start: bytes, end: bytes) -> Iterator[Record]:
+        """A version of a slot that left and came back may be in both places, and is returned once."""
+        if self._sorted is None:
+            self._sorted = sorted(item for page in self._pages for item in page.versions.items())
+        packed = self._sorted[bisect_left(self._sorted, (start,)) : bisect_left(self._sorted, (end,))]
+        return (
+            next(same) for _, same in groupby(merge(packed, self._records.scan(start, end)), itemgetter(0))
+        )
+
+    def save(self) -> None:
+        if self._unsaved:
+            self._unsaved = False
+            self._records.put(_key(self._pages[-1]), msgspec.msgpack.encode(self._pages[-1]))
+
+
+def _key(page: _Page) -> bytes:
+    return RECENT + page.number.to_bytes(8)
