@@ -38,8 +38,6 @@ from kv.messages import Status
 from underlay.node import Address, Context
 
 PAGE_MAX = 1000
-TOO_LARGE = "answer too large: ask for less at a time"
-"""The storage tier's error when a page does not fit in one message."""
 LEADER_ROLES = ("leader", "primary")
 
 Respond = Callable[[Context, object, str], None]
@@ -152,9 +150,6 @@ class QueryHandler:
 
         def done(ctx: Context, reply: Reply) -> None:
             problem = problem_of(reply)
-            if problem.endswith(TOO_LARGE) and wanted.limit > 1:
-                self._time_range(ctx, msgspec.structs.replace(wanted, limit=wanted.limit // 2), respond)
-                return
             if problem or reply.outcome is None:
                 respond(ctx, None, problem)
                 return

@@ -9,6 +9,8 @@ COMMAND_BYTES_MAX = 2 * 1024 * 1024
 ARGUMENTS_MAX = 5000
 """Limit of their number: a transaction may hold 1000 times `SET key value EX seconds`."""
 
+INLINE_BYTES_MAX = 32 * 1024
+"""SET stores a larger value as an object, outside the log. Clients see no difference."""
 ENCODED_BYTES_MAX = COMMAND_BYTES_MAX + 128 * 1024
 """Room for the largest command or reply with the framing of its parts."""
 

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from kv.operations import Operation, Outcome
-from underlay.messages import Message
+from underlay.messages import FRAME_BYTES_MAX, Message
 
 
 class Submit(Message, frozen=True, array_like=True, tag=1):
@@ -21,6 +21,7 @@ class Submit(Message, frozen=True, array_like=True, tag=1):
 
     transport = "stream"
     carries_payload = True
+    bytes_max = FRAME_BYTES_MAX
     number: int
     operations: tuple[Operation, ...]
     stale: bool = False
@@ -34,6 +35,7 @@ class Answered(Message, frozen=True, array_like=True, tag=2):
 
     transport = "stream"
     carries_payload = True
+    bytes_max = FRAME_BYTES_MAX
     number: int
     outcomes: tuple[Outcome, ...]
     revision: int = 0
@@ -48,6 +50,10 @@ class NotHere(Message, frozen=True, array_like=True, tag=3):
     leader: str = ""
     """Address of the leader, if known."""
     reason: str = "not leading"
+
+
+NOT_PROPOSED = ("not leading", "busy")
+"""`NotHere` reasons which guarantee that the request was not proposed."""
 
 
 class AskStatus(Message, frozen=True, array_like=True, tag=4):

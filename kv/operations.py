@@ -38,7 +38,7 @@ class Outcome(msgspec.Struct, frozen=True, array_like=True):
         return self.failure.partition(" ")[0] not in ELSEWHERE
 
 
-ELSEWHERE = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING")
+ELSEWHERE = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "NOSPACE")
 """Failure codes of operations that did not run. MOVED and ASK are followed by the slot number."""
 
 OK = Outcome("OK")

@@ -11,13 +11,15 @@ from typing import Any, ClassVar
 
 import msgspec
 
+from kv.admission import LargeProposals, prepared, with_objects
 from kv.events import DamageFound, LeftOffice, TookOffice
+from kv.limits import COMMAND_BYTES_MAX, ENCODED_BYTES_MAX, INLINE_BYTES_MAX, too_large
 from kv.machine import Reference
-from kv.machine.commands import too_large
-from kv.machine.slot import VALUE_BYTES_MAX
+from kv.machine.attachments import WRAPPABLE
+from kv.machine.commands import beyond_limits
 from kv.machine.strings import VALUE_POSITIONS
 from kv.messages import CLIENT_MESSAGES, Answered, AskStatus, NotHere, Status, Submit
-from kv.objects import OBJECT_BYTES_MAX, OBJECT_MESSAGES, Objects
+from kv.objects import OBJECT_MESSAGES, Objects
 from kv.operations import Command, Operation, Outcome
 from kv.replication import Machine, Owner, Replication, Token
 from kv.slots import SLOTS
@@ -25,10 +27,6 @@ from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, device_of
 from underlay.store import Damaged
 
-OPERATION_BYTES_MAX = 62 * 1024
-"""Limit of an encoded command without its large value (`kv.objects`). A log entry must fit one message."""
-ANSWER_BYTES_MAX = 62 * 1024
-"""Limit of the outcomes in one reply to another device."""
 RESOLVE_S = 2.0
 """How long an answer waits for a large object that is not on this host yet."""
 WAITING_MAX = 4096
@@ -37,8 +35,6 @@ WAITING_MAX = 4096
 Replicate = Callable[[Owner, Machine], Replication]
 Then = Callable[[Context, Sequence[Outcome]], None]
 
-_ARGUMENT_BYTES = 3
-"""What MessagePack adds to an argument, at most."""
 _TICK: Timer = ("server", "tick")
 _TICK_S_MIN = 0.001
 """Prevents a busy loop when the clock rounds."""
@@ -81,6 +77,7 @@ class Server(Node):
         types = (*CLIENT_MESSAGES, *OBJECT_MESSAGES, *self.messages, *self.replication.protocol)
         self.protocol = _protocol(types)  # type: ignore[misc]  # the class cannot know its replication's messages
         self._waiting: dict[Token, PendingRequest | Then] = {}
+        self._large = LargeProposals()
         self._tokens = 0
         self._tick_at_s: float | None = None
         self._unresolved: list[PendingReply] = []
@@ -149,7 +146,7 @@ class Server(Node):
                 leader = replication.leader or ""
                 ctx.send(sender, NotHere(submit.number, "" if leader == ctx.address else leader))
                 return
-            if len(self._waiting) >= WAITING_MAX:
+            if len(self._waiting) >= WAITING_MAX or (self._large.full and not reads):
                 ctx.send(sender, NotHere(submit.number, ctx.address, "busy"))
                 return
         refused = {
@@ -173,17 +170,8 @@ class Server(Node):
         command = operation.command
         if not command or command[0].startswith(b"@"):
             return Outcome(failure="ERR unknown command")
-        size_bytes = sum(map(len, command)) + _ARGUMENT_BYTES * len(command)
-        if size_bytes <= OPERATION_BYTES_MAX or self._only_reads(submit):  # reads alone bypass the log
-            return None
-        if _is_large(operation):
-            value_bytes = len(command[VALUE_POSITIONS[command[0]]])
-            if value_bytes > OBJECT_BYTES_MAX:
-                return Outcome(failure=too_large("value", value_bytes, OBJECT_BYTES_MAX))
-            size_bytes -= value_bytes
-        if size_bytes > OPERATION_BYTES_MAX:
-            return Outcome(failure=too_large("command", size_bytes, OPERATION_BYTES_MAX))
-        return None
+        failure = beyond_limits(command)
+        return Outcome(failure=failure) if failure else None
 
     def order(self, ctx: Context, *commands: Command, then: Then | None = None) -> None:
         """Propose internal commands as leader. Calls `then` unless the replica steps down first."""
@@ -216,6 +204,8 @@ class Server(Node):
             self._answer(ctx, waiting, outcomes)
         elif waiting is not None:
             waiting(ctx, outcomes)
+        if self._large.finish(token):
+            self._propose_large(ctx)
         self._tick_if_due(ctx)
 
     def readable(self, ctx: Context, token: Token) -> None:
@@ -235,6 +225,7 @@ class Server(Node):
         ctx.emit(LeftOffice(self.group, len(self._waiting)))
         left, self._waiting = self._waiting, {}
         self.objects.stepped_down()
+        self._large = LargeProposals()
         self._tick_at_s = None
         for waiting in left.values():
             if isinstance(waiting, PendingRequest):
@@ -242,6 +233,21 @@ class Server(Node):
                 ctx.send(waiting.sender, NotHere(waiting.submit.number, leader, "left office"))
 
     def _propose(self, ctx: Context, operations: list[Operation], token: Token) -> None:
+        operations = prepared(self.machine, operations, partial(self._read_object, ctx))
+        if self._large.hold(token, operations):
+            self._propose_large(ctx)
+        else:
+            self._propose_now(ctx, operations, token)
+
+    def _propose_large(self, ctx: Context) -> None:
+        for token, operations in self._large.ready():
+            self._propose_now(ctx, operations, token)
+
+    def _read_object(self, ctx: Context, reference: Reference) -> bytes | None:
+        found = self.objects.resolved(ctx, [Outcome(reference)])
+        return found[0].value if found else None
+
+    def _propose_now(self, ctx: Context, operations: list[Operation], token: Token) -> None:
         """Propose operations. Large values are first stored on a majority and replaced by references."""
         large = [place for place, operation in enumerate(operations) if _is_large(operation)]
         if not large:
@@ -269,10 +275,8 @@ class Server(Node):
         if not any(_is_large(operation) for operation in operations):
             self.replication.propose(ctx, operations, token)
         else:
-            waiting = self._waiting.pop(token)
-            assert isinstance(waiting, PendingRequest)
             failed = Outcome(failure="TRYAGAIN no majority keeps the value")
-            self._answer(ctx, waiting, [failed] * len(operations))
+            self.applied(ctx, token, [failed] * len(operations))
 
     def _answer_resolved(self, ctx: Context) -> None:
         """Send the replies whose large objects have arrived or timed out."""
@@ -299,12 +303,15 @@ class Server(Node):
 
     def _answer_reads(self, ctx: Context, waiting: PendingRequest) -> None:
         query = self.machine.query
-        operations = waiting.submit.operations
-        if not waiting.refused:
-            self._answer(ctx, waiting, [query(operation.command) for operation in operations])
-            return
-        admitted = [op for place, op in enumerate(operations) if place not in waiting.refused]
-        self._answer(ctx, waiting, [query(operation.command) for operation in admitted])
+        commands = [
+            op.command for at, op in enumerate(waiting.submit.operations) if at not in waiting.refused
+        ]
+        read = partial(self._read_object, ctx)
+        outcomes = [
+            query(with_objects(self.machine, command, read) if command[0] in WRAPPABLE else command)
+            for command in commands
+        ]
+        self._answer(ctx, waiting, outcomes)
 
     def _answer(
         self, ctx: Context, waiting: PendingRequest, outcomes: Sequence[Outcome], until_s: float | None = None
@@ -351,18 +358,18 @@ def _is_large(operation: Operation) -> bool:
     """Whether the operation writes a value that is stored outside the log."""
     command = operation.command
     at = VALUE_POSITIONS.get(command[0], len(command))
-    return at < len(command) and len(command[at]) > VALUE_BYTES_MAX
+    return at < len(command) and len(command[at]) > INLINE_BYTES_MAX
 
 
 def _fit_to_message(outcomes: Sequence[Outcome]) -> Sequence[Outcome]:
     """Replace the outcomes that do not fit one message with failures."""
-    left = ANSWER_BYTES_MAX
+    left = ENCODED_BYTES_MAX
     fitting = []
     for outcome in outcomes:
         size_bytes = _size_bytes(outcome.value) + len(outcome.failure) + 8
         if size_bytes > left:
-            outcome = Outcome(failure="ERR answer too large: ask for less at a time")
-            size_bytes = 64
+            outcome = Outcome(failure=too_large("reply", size_bytes, COMMAND_BYTES_MAX))
+            size_bytes = 80
         left -= size_bytes
         fitting.append(outcome)
     return fitting

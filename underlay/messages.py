@@ -34,6 +34,8 @@ class Message(msgspec.Struct, frozen=True, array_like=True):
     """Whether the message carries observations. All other messages count as control traffic."""
     opens_stream: ClassVar[bool] = False
     """Whether the simulation resets the stream to the peer and opens a new one, as for MQTT's CONNECT."""
+    bytes_max: ClassVar[int] = MESSAGE_BYTES_MAX
+    """Limit of the encoding, at most `FRAME_BYTES_MAX`. The highest one applies to a whole protocol."""
 
     def wire_size(self) -> int | None:
         """Size in bytes of the MQTT or CoAP packet that this message models; None for other messages."""
@@ -52,13 +54,13 @@ class Protocol:
     Ping(round=7)
     """
 
-    def __init__(self, name: str, *types: type[Message], bytes_max: int = MESSAGE_BYTES_MAX) -> None:
+    def __init__(self, name: str, *types: type[Message]) -> None:
         tags = [t.__struct_config__.tag for t in types]
         if len(set(tags)) != len(tags) or not all(isinstance(tag, int) for tag in tags):
             raise TypeError(f"protocol {name}: every message needs a unique integer tag, got {tags}")
         self.name = name
         self.types = types
-        self._bytes_max = bytes_max
+        self._bytes_max = max((t.bytes_max for t in types), default=MESSAGE_BYTES_MAX)
         self._encoder = msgspec.msgpack.Encoder()
         union = cast("Any", Union[types] if types else Message)  # noqa: UP007 - from a tuple
         self._decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(union)
@@ -67,7 +69,7 @@ class Protocol:
         return f"Protocol({self.name!r}, {len(self.types)} messages)"
 
     def encode(self, message: Message) -> bytes:
-        """Raises ValueError if the result exceeds `bytes_max`."""
+        """Raises ValueError if the result exceeds the limit (`Message.bytes_max`)."""
         data = self._encoder.encode(message)
         if len(data) > self._bytes_max:
             raise ValueError(

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 import msgspec
 
 from kv.operations import Command, Outcome
+from kv.transactions import Transaction
 
 
 class Call(msgspec.Struct, frozen=True):
@@ -22,12 +23,16 @@ class Call(msgspec.Struct, frozen=True):
 
     @property
     def key(self) -> bytes:
-        """The command's key. Only single-key commands are checked."""
+        """The command's first key."""
         return self.command[1]
 
     def __str__(self) -> str:
         until = "?" if self.returned_s is None else f"{self.returned_s:.6f}"
-        words = " ".join(_text(word) for word in self.command)
+        transaction = Transaction.of(self.command)
+        commands = (
+            (self.command,) if transaction is None else ((b"MULTI",), *transaction.commands, (b"EXEC",))
+        )
+        words = "; ".join(" ".join(map(_text, command)) for command in commands)
         return f"[{self.invoked_s:.6f} .. {until}] {self.client}: {words} -> {describe(self.outcome)}"
 
 

@@ -26,7 +26,9 @@ import msgspec
 
 from kv.checking.history import Call, by_key, describe
 from kv.checking.register import Register
+from kv.checking.slot_model import SlotModel, needs_slot_model
 from kv.operations import Command, Outcome
+from kv.slots import slot_of
 
 State = Any
 """Hashable, compared by value."""
@@ -101,14 +103,27 @@ def find_violation(
 ) -> Violation | None:
     """Return the violation of the first non-linearizable key, or None. The calls may be in any order.
 
-    `model` defaults to a `Register`. Raises `Undecided` after `configurations_max` configurations of one key.
+    `model` defaults to a `Register` for each key, or a `SlotModel` for a slot whose commands need it. Raises
+    `Undecided` after `configurations_max` configurations of one of them.
     """
-    for key, part in by_key(calls).items():
-        object_ = model or Register.of(part)
-        violation = _Search(key, part, object_).run(configurations_max)
+    for part, object_ in _independent_parts(list(calls), model):
+        violation = _Search(part[0].key, part, object_).run(configurations_max)
         if violation is not None:
             return _without_idle_calls(violation, part, object_, configurations_max)
     return None
+
+
+def _independent_parts(calls: list[Call], model: Model | None) -> Iterator[tuple[list[Call], Model]]:
+    whole: dict[int, list[Call]] = {
+        slot_of(call.key): [] for call in calls if model is None and needs_slot_model(call.command)
+    }
+    for key, part in by_key(calls).items():
+        if slot_of(key) in whole:
+            whole[slot_of(key)] += part
+        else:
+            yield part, model or Register.of(part)
+    for part in whole.values():
+        yield part, SlotModel()
 
 
 _NOTHING: Any = object()

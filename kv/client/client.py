@@ -20,7 +20,8 @@ import msgspec
 from kv.client.directory import Directory
 from kv.client.retry_policy import RetryPolicy
 from kv.machine import COMMANDS, keys_of
-from kv.messages import Answered, AskStatus, NotHere, Status, Submit
+from kv.machine.commands import beyond_limits
+from kv.messages import NOT_PROPOSED, Answered, AskStatus, NotHere, Status, Submit
 from kv.operations import Command, Operation, Outcome
 from kv.slots import slot_of
 from underlay.messages import Message
@@ -29,11 +30,8 @@ from underlay.node import Address, Timer
 if TYPE_CHECKING:
     from random import Random
 
-NOT_PROPOSED = ("not leading", "busy")
-"""`NotHere` reasons which guarantee that the request was not proposed."""
-
-COMMAND_BYTES_MAX = 63 * 1024
-"""Limit of a command's name and arguments together."""
+BYTES_PER_TRY = 256 * 1024
+"""A large command gets another `RetryPolicy.try_s` for each this many bytes."""
 
 REFRESH_S = 0.25
 """Minimum interval between directory refreshes."""
@@ -130,12 +128,12 @@ class Client(Generic[Ctx]):
         """
         keys = keys_of(command) if command and command[0] in COMMANDS and len(command) > 1 else ()
         call = _Call(self._next(ctx), command, done, group, to, stale, slot_of(keys[0]) if keys else None)
-        call.try_s = try_s
+        call.try_s = try_s or self.patience.try_s * (1 + sum(map(len, command)) // BYTES_PER_TRY)
         self._calls[call.number] = call
         deadline_s = self.patience.deadline_s if deadline_s is None else deadline_s
-        if sum(map(len, command)) > COMMAND_BYTES_MAX:
-            call.trouble = f"a command of over {COMMAND_BYTES_MAX} bytes does not fit a message"
-            ctx.set_timer((self._name, "deadline", call.number), 0.0)
+        if failure := beyond_limits(command):
+            call.trouble = failure
+            ctx.set_timer((self._name, "refused", call.number), 0.0)
             return
         ctx.set_timer((self._name, "deadline", call.number), deadline_s)
         spec = COMMANDS.get(command[0])
@@ -183,6 +181,8 @@ class Client(Generic[Ctx]):
         call = self._calls[number]
         if kind == "deadline":
             self._on_deadline(ctx, call)
+        elif kind == "refused":
+            self._finish(ctx, call, Reply(Outcome(failure=call.trouble), trouble=call.trouble))
         elif kind == "again":
             call.hint, call.asking, call.hops = "", False, 0
             self._ask(ctx, call)
@@ -274,7 +274,7 @@ class Client(Generic[Ctx]):
         self._asked[number] = call
         operation = Operation(call.command, call.session, call.sequence)
         ctx.cancel_timer((self._name, "again", call.number))
-        ctx.set_timer((self._name, "try", call.number), call.try_s or self.patience.try_s)
+        ctx.set_timer((self._name, "try", call.number), call.try_s)
         ctx.send(replica, Submit(number, (operation,), stale=call.stale, asking=call.asking))
 
     def _replica(self, ctx: Ctx, call: _Call[Ctx]) -> Address:
@@ -327,7 +327,7 @@ class Client(Generic[Ctx]):
             del self._asked[number]
         for kind in ("deadline", "try", "again"):
             ctx.cancel_timer((self._name, kind, call.number))
-        if reply.outcome is not None and reply.outcome.executed and not call.stale:
+        if reply.replica and not call.stale:
             self._leaders[reply.replica.partition("/")[2]] = reply.replica
         if call.lane is not None:
             self._free.append(call.lane)
@@ -357,7 +357,7 @@ class _Call(Generic[Ctx]):
     to: Address
     stale: bool
     slot: int | None
-    try_s: float | None = None
+    try_s: float = 0.0
     lane: _Lane | None = None
     session: int = 0
     sequence: int = 0

@@ -18,9 +18,12 @@ import msgspec
 
 from kv.client.client import Client, Reply
 from kv.client.directory import Directory
+from kv.client.lock import Lock
 from kv.client.retry_policy import RetryPolicy
+from kv.machine import keys_of, malformed
 from kv.messages import CLIENT_MESSAGES, Status
 from kv.operations import Command, Outcome
+from kv.transactions import Transaction, split
 from underlay.emulation.device.streams import Hello
 from underlay.errors import BirdhouseError
 from underlay.messages import MalformedMessage, Message, Protocol
@@ -35,10 +38,6 @@ LANES = 64
 
 _LENGTH = struct.Struct("!I")
 _PROTOCOL = Protocol("kv", *CLIENT_MESSAGES)
-
-
-TOO_LARGE = "answer too large: ask for less at a time"
-"""The store's error for a page that does not fit one message."""
 
 
 class StoreFailed(BirdhouseError):
@@ -103,6 +102,25 @@ class Store:
         options = (only_if.encode(),) if only_if else ()
         return value_of(await self.do((b"SET", key, value, *options))) is not None
 
+    async def get_versioned(self, key: bytes) -> tuple[bytes | None, int]:
+        """Return the value and its version, or `(None, 0)`. A key's versions grow, but not one by one."""
+        value, version = msgspec.convert(value_of(await self.do((b"BH.GET", key))), tuple[bytes | None, int])
+        return value, version
+
+    async def put(self, key: bytes, value: bytes, version: int) -> int | None:
+        """Write if the key has this version; 0 creates it. Return the new version, or None on a mismatch."""
+        written = value_of(await self.do((b"BH.PUT", key, value, b"%d" % version)))
+        return None if written is None else _int(written)
+
+    async def transaction(self, *commands: Command) -> list[Outcome]:
+        """Execute commands on the keys of one slot as one operation, and return the outcome of each."""
+        keys = (key for command in commands if not malformed(command) for key in keys_of(command))
+        return split(Outcome(value_of(await self.do(Transaction(commands).command(next(keys, b""))))))
+
+    def lock(self, key: bytes) -> Lock:
+        """A new contender for the lock under this key."""
+        return Lock(self, key)
+
     async def append(self, key: bytes, value: bytes) -> int:
         """Append to a value and return its new length."""
         return _int(value_of(await self.do((b"APPEND", key, value))))
@@ -128,13 +146,7 @@ class Store:
         """Yield a range at one revision. Raises `StoreFailed` (COMPACTED) if that revision expires first."""
         after, revision, more = start, None, True
         while more:
-            try:
-                page = await self.range(after, end, limit, revision=revision)
-            except StoreFailed as error:
-                if not str(error).endswith(TOO_LARGE) or limit == 1:
-                    raise
-                limit //= 2  # large values, which together do not fit a message
-                continue
+            page = await self.range(after, end, limit, revision=revision)
             yield page
             more, revision = page.more, page.revision
             if page.items:
@@ -264,7 +276,7 @@ class _Connection(asyncio.Protocol):
         frame = _LENGTH.pack(len(data)) + data
         if self._transport is None:
             self._waiting += frame
-        else:
+        elif not self._transport.is_closing():
             self._transport.write(frame)
 
     def close(self) -> None:

@@ -9,10 +9,20 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from kv.limits import (
+    ARGUMENTS_MAX,
+    COMMAND_BYTES_MAX,
+    ENCODED_BYTES_MAX,
+    KEY_BYTES_MAX,
+    VALUE_BYTES_MAX,
+    oversized,
+    too_large,
+)
 from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Slot
 from kv.operations import Command, Outcome
 from kv.slots import slot_of
+from kv.transactions import Transaction
 
 Execute = Callable[[Keyspace, Slot, Command], Outcome]
 """Gets the slot of the command's keys, or an empty one. Raises `Refused` before it changes anything."""
@@ -47,11 +57,7 @@ class Refused(Exception):
 
 SYNTAX = "ERR syntax error"
 NOT_AN_INTEGER = "ERR value is not an integer or out of range"
-
-
-def too_large(what: str, size_bytes: int, limit_bytes: int) -> str:
-    """The error for a key, a value or a command that exceeds its limit."""
-    return f"ERR {what} of {size_bytes} bytes is too large (the limit is {limit_bytes})"
+CROSSSLOT = "CROSSSLOT Keys in request don't hash to the same slot"
 
 
 def command(
@@ -82,6 +88,28 @@ def malformed(command: Command) -> Outcome | None:
     return None
 
 
+def beyond_limits(command: Command) -> str:
+    """The error for a client's command that exceeds one of `kv.limits`; empty otherwise."""
+    if len(command) <= ARGUMENTS_MAX and sum(map(len, command)) <= KEY_BYTES_MAX:
+        return ""
+    transaction = Transaction.of(command)
+    parts = (command,) if transaction is None else transaction.commands
+    watched = [] if transaction is None else [key for key, _ in transaction.watched]
+    keys = [key for part in (command, *parts) if _writes(part) for key in keys_of(part)] + watched
+    if (key_bytes := max(map(len, keys), default=0)) > KEY_BYTES_MAX:
+        return too_large("key", key_bytes, KEY_BYTES_MAX)
+    sizes = [len(word) for part in (*parts, watched) for word in part]
+    if (value_bytes := max(sizes, default=0)) > VALUE_BYTES_MAX:
+        return too_large("value", value_bytes, VALUE_BYTES_MAX)
+    if (encoded_bytes := sum(map(len, command))) > ENCODED_BYTES_MAX and sum(sizes) <= COMMAND_BYTES_MAX:
+        return too_large("transaction", encoded_bytes, COMMAND_BYTES_MAX)  # a body with padding
+    return oversized("command" if transaction is None else "transaction", len(sizes), sum(sizes))
+
+
+def _writes(command: Command) -> bool:
+    return malformed(command) is None and COMMANDS[command[0]].writes
+
+
 def keys_of(command: Command) -> tuple[bytes, ...]:
     """The keys that a well-formed command names.
 
@@ -99,7 +127,7 @@ def slot_of_keys(command: Command) -> int | None:
         return slot_of(command[1])
     slots = [slot_of(key) for key in keys_of(command)]
     if any(slot != slots[0] for slot in slots):
-        raise Refused("CROSSSLOT Keys in request don't hash to the same slot")
+        raise Refused(CROSSSLOT)
     return slots[0] if slots else None
 
 

@@ -1,4 +1,4 @@
-"""Redis 7 commands for existence, deletion and expiry. TTLs count from the last operation's log time."""
+"""Redis 7 commands for keys and their expiry. TTLs count from the last operation's log time."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from kv.machine.commands import Refused, command, integer
 from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Slot
 from kv.machine.strings import expire
-from kv.operations import Command, Outcome
+from kv.operations import OK, Command, Outcome
 
 _NO_KEY, _NO_DEADLINE = -2, -1
 
@@ -34,6 +34,26 @@ def del_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 @command("UNLINK", -2, writes=True, keys=(1, -1, 1))
 def unlink(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     return del_(space, slot, command)
+
+
+@command("RENAME", 3, writes=True, keys=(1, 2, 1))
+def rename(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    _, source, target = command
+    version = slot.get(source)
+    if version is None:
+        raise Refused("ERR no such key")
+    if source != target:
+        space.put(slot, target, version.value, version.expires_ms)
+        space.remove(slot, source)
+    return OK
+
+
+@command("RENAMENX", 3, writes=True, keys=(1, 2, 1))
+def renamenx(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    if slot.get(command[1]) is not None and slot.get(command[2]) is not None:
+        return Outcome(0)
+    rename(space, slot, command)
+    return Outcome(1)
 
 
 @command("TTL", 2)

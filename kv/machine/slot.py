@@ -43,13 +43,6 @@ class Version(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.value is not None and not 0 < self.expires_ms <= now_ms
 
 
-VALUE_BYTES_MAX = 32 * 1024
-"""Limit of an inline value, including the result of APPEND. Larger values need a `Reference`."""
-
-KEY_BYTES_MAX = 4 * 1024
-"""Ensures that key, value and overhead fit one message of 64 KiB."""
-
-
 class Versions(Protocol):
     """What a slot needs from its keyspace."""
 

@@ -1,14 +1,17 @@
-"""Redis 7 string commands. docs/storage.md lists the differences from Redis."""
+"""Redis string commands. docs/storage.md lists the differences from Redis."""
 
 from __future__ import annotations
 
-from kv.machine.commands import NOT_AN_INTEGER, SYNTAX, Refused, command, integer, too_large
+from kv.limits import INLINE_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, too_large
+from kv.machine import floats
+from kv.machine.commands import NOT_AN_INTEGER, SYNTAX, Refused, command, integer
+from kv.machine.draft import Draft
 from kv.machine.keyspace import Keyspace
-from kv.machine.slot import KEY_BYTES_MAX, REFERENCE_BYTES, VALUE_BYTES_MAX, Reference, Slot, Value, Version
+from kv.machine.slot import REFERENCE_BYTES, Reference, Slot, Value, Version
+from kv.machine.values import COMPARISONS, content_of, satisfies, value_of
 from kv.operations import OK, Command, Outcome
 
 OUT_OF_RANGE = "ERR increment or decrement would overflow"
-LARGE = "ERR the value is a large object, which can only be read or replaced as a whole"
 
 
 @command("GET", 2)
@@ -19,19 +22,20 @@ def get(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 @command("MGET", -2, keys=(1, -1, 1))
 def mget(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    return Outcome([_value(slot.get(key)) for key in command[1:]])
+    values = {key: value_of(slot.get(key)) for key in dict.fromkeys(command[1:])}
+    return Outcome([values[key] for key in command[1:]])
 
 
 @command("STRLEN", 2)
 def strlen(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    value = _value(slot.get(command[1]))
+    value = value_of(slot.get(command[1]))
     return Outcome(value.size_bytes if isinstance(value, Reference) else len(value or b""))
 
 
 @command("GETRANGE", 4)
 def getrange(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     start, end = integer(command[2]), integer(command[3])
-    value = _inline(slot.get(command[1]))
+    value = content_of(slot.get(command[1]))
     if start < 0:
         start = max(0, start + len(value))
     if end < 0:
@@ -40,8 +44,8 @@ def getrange(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 
 VALUE_POSITIONS = {b"SET": 2, b"SETNX": 2, b"GETSET": 2, b"SETEX": 3, b"PSETEX": 3}
-"""Commands that take large values, and which argument is the value. Each has an internal form, such as
-`@SET`, with an encoded `Reference` in that place."""
+"""Commands that store large values as objects, and which argument is the value. Each has an internal form,
+such as `@SET`, with an encoded `Reference` in that place."""
 
 
 @command("@SET", -3, writes=True)
@@ -83,14 +87,14 @@ def getset(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 @command("MSET", -3, writes=True, keys=(1, -1, 2))
 def mset(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    for key, value in _pairs(command).items():
+    for key, value in _pairs(space, command).items():
         _write(space, slot, key, value)
     return OK
 
 
 @command("MSETNX", -3, writes=True, keys=(1, -1, 2))
 def msetnx(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    pairs = _pairs(command)
+    pairs = _pairs(space, command)
     if any(slot.get(key) for key in pairs):
         return Outcome(0)
     for key, value in pairs.items():
@@ -100,7 +104,7 @@ def msetnx(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 @command("GETDEL", 2, writes=True)
 def getdel(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    value = _value(slot.get(command[1]))
+    value = value_of(slot.get(command[1]))
     space.remove(slot, command[1])
     return Outcome(value)
 
@@ -121,9 +125,33 @@ def getex(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 def append(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     key = command[1]
     version = slot.get(key)
-    value = _inline(version) + command[2]
-    _write(space, slot, key, _check_size(value), 0 if version is None else version.expires_ms)
+    value = content_of(version) + command[2]
+    _write(space, slot, key, _check_size(space, value), 0 if version is None else version.expires_ms)
     return Outcome(len(value))
+
+
+@command("SETRANGE", 4, writes=True)
+def setrange(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    key, start, patch = command[1], integer(command[2]), command[3]
+    if start < 0:
+        raise Refused("ERR offset is out of range")
+    if not patch:
+        return strlen(space, slot, command)
+    if (end := start + len(patch)) > VALUE_BYTES_MAX:
+        raise Refused(too_large("value", end, VALUE_BYTES_MAX))
+    version = slot.get(key)
+    before = content_of(version)
+    value = before[:start].ljust(start, b"\0") + patch + before[end:]
+    _write(space, slot, key, value, 0 if version is None else version.expires_ms)
+    return Outcome(len(value))
+
+
+@command("INCRBYFLOAT", 3, writes=True)
+def incrbyfloat(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    version = slot.get(command[1])
+    value = floats.add(_numeral(version, floats.NOT_A_FLOAT), command[2])
+    _write(space, slot, command[1], value, 0 if version is None else version.expires_ms)
+    return Outcome(value)
 
 
 @command("INCR", 2, writes=True)
@@ -159,6 +187,7 @@ def expire(space: Keyspace, slot: Slot, key: bytes, version: Version, expires_ms
 
 _DEADLINES = (b"EX", b"PX", b"EXAT", b"PXAT")
 _EXPIRY_OPTIONS = (*_DEADLINES, b"KEEPTTL", b"PERSIST")
+_CONDITIONS = (b"NX", b"XX", *COMPARISONS)
 _LIFETIME_MS_MAX = 1 << 62
 
 
@@ -176,7 +205,8 @@ class _Options:
     """The parsed options of SET or GETEX."""
 
     def __init__(self, space: Keyspace, command: Command, at: int, allowed: tuple[bytes, ...]) -> None:
-        self.given: dict[bytes, None] = {}
+        self.given: dict[bytes, bytes] = {}
+        """Each option, with its argument if it takes one."""
         self.expires_ms: int | None = None
         rest = iter(command[at:])
         for word in rest:
@@ -186,14 +216,22 @@ class _Options:
                 option in _EXPIRY_OPTIONS and any(other in _EXPIRY_OPTIONS for other in self.given)
             ):
                 raise Refused(SYNTAX)
-            self.given[option] = None
-            if option in _DEADLINES:
-                argument = next(rest, None)
-                if argument is None:
-                    raise Refused(SYNTAX)
-                self.expires_ms = deadline_ms(space, option, argument, _command_name(command))
-        if b"NX" in self.given and b"XX" in self.given:
+            argument = next(rest, None) if option in _DEADLINES or option in COMPARISONS else b""
+            if argument is None:
+                raise Refused(SYNTAX)
+            self.given[option] = argument
+        if sum(option in _CONDITIONS for option in self.given) > 1:
             raise Refused(SYNTAX)
+        for option, argument in self.given.items():
+            if option in _DEADLINES:
+                self.expires_ms = deadline_ms(space, option, argument, _command_name(command))
+
+    def allow(self, version: Version | None) -> bool:
+        """Whether the condition, if there is one, holds for the key's current version."""
+        for option, argument in self.given.items():
+            if option in COMPARISONS:
+                return satisfies(version, option, argument)
+        return (b"XX" if version is None else b"NX") not in self.given
 
 
 def _command_name(command: Command) -> str:
@@ -205,30 +243,38 @@ _SET_OPTIONS = (*_DEADLINES, b"KEEPTTL", b"NX", b"XX", b"GET")
 
 def _set(space: Keyspace, slot: Slot, command: Command, value: Value) -> Outcome:
     key = command[1]
-    options = _Options(space, command, 3, _SET_OPTIONS)
+    options = _Options(space, command, 3, _SET_OPTIONS + COMPARISONS if _is_wrapped(space) else _SET_OPTIONS)
     before = slot.get(key)
     expires_ms = options.expires_ms or 0
     if b"KEEPTTL" in options.given and before is not None:
         expires_ms = before.expires_ms
-    refused = (b"NX" in options.given and before is not None) or (b"XX" in options.given and before is None)
+    refused = not options.allow(before)
     if not refused:
         if expires_ms and expires_ms <= space.now_ms:
             space.remove(slot, key)
         else:
             _write(space, slot, key, value, expires_ms)
     if b"GET" in options.given:
-        return Outcome(_value(before))
+        return Outcome(value_of(before))
     return Outcome() if refused else OK
 
 
 def _add(space: Keyspace, slot: Slot, key: bytes, increment: int) -> Outcome:
     version = slot.get(key)
-    number = 0 if version is None else integer(_inline(version), NOT_AN_INTEGER)
+    number = integer(_numeral(version, NOT_AN_INTEGER))
     number += increment
     if not -(1 << 63) <= number < 1 << 63:
         raise Refused(OUT_OF_RANGE)
     _write(space, slot, key, b"%d" % number, 0 if version is None else version.expires_ms)
     return Outcome(number)
+
+
+def _numeral(version: Version | None, error: str) -> bytes:
+    """The text of a counter. A large object is never a number."""
+    value = value_of(version)
+    if isinstance(value, Reference):
+        raise Refused(error)
+    return b"0" if value is None else value
 
 
 def _write(space: Keyspace, slot: Slot, key: bytes, value: Value, expires_ms: int = 0) -> None:
@@ -237,11 +283,12 @@ def _write(space: Keyspace, slot: Slot, key: bytes, value: Value, expires_ms: in
     space.put(slot, key, value, expires_ms)
 
 
-def _pairs(command: Command) -> dict[bytes, bytes]:
+def _pairs(space: Keyspace, command: Command) -> dict[bytes, bytes]:
     """The validated pairs of MSET. The last value of a repeated key wins."""
     if len(command) % 2 == 0:
         raise Refused(f"ERR wrong number of arguments for '{_command_name(command)}' command")
-    pairs = dict(zip(command[1::2], map(_check_size, command[2::2]), strict=True))
+    pairs = dict(zip(command[1::2], command[2::2], strict=True))
+    _check_size(space, max(command[2::2], key=len))
     if (key_bytes := max(map(len, pairs))) > KEY_BYTES_MAX:
         raise Refused(too_large("key", key_bytes, KEY_BYTES_MAX))
     return pairs
@@ -250,25 +297,19 @@ def _pairs(command: Command) -> dict[bytes, bytes]:
 def _decode_value(name: bytes, argument: bytes) -> Value:
     """Decode a value argument, which is a `Reference` in internal commands."""
     if not name.startswith(b"@"):
-        return _check_size(argument)
+        return argument
     if len(argument) != REFERENCE_BYTES:
         raise Refused("ERR not a reference to an object")
     return Reference.decode(argument)
 
 
-def _check_size(value: bytes) -> bytes:
-    if len(value) > VALUE_BYTES_MAX:
-        raise Refused(f"{too_large('value', len(value), VALUE_BYTES_MAX)}; SET takes larger values")
+def _check_size(space: Keyspace, value: bytes) -> bytes:
+    limit_bytes = VALUE_BYTES_MAX if _is_wrapped(space) else INLINE_BYTES_MAX
+    if len(value) > limit_bytes:
+        raise Refused(too_large("value", len(value), limit_bytes))
     return value
 
 
-def _value(version: Version | None) -> Value | None:
-    return None if version is None else version.value
-
-
-def _inline(version: Version | None) -> bytes:
-    """The value's bytes. Raises `Refused` for a large object."""
-    value = _value(version)
-    if isinstance(value, Reference):
-        raise Refused(LARGE)
-    return value or b""
+def _is_wrapped(space: object) -> bool:
+    """If not, the command may be from an old log, whose rules apply (`kv.machine.attachments`)."""
+    return isinstance(space, Draft)

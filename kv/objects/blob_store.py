@@ -11,7 +11,6 @@ from itertools import islice
 
 from underlay.store import Damaged, Store, prefix_end
 
-OBJECT_BYTES_MAX = 512 * 1024
 CHUNK_BYTES = 48 * 1024
 
 _PREFIX = b"o"

@@ -8,6 +8,7 @@ from typing import Any, Literal
 from kv.operations import Command, Operation, Outcome
 from kv.redis import resp
 from kv.redis.client import Client
+from underlay.node import Context
 
 Mode = Literal["read", "write", "stale", "asking", "apart"]
 """Only commands of one mode share a message, so reads bypass the log. "apart" is always sent alone."""
@@ -20,7 +21,7 @@ BYTES_MAX = 32 * 1024
 class Batch:
     """A batch of one client's commands."""
 
-    __slots__ = ("client", "commands", "missing", "position", "replies", "size_bytes")
+    __slots__ = ("client", "commands", "missing", "position", "replies", "resume", "size_bytes")
 
     def __init__(self, client: Client, commands: list[Command], size_bytes: int) -> None:
         self.client = client
@@ -31,6 +32,8 @@ class Batch:
         self.replies: list[bytes] = []
         self.missing = 0
         """Number of outstanding replies."""
+        self.resume: Callable[[Context], None] | None = None
+        """The next step of a command that needs several."""
 
     def reply(self, encoded: bytes) -> None:
         """Append a reply that is already known."""
@@ -55,6 +58,19 @@ class Batch:
             reply = resp.encode(value, self.client.version)
         self.replies[place] = reply
         self.missing -= 1
+
+
+class Continuation:
+    """A command whose reply is made from its outcome. Failures pass unchanged."""
+
+    __slots__ = ("_batch", "_then")
+
+    def __init__(self, batch: Batch, then: Callable[[Outcome], Outcome]) -> None:
+        self._batch = batch
+        self._then = then
+
+    def settle(self, place: int, outcome: Outcome) -> None:
+        self._batch.settle(place, outcome if outcome.failure else self._then(outcome))
 
 
 class FanOut:
@@ -84,7 +100,12 @@ class SubBatch:
     __slots__ = ("apart", "asking", "batch", "operations", "owner", "places", "reads", "untried")
 
     def __init__(
-        self, batch: Batch, owner: Batch | FanOut | None = None, *, asking: bool = False, apart: bool = False
+        self,
+        batch: Batch,
+        owner: Batch | Continuation | FanOut | None = None,
+        *,
+        asking: bool = False,
+        apart: bool = False,
     ) -> None:
         self.batch = batch
         self.owner = owner or batch

@@ -63,7 +63,7 @@ class Bounds(msgspec.Struct, frozen=True):
     """Timeout for a client that leaves a request incomplete or does not read its replies."""
     idle_s: float = 3600.0
     """Timeout for a client that sends nothing."""
-    limits: Limits = Limits()
+    limits: Limits = Limits(tolerance=4)
 
 
 class RedisBinding:

@@ -32,6 +32,8 @@ class CommandInfo(msgspec.Struct, frozen=True):
 
     def keys(self, command: Command) -> Command:
         """The keys among a command's arguments."""
+        if "movablekeys" in self.flags and command[2].isdigit():
+            return command[3 : 3 + int(command[2][:9])]
         if not self.first_key:
             return ()
         last = self.last_key if self.last_key >= 0 else len(command) + self.last_key
@@ -44,6 +46,9 @@ _BY_SLOT = "request_policy:multi_shard"
 _ALL_SUCCEEDED = "response_policy:all_succeeded"
 
 _FAST = ("fast", "loading", "stale")
+_FLUSH = CommandInfo(
+    -1, ("write",), summary="Empties the slots that this host leads.", tips=(_ALL_SHARDS, _ALL_SUCCEEDED)
+)
 
 LOCAL: Mapping[bytes, CommandInfo] = {
     b"PING": CommandInfo(
@@ -69,7 +74,32 @@ LOCAL: Mapping[bytes, CommandInfo] = {
         summary="Returns the status of the host and its groups.",
         tips=(_ALL_SHARDS, "response_policy:special"),
     ),
-    b"CLUSTER": CommandInfo(-2, (), summary="SLOTS, SHARDS, NODES, INFO, KEYSLOT, MYID, COUNTKEYSINSLOT."),
+    b"CLUSTER": CommandInfo(
+        -2, (), summary="SLOTS, SHARDS, NODES, INFO, KEYSLOT, MYID, COUNTKEYSINSLOT, GETKEYSINSLOT."
+    ),
+    b"TIME": CommandInfo(1, _FAST, summary="Returns the host's Unix time."),
+    b"WAIT": CommandInfo(
+        3,
+        ("blocking",),
+        summary="Waits until replicas have all earlier writes.",
+        tips=(_ALL_SHARDS, "response_policy:agg_min"),
+    ),
+    b"MULTI": CommandInfo(1, _FAST, summary="Begins a transaction."),
+    b"EXEC": CommandInfo(1, (), summary="Executes the transaction."),
+    b"DISCARD": CommandInfo(1, _FAST, summary="Drops the transaction."),
+    b"WATCH": CommandInfo(-2, _FAST, 1, -1, 1, "Lets the next transaction fail if these keys change."),
+    b"UNWATCH": CommandInfo(1, _FAST, summary="Forgets the watched keys."),
+    b"EVAL": CommandInfo(-3, ("movablekeys",), summary="Runs a known lock script."),
+    b"EVALSHA": CommandInfo(-3, ("movablekeys",), summary="Runs a known lock script by its SHA-1."),
+    b"SCRIPT": CommandInfo(-2, (), summary="About lock scripts: LOAD, EXISTS, FLUSH."),
+    b"FLUSHDB": _FLUSH,
+    b"FLUSHALL": _FLUSH,
+    b"RANDOMKEY": CommandInfo(
+        1,
+        ("readonly",),
+        summary="Returns a key of the slots that this host leads.",
+        tips=(_ALL_SHARDS, "response_policy:special"),
+    ),
     b"DBSIZE": CommandInfo(
         1,
         ("readonly",),

@@ -17,8 +17,10 @@ from kv.machine.commands import Refused
 from kv.operations import Command
 from kv.redis.client import Client
 from kv.redis.commands import CommandInfo
-from kv.redis.resp import Encoded, Verbatim
+from kv.redis.resp import Encoded, Verbatim, encode, error
+from kv.redis.scripts import Scripts
 from kv.redis.topology import node_id
+from kv.redis.transactions import PendingTransaction
 
 REDIS_VERSION = "7.0.0"
 """The reported version, from which clients infer the available features."""
@@ -36,9 +38,47 @@ class Host(msgspec.Struct):
     commands: Mapping[bytes, CommandInfo]
     commands_processed: int
     connections_received: int
+    unix_s: float
+    scripts: Scripts
 
 
 Answer = Callable[[Host, Client, Command], Any]
+
+
+def answer_locally(host: Host, client: Client, command: Command) -> bytes:
+    """The encoded reply to one of `HANDLERS`."""
+    try:
+        return encode(HANDLERS[command[0]](host, client, command), client.version)
+    except Refused as refused:
+        return error(str(refused))
+
+
+def multi(_host: Host, client: Client, _command: Command) -> Any:
+    if client.transaction.begun:
+        raise Refused("ERR MULTI calls can not be nested")
+    client.transaction.begun = True
+    return "OK"
+
+
+def discard(host: Host, client: Client, command: Command) -> Any:
+    if not client.transaction.begun:
+        raise Refused("ERR DISCARD without MULTI")
+    return unwatch(host, client, command)
+
+
+def unwatch(_host: Host, client: Client, _command: Command) -> Any:
+    client.transaction = PendingTransaction()
+    return "OK"
+
+
+def script(host: Host, _client: Client, command: Command) -> Any:
+    if (reply := host.scripts.answer(command)) is None:
+        raise Refused(unknown_subcommand(command))
+    return reply
+
+
+def time(host: Host, _client: Client, _command: Command) -> Any:
+    return [b"%d" % part for part in divmod(int(host.unix_s * 1e6), 1_000_000)]
 
 
 def ping(_host: Host, _client: Client, command: Command) -> Any:
@@ -309,6 +349,11 @@ def _leads(group: Mapping[str, object]) -> bool:
 
 
 HANDLERS: Mapping[bytes, Answer] = {
+    b"MULTI": multi,
+    b"DISCARD": discard,
+    b"UNWATCH": unwatch,
+    b"SCRIPT": script,
+    b"TIME": time,
     b"PING": ping,
     b"ECHO": echo,
     b"HELLO": hello,
@@ -333,7 +378,7 @@ def wrong_arity(name: bytes) -> str:
 
 
 def unknown_command(command: Command) -> str:
-    beginning = " ".join(f"'{_shown(argument)}'" for argument in command[1:4])
+    beginning = "".join(f"'{_shown(argument)}' " for argument in command[1:4])
     return f"ERR unknown command '{_shown(command[0])}', with args beginning with: {beginning}"
 
 

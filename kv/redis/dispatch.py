@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from kv.messages import Answered, NotHere, Submit
+from kv.messages import NOT_PROPOSED, Answered, NotHere, Submit
 from kv.operations import Outcome
-from kv.redis.batches import Batch, GroupRequest, Mode, SubBatch
+from kv.redis.batches import Batch, FanOut, GroupRequest, Mode, SubBatch
 from kv.redis.commands import slot_of_operation
 from kv.redis.directory import Directory
 from underlay.node import Context, Timer, device_of
@@ -24,6 +24,7 @@ CHECK_S = 0.25
 """Interval between checks for timeouts."""
 
 IN_DOUBT = "CLUSTERDOWN no majority answered in time; it is not known whether this was executed"
+LED_ELSEWHERE = "CLUSTERDOWN the group is not led here"
 NOT_SERVED = "CLUSTERDOWN no majority serves this slot; nothing was executed"
 
 
@@ -123,7 +124,7 @@ class Dispatch:
             return
         outcomes = iter(answered.outcomes)
         for sub_batch in request.sub_batches:
-            settle, is_simple = sub_batch.owner.settle, sub_batch.owner is sub_batch.batch
+            settle, is_simple = sub_batch.owner.settle, type(sub_batch.owner) is not FanOut
             for place, operation in zip(sub_batch.places, sub_batch.operations, strict=True):
                 outcome = next(outcomes)
                 if outcome.failure and is_simple and outcome.failure.startswith(("MOVED ", "ASK ")):
@@ -143,10 +144,11 @@ class Dispatch:
         if not busy:
             self._directory.leads(request.group, answer.leader)
         for sub_batch in request.sub_batches:
-            if sub_batch.owner is not sub_batch.batch:
-                _fail(sub_batch, "CLUSTERDOWN the group is not led here")
-            elif answer.reason == "left office" and not sub_batch.reads:
+            if answer.reason not in NOT_PROPOSED and not sub_batch.reads:
                 _fail(sub_batch, IN_DOUBT)
+            elif type(sub_batch.owner) is FanOut:
+                elsewhere = answer.leader and device_of(answer.leader) != ctx.device
+                _fail(sub_batch, LED_ELSEWHERE if elsewhere else NOT_SERVED)
             elif sub_batch.untried is not None:
                 owner = self._directory.group_of(slot_of_operation(sub_batch.operations[0]))
                 if sub_batch.untried or owner not in self._directory.here(ctx.device):

@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from kv.limits import ARGUMENTS_MAX, COMMAND_BYTES_MAX, VALUE_BYTES_MAX
 from kv.operations import Command
 
 INLINE_BYTES_MAX = 64 * 1024
@@ -24,10 +25,13 @@ _HEADER_BYTES_MAX = 24
 class Limits(msgspec.Struct, frozen=True):
     """Limits of one request. A client that exceeds them gets an error and is disconnected."""
 
-    arguments: int = 4096
-    bulk_bytes: int = 512 * 1024
-    request_bytes: int = 1024 * 1024
+    arguments: int = ARGUMENTS_MAX
+    bulk_bytes: int = VALUE_BYTES_MAX
+    request_bytes: int = COMMAND_BYTES_MAX
     """Total size of the arguments."""
+    tolerance: int = 1
+    """Requests up to this multiple of the limits are still parsed. The store then refuses them, and the
+    connection stays open."""
 
 
 class RequestParser:
@@ -80,6 +84,7 @@ class RequestParser:
     def _parse(self, data: bytes, commands: list[Command]) -> int:
         """Parse complete elements and return the bytes consumed. Set `_wanted` to the bytes needed next."""
         limits = self._limits
+        bulk_max, request_max = limits.bulk_bytes * limits.tolerance, limits.request_bytes * limits.tolerance
         find = data.find
         arguments, expected = self._arguments, self._expected
         end_of_data = len(data)
@@ -102,7 +107,7 @@ class RequestParser:
                 expected = _COUNTS.get(header, -1)
                 if expected < 0:
                     expected = _count(header, "invalid multibulk length")
-                if expected > limits.arguments:
+                if expected > limits.arguments * limits.tolerance:
                     raise _ProtocolError(f"too many arguments (the limit is {limits.arguments})")
                 position = end + 2
                 continue
@@ -119,12 +124,12 @@ class RequestParser:
                 length = _count(header[1:], "invalid bulk length")
                 if header[1:2] == b"-":
                     raise _ProtocolError("invalid bulk length")
-            if length > limits.bulk_bytes:
+            if length > bulk_max:
                 raise _ProtocolError(
                     f"value of {length} bytes is too large (the limit is {limits.bulk_bytes})"
                 )
-            if self._size + length > limits.request_bytes:
-                raise _ProtocolError(f"request is too large (the limit is {limits.request_bytes} bytes)")
+            if self._size + length > request_max:
+                raise _ProtocolError(f"command is too large (the limit is {limits.request_bytes} bytes)")
             start = end + 2
             end = start + length
             if end + 2 > end_of_data:
@@ -224,6 +229,7 @@ def _unescape(escape: re.Match[bytes]) -> bytes:
 
 
 NULL = {2: b"$-1\r\n", 3: b"_\r\n"}
+NULL_ARRAY = {2: b"*-1\r\n", 3: b"_\r\n"}
 OK = b"+OK\r\n"
 _SMALL = [b":%d\r\n" % number for number in range(1024)]
 

@@ -6,20 +6,22 @@ Source: the Redis Cluster specification, "Redirection and resharding".
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 import msgspec
 
-from kv.machine.commands import Refused
+from kv.machine.commands import CROSSSLOT, Refused, beyond_limits
 from kv.messages import CLIENT_MESSAGES, Answered, AskStatus, NotHere, Status
-from kv.operations import ELSEWHERE, Command, Operation, Outcome
+from kv.operations import Command, Operation, Outcome
 from kv.redis import resp, topology
-from kv.redis.batches import Batch, FanOut, SubBatch
-from kv.redis.client import Client, transaction_reply
+from kv.redis.batches import BYTES_MAX, Batch, Continuation, SubBatch
+from kv.redis.client import Client
 from kv.redis.commands import COMMAND_INFO, KEYED, CommandInfo
 from kv.redis.connection import (
     HANDLERS,
     Host,
+    answer_locally,
     information,
     unknown_command,
     unknown_subcommand,
@@ -27,9 +29,12 @@ from kv.redis.connection import (
 )
 from kv.redis.directory import Directory
 from kv.redis.dispatch import Alarm, Dispatch
+from kv.redis.groups import Groups
 from kv.redis.messages import Asked, Closed, Opened, Replied
-from kv.sharding.config import GROUPS_MAX
-from kv.slots import SLOTS, slot_of
+from kv.redis.scripts import Scripts
+from kv.redis.transactions import PendingTransaction, common_slot
+from kv.redis.waits import Waits
+from kv.slots import slot_of
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 
@@ -43,8 +48,12 @@ STATUS_TIMEOUT_S = 0.25
 REFRESH_S = 1.0
 """Interval between directory refreshes while clients are connected."""
 
-_CURSORS = GROUPS_MAX + 1
-"""A SCAN cursor is the group's cursor times this, plus the group's index."""
+QUEUED_BYTES_MAX = 64 * 1024 * 1024
+"""Limit of all clients' queued commands. Above it, a large transaction fails instead of growing."""
+
+_NEVER_QUEUED = frozenset({b"MULTI", b"EXEC", b"DISCARD", b"WATCH", b"QUIT", b"RESET", b"POST", b"HOST:"})
+_MALFORMED_EXEC = "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command"
+_SCRIPTED = (b"EVAL", b"EVALSHA")
 
 
 class Route(msgspec.Struct, frozen=True):
@@ -82,6 +91,9 @@ class Router(Node):
         self._started_s = 0.0
         self._opened = self._processed = 0
         self._dispatch = Dispatch(directory, self._settled)
+        self._groups = Groups(directory, self._dispatch, timeout_s)
+        self._waits = Waits(directory, self._settled)
+        self._scripts = Scripts()
         self._queries: dict[int, StatusQuery] = {}
         self._query_number = 0
         self._replied: list[tuple[int, bytes]] = []
@@ -98,6 +110,8 @@ class Router(Node):
                     client = self.clients.get(number)
                     if client is not None:
                         self._processed += len(commands)
+                        if client.transaction.size_bytes > BYTES_MAX:
+                            self._limit_queued(client)
                         self._advance(ctx, Batch(client, commands, size_bytes))
             case Answered(number=0):
                 self.directory.answered(message)
@@ -105,6 +119,8 @@ class Router(Node):
                 self._dispatch.on_answered(ctx, message)
             case NotHere():
                 self._dispatch.on_not_here(ctx, message)
+            case Status() if message.number < 0:
+                self._waits.on_status(ctx, sender, message)
             case Status():
                 self._on_status(ctx, message)
             case Opened():
@@ -130,12 +146,17 @@ class Router(Node):
                 self._query_timeout.set(ctx)
         else:
             self._dispatch.on_timer(ctx, timer)
+            self._waits.on_timer(ctx, timer)
         self._flush(ctx)
 
     def _advance(self, ctx: Context, batch: Batch) -> None:
         """Process a batch as far as possible, and queue its replies once all are known."""
         client = batch.client
         while not batch.missing:
+            if batch.resume is not None:
+                resume, batch.resume = batch.resume, None
+                resume(ctx)
+                continue
             if batch.position == len(batch.commands) or client.ending:
                 self._replied.append((client.number, b"".join(batch.replies)))
                 return
@@ -149,16 +170,10 @@ class Router(Node):
         while batch.position < len(commands) and not client.ending:
             command = commands[batch.position]
             route = _ROUTES.get(command[0]) or _ROUTES.get(command[0].upper())
-            if (route is None or client.in_transaction) and (reply := transaction_reply(client, command[0])):
-                batch.reply(reply)
-            elif route is None:
-                batch.reply(resp.error(unknown_command(command)))
-            elif not route.info.accepts(len(command)):
-                batch.reply(resp.error(wrong_arity(route.name)))
-            elif route.keyed:
+            if route and route.keyed and route.info.accepts(len(command)) and not client.transaction.begun:
                 slot: int | None = 0
                 if not route.one_key:
-                    slot = _common_slot(route.info.keys(command))
+                    slot = _slot_if_common(route.info.keys(command))
                 elif only is None:
                     slot = slot_of(command[1])
                 if slot is None or not (group := only or directory.group_of(slot)):
@@ -179,29 +194,91 @@ class Router(Node):
                 break  # this command may change the reply encoding
             else:
                 self._answer(ctx, batch, route, command)
+                if batch.missing > 0:
+                    batch.position += 1
+                    break  # later commands must not overtake this one
             batch.position += 1
         for (group, *_), sub_batch in sub_batches.items():
             self._dispatch.send(ctx, group, sub_batch, ctx.now + self._timeout_s)
 
-    def _answer(self, ctx: Context, batch: Batch, route: Route, command: Command) -> None:
-        """Answer a keyless command."""
-        answer = HANDLERS.get(route.name)
+    def _answer(self, ctx: Context, batch: Batch, route: Route | None, command: Command) -> None:
+        """Handle any command that is not simply passed to its keys' group."""
+        transaction = batch.client.transaction
         try:
-            if answer is not None:
-                reply = resp.encode(answer(self._host(ctx), batch.client, command), batch.client.version)
-                batch.reply(reply)
-            elif route.name == b"CLUSTER":
-                self._cluster(ctx, batch, command)
-            elif route.name == b"INFO":
-                self._query_status(ctx, batch, lambda statuses: self._information(ctx, statuses, command[1:]))
-            elif route.name == b"DBSIZE":
-                self._gather(ctx, batch, (route.name,), list(self._groups_here(ctx)), _total)
-            elif route.name == b"KEYS":
-                self._gather(ctx, batch, (route.name, *command[1:]), list(self._groups_here(ctx)), _together)
+            if route is None:
+                raise Refused(unknown_command(command))
+            if not route.info.accepts(len(command)):
+                if route.name == b"EXEC":
+                    batch.client.transaction = PendingTransaction()
+                    raise Refused(_MALFORMED_EXEC)
+                raise Refused(wrong_arity(route.name))
+            command = (route.name, *command[1:])
+            if route.name in _SCRIPTED:
+                command = self._scripts.translate(command)
+            if failure := beyond_limits(command):
+                raise Refused(failure)
+            if transaction.begun and route.name not in _NEVER_QUEUED:
+                transaction.queue(command, local=route.name in HANDLERS)
+                batch.reply(_QUEUED)
             else:
-                self._scan(ctx, batch, command)
+                self._execute(ctx, batch, command)
         except Refused as refused:
+            transaction.failed |= transaction.begun
             batch.reply(resp.error(str(refused)))
+
+    def _execute(self, ctx: Context, batch: Batch, command: Command) -> None:
+        client = batch.client
+        match command[0]:
+            case name if name in HANDLERS:
+                batch.reply(answer_locally(self._host(ctx), client, command))
+            case b"WATCH" if client.transaction.begun:
+                common_slot(command[1:])
+                batch.reply(resp.error("ERR WATCH inside MULTI is not allowed"))
+            case b"WATCH":
+                common_slot(command[1:])
+                watch = partial(client.transaction.watch, command[1:])
+                self._send(ctx, batch, (b"BH.REVISION", command[1]), watch)
+            case b"EXEC":
+                self._exec(ctx, batch)
+            case b"BH.LOCK":
+                self._send(ctx, batch, command, lambda outcome: outcome)
+            case b"WAIT":
+                self._waits.begin(ctx, batch, command)
+            case b"CLUSTER":
+                self._cluster(ctx, batch, command)
+            case b"INFO":
+                self._query_status(ctx, batch, lambda statuses: self._information(ctx, statuses, command[1:]))
+            case _:
+                self._groups.answer(ctx, batch, command)
+
+    def _exec(self, ctx: Context, batch: Batch) -> None:
+        client, transaction = batch.client, batch.client.transaction
+        if not transaction.begun:
+            raise Refused("ERR EXEC without MULTI")
+        client.transaction = PendingTransaction()
+        reply = partial(transaction.reply, client.version, partial(answer_locally, self._host(ctx), client))
+        if (command := transaction.command()) is None:
+            batch.settle(batch.reserve(), reply(Outcome([])))
+        else:
+            self._send(ctx, batch, command, reply)
+
+    def _send(self, ctx: Context, batch: Batch, command: Command, then: Callable[[Outcome], Outcome]) -> None:
+        """Send one command to its keys' group. Unless it fails, `then` makes the reply."""
+        route, client = _ROUTES[command[0]], batch.client
+        slot = common_slot(route.info.keys(command))
+        if not (group := self.directory.group_of(slot)):
+            batch.reply(_UNASSIGNED)
+            return
+        apart = self.directory.is_migrating(slot) or sum(map(len, command)) > BYTES_MAX
+        sub_batch = SubBatch(batch, Continuation(batch, then), asking=client.asking, apart=apart)
+        sub_batch.operations.append(Operation(command))
+        sub_batch.places.append(batch.reserve())
+        sub_batch.reads, client.asking = route.reads, False
+        self._dispatch.send(ctx, group, sub_batch, ctx.now + self._timeout_s)
+
+    def _limit_queued(self, client: Client) -> None:
+        if sum(each.transaction.size_bytes for each in self.clients.values()) > QUEUED_BYTES_MAX:
+            client.transaction.drop(f"OOM this host queues at most {QUEUED_BYTES_MAX} bytes of transactions")
 
     def _cluster(self, ctx: Context, batch: Batch, command: Command) -> None:
         directory, advertised, device = self.directory, batch.client.advertised, ctx.device
@@ -221,54 +298,11 @@ class Router(Node):
             case (b"INFO",):
                 self._query_status(ctx, batch, lambda _: resp.Verbatim(topology.info(directory, advertised)))
             case (b"COUNTKEYSINSLOT", number):
-                if not number.isdigit() or not int(number) < SLOTS:
-                    raise Refused("ERR Invalid slot")
-                group = directory.group_of(int(number))
-                groups = [group] if group in self._groups_here(ctx) else []
-                self._gather(ctx, batch, (b"BH.COUNT", number), groups, _total)
+                self._groups.count_in_slot(ctx, batch, number)
+            case (b"GETKEYSINSLOT", number, count):
+                self._groups.keys_in_slot(ctx, batch, number, count)
             case _:
                 raise Refused(unknown_subcommand(command))
-
-    def _scan(self, ctx: Context, batch: Batch, command: Command) -> None:
-        """Scan one page of the cursor's group. The page is empty if the group is led elsewhere."""
-        if not command[1].isdigit():
-            raise Refused("ERR invalid cursor")
-        cursor, place = divmod(int(command[1]), _CURSORS)
-        here = self._groups_here(ctx)
-        groups = list(self.directory.configuration.groups)
-        while place < len(groups) and groups[place] not in here:
-            place += 1
-        later = place + 1 if place + 1 < len(groups) else 0
-
-        def page(outcomes: list[Outcome]) -> Any:
-            if not outcomes or outcomes[0].failure.partition(" ")[0] in ELSEWHERE:
-                return [b"%d" % later, []]
-            if outcomes[0].failure:
-                return outcomes[0]
-            following, keys = outcomes[0].value
-            return [b"%d" % (int(following) * _CURSORS + place if int(following) else later), keys]
-
-        asked = (b"SCAN", b"%d" % cursor, *command[2:])
-        self._gather(ctx, batch, asked, groups[place : place + 1], page)
-
-    def _gather(
-        self,
-        ctx: Context,
-        batch: Batch,
-        command: Command,
-        groups: list[str],
-        combine: Callable[[list[Outcome]], Any],
-    ) -> None:
-        """Send a command to these groups and reply with the combined outcomes."""
-        if not groups:
-            batch.reply(resp.encode(combine([]), batch.client.version))
-            return
-        fan_out = FanOut(batch, len(groups), combine)
-        for place, group in enumerate(groups):
-            sub_batch = SubBatch(batch, fan_out, apart=True)
-            sub_batch.operations.append(Operation(command))
-            sub_batch.places.append(place)
-            self._dispatch.send(ctx, group, sub_batch, ctx.now + self._timeout_s)
 
     def _query_status(
         self, ctx: Context, batch: Batch, answer: Callable[[Mapping[str, Status]], Any]
@@ -331,11 +365,20 @@ class Router(Node):
 
     def _host(self, ctx: Context) -> Host:
         return Host(
-            ctx.device, ctx.now, self._started_s, self.clients, COMMAND_INFO, self._processed, self._opened
+            ctx.device,
+            ctx.now,
+            self._started_s,
+            self.clients,
+            COMMAND_INFO,
+            self._processed,
+            self._opened,
+            ctx.unix_now,
+            self._scripts,
         )
 
 
-_CROSSSLOT = resp.error("CROSSSLOT Keys in request don't hash to the same slot")
+_CROSSSLOT = resp.error(CROSSSLOT)
+_QUEUED = resp.simple("QUEUED")
 _UNASSIGNED = resp.error("CLUSTERDOWN Hash slot not served")
 
 _ROUTES = {
@@ -350,23 +393,10 @@ _ROUTES = {
 }
 
 
-def _common_slot(keys: Command) -> int | None:
+def _slot_if_common(keys: Command) -> int | None:
     """The slot of all these keys, None if they are in several."""
     slot = slot_of(keys[0])
     return slot if all(slot_of(key) == slot for key in keys) else None
-
-
-def _total(outcomes: list[Outcome]) -> int:
-    """Sum the counts of the locally led groups."""
-    return sum(outcome.value for outcome in outcomes if not outcome.failure)
-
-
-def _together(outcomes: list[Outcome]) -> Any:
-    """Concatenate the lists of the locally led groups, or return the command's error."""
-    for outcome in outcomes:
-        if outcome.failure and outcome.executed:
-            return outcome
-    return [item for outcome in outcomes if not outcome.failure for item in outcome.value]
 
 
 def _group_fields(status: Status) -> dict[str, object]:

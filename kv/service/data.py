@@ -9,9 +9,8 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TypeVar
 
-from kv.client.client import COMMAND_BYTES_MAX
 from kv.client.sync_client import OutcomeUnknown, StoreFailed
-from kv.objects import OBJECT_BYTES_MAX
+from kv.machine.commands import beyond_limits
 from kv.service.connection import DEADLINE_S, Connection, Where, use
 from kv.service.diagnosis import outages
 from kv.service.status import fetch_status
@@ -35,12 +34,8 @@ def get(where: Where, key: bytes, *, stale: bool = False, deadline_s: float = DE
 
 def put(where: Where, key: bytes, value: bytes, *, deadline_s: float = DEADLINE_S) -> None:
     """Write a value and wait until it is durably replicated. Raises InputError if it is too large."""
-    limit_bytes = COMMAND_BYTES_MAX - len(b"SET")
-    if len(key) + len(value) > limit_bytes:
-        raise InputError(
-            f"key and value have {len(key) + len(value)} bytes, and this client sends at most {limit_bytes}",
-            hint=f"a Redis client can SET up to {OBJECT_BYTES_MAX} bytes",
-        )
+    if failure := beyond_limits((b"SET", key, value)):
+        raise InputError(failure.removeprefix("ERR "))
 
     async def call(client: Connection) -> None:
         await client.store.set(key, value)

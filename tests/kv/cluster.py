@@ -5,7 +5,8 @@ The clients' clocks are exact, so the times in a history are global.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Sequence
+from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 from math import inf
@@ -19,7 +20,7 @@ from kv.checking.linearizability import find_violation
 from kv.client import Client, Directory, Reply, RetryPolicy, Sharded, Static
 from kv.machine import KeyValueMachine
 from kv.messages import CLIENT_MESSAGES, Answered, NotHere, Submit
-from kv.operations import Command
+from kv.operations import Command, Outcome
 from kv.paxos import Settings, paxos
 from kv.primary_backup import ViewService, primary_backup
 from kv.server import Replicate, Server
@@ -28,6 +29,7 @@ from kv.sharding.machine import ShardMachine
 from kv.sharding.server import ControllerServer, ShardServer
 from kv.slots import slot_of
 from tests.kv.solo import Solo
+from tests.kv.transacting import PAIR, Step, as_recorded, transact
 from underlay.clock import DeviceClock
 from underlay.faults import (
     AnyFault,
@@ -58,6 +60,9 @@ WIRE = LinkSpec(rate_kbps=100_000.0, delay_ms=1.0)
 DRIFT_RATIO = 0.01
 HOT_KEYS = (b"a", b"b", b"n")
 """Few, so that clients meet; `n` counts. With sharding each is in another group at first."""
+
+TRANSACTING_RATIO = 0.25
+"""The share of a `mixed` client's work that is `transact`."""
 
 BEGIN_S, CALM_S, END_S = 2.0, 11.0, 23.0
 """A run waits for its first leaders, has troubles, and peace from `CALM_S` on: longer than these, since TCP
@@ -106,6 +111,7 @@ class RandomClient(Node):
         self._draw = draw
         self._pause_s = pause_s
         self._number = 0
+        self._work: Generator[Step, Outcome, None] | None = None
 
     def on_start(self, ctx: Context) -> None:
         ctx.set_timer("next", BEGIN_S)
@@ -116,21 +122,34 @@ class RandomClient(Node):
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         if not self._client.on_timer(ctx, timer):
             self._number += 1
-            command = self._draw(ctx.rng, b"<%s-%d>" % (ctx.device.encode(), self._number))
-            self.pending = Call(ctx.device, command, ctx.now)
-            self._client.call(ctx, command, self._done)
+            atom = b"<%s-%d>" % (ctx.device.encode(), self._number)
+            if self._draw is mixed and ctx.rng.random() < TRANSACTING_RATIO:
+                self._work = transact(ctx.rng, atom)
+                self._call(ctx, next(self._work))
+            else:
+                self._work, command = None, self._draw(ctx.rng, atom)
+                self._call(ctx, Step(command, command))
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
         self._client.on_peer_down(ctx, peer)
 
-    def _done(self, ctx: Context, reply: Reply) -> None:
+    def _call(self, ctx: Context, step: Step) -> None:
+        self.pending = Call(ctx.device, step.recorded, ctx.now) if step.recorded else None
+        self._client.call(ctx, step.sent, partial(self._done, step))
+
+    def _done(self, step: Step, ctx: Context, reply: Reply) -> None:
         call, self.pending = self.pending, None
-        assert call is not None
         if reply.outcome is None:
+            assert call is not None
             self.calls.append(call)
         elif reply.outcome.executed:
-            self.calls.append(msgspec.structs.replace(call, returned_s=ctx.now, outcome=reply.outcome))
+            if call is not None and (outcome := as_recorded(step, reply.outcome)) is not None:
+                self.calls.append(msgspec.structs.replace(call, returned_s=ctx.now, outcome=outcome))
             self.last_reply_s = ctx.now
+            if self._work is not None:
+                with suppress(StopIteration):
+                    self._call(ctx, self._work.send(reply.outcome))
+                    return
         pause_s = self._pause_s if ctx.now < CALM_S else CALM_PAUSE_S
         ctx.set_timer("next", ctx.rng.uniform(0.0, 2.0 * pause_s))
 
@@ -358,7 +377,7 @@ class Cluster:
         history = self.history()
         exposure = fault_exposure(history, self.windows)
         assert len(self.clients) >= 5
-        assert len({call.key for call in history}) <= len(HOT_KEYS)
+        assert len({call.key for call in history}) <= len(HOT_KEYS + PAIR)
         assert exposure >= 1 / 5, f"operations overlap a fault in only {exposure:.0%} of the fault phase"
         violation = find_violation(history)
         assert violation is None, f"seed {self.seed}: {violation}"
@@ -390,7 +409,7 @@ class Cluster:
         first = Configuration(1, configuration.groups, configuration.runs)
         for host in self.hosts[:3]:
             devices[host]["ctl"] = lambda: ControllerServer(replicate(controller), first)
-        slots = [slot_of(key) for key in HOT_KEYS]
+        slots = [slot_of(key) for key in (*HOT_KEYS, PAIR[0])]
         devices["mover"] = {"mover": lambda: Mover(Sharded(controller), list(first.groups), slots, CALM_S)}
         return partial(Sharded, controller)
 

@@ -71,6 +71,8 @@ class SmallMachine:
                 value = self.records.get(_KEYS + key, b"") + value
                 self._put(_KEYS + key, value)
                 return Outcome(len(value))
+            case (b"@WRITE", _, _, *wrapped):
+                return self._do(tuple(wrapped), time_s)
             case (b"WAKE", due):
                 self.wakes_at_s = float(due)
                 self._put(_DUE, due)

@@ -1,18 +1,22 @@
 """The server's admission checks, reads, proposals and replies."""
 
+from kv.limits import VALUE_BYTES_MAX
 from kv.messages import Answered, AskStatus, NotHere, Status, Submit
 from kv.operations import OK, Operation, Outcome
-from kv.server import VALUE_BYTES_MAX, Server
+from kv.server import Server
 from tests.kv.small import Ask, Asker, SmallMachine, submit
 from tests.kv.solo import Solo
 from underlay.faults import Crash, Restart
+from underlay.link import LinkSpec
 from underlay.simulation import World, plan_of
 
 
 def service() -> World:
     """A group of one on `s`, an asker on `c`."""
     plan = plan_of(
-        {"s": {"g1": lambda: Server("g1", Solo, SmallMachine())}, "c": {"asker": Asker}}, [("s", "c")]
+        {"s": {"g1": lambda: Server("g1", Solo, SmallMachine())}, "c": {"asker": Asker}},
+        [("s", "c")],
+        link=LinkSpec(rate_kbps=100_000.0, delay_ms=1.0),
     )
     return World(plan, check_codec=True)
 
@@ -64,9 +68,9 @@ def test_the_service_s_own_commands_and_large_values_are_refused_and_the_others_
 
 def test_an_answer_never_exceeds_a_message() -> None:
     world = service()
-    ask(world, submit(1, (b"SET", b"a", bytes(VALUE_BYTES_MAX))))
+    ask(world, submit(1, (b"APPEND", b"a", bytes(VALUE_BYTES_MAX))), wait_s=3.0)
     ask(world, submit(2, *[(b"GET", b"a")] * 3, (b"GET", b"b")), wait_s=3.0)
-    assert [bool(outcome.failure) for outcome in outcomes(world, 2)] == [False, True, True, False]
+    assert [bool(outcome.failure) for outcome in outcomes(world, 2)] == [False, False, True, False]
 
 
 def test_what_was_answered_survives_a_crash_and_a_repetition_is_not_executed_again() -> None:

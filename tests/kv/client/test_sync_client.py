@@ -58,6 +58,33 @@ def running(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Running]
         yield made
 
 
+def test_versioned_puts_locks_and_transactions(running: Running) -> None:
+    tokens = []
+
+    async def increment(store: Store) -> None:
+        async with store.lock(b"lock") as token:
+            tokens.append(token)
+            await store.set(b"n", b"%d" % (int(await store.get(b"n") or 0) + 1))
+
+    async def use(store: Store) -> None:
+        version = await store.put(b"k", b"v", 0)
+        assert await store.put(b"k", b"w", 0) is None
+        assert await store.get_versioned(b"k") == (b"v", version)
+        await asyncio.gather(*(increment(store) for _ in range(8)))
+        assert await store.get(b"n") == b"8"
+        assert tokens == sorted(set(tokens))
+        largest = bytes(1_048_576)
+        assert await store.set(b"k", largest)
+        outcomes = await store.transaction((b"GETDEL", b"k"), (b"SET", b"{k}2", largest))
+        assert [outcome.value for outcome in outcomes] == [largest, "OK"]
+        with pytest.raises(StoreFailed, match=r"value of 1048577 bytes .* 1048576"):
+            await store.set(b"k", largest + b"x")
+        with pytest.raises(StoreFailed, match="CROSSSLOT"):
+            await store.transaction((b"DEL", b"n"), (b"DEL", b"k"))
+
+    running.use(use)
+
+
 def test_every_call_does_what_it_says(running: Running) -> None:
     async def use(store: Store) -> None:
         assert await store.get(b"k") is None

@@ -8,7 +8,8 @@ from typing import Any
 
 import pytest
 
-from kv.machine import COMMANDS, VALUE_BYTES_MAX, KeyValueMachine, keys_of
+from kv.limits import INLINE_BYTES_MAX
+from kv.machine import COMMANDS, KeyValueMachine, keys_of
 from kv.operations import Command, Operation, Outcome
 from tests.kv.stored import records_of, restore
 
@@ -318,18 +319,19 @@ def test_the_table_says_where_keys_are() -> None:
     assert KeyValueMachine().slot_of((b"SCAN", b"0")) is None
 
 
-def test_a_value_that_would_not_fit_a_message_is_refused_however_it_comes_to_be() -> None:
+def test_writes_that_the_release_logged_and_refused_are_refused_when_replayed() -> None:
     machine = KeyValueMachine()
-    half = b"x" * (VALUE_BYTES_MAX // 2)
+    half = b"x" * (INLINE_BYTES_MAX // 2)
     assert machine.execute(Operation((b"SET", b"k", half + half)), 1.0) == Outcome("OK")
     for refused, problem in (
         ((b"APPEND", b"k", b"y"), "value of 32769 bytes is too large (the limit is 32768)"),
         ((b"MSET", b"l", half + half + b"y"), "value of 32769 bytes is too large (the limit is 32768)"),
+        ((b"SET", b"k", b"v", b"IFNE", b"w"), "syntax error"),
         ((b"SET", b"k" * 4097, b""), "key of 4097 bytes is too large (the limit is 4096)"),
         ((b"MSET", b"k" * 4097, b""), "key of 4097 bytes is too large (the limit is 4096)"),
     ):
         assert problem in machine.execute(Operation(refused), 1.0).failure
-    assert machine.query((b"STRLEN", b"k")) == Outcome(VALUE_BYTES_MAX)
+    assert machine.query((b"STRLEN", b"k")) == Outcome(INLINE_BYTES_MAX)
 
 
 def test_a_page_of_a_range_fits_a_message() -> None:

@@ -28,11 +28,12 @@ def test_a_reference_stands_for_the_value() -> None:
     assert Reference.decode(PHOTO.encode()) == PHOTO
 
 
-def test_what_needs_the_bytes_is_refused() -> None:
+def test_what_needs_the_bytes_is_not_executed_without_them() -> None:
     machine = KeyValueMachine()
     tell(machine, b"@SET", b"k", PHOTO.encode())
-    for command in ((b"APPEND", b"k", b"x"), (b"INCR", b"k"), (b"GETRANGE", b"k", b"0", b"1")):
-        assert "large object" in tell(machine, *command).failure
+    for command in ((b"APPEND", b"k", b"x"), (b"GETRANGE", b"k", b"0", b"1")):
+        assert tell(machine, *command).failure.startswith("TRYAGAIN")
+    assert "not an integer" in tell(machine, b"INCR", b"k").failure
     assert tell(machine, b"@SET", b"k", b"no reference").failure
 
 

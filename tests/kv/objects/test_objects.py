@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from hashlib import sha256
 
+from kv.limits import ARGUMENTS_MAX, COMMAND_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX
 from kv.machine import KeyValueMachine
 from kv.messages import Answered
 from kv.objects.blob_store import CHUNK_BYTES, BlobStore
 from kv.objects.objects import UNREFERENCED_S
 from kv.operations import OK, Outcome
 from kv.paxos import paxos
-from kv.server import OPERATION_BYTES_MAX, Server
+from kv.server import Server
 from tests.kv.small import Ask, Asker, submit
 from underlay.faults import Crash, LoseDisk, Restart
+from underlay.link import LinkSpec
 from underlay.simulation import World, every_pair, plan_of
 from underlay.store import OrderedMap
 
@@ -28,9 +30,11 @@ def a_server() -> Server:
 class Group:
     """Three replicas, and somebody on each host who asks: what is local has no limit of size."""
 
-    def __init__(self) -> None:
+    def __init__(self, **options) -> None:
         hosts = {host: {"g1": a_server, "asker": Asker} for host in HOSTS}
-        self.world = World(plan_of(hosts, every_pair(hosts), route_convergence_s=None), check_codec=True)
+        self.world = World(
+            plan_of(hosts, every_pair(hosts), route_convergence_s=None, **options), check_codec=True
+        )
         self._number = 0
         self.run(2.0)
 
@@ -97,13 +101,6 @@ def test_options_of_set_hold_for_large_values_too() -> None:
     assert group.do(b"SET", b"photo", b"small", b"GET").value == PHOTOGRAPH
 
 
-def test_what_is_no_set_or_larger_than_an_object_may_be_is_refused() -> None:
-    group = Group()
-    assert group.do(b"APPEND", b"photo", PHOTOGRAPH).failure.startswith("ERR")
-    assert group.do(b"SET", b"photo", bytes(600 * 1024)).failure.startswith("ERR")
-    assert group.do(b"GET", b"photo").value is None
-
-
 def test_every_form_of_set_takes_large_values() -> None:
     group = Group()
     assert group.do(b"SETEX", b"a", b"100", PHOTOGRAPH) == OK
@@ -116,15 +113,17 @@ def test_every_form_of_set_takes_large_values() -> None:
 
 
 def test_the_largest_command_fits_a_message_and_larger_ones_name_the_limit() -> None:
-    group = Group()
-    rest_bytes = OPERATION_BYTES_MAX - 32_000 - 12 - 5 * 3
-    assert group.do(b"MSET", b"{a}1", bytes(32_000), b"{a}2", bytes(rest_bytes)) == OK
-    for command in (
-        (b"MSET", b"{a}1", bytes(32_000), b"{a}2", bytes(rest_bytes + 1)),
-        (b"DEL", *[b"k"] * 30_000),
-        (b"SET", bytes(100_000), PHOTOGRAPH),
+    group = Group(link=LinkSpec(rate_kbps=100_000.0, delay_ms=1.0))
+    largest, rest = bytes(VALUE_BYTES_MAX), bytes(COMMAND_BYTES_MAX - VALUE_BYTES_MAX - 12)
+    assert group.do(b"MSET", b"{a}1", largest, b"{a}2", rest) == OK
+    for command, limit in (
+        ((b"MSET", b"{a}1", largest, b"{a}2", rest + b"x"), COMMAND_BYTES_MAX),
+        ((b"DEL", *[b"k"] * ARGUMENTS_MAX), ARGUMENTS_MAX),
+        ((b"SET", bytes(100_000), PHOTOGRAPH), KEY_BYTES_MAX),
+        ((b"SET", b"k", largest + b"x"), VALUE_BYTES_MAX),
+        ((b"APPEND", b"{a}1", b"x"), VALUE_BYTES_MAX),
     ):
-        assert group.do(*command).failure.endswith(f"too large (the limit is {OPERATION_BYTES_MAX})")
+        assert group.do(*command).failure.endswith(f"too large (the limit is {limit})")
 
 
 def test_a_replica_that_was_down_fetches_what_it_missed() -> None:

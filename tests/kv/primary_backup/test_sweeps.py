@@ -27,6 +27,7 @@ from tests.kv.cluster import (
     schedule,
 )
 from tests.kv.primary_backup.service import Service
+from tests.kv.transacting import PAIR
 from underlay.clock import DeviceClock
 from underlay.node import Node
 from underlay.simulation import Rule
@@ -92,7 +93,7 @@ def history(service: Service) -> list[Call]:
 def test_what_clients_see_is_linearizable_and_goes_on(seed: int) -> None:
     service = ordeal(seed)
     calls = history(service)
-    assert {call.key for call in calls} <= set(HOT_KEYS)
+    assert {call.key for call in calls} <= {*HOT_KEYS, *PAIR}
     violation = find_violation(calls)
     assert violation is None, f"seed {seed}: {violation}"
     for client_node in client_nodes(service):

@@ -232,17 +232,15 @@ def test_redis_py_cluster_pipelines(spread: Cluster, protocol: int) -> None:
 
 @pytest.mark.parametrize("protocol", [2, 3])
 @pytest.mark.parametrize("commands", [2, 1000], ids=["one batch", "several batches"])
-def test_a_refused_transaction_writes_nothing(spread: Cluster, protocol: int, commands: int) -> None:
+def test_a_pipeline_is_a_transaction(spread: Cluster, protocol: int, commands: int) -> None:
     with spread.client(spread.leader("n"), protocol=protocol) as client, client.pipeline() as pipeline:
         for _ in range(commands):
             pipeline.incr("n")
-        with pytest.raises(redis.ResponseError, match="transactions are not supported"):
-            pipeline.execute()
-        assert client.incr("n") == 1
+        assert pipeline.execute() == list(range(1, commands + 1))
 
 
 @pytest.mark.needs("redis-cli")
-@pytest.mark.parametrize("end", ["exec", "discard", "reset"])
+@pytest.mark.parametrize("end", ["discard", "reset"])
 def test_commands_are_executed_again_after_a_transaction(spread: Cluster, end: str) -> None:
     said = cli(spread, stdin=f"incr n\nmulti\nincr n\n{end}\nincr n\n", device=spread.leader("n"))
     assert said.splitlines()[-1] == "2"
@@ -266,11 +264,23 @@ def test_large_commands_work_up_to_the_limit_that_the_error_names(group: Cluster
     with group.client(group.leader()) as client:
         assert client.mset(dict.fromkeys(keys[:100], bytes(500)))
         assert client.mget(keys) == [bytes(500)] * 100 + [None] * 2900
-        assert client.set("k", bytes(524_288))
-        assert client.get("k") == bytes(524_288)
-    for size in (524_289, 20_000_000):
-        with group.client() as client, pytest.raises(redis.ResponseError, match=f"{size} bytes.*is 524288"):
+        assert client.set("k", bytes(1_048_576))
+        assert client.get("k") == bytes(1_048_576)
+    for size in (1_048_577, 20_000_000):
+        with (
+            group.client(group.leader()) as client,
+            pytest.raises(redis.ResponseError, match=f"{size} bytes.*is 1048576"),
+        ):
             client.set("k", bytes(size))
+
+
+def test_wait_counts_the_followers_and_only_the_leader_flushes(group: Cluster) -> None:
+    leader = group.leader()
+    with group.client(leader) as client:
+        assert client.set("k", "v")
+        assert client.wait(2, 0) == 2
+    with group.client(min(set(group.addresses) - {leader})) as client, pytest.raises(redis.ReadOnlyError):
+        client.flushall()
 
 
 def test_redis_py_cluster_reads_from_followers(group: Cluster) -> None:

@@ -75,7 +75,7 @@ def test_requests(data: bytes, commands: list[Command]) -> None:
         pytest.param(b"*1\r\n$" + b"1" * 30, "too big bulk count string", id="a length without an end"),
         pytest.param(
             request(b"x" * 80) + request(b"x" * 80, b"x" * 80),
-            f"request is too large (the limit is {SMALL.request_bytes} bytes)",
+            f"command is too large (the limit is {SMALL.request_bytes} bytes)",
             id="too much together",
         ),
         pytest.param(b"*1\r\n:5\r\n", "expected '$', got ':'", id="an integer as an argument"),

@@ -331,10 +331,39 @@ def test_dbsize_and_keys_are_of_the_groups_that_are_led_here() -> None:
     harness.turn_away(harness.submits("s1/g3")[0], "s2/g3", replica="s1/g3")
     for group in ("g1", "g2"):
         (submit,) = harness.submits(f"s1/{group}")
-        assert commands_of(submit) == [(b"KEYS", b"*")]
-        harness.answer(submit, Outcome([group.encode()]), replica=f"s1/{group}")
+        assert commands_of(submit) == [(b"SCAN", b"0", b"MATCH", b"*", b"COUNT", b"1000")]
+        harness.answer(submit, Outcome([b"0", [group.encode()]]), replica=f"s1/{group}")
     harness.turn_away(harness.submits("s1/g3")[0], "s2/g3", replica="s1/g3")
     assert harness.replies() == [(1, b":7\r\n*2\r\n$2\r\ng1\r\n$2\r\ng2\r\n")]
+
+
+def test_a_transaction_that_may_have_executed_is_not_sent_again() -> None:
+    harness = Harness({"g1": ["s1"]})
+    harness.open(1)
+    harness.ask([(b"MULTI",), (b"GETDEL", b"photo"), (b"EXEC",)])
+    harness.turn_away(harness.submits()[0], "s1/g1", "a large value is not here yet")
+    harness.run(1.0)
+    assert harness.submits() == []
+    assert b"not known whether" in harness.replies()[0][1]
+
+
+def test_a_flush_fails_while_a_group_has_no_leader() -> None:
+    harness = Harness({"g1": ["s1"], "g2": ["s1", "s2"]})
+    harness.open(1)
+    harness.ask([(b"FLUSHALL",)])
+    harness.answer(harness.submits()[0])
+    harness.turn_away(harness.submits("s1/g2")[0], replica="s1/g2")
+    assert harness.replies()[0][1].startswith(b"-CLUSTERDOWN")
+
+
+def test_queued_transactions_share_a_memory_limit(monkeypatch) -> None:
+    monkeypatch.setattr("kv.redis.router.QUEUED_BYTES_MAX", 100_000)
+    harness = Harness({"g1": ["s1"]})
+    harness.open(1, 2)
+    harness.ask(*[[(b"MULTI",), (b"SET", b"k", bytes(60_000))]] * 2)
+    harness.ask(*[[(b"GET", b"k"), (b"EXEC",)]] * 2)
+    assert harness.replies()[-1][1].startswith(b"-OOM")
+    assert len(harness.submits()) == 1
 
 
 def test_scan_goes_from_group_to_group() -> None:

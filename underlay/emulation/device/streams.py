@@ -22,7 +22,7 @@ from typing import cast
 import msgspec
 import uvloop
 
-from underlay.messages import MESSAGE_BYTES_MAX
+from underlay.messages import FRAME_BYTES_MAX
 from underlay.node import Address
 
 USER_TIMEOUT_MS = 30_000
@@ -275,8 +275,8 @@ class _Connection(asyncio.Protocol):
         taken = 0
         while len(view) - taken >= _LENGTH.size and not self._failed:
             (length,) = _LENGTH.unpack_from(view, taken)
-            if length > MESSAGE_BYTES_MAX:
-                self._refuse(f"a frame of {length} bytes exceeds the limit of {MESSAGE_BYTES_MAX}")
+            if length > FRAME_BYTES_MAX:
+                self._refuse(f"a frame of {length} bytes exceeds the limit of {FRAME_BYTES_MAX}")
                 break
             if len(view) - taken < _LENGTH.size + length:
                 break

@@ -17,7 +17,7 @@ import uvloop
 from tests.underlay.emulation.device.device_bench import HERE, THERE, Bench, Scripted, Sentence
 from underlay.emulation.device import device_loop, streams
 from underlay.emulation.device.streams import QUEUE_BYTES_MAX, Hello
-from underlay.messages import MESSAGE_BYTES_MAX, Message
+from underlay.messages import FRAME_BYTES_MAX, Message
 from underlay.node import Context
 
 
@@ -82,7 +82,7 @@ def test_a_stream_carries_messages_both_ways_and_its_end_is_told(start: Callable
         frame(b"no hello"),
         frame(msgspec.msgpack.encode(Hello("here/node", 1))),
         frame(msgspec.msgpack.encode(Hello("nobody/node", 1))),
-        HELLO + struct.pack("!I", MESSAGE_BYTES_MAX + 1),
+        HELLO + struct.pack("!I", FRAME_BYTES_MAX + 1),
         b"GET / HTTP/1.1\r\n\r\n",
     ],
     ids=["no hello", "a false name", "an unknown name", "a frame too long", "another protocol"],

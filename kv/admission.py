@@ -1,0 +1,86 @@
+"""Prepares a leader's admitted operations for the log, and paces the large ones."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+
+from kv.limits import COMMAND_BYTES_MAX, ENCODED_BYTES_MAX, too_large
+from kv.machine.attachments import WRAPPABLE, attached, keys_to_attach, must_be_wrapped
+from kv.machine.slot import Reference
+from kv.operations import Command, Operation
+from kv.replication import Machine, Token
+from underlay.messages import MESSAGE_BYTES_MAX
+
+QUEUED_BYTES_MAX = 32 * 1024 * 1024
+"""Above this size of waiting proposals, a leader rejects writes as busy."""
+
+Read = Callable[[Reference], bytes | None]
+"""Returns an object's bytes, or None if they are not on this host yet."""
+
+
+class LargeProposals:
+    """Keeps at most `COMMAND_BYTES_MAX` of large proposals in flight. More would overflow a peer's stream."""
+
+    def __init__(self) -> None:
+        self._queue: deque[tuple[Token, list[Operation], int]] = deque()
+        self._queued_bytes = 0
+        self._in_flight: dict[Token, int] = {}
+
+    @property
+    def full(self) -> bool:
+        return self._queued_bytes >= QUEUED_BYTES_MAX
+
+    def hold(self, token: Token, operations: list[Operation]) -> bool:
+        """Queue the proposal if it is large."""
+        size_bytes = sum([sum(map(len, operation.command)) for operation in operations])
+        if size_bytes <= MESSAGE_BYTES_MAX:
+            return False
+        self._queue.append((token, operations, size_bytes))
+        self._queued_bytes += size_bytes
+        return True
+
+    def finish(self, token: Token) -> bool:
+        """Free a proposal's room. Return whether it was large."""
+        return self._in_flight.pop(token, None) is not None
+
+    def ready(self) -> Iterator[tuple[Token, list[Operation]]]:
+        """Take the proposals for which there is room, oldest first."""
+        while self._queue:
+            token, operations, size_bytes = self._queue[0]
+            if self._in_flight and sum(self._in_flight.values()) + size_bytes > COMMAND_BYTES_MAX:
+                return
+            self._queue.popleft()
+            self._queued_bytes -= size_bytes
+            self._in_flight[token] = size_bytes
+            yield token, operations
+
+
+def prepared(machine: Machine, operations: list[Operation], read: Read) -> list[Operation]:
+    """Apply `with_objects` to a proposal, in place. Commands whose objects no longer fit get TRYAGAIN.
+
+    A series of APPENDs to one object always fits, because the first leaves the bytes with the key.
+    """
+    room_bytes = COMMAND_BYTES_MAX
+    for place, operation in enumerate(operations):
+        given = operation.command
+        if given[0] in WRAPPABLE and (len(given) > 3 or given[0] != b"SET"):
+            command = with_objects(machine, given, read if room_bytes > 0 else lambda _: None)
+            if command is not given:
+                room_bytes -= len(command[2])
+                operations[place] = Operation(command, operation.session, operation.sequence)
+    return operations
+
+
+def with_objects(machine: Machine, command: Command, read: Read) -> Command:
+    """The command with the large objects that it needs (`kv.machine.attachments`)."""
+    keys = keys_to_attach(command)
+    if not keys:
+        return attached(command, {}) if must_be_wrapped(command) else command
+    values = (machine.query((b"GET", key)).value for key in keys)
+    references = dict.fromkeys(value for value in values if isinstance(value, Reference))
+    size_bytes = sum(map(len, command)) + sum(reference.size_bytes for reference in references)
+    if size_bytes > ENCODED_BYTES_MAX and not machine.is_read(command):
+        return b"@REFUSE", command[1], too_large("transaction", size_bytes, COMMAND_BYTES_MAX).encode()
+    found = {each.digest: content for each in references if (content := read(each)) is not None}
+    return attached(command, found)

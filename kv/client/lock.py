@@ -1,0 +1,54 @@
+"""A lock made of the versioned put, as in the key-value lab of MIT's course 6.5840."""
+
+from __future__ import annotations
+
+import asyncio  # noqa: TID251 - for programs outside the network, like `sync_client`
+from secrets import token_hex  # noqa: TID251
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from kv.client.sync_client import Store
+
+_FREE = b""
+
+
+class Lock:
+    """Mutual exclusion among all `Lock` objects with the same key. Each task needs its own object.
+
+        async with store.lock(b"lock:feeder") as fencing_token:
+            ...
+
+    It never expires, so a holder that dies keeps it until someone deletes the key. If `acquire` or `release`
+    raises or is cancelled, its write may still take effect. Either method can then be called again.
+    """
+
+    def __init__(self, store: Store, key: bytes, *, poll_s: float = 0.02) -> None:
+        self._store = store
+        self._key = key
+        self._poll_s = poll_s
+        self._name = token_hex(16).encode()
+
+    async def __aenter__(self) -> int:
+        return await self.acquire()
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.release()
+
+    async def acquire(self) -> int:
+        """Wait for the lock. Return a fencing token, which is above those of all earlier holders."""
+        while (token := await self._write(self._name)) is None:
+            await asyncio.sleep(self._poll_s)
+        return token
+
+    async def release(self) -> None:
+        """Free the lock, unless another holder has it."""
+        await self._write(_FREE)
+
+    async def _write(self, holder: bytes) -> int | None:
+        """Write even an unchanged value: the new version voids any earlier put that is still on its way."""
+        while True:
+            current, version = await self._store.get_versioned(self._key)
+            if current and current != self._name:
+                return None
+            if (written := await self._store.put(self._key, holder, version)) is not None:
+                return written

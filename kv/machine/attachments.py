@@ -1,0 +1,80 @@
+"""Brings the bytes of large objects to the few commands that need more than a reference, such as APPEND.
+
+A replica may execute an entry before it has fetched an object, so the machine never reads objects. The server
+attaches them to the command instead. If the key is replaced in between, the command gets TRYAGAIN.
+
+The wrapper also marks the writes that release 0.1.0 logged and then refused: a SET with a comparison, and an
+APPEND or MSET above `INLINE_BYTES_MAX`. Without it they are still refused, so an old log replays as it ran.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from kv.limits import INLINE_BYTES_MAX
+from kv.machine.commands import COMMANDS, SYNTAX, Refused, command, malformed
+from kv.machine.draft import Draft
+from kv.machine.keyspace import Keyspace
+from kv.machine.slot import Slot
+from kv.machine.values import COMPARISONS
+from kv.operations import Command, Outcome
+from kv.transactions import EXEC, Transaction
+
+_ALWAYS = frozenset({b"APPEND", b"SETRANGE", b"GETRANGE", b"DIGEST"})
+_BY_OPTION = frozenset({b"SET", b"DELEX"})
+WRAPPABLE = _ALWAYS | _BY_OPTION | {EXEC, b"MSET", b"MSETNX"}
+_CONTENTS = msgspec.msgpack.Decoder(dict[bytes, bytes])
+
+
+def keys_to_attach(command: Command) -> Command:
+    """The keys whose bytes a command needs."""
+    name = command[0]
+    if name in _ALWAYS:
+        return () if malformed(command) else command[1:2]
+    if name in _BY_OPTION and len(command) > 3:
+        by_digest = any(len(word) == 5 and word.upper() in (b"IFDEQ", b"IFDNE") for word in command[2:])
+        return command[1:2] if by_digest else ()
+    if name != EXEC or (transaction := Transaction.of(command)) is None:
+        return ()
+    keys: dict[bytes, None] = {}
+    for queued in reversed(transaction.commands):
+        match queued:
+            case (b"RENAME" | b"RENAMENX", source, target) if target in keys:
+                keys[source] = None
+            case (name, *_) if name != EXEC:
+                keys.update(dict.fromkeys(keys_to_attach(queued)))
+    return tuple(keys)
+
+
+def must_be_wrapped(command: Command) -> bool:
+    """Whether a command without `keys_to_attach` needs the wrapper."""
+    if command[0] in (b"MSET", b"MSETNX"):
+        return len(command) > 2 and max(map(len, command)) > INLINE_BYTES_MAX
+    if len(command) > 4 and command[0] == b"SET":
+        return any(len(word) == 4 and word.upper() in COMPARISONS for word in command[3:])
+    return False
+
+
+def attached(command: Command, contents: Mapping[bytes, bytes]) -> Command:
+    """Wrap a command together with objects, which are given by digest."""
+    name = b"@WRITE" if COMMANDS[command[0]].writes else b"@READ"
+    return name, command[1], msgspec.msgpack.encode(contents), *command
+
+
+@command("@READ", -5)
+@command("@WRITE", -5, writes=True)
+def execute_attached(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    if command[3] not in WRAPPABLE:
+        raise Refused(SYNTAX)
+    draft = Draft(space, slot, _CONTENTS.decode(command[2]))
+    outcome = draft.execute(command[3:])
+    draft.commit()
+    return outcome
+
+
+@command("@REFUSE", 3, writes=True)
+def refuse(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    """`@REFUSE key failure` replaces a write whose objects do not fit. A retry keeps its first outcome."""
+    raise Refused(command[2].decode(errors="replace"))

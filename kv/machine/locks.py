@@ -1,0 +1,56 @@
+"""Built-in forms of the Lua scripts with which client libraries take, extend and release locks.
+
+A lock is a key whose value is its holder's token. `kv.redis.scripts` maps each script to an action here.
+"""
+
+from __future__ import annotations
+
+from kv.machine.commands import SYNTAX, Refused, command, integer
+from kv.machine.keys import pexpire
+from kv.machine.keyspace import Keyspace
+from kv.machine.slot import Slot
+from kv.machine.strings import deadline_ms
+from kv.machine.values import equals
+from kv.operations import Command, Outcome
+
+
+@command("BH.LOCK", -5, writes=True, keys=(4, -1, 1))
+def lock(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    """`BH.LOCK action token milliseconds key...`: the number of keys that it changed.
+
+    | action | effect |
+    |---|---|
+    | ACQUIRE | Take all keys for this long, if none exists |
+    | RENEW | Set the time to live of all keys, if the token holds all |
+    | EXTEND | The same, but only if they expire |
+    | ADD | As EXTEND, but add to the time to live |
+    | RELEASE | Delete the keys that the token holds |
+    | UNLOCK | The same, but return -1 if none exists |
+    """
+    action, token, milliseconds = command[1:4]
+    keys = dict.fromkeys(command[4:])
+    present = {key: version for key in keys if (version := slot.get(key)) is not None}
+    held = {key: version for key, version in present.items() if equals(version, token)}
+    match action:
+        case b"ACQUIRE":
+            if present:
+                return Outcome(0)
+            expires_ms = deadline_ms(space, b"PX", milliseconds, "set")
+            for key in keys:
+                space.put(slot, key, token, expires_ms)
+        case b"RENEW" | b"EXTEND" | b"ADD":
+            expiring = all(version.expires_ms for version in held.values())
+            if len(held) < len(keys) or not (expiring or action == b"RENEW"):
+                return Outcome(0)
+            if action == b"ADD":
+                left_ms = max(version.expires_ms for version in held.values()) - space.now_ms
+                milliseconds = b"%d" % (integer(milliseconds) + left_ms)
+            for key in keys:
+                pexpire(space, slot, (b"PEXPIRE", key, milliseconds))
+        case b"UNLOCK" if not present:
+            return Outcome(-1)
+        case b"RELEASE" | b"UNLOCK":
+            return Outcome(sum(space.remove(slot, key) for key in held))
+        case _:
+            raise Refused(SYNTAX)
+    return Outcome(len(command) - 4)

@@ -1,0 +1,77 @@
+"""Executes transactions. As in Redis, a command that fails on the data does not stop the others."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from kv.limits import COMMAND_BYTES_MAX, too_large
+from kv.machine.commands import COMMANDS, CROSSSLOT, SYNTAX, Refused, command, keys_of, malformed
+from kv.machine.draft import Draft
+from kv.machine.keyspace import Keyspace
+from kv.machine.slot import Reference, Slot
+from kv.operations import Command, Outcome
+from kv.slots import slot_of
+from kv.transactions import EXEC, Transaction, joined
+
+NOT_ALLOWED = "ERR Command not allowed inside a transaction"
+
+
+def is_allowed(name: bytes) -> bool:
+    """Whether a transaction may hold this command: it must use only the current values of its keys."""
+    spec = COMMANDS.get(name)
+    excluded = name in (EXEC, b"BH.RANGE", b"BH.GETAT") or name.startswith(b"@")
+    return spec is not None and spec.first_key > 0 and not excluded
+
+
+@command("BH.REVISION", 2)
+def revision(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    """`BH.REVISION key`: the revision of the key's group, from which a transaction can watch its keys."""
+    return Outcome(space.revision)
+
+
+@command("BH.EXEC", 3, writes=True)
+def exec_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    transaction = _validated(command)
+    if any(space.changed_since(slot, key, since) for key, since in transaction.watched):
+        return Outcome()
+    draft = Draft(space, slot)
+    outcomes = []
+    read_bytes = 0
+    for queued in transaction.commands:
+        try:
+            outcome = draft.execute(queued)
+        except Refused as refused:
+            outcome = Outcome(failure=str(refused))
+            if not outcome.executed:
+                raise
+        outcomes.append(outcome)
+        read_bytes += _size_bytes(outcome.value) + len(outcome.failure)
+        if (size_bytes := max(read_bytes, draft.size_bytes)) > COMMAND_BYTES_MAX:
+            raise Refused(too_large("transaction", size_bytes, COMMAND_BYTES_MAX))
+    draft.commit()
+    return joined(outcomes)
+
+
+def _validated(command: Command) -> Transaction:
+    transaction = Transaction.of(command)
+    if transaction is None:
+        raise Refused(SYNTAX)
+    keys = [key for key, _ in transaction.watched]
+    for queued in transaction.commands:
+        if (failed := malformed(queued)) is not None:
+            raise Refused(failed.failure)
+        if not is_allowed(queued[0]):
+            raise Refused(NOT_ALLOWED)
+        keys += keys_of(queued)
+    number = slot_of(command[1])
+    if any(slot_of(key) != number for key in keys):
+        raise Refused(CROSSSLOT)
+    return transaction
+
+
+def _size_bytes(value: Any) -> int:
+    if isinstance(value, bytes):
+        return len(value)
+    if isinstance(value, list):
+        return sum(map(_size_bytes, value))
+    return value.size_bytes if isinstance(value, Reference) else 0

@@ -1,0 +1,169 @@
+"""Keyless commands on data. Like a master of Redis Cluster, a host answers for the groups that it leads."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any
+
+from kv.machine.commands import Refused, integer
+from kv.operations import OK, Command, Operation, Outcome
+from kv.redis.batches import Batch, FanOut, SubBatch
+from kv.redis.directory import Directory
+from kv.redis.dispatch import LED_ELSEWHERE, Dispatch
+from kv.redis.resp import Encoded
+from kv.sharding.config import GROUPS_MAX
+from kv.slots import SLOTS
+from underlay.node import Context
+
+LISTED_KEYS_MAX = 10_000
+"""Limit of the reply to KEYS and CLUSTER GETKEYSINSLOT."""
+
+_CURSORS = GROUPS_MAX + 1
+"""A SCAN cursor is the group's cursor times this, plus the group's index."""
+
+
+class Groups:
+    """Sends a command to the local groups and combines their outcomes."""
+
+    def __init__(self, directory: Directory, dispatch: Dispatch, timeout_s: float) -> None:
+        self._directory = directory
+        self._dispatch = dispatch
+        self._timeout_s = timeout_s
+
+    def answer(self, ctx: Context, batch: Batch, command: Command) -> None:
+        """DBSIZE, KEYS, RANDOMKEY, FLUSHDB, FLUSHALL or SCAN."""
+        here = list(self._directory.here(ctx.device))
+        match command[0]:
+            case b"DBSIZE":
+                self._gather(ctx, batch, command, here, _total)
+            case b"KEYS":
+                self._keys(ctx, batch, command[1], here)
+            case b"RANDOMKEY":
+                ctx.rng.shuffle(here)
+                self._gather(ctx, batch, (b"BH.RANDOMKEY", b"%d" % ctx.rng.getrandbits(63)), here, _first)
+            case b"FLUSHDB" | b"FLUSHALL":
+                self._gather(ctx, batch, command, here, _flushed, reads=False)
+            case _:
+                self._scan(ctx, batch, command)
+
+    def count_in_slot(self, ctx: Context, batch: Batch, slot: bytes) -> None:
+        if not 0 <= integer(slot) < SLOTS:
+            raise Refused("ERR Invalid slot")
+        self._gather(ctx, batch, (b"BH.COUNT", slot), self._serving(ctx, int(slot)), _total)
+
+    def keys_in_slot(self, ctx: Context, batch: Batch, slot: bytes, count: bytes) -> None:
+        """Read page after page, so that other clients are served in between."""
+        wanted = min(integer(count), LISTED_KEYS_MAX + 1)
+        if not 0 <= integer(slot) < SLOTS or wanted < 0:
+            raise Refused("ERR Invalid slot or number of keys")
+        groups = self._serving(ctx, int(slot)) if wanted else []
+        found: list[bytes] = []
+
+        def ask(ctx: Context) -> None:
+            self._gather(
+                ctx, batch, (b"BH.KEYS", slot, b"%d" % (wanted - len(found)), *found[-1:]), groups, page
+            )
+
+        def page(outcomes: list[Outcome]) -> Any:
+            if outcomes and outcomes[0].failure and (found or outcomes[0].failure != LED_ELSEWHERE):
+                return outcomes[0]
+            keys = _first(outcomes) or []
+            found.extend(keys)
+            if len(found) > LISTED_KEYS_MAX:
+                return Outcome(failure=f"ERR GETKEYSINSLOT is for at most {LISTED_KEYS_MAX} keys; use SCAN")
+            if not keys or len(found) == wanted:
+                return found
+            batch.resume = ask
+            return Encoded()
+
+        ask(ctx)
+
+    def _keys(self, ctx: Context, batch: Batch, pattern: bytes, groups: list[str]) -> None:
+        """Scan group after group, so that other clients are served in between."""
+        found: dict[bytes, None] = {}
+
+        def ask(cursor: bytes, ctx: Context) -> None:
+            command = (b"SCAN", cursor, b"MATCH", pattern, b"COUNT", b"1000")
+            self._gather(ctx, batch, command, groups[:1], partial(page, cursor == b"0"))
+
+        def page(first: bool, outcomes: list[Outcome]) -> Any:
+            if not outcomes:
+                return list(found)
+            if outcomes[0].failure and (outcomes[0].executed or not first):
+                return outcomes[0]
+            cursor, keys = outcomes[0].value or (b"0", [])
+            found.update(dict.fromkeys(keys))
+            if len(found) > LISTED_KEYS_MAX:
+                return Outcome(failure=f"ERR KEYS is for at most {LISTED_KEYS_MAX} keys; use SCAN")
+            if cursor == b"0":
+                del groups[0]
+            batch.resume = partial(ask, cursor)
+            return Encoded()
+
+        ask(b"0", ctx)
+
+    def _serving(self, ctx: Context, slot: int) -> list[str]:
+        group = self._directory.group_of(slot)
+        return [group] if group in self._directory.here(ctx.device) else []
+
+    def _scan(self, ctx: Context, batch: Batch, command: Command) -> None:
+        """Scan one page of the cursor's group. The page is empty if the group is led elsewhere."""
+        if not command[1].isdigit() or len(command[1]) > 20:
+            raise Refused("ERR invalid cursor")
+        cursor, place = divmod(int(command[1]), _CURSORS)
+        here = self._directory.here(ctx.device)
+        groups = list(self._directory.configuration.groups)
+        while place < len(groups) and groups[place] not in here:
+            place += 1
+        later = place + 1 if place + 1 < len(groups) else 0
+
+        def page(outcomes: list[Outcome]) -> Any:
+            if not outcomes or not outcomes[0].executed:
+                return [b"%d" % later, []]
+            if outcomes[0].failure:
+                return outcomes[0]
+            following, keys = outcomes[0].value
+            return [b"%d" % (int(following) * _CURSORS + place if int(following) else later), keys]
+
+        asked = (b"SCAN", b"%d" % cursor, *command[2:])
+        self._gather(ctx, batch, asked, groups[place : place + 1], page)
+
+    def _gather(
+        self,
+        ctx: Context,
+        batch: Batch,
+        command: Command,
+        groups: list[str],
+        combine: Callable[[list[Outcome]], Any],
+        reads: bool = True,
+    ) -> None:
+        """Send a command to these groups and reply with the combined outcomes."""
+        if not groups:
+            combined = combine([])
+            batch.settle(batch.reserve(), combined if isinstance(combined, Outcome) else Outcome(combined))
+            return
+        fan_out = FanOut(batch, len(groups), combine)
+        for place, group in enumerate(groups):
+            sub_batch = SubBatch(batch, fan_out, apart=True)
+            sub_batch.reads = reads
+            sub_batch.operations.append(Operation(command))
+            sub_batch.places.append(place)
+            self._dispatch.send(ctx, group, sub_batch, ctx.now + self._timeout_s)
+
+
+def _total(outcomes: list[Outcome]) -> int:
+    """Sum the counts of the locally led groups."""
+    return sum(outcome.value for outcome in outcomes if not outcome.failure)
+
+
+def _first(outcomes: list[Outcome]) -> Any:
+    return next((outcome.value for outcome in outcomes if outcome.value is not None), None)
+
+
+def _flushed(outcomes: list[Outcome]) -> Outcome:
+    """OK only if each local group was flushed or has a leader elsewhere."""
+    ours = [outcome for outcome in outcomes if outcome.failure != LED_ELSEWHERE]
+    if not ours:
+        return Outcome(failure="READONLY You can't write against a read only replica.")
+    return next((outcome for outcome in ours if outcome.failure), OK)

@@ -1,0 +1,109 @@
+"""Recognises the lock scripts of client libraries and translates them to `BH.LOCK`. There is no Lua.
+
+A script is known by its `fingerprint`, which ignores layout, comments, and the quotes and case of names.
+"""
+
+from __future__ import annotations
+
+import re
+from hashlib import sha1, sha256
+from typing import Any, NamedTuple
+
+from kv.machine.commands import Refused, integer
+from kv.operations import Command
+
+UNSUPPORTED = "ERR only the lock scripts of known libraries are supported; use MULTI, SET IFEQ or DELEX"
+SCRIPT_BYTES_MAX = 4096
+LOADED_MAX = 1000
+
+
+class Script(NamedTuple):
+    """What a script does. Its arguments begin with the token and the milliseconds."""
+
+    action: bytes
+    arguments: int
+    all_keys: bool = False
+    """Whether it uses all its keys or only the first."""
+
+
+_RELEASE, _RENEW, _EXTEND = Script(b"RELEASE", 1), Script(b"RENEW", 2), Script(b"EXTEND", 3)
+
+_BY_FINGERPRINT = {
+    "5f78a94f220d0b7458e78809": _RELEASE,  # redis-py
+    "9b6433ff9c979aefba319e6d": _EXTEND,  # redis-py
+    "fbd0e78c8de4ecacd4e936d1": _RENEW,  # redis-py
+    "b7930df618c1657a65ceb347": Script(b"ACQUIRE", 2, all_keys=True),  # redlock 4 and 5 (npm)
+    "b9d2dec6a5a959d74599af52": Script(b"RENEW", 2, all_keys=True),  # redlock 4 and 5 (npm)
+    "d9561321b18468b4ac098cd1": Script(b"RELEASE", 1, all_keys=True),  # redlock 4 and 5 (npm)
+    "35b1e73b0d76a693dbcd154a": _RELEASE,  # redis-semaphore (npm)
+    "0e8bb88a4a7f24ec4e870c4e": _RENEW,  # redis-semaphore (npm)
+    "92eb4747c77cbb788e7b8066": _RELEASE,  # the usual if-else form; redsync (Go)
+    "ead67518f6acdbe245e1909e": _RENEW,  # the usual if-else form; redsync (Go)
+    "6a5d8325ba94905d86179b22": _RELEASE,  # the same with an early return
+    "a0379650f7ed28c984e4c683": _RENEW,  # the same with an early return
+    "d4dfcc28d0d9d5c7ebe883d7": Script(b"UNLOCK", 1),  # the form that returns -1 for an expired lock
+}
+
+_PRELOADED = {
+    b"c3f8721cbb97f72bc19e972846bd7aaf91901658": _RELEASE,
+    b"a4e8783852e6b949f9ef3a97212805108459a890": _EXTEND,
+    b"1cac51482acf5858da00f6d685d68f886cd6b6b2": _RENEW,
+}
+"""redis-py's scripts by SHA-1. It loads them only once, and the next leader may be another host."""
+
+_TOKEN = re.compile(rb"""(--(?!\[)[^\r\n]*|;)|(["'])(\w*)\2|(\w+|[=~]=|\S)""")
+
+
+def fingerprint(text: bytes) -> str:
+    tokens = (
+        other or b"'%b'" % string.lower() for ignored, _, string, other in _TOKEN.findall(text) if not ignored
+    )
+    return sha256(b" ".join(tokens)).hexdigest()[:24]
+
+
+class Scripts:
+    """A host's script cache."""
+
+    def __init__(self) -> None:
+        self._loaded = dict(_PRELOADED)
+
+    def translate(self, command: Command) -> Command:
+        """The built-in form of an EVAL or EVALSHA. Raises `Refused` for any other script."""
+        count = integer(command[2])
+        if count < 0:
+            raise Refused("ERR Number of keys can't be negative")
+        if count > len(command) - 3:
+            raise Refused("ERR Number of keys can't be greater than number of args")
+        name = self._load(command[1]) if command[0] == b"EVAL" else command[1].lower()
+        script = self._loaded.get(name)
+        if script is None:
+            raise Refused("NOSCRIPT No matching script. Please use EVAL.")
+        keys, arguments = command[3 : 3 + count], command[3 + count :]
+        if not keys or len(arguments) < script.arguments:
+            raise Refused(f"ERR this lock script takes a key and {script.arguments} argument(s)")
+        action = b"ADD" if script == _EXTEND and arguments[2] == b"0" else script.action
+        milliseconds = arguments[1] if script.arguments > 1 else b"0"
+        return b"BH.LOCK", action, arguments[0], milliseconds, *(keys if script.all_keys else keys[:1])
+
+    def answer(self, command: Command) -> Any:
+        """The reply to SCRIPT; None for an unknown subcommand."""
+        match (command[1].upper(), *command[2:]):
+            case (b"LOAD", text):
+                return self._load(text)
+            case (b"EXISTS", *names) if names:
+                return [int(name.lower() in self._loaded) for name in names]
+            case (b"FLUSH",) | (b"FLUSH", _):
+                self._loaded = dict(_PRELOADED)
+                return "OK"
+        return None
+
+    def _load(self, text: bytes) -> bytes:
+        name = sha1(text, usedforsecurity=False).hexdigest().encode()
+        if name not in self._loaded:
+            script = _BY_FINGERPRINT.get(fingerprint(text)) if len(text) <= SCRIPT_BYTES_MAX else None
+            if script is None:
+                raise Refused(UNSUPPORTED)
+            if len(self._loaded) >= LOADED_MAX:
+                self._loaded = dict(_PRELOADED)
+            self._loaded[name] = script
+        return name

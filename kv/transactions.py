@@ -1,0 +1,47 @@
+"""The form in which a transaction travels: one command, `BH.EXEC key body`, and so one entry of the log.
+
+`key` is any of its keys and only serves for routing. The outcome is nil if a watched key has changed.
+Otherwise it holds `[value, failure]` for each command.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from kv.operations import Command, Outcome
+
+EXEC = b"BH.EXEC"
+
+
+class Transaction(msgspec.Struct, frozen=True, array_like=True):
+    """Commands on the keys of one slot."""
+
+    commands: tuple[Command, ...]
+    watched: tuple[tuple[bytes, int], ...] = ()
+    """Keys, each with the revision after which it must not have changed."""
+
+    def command(self, key: bytes) -> Command:
+        return EXEC, key, msgspec.msgpack.encode(self)
+
+    @staticmethod
+    def of(command: Command) -> Transaction | None:
+        """Decode `command`; None if it is not a transaction."""
+        try:
+            return _DECODER.decode(command[2]) if len(command) == 3 and command[0] == EXEC else None
+        except (msgspec.DecodeError, RecursionError):
+            return None
+
+
+_DECODER = msgspec.msgpack.Decoder(Transaction)
+
+
+def joined(outcomes: Iterable[Outcome]) -> Outcome:
+    """The outcome of a transaction whose commands had these outcomes."""
+    return Outcome([[outcome.value, outcome.failure] for outcome in outcomes])
+
+
+def split(outcome: Outcome) -> list[Outcome]:
+    """The inverse of `joined`."""
+    return [Outcome(value, failure) for value, failure in outcome.value]
