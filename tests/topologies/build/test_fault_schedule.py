@@ -146,6 +146,13 @@ def test_a_disk_fails_by_the_law_of_its_medium_and_is_replaced_by_an_empty_one()
     assert follows(lives(crashes), lambda t: disk_profile("ssd").lifetime_h.survival(1e4 * t))
 
 
+def test_only_a_hard_disk_gets_bad_sectors():
+    law = 'kind="rot-disk", devices="*", law="disk", speedup=3.6e7'
+    faults = faults_of(device='devices="hub", disk="hdd"', random_fault=law, duration_s=100_000)
+    assert {fault.device for fault in faults} == {"hub"}
+    assert follows(lives(faults), lambda t: exp(-1e4 * t / disk_profile("hdd").sector_mtbf_h))
+
+
 def test_old_parts_wear_out_and_stay_down_without_a_repair_time():
     law = 'devices="cam*", wear_out_s=1000'
     assert faults_of(random_fault=law) == ()

@@ -113,6 +113,10 @@ BAD_FAULTS: dict[str, tuple[FaultSettings, str]] = {
         fault("degrade", between=("cam1", "relay1"), changes={}),
         "fault[0].changes: `changes` is required for degrade (such as { loss_ratio = 0.3 })",
     ),
+    "a change that the trace cannot hold": (
+        fault("degrade", between=("cam1", "relay1"), changes={"rate_kbps": float("inf")}),
+        "fault[0].changes: must be finite (such as rate_kbps = 1e9)",
+    ),
     "no factor": (
         fault("slow-disk", device="hub"),
         "fault[0].commit_ms: slow-disk requires exactly one of `commit_ms` and `factor` "

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from fnmatch import fnmatchcase
 from functools import cached_property
+from math import inf
 from typing import Any, NamedTuple
 
 from topologies.build.topology import Topology
@@ -98,6 +99,8 @@ class Targets:
             if not fault.changes:
                 hint = "such as { loss_ratio = 0.3 }"
                 raise InputError("`changes` is required for degrade", key="changes", hint=hint)
+            if inf in fault.changes.values():  # The trace is JSON, which has no infinity.
+                raise InputError("must be finite", key="changes", hint="such as rate_kbps = 1e9")
             if not isinstance(self._media[frozenset((fault.a, fault.b))], Link):
                 problem = f"{fault.a} and {fault.b} share a channel; degrade takes a link"
                 raise InputError(problem, key="devices" if target else "between")
