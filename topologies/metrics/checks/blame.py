@@ -10,6 +10,8 @@ from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 
 BLAMED_MAX = 3
+BYSTANDER_WEIGHT = 0.25
+"""Another birdhouse is less likely to be on a source's path than a relay, the hub or the sink."""
 
 
 class Blame:
@@ -20,6 +22,7 @@ class Blame:
         self._outages = outages
         self._losses = disk_losses(trace)
         self._hosts = {each.name for each in trace.manifest.devices if each.role == "storage"}
+        self._birdhouses = set(trace.manifest.birdhouses)
         self.storage = self._hosts | trace.manifest.sinks
         self.edge = {each.name for each in trace.manifest.devices} - self._hosts
 
@@ -33,7 +36,9 @@ class Blame:
             shared_s = min(end_s, until_s) - max(start_s, outage.start_s)
             if shared_s >= 0 and any(device in devices for device in outage.devices):
                 spanned_s = max(end_s, until_s) - min(start_s, outage.start_s)
-                ranked.append((own not in outage.devices, -shared_s / (spanned_s or 1), _outage_text(outage)))
+                weight = 1 if self._birdhouses.isdisjoint(outage.devices) else BYSTANDER_WEIGHT
+                match = weight * shared_s / (spanned_s or 1)
+                ranked.append((own not in outage.devices, -match, _outage_text(outage)))
         return tuple(text for *_, text in sorted(ranked)[:BLAMED_MAX])
 
     def in_storage(self, start_s: float, end_s: float) -> tuple[str, ...]:

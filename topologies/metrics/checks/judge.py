@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from statistics import mode
 from typing import Any
 
 from topologies.metrics.checks import service, stored_data
@@ -54,6 +55,6 @@ def _conclusion(checks: dict[str, Check]) -> tuple[State, str]:
     if not causes:
         return "safe", f"No acknowledged observation was lost, and {checks['missed_deadline'].sentence}"
     check = checks[causes[0]]
-    blamed = next((each.blame[0] for each in check.evidence if each.blame), "")
+    blamed = mode([each.blame[0] for each in check.evidence if each.blame] or [""])
     sentence = f"{check.sentence.removesuffix('.')} ({blamed})." if blamed else check.sentence
     return "broken" if check.result == "broken" else "degraded", sentence
