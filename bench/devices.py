@@ -1,14 +1,17 @@
 """Service time and commit time of each device profile, on Mininet and in the simulation. Needs root.
 
-A client keeps a device saturated with datagrams, and the device answers each. Its CPU share is that of the
-profile. CPU time per message does not depend on the machine's load, and is the source of `MESSAGE_CPU_MS`.
-A disk is measured by commits that follow one another.
+1. The star and its storage tier run under load. Each device's CPU time on Mininet, divided by the messages
+   that it receives in the simulation, is the source of `MESSAGE_CPU_MS` and `PROGRAM_CPU_RATIO`.
+2. A client saturates a device that has its profile's CPU share and only echoes. The simulation is given
+   the measured CPU time of an echo, and should reach the same rate.
+3. Commits follow one another on each medium.
 """
 
 from __future__ import annotations
 
 import argparse
 import tempfile
+from collections import Counter
 from collections.abc import Callable
 from itertools import pairwise
 from pathlib import Path
@@ -16,8 +19,11 @@ from statistics import median
 
 from msgspec.structs import replace
 
+from topologies.build.experiment import build_experiment
+from topologies.build.plan import build_plan
 from topologies.spec.profiles import device_profiles, disk_profiles
-from underlay.device_usage import Drive
+from topologies.spec.reader import parse_spec
+from underlay.device_usage import MESSAGE_CPU_MS, PROGRAM_CPU_RATIO, Drive
 from underlay.emulation.run.fabric import Emulation
 from underlay.link import LinkSpec
 from underlay.messages import Message, Protocol
@@ -29,6 +35,17 @@ from underlay.simulation.scenario import plan_of
 from underlay.trace import Event, Record, read_trace
 
 IN_FLIGHT = 128
+STAR = """
+name = "load"
+duration_s = 10
+warmup_s = 1
+deadline_s = 1
+architectures = ["star"]
+network = { shape = "grid", birdhouses = 4, relays = 1 }
+links.radio = { profile = "wifi-good" }
+storage = { kind = "paxos", hosts = 3 }
+sensor = [{ kind = "temperature", period_s = 0.01 }]
+"""
 
 
 class Ping(Message, frozen=True, array_like=True, tag=1):
@@ -68,48 +85,68 @@ class Writer(Server):
 
 
 def trace_of(plan: Plan, *, emulated: bool = True) -> list[Record]:
-    """Run the plan, and return the records of the device b."""
+    """Run the plan, and return its trace."""
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         if emulated:
             Emulation().run(plan, folder, verify=False)
         else:
             Simulation().run(plan, folder)
-        return [record for record in read_trace(folder / "trace.jsonl") if record.get("device") == "b"]
+        return list(read_trace(folder / "trace.jsonl"))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=int, default=3, help="measured time for each profile")
     seconds = parser.parse_args().seconds
-    print(
-        f"{'device':14}{'CPU ms':>8}{'service ms':>12}{'in profile':>12}{'messages/s':>12}{'simulated':>11}"
-    )
+    _messages()
+    _profiles(seconds)
+    _disks()
+
+
+def _messages() -> None:
+    plan = build_plan(build_experiment(parse_spec(STAR), "star"))
+    real, model = _busy_s(trace_of(plan)), _busy_s(trace_of(plan, emulated=False))
+    print(f"{'device':14}{'CPU ms per message':>20}{'simulated':>11}")
+    for name in sorted(model):
+        charged_ms = MESSAGE_CPU_MS * (PROGRAM_CPU_RATIO if plan.devices[name].programs else 1.0)
+        print(f"{name:14}{charged_ms * real[name] / model[name]:20.3f}{charged_ms:11.3f}")
+
+
+def _profiles(seconds: int) -> None:
+    print(f"\n{'profile':14}{'service ms':>12}{'echo ms':>9}{'echoes/s':>10}{'simulated':>11}")
     for name, profile in device_profiles().items():
-        device = Device("b", cpu_share=profile.cpu_share, message_cpu_ms=profile.message_cpu_ms)
-        real, model = _both(Client, Server, device, seconds + 0.2)
-        end_s = max(record["t"] for record in real if "busy_s" in record)
-        count, simulated = (sum(t_s <= end_s for t_s in _seen_s(each)) for each in (real, model))
-        service_ms = 1e3 * sum(record.get("busy_s", 0.0) for record in real) / count
-        print(
-            f"{name:14}{service_ms * profile.cpu_share:8.4f}{service_ms:12.3f}{profile.service_ms:12.3f}"
-            f"{count / end_s:12.0f}{simulated / end_s:11.0f}"
-        )
+        device = Device("b", cpu_share=profile.cpu_share)
+        real = trace_of(_pair(Client, Server, device, seconds + 0.2))
+        count = sum(t_s <= seconds for t_s in _seen_s(real))
+        echo_ms = 1e3 * _busy_s(real)["b"] / count
+        device = replace(device, message_cpu_ms=echo_ms * profile.cpu_share)
+        rate = len(_seen_s(trace_of(_pair(Client, Server, device, seconds), emulated=False))) / seconds
+        print(f"{name:14}{profile.service_ms:12.2f}{echo_ms:9.3f}{count / seconds:10.0f}{rate:11.0f}")
+
+
+def _disks() -> None:
     print(f"\n{'disk':14}{'commit ms':>10}{'simulated':>11}")
     drives = {name: Drive(name, profile.sync_ms) for name, profile in disk_profiles().items()}
     for name, drive in {**drives, "this machine": None}.items():
-        traces = _both(Server, Writer, Device("b", drive=drive), 1.0)
+        plan = _pair(Server, Writer, Device("b", drive=drive), 1.0)
+        traces = trace_of(plan), trace_of(plan, emulated=False)
         real_ms, model_ms = (1e3 * median(b - a for a, b in pairwise(_seen_s(each))) for each in traces)
         print(f"{name:14}{real_ms:10.2f}{model_ms:11.2f}")
 
 
-def _both(
-    a: Callable[[], Node], b: Callable[[], Node], device: Device, duration_s: float
-) -> list[list[Record]]:
+def _pair(a: Callable[[], Node], b: Callable[[], Node], device: Device, duration_s: float) -> Plan:
     nodes = {"a": {"node": a}, "b": {"node": b}}
     plan = plan_of(nodes, [("a", "b")], link=LinkSpec(delay_ms=0.1), duration_s=duration_s)
-    plan = replace(plan, network=replace(plan.network, devices=(Device("a"), device)))
-    return [trace_of(plan), trace_of(plan, emulated=False)]
+    return replace(plan, network=replace(plan.network, devices=(Device("a"), device)))
+
+
+def _busy_s(records: list[Record]) -> Counter[str]:
+    found: Counter[str] = Counter()
+    for record in records:
+        if "busy_s" in record:
+            found[record["device"]] += record["busy_s"]
+    return found
 
 
 def _seen_s(records: list[Record]) -> list[float]:

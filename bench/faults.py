@@ -27,7 +27,6 @@ FAULTS: tuple[faults.AnyFault, ...] = (
     faults.EmptyBattery("b"),
     faults.Pause("b"),
     faults.StopService("b", "nodes"),
-    faults.SlowDevice("b", 0.001),
     faults.SkewClock("b", 60.0),
     faults.LinkDown("a", "b"),
     faults.Partition((("b",),)),
@@ -35,6 +34,7 @@ FAULTS: tuple[faults.AnyFault, ...] = (
     faults.DuplicateFrames("a", "b", 1.0),
     faults.ReorderFrames("a", "b", 1.0, 1e3 * LASTS_S),
     faults.CorruptFrames("a", "b", 1.0),
+    faults.SlowDevice("b", 0.001),
 )
 
 
@@ -54,7 +54,9 @@ class Receiver(Server):
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         ctx.emit(Seen(message != self.last and abs(ctx.clock_step_s) < 1))
         self.last = message
-        sum(range(20_000))  # A CPU limit shows only on a device that has work.
+        number, since_s = divmod(ctx.now, EVERY_S)
+        if since_s < LASTS_S and isinstance(FAULTS[(int(number) - 1) % len(FAULTS)], faults.SlowDevice):
+            sum(range(20_000))  # A CPU limit shows only on a device that has work.
 
 
 def main() -> int:

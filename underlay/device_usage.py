@@ -8,8 +8,10 @@ from underlay.trace import Event
 
 CPU_PERIOD_S = 0.1
 """A CPU share is an average over this time, as in Linux's scheduler. Shorter bursts run at full speed."""
-MESSAGE_CPU_MS = 0.04
-"""Time of a whole core to receive and answer a message, from `python -m bench.devices`."""
+MESSAGE_CPU_MS = 0.2
+"""Time of a whole core for one message at a gateway under load, from `python -m bench.devices`."""
+PROGRAM_CPU_RATIO = 0.2
+"""What a message costs a program such as mosquitto, compared with a node. From the same benchmark."""
 PAGE_BYTES = 4096
 
 

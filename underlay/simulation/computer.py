@@ -112,11 +112,12 @@ class Computer:
             self.disk.endurance_bytes = device.drive.endurance_bytes
         self.processor = Processor(events, device.cpu_share or 1.0, self.defer_if_paused)
 
-    def serve(self) -> None:
-        """Charge one message. Handlers wait while the device is over `CPU_PERIOD_S` behind."""
+    def serve(self, ratio: float) -> None:
+        """Charge `ratio` of the service time. Handlers wait while it is over `CPU_PERIOD_S` behind."""
         now_s, until_s = self.events.now, self._busy_until_s
-        self._busy_s += self.service_s
-        self._busy_until_s = until_s = (until_s if until_s > now_s else now_s) + self.service_s
+        cost_s = ratio * self.service_s
+        self._busy_s += cost_s
+        self._busy_until_s = until_s = (until_s if until_s > now_s else now_s) + cost_s
         if until_s - CPU_PERIOD_S > now_s:
             self.paused = self._saturated = True
             self.events.at(until_s - CPU_PERIOD_S, self._catch_up)

@@ -11,6 +11,7 @@ from heapq import heappush
 from random import Random
 from typing import Any, Protocol
 
+from underlay.device_usage import PROGRAM_CPU_RATIO
 from underlay.messages import Message
 from underlay.network import seeded
 from underlay.node import Address, Node, Timer, Work, WorkFailed
@@ -51,8 +52,8 @@ class Endpoint:
     """A node's address and the state that outlives its incarnations."""
 
     __slots__ = (
-        "address", "disk", "find_transport", "host", "incarnation", "is_model", "is_program", "live",
-        "make", "name", "seen_as", "sent", "transports", "waiting",
+        "address", "cpu_ratio", "disk", "find_transport", "host", "incarnation", "is_model", "is_program",
+        "live", "make", "name", "seen_as", "sent", "transports", "waiting",
     )  # fmt: skip
 
     def __init__(
@@ -71,6 +72,7 @@ class Endpoint:
         self.is_model = is_model
         self.is_program = is_model and not name.startswith("@")
         """Whether it models a separate process. Nodes and bindings share one process."""
+        self.cpu_ratio = PROGRAM_CPU_RATIO if self.is_program else 1.0
         self.disk = host.make_disk() if self.is_program else host.disk
         self.address = f"{host.name}/{name}"
         self.seen_as = name if name.startswith("@") else self.address
@@ -89,7 +91,7 @@ class Endpoint:
         host = self.host
         if not host.paused:
             if host.service_s:
-                host.serve()
+                host.serve(self.cpu_ratio)
             live.handle(live, sender, message)
             if live.uses_store:
                 live.finish()
@@ -310,7 +312,7 @@ class Incarnation:
         host = self.host
         if self.alive and not host.defer_if_paused(self._receive_streamed, peer, message):
             if host.service_s:
-                host.serve()
+                host.serve(self.endpoint.cpu_ratio)
             self.handle(self, peer, self.endpoint.recoded(message))
             self.finish()
 
