@@ -368,3 +368,21 @@ def test_a_dead_process_reused_numbers_and_dead_letters_are_shown(browser, gatew
     browser.wait(_says("count-up", "9"))
     assert gateway.faults == [{"fault": "restart", "device": "hub"}]
     assert browser.complaints == []
+
+
+@pytest.mark.needs(*CHROMIUM)
+def test_the_panel_offers_the_end_of_a_fault_on_its_device(browser: Browser, gateway: StandIn) -> None:
+    gateway.device("hub")["up"] = False
+    gateway.state["faults"] = [
+        {
+            "text": f"{kind} {name}",
+            "fault": {"fault": kind, "device": name},
+            "undo": {"fault": undo, "device": name},
+        }
+        for kind, undo, name in (("empty-battery", "recharge", "hub"), ("skew-clock", "skew-clock", "cam1"))
+    ]
+    gateway.change()
+    opened(browser, gateway)
+    browser.click(HUB)
+    browser.wait('document.getElementById("panel-actions").textContent.trim() === "End empty-battery"')
+    assert browser.complaints == []
