@@ -15,15 +15,15 @@ from typing import TYPE_CHECKING
 __all__ = [
     "Address", "Aggregate", "BirdhouseError", "Campaign", "Checked", "Comparison", "Context", "CorruptFrames",
     "Count", "Crash", "Degrade", "Distinct", "DuplicateFrames", "EmptyBattery", "Event", "FailDisk", "First",
-    "Gaps", "Heal", "Histogram", "InputError", "Job", "JobFailed", "Last", "Line", "LinkDown", "LinkSpec",
-    "LinkUp", "LoseDisk", "Max", "Mean", "Message", "Min", "MinMax", "Node", "Observations", "OneWayCut",
-    "OutcomeUnknown", "Partition", "Pause", "Protocol", "Quantile", "Recharge", "Record", "ReorderFrames",
-    "Restart", "Resume", "RetryPolicy", "RotDisk", "Rule", "Run", "RunFailed", "RunVerdict", "Sharded",
-    "Simulation", "SkewClock", "SlowDevice", "SlowDisk", "StartService", "Static", "StopService", "Store",
-    "StoreFailed", "Sum", "TableOptions", "Timer", "TopK", "Unavailable", "Variance", "Work", "WorkFailed",
-    "World", "address", "campaign", "check", "compare", "count", "device_of", "diff", "every_pair",
-    "export_timeline", "fault", "in_range", "kv", "load", "load_spec", "new", "plan_of", "quickstart",
-    "read_trace", "report", "run", "up",
+    "Gaps", "Heal", "Histogram", "InputError", "Job", "JobFailed", "Last", "LifetimeStudy", "Line",
+    "LinkDown", "LinkSpec", "LinkUp", "LoseDisk", "Max", "Mean", "Message", "Min", "MinMax", "Node",
+    "Observations", "OneWayCut", "OutcomeUnknown", "Partition", "Pause", "Protocol", "Quantile", "Recharge",
+    "Record", "ReorderFrames", "Restart", "Resume", "RetryPolicy", "RotDisk", "Rule", "Run", "RunFailed",
+    "RunVerdict", "Sharded", "Simulation", "SkewClock", "SlowDevice", "SlowDisk", "StartService", "Static",
+    "StopService", "Store", "StoreFailed", "Sum", "TableOptions", "Timer", "TopK", "Unavailable", "Variance",
+    "Work", "WorkFailed", "World", "address", "campaign", "check", "compare", "count", "device_of", "diff",
+    "every_pair", "export_timeline", "fault", "in_range", "kv", "lifetime", "load", "load_spec", "new",
+    "plan_of", "quickstart", "read_trace", "report", "run", "up",
 ]  # fmt: skip
 
 _EXPORTS = {
@@ -53,6 +53,8 @@ _EXPORTS = {
     "kv.client.sync_client": ("OutcomeUnknown", "Store", "StoreFailed"),
     "underlay.errors": ("BirdhouseError", "InputError", "RunFailed", "Unavailable"),
     "topologies.build.faults.export": ("export_timeline",),
+    "topologies.longterm.study": ("lifetime",),
+    "topologies.longterm.results": ("LifetimeStudy",),
 }  # fmt: skip
 
 if TYPE_CHECKING:
@@ -79,6 +81,8 @@ if TYPE_CHECKING:
         up,
     )
     from topologies.build.faults.export import export_timeline
+    from topologies.longterm.results import LifetimeStudy
+    from topologies.longterm.study import lifetime
     from topologies.metrics.verdict import RunVerdict
     from underlay.aggregates import (
         Aggregate,

@@ -15,7 +15,7 @@ from typing import Annotated
 
 import typer
 
-from topologies.cli import campaign, data, job, kv, live, routes, timeline
+from topologies.cli import campaign, data, job, kv, lifetime, live, routes, timeline
 from topologies.cli.group import Commands
 from topologies.cli.live import RunOption
 from topologies.cli.options import (
@@ -288,6 +288,7 @@ def compare(
 
 
 app.command()(campaign.campaign)
+app.command()(lifetime.lifetime)
 
 
 @app.command(
