@@ -19,11 +19,12 @@ import rocksdict
 
 from underlay.store import Batch, Damaged
 
-CACHE_BYTES = 128 << 20
+CACHE_BYTES = 192 << 20
 """Size of the block cache, which also holds the indexes and Bloom filters."""
 SLOW_SEEK_S = 100e-6
 """After a seek this slow, the range that it skipped is remembered as empty."""
 _GAPS_MAX = 16
+_BLOCK_BYTES = 4096
 
 Range = tuple[bytes, bytes]
 """Keys from the first bound up to, but without, the second."""
@@ -210,11 +211,10 @@ def _translated(error: Exception) -> Exception:
 
 def _options(create: bool) -> rocksdict.Options:
     blocks = rocksdict.BlockBasedOptions()
-    blocks.set_block_cache(rocksdict.Cache(CACHE_BYTES))
+    blocks.set_block_cache(rocksdict.Cache.new_hyper_clock_cache(CACHE_BYTES, _BLOCK_BYTES))
     blocks.set_format_version(6)  # The first with a checksum of the footer.
     blocks.set_bloom_filter(10, False)
-    blocks.set_index_type(rocksdict.BlockBasedIndexType.two_level_index_search())
-    blocks.set_partition_filters(True)
+    blocks.set_block_size(_BLOCK_BYTES)
     blocks.set_cache_index_and_filter_blocks(True)
     blocks.set_pin_l0_filter_and_index_blocks_in_cache(True)
 
