@@ -1,0 +1,1 @@
+"""Birdhouse beside published results. Each module prints one table: `python -m bench.published.NAME`."""

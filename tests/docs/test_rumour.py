@@ -1,0 +1,23 @@
+"""The guide's protocol is the one that is held against the published table."""
+
+from pathlib import Path
+from statistics import fmean
+
+import pytest
+
+from bench.published.rumours import PUBLISHED
+from examples.rumour import spread
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_the_guide_shows_the_example():
+    guide = (ROOT / "docs/guides/own-protocol.md").read_text(encoding="utf-8")
+    assert (ROOT / "examples/rumour.py").read_text(encoding="utf-8") in guide
+
+
+@pytest.mark.parametrize("k", [1, 2])
+def test_residue_and_traffic_are_those_of_demers_et_al(k):
+    residues, traffics = zip(*(spread(250, k, seed) for seed in range(6)), strict=True)
+    assert fmean(residues) == pytest.approx(PUBLISHED[k][0], abs=0.02)
+    assert fmean(traffics) == pytest.approx(PUBLISHED[k][1], abs=0.1)
