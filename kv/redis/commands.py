@@ -7,6 +7,7 @@ from collections.abc import Mapping
 import msgspec
 
 from kv.machine import COMMANDS
+from kv.machine.commands import CROSSSLOT, Refused
 from kv.operations import Command, Operation
 from kv.slots import slot_of
 
@@ -141,6 +142,19 @@ KEYED: Mapping[bytes, CommandInfo] = {
 """Commands that are routed by the slot of their keys."""
 
 COMMAND_INFO: Mapping[bytes, CommandInfo] = {**LOCAL, **KEYED}
+
+
+def slot_if_common(keys: Command) -> int | None:
+    """The slot of all these keys, None if they are in several."""
+    slot = slot_of(keys[0])
+    return slot if all(slot_of(key) == slot for key in keys) else None
+
+
+def common_slot(keys: Command) -> int:
+    """As `slot_if_common`, but raises `Refused`."""
+    if (slot := slot_if_common(keys)) is None:
+        raise Refused(CROSSSLOT)
+    return slot
 
 
 def slot_of_operation(operation: Operation) -> int:

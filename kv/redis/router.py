@@ -17,7 +17,7 @@ from kv.operations import Command, Operation, Outcome
 from kv.redis import resp, topology
 from kv.redis.batches import BYTES_MAX, Batch, Continuation, SubBatch
 from kv.redis.client import Client
-from kv.redis.commands import COMMAND_INFO, KEYED, CommandInfo
+from kv.redis.commands import COMMAND_INFO, KEYED, CommandInfo, common_slot, slot_if_common
 from kv.redis.connection import (
     HANDLERS,
     Host,
@@ -32,7 +32,7 @@ from kv.redis.dispatch import Alarm, Dispatch
 from kv.redis.groups import Groups
 from kv.redis.messages import Asked, Closed, Opened, Replied
 from kv.redis.scripts import Scripts
-from kv.redis.transactions import PendingTransaction, common_slot
+from kv.redis.transactions import PendingTransaction
 from kv.redis.waits import Waits
 from kv.slots import slot_of
 from underlay.messages import Message, Protocol
@@ -173,7 +173,7 @@ class Router(Node):
             if route and route.keyed and route.info.accepts(len(command)) and not client.transaction.begun:
                 slot: int | None = 0
                 if not route.one_key:
-                    slot = _slot_if_common(route.info.keys(command))
+                    slot = slot_if_common(route.info.keys(command))
                 elif only is None:
                     slot = slot_of(command[1])
                 if slot is None or not (group := only or directory.group_of(slot)):
@@ -391,12 +391,6 @@ _ROUTES = {
     )
     for name, info in ({name: CommandInfo(-1) for name in HANDLERS} | dict(COMMAND_INFO)).items()
 }
-
-
-def _slot_if_common(keys: Command) -> int | None:
-    """The slot of all these keys, None if they are in several."""
-    slot = slot_of(keys[0])
-    return slot if all(slot_of(key) == slot for key in keys) else None
 
 
 def _group_fields(status: Status) -> dict[str, object]:

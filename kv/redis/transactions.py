@@ -6,12 +6,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from kv.limits import oversized
-from kv.machine.commands import CROSSSLOT, Refused, keys_of
+from kv.machine.commands import Refused, keys_of
 from kv.machine.transactions import NOT_ALLOWED, is_allowed
 from kv.operations import OK, Command, Outcome
 from kv.redis import resp
-from kv.redis.commands import KEYED
-from kv.slots import slot_of
+from kv.redis.commands import KEYED, common_slot
 from kv.transactions import Transaction, split
 
 ABORTED = "EXECABORT Transaction discarded because of previous errors."
@@ -82,11 +81,3 @@ class PendingTransaction:
         if failure := self._dropped or oversized("transaction", arguments, size_bytes):
             raise Refused(failure)
         self._arguments, self.size_bytes = arguments, size_bytes
-
-
-def common_slot(keys: Command) -> int:
-    """The slot of all these keys. Raises `Refused` if they are in several."""
-    slot = slot_of(keys[0])
-    if any(slot_of(key) != slot for key in keys[1:]):
-        raise Refused(CROSSSLOT)
-    return slot

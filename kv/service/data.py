@@ -57,7 +57,7 @@ def scan(where: Where, prefix: bytes = b"", *, deadline_s: float = DEADLINE_S) -
     pattern = b"".join(b"\\" + bytes([c]) if c in _MAGIC else bytes([c]) for c in prefix) + b"*"
 
     async def call(client: Connection) -> list[bytes]:
-        return sorted([key async for key in client.store.scan(pattern)])
+        return sorted({key async for key in client.store.scan(pattern)})
 
     return _use(where, call, deadline_s)
 

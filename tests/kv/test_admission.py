@@ -1,0 +1,16 @@
+"""Large proposals wait for room, in order."""
+
+from __future__ import annotations
+
+from kv.admission import LargeProposals
+from kv.operations import Operation
+
+
+def test_large_proposals_take_turns_and_small_ones_pass():
+    large = LargeProposals()
+    sizes = [10, 1_000_000, 1_000_000, 1_000_000, 70_000]
+    held = [large.hold(token, [Operation((b"SET", b"k", bytes(size)))]) for token, size in enumerate(sizes)]
+    assert held == [False, True, True, True, True]
+    assert [token for token, _ in large.ready()] == [1, 2]
+    assert large.finish(1)
+    assert [token for token, _ in large.ready()] == [3, 4]
