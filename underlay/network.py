@@ -13,6 +13,8 @@ from underlay.clock import DeviceClock
 from underlay.device_usage import Drive
 from underlay.energy import Radio
 from underlay.link import LinkSpec
+from underlay.radio.motion import Track
+from underlay.radio.signal import SignalModel
 
 
 class Device(msgspec.Struct, frozen=True):
@@ -31,13 +33,15 @@ class Device(msgspec.Struct, frozen=True):
     clock: DeviceClock = DeviceClock()
     x: float | None = None
     y: float | None = None
-    """Position in the unit square, for drawing and for radio range."""
+    """Position in the unit square, for drawing."""
     avoid_transit: bool = False
     """Whether routes pass through it only if there is no other path."""
     message_cpu_ms: float = 0.0
     """Time of a whole core that the simulation charges for each message from the network."""
     drive: Drive | None = None
     """None is `Plan.disk_sync_ms` in the simulation and this machine's disk in the emulation."""
+    track: Track | None = None
+    """Its position in metres over time."""
 
 
 class Link(msgspec.Struct, frozen=True):
@@ -72,6 +76,8 @@ class Channel(msgspec.Struct, frozen=True):
     pairs: tuple[tuple[str, str], ...]
     duty_cycle_ratio: float = 1.0
     profile: str = "custom"
+    signal: SignalModel | None = None
+    """With it, rate and loss depend on the members' tracks, and `pairs` are those that are ever in range."""
 
     @property
     def members(self) -> tuple[str, ...]:

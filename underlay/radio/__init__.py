@@ -1,0 +1,1 @@
+"""Radio channels: where devices are, how well they hear each other, and who may send when."""
