@@ -92,7 +92,7 @@ def _delay_ms(seen: list[Record], at_s: float) -> float:
     for record, following in pairwise(seen):
         during = at_s - SILENCE_S < record["t"] < at_s + LASTS_S
         if during and (not record["normal"] or following["t"] - record["t"] > SILENCE_S):
-            return 1e3 * max(0.0, record["t"] - at_s)
+            return 1e3 * max(0.0, float(record["t"]) - at_s)
     return inf
 
 
