@@ -11,6 +11,8 @@ from collections import defaultdict, deque
 from random import Random
 
 from underlay.link import LOST, QUEUE_FULL, DutyCycle, LinkSpec, LossProcess, SendQueue
+from underlay.radio.coverage import Coverage
+from underlay.radio.draws import draw
 
 
 class ChannelModel:
@@ -19,14 +21,22 @@ class ChannelModel:
     `transmit` reserves the medium once; `hear` then decides for every hearer separately.
     Counters per sender: `frames`, `bytes_on_air`, `data_bytes`, `airtime_s`, `queue_dropped`; per
     (sender, hearer): `lost`. Call `settle` before reading them.
+
+    Args:
+        coverage: makes rate and loss follow the signal.
+        key: names the run and the channel in random draws.
     """
 
     __slots__ = (
-        "_hearers", "_reservations", "_senders", "_settled_s", "airtime_s", "bytes_on_air", "data_bytes",
-        "duty_cycle_ratio", "frames", "lost", "queue_dropped", "spec",
+        "_coverage", "_hearers", "_key", "_reservations", "_senders", "_settled_s", "airtime_s",
+        "bytes_on_air", "data_bytes", "duty_cycle_ratio", "frames", "lost", "queue_dropped", "spec",
     )  # fmt: skip
 
-    def __init__(self, spec: LinkSpec, duty_cycle_ratio: float = 1.0) -> None:
+    def __init__(
+        self, spec: LinkSpec, duty_cycle_ratio: float = 1.0, coverage: Coverage | None = None, key: str = ""
+    ) -> None:
+        self._coverage = coverage
+        self._key = key
         self.spec = spec
         self.duty_cycle_ratio = min(duty_cycle_ratio, spec.duty_cycle_ratio)
         self._reservations = _Reservations()
@@ -49,33 +59,50 @@ class ChannelModel:
         """The devices in range of `sender`, in the order they were added."""
         return [hearer for s, hearer in self._hearers if s == sender]
 
-    def transmit(self, sender: str, now_s: float, size_bytes: int, data: bool = False) -> float:
+    def transmit(
+        self, sender: str, now_s: float, size_bytes: int, data: bool = False, target: str | None = None
+    ) -> float:
         """When the transmission of an IP packet ends, or QUEUE_FULL; `data` as in `LinkModel.arrival_of`.
 
         The packet waits in its sender's own queue for the sender's duty cycle, and then for the first gap
         on the medium that is long enough. Others use the medium while a sender is silent.
+        The signal at `target` sets the rate. None is a broadcast.
         """
         state = self._senders[sender]
         if not state.queue.has_room(now_s, size_bytes, self.spec.queue_bytes):
             self.queue_dropped[sender] = self.queue_dropped.get(sender, 0) + 1
             return QUEUE_FULL
+        state.packets += 1
+        earliest_s = max(now_s, state.duty.ready_s)
         airtime_s = self.spec.airtime_s(size_bytes)
-        start_s = self._reservations.reserve(now_s, max(now_s, state.duty.ready_s), airtime_s)
+        if self._coverage is not None:
+            model = self._coverage.model
+            airtime_s /= (
+                model.basic_rate_ratio
+                if target is None
+                else model.rate_ratio(self._coverage.signal_dbm(sender, target, earliest_s))
+            )
+        start_s = self._reservations.reserve(now_s, earliest_s, airtime_s)
         state.queue.add(now_s, start_s, size_bytes)
         state.duty.charge(start_s, airtime_s, self.duty_cycle_ratio)
         if self.duty_cycle_ratio < 1.0:
-            state.uncounted.append((start_s, size_bytes, data, []))
+            state.uncounted.append((start_s, size_bytes, data, airtime_s, []))
             self._settle(sender, now_s)
         else:
-            self._count(sender, size_bytes, data)
+            self._count(sender, size_bytes, data, airtime_s)
         return start_s + airtime_s
 
     def hear(self, sender: str, hearer: str, end_s: float, size_bytes: int) -> float:
         """Arrival time at `hearer` of the sender's latest packet, which ends at `end_s`; or LOST."""
-        arrival_s = self._hearers[sender, hearer].arrival_s(end_s, self.spec.fragments(size_bytes))
+        fragments = self.spec.fragments(size_bytes)
+        arrival_s = self._hearers[sender, hearer].arrival_s(end_s, fragments)
+        if (coverage := self._coverage) is not None:
+            ratio = coverage.model.loss_ratio(coverage.signal_dbm(sender, hearer, end_s), fragments)
+            if ratio and draw(self._key, sender, self._senders[sender].packets, hearer) < ratio:
+                arrival_s = LOST
         if arrival_s == LOST:
             if uncounted := self._senders[sender].uncounted:
-                uncounted[-1][3].append(hearer)
+                uncounted[-1][4].append(hearer)
             else:
                 self.lost[sender, hearer] += 1
         return arrival_s
@@ -93,28 +120,29 @@ class ChannelModel:
     def _settle(self, sender: str, now_s: float) -> None:
         uncounted = self._senders[sender].uncounted
         while uncounted and uncounted[0][0] <= now_s:
-            _, size_bytes, data, lost_by = uncounted.popleft()
-            self._count(sender, size_bytes, data)
+            _, size_bytes, data, airtime_s, lost_by = uncounted.popleft()
+            self._count(sender, size_bytes, data, airtime_s)
             for hearer in lost_by:
                 self.lost[sender, hearer] += 1
 
-    def _count(self, sender: str, size_bytes: int, data: bool) -> None:
+    def _count(self, sender: str, size_bytes: int, data: bool, airtime_s: float) -> None:
         self.frames[sender] = self.frames.get(sender, 0) + 1
         on_air = self.spec.bytes_on_air(size_bytes)
         self.bytes_on_air[sender] = self.bytes_on_air.get(sender, 0) + on_air
         if data:
             self.data_bytes[sender] = self.data_bytes.get(sender, 0) + on_air
-        self.airtime_s[sender] = self.airtime_s.get(sender, 0.0) + self.spec.airtime_s(size_bytes)
+        self.airtime_s[sender] = self.airtime_s.get(sender, 0.0) + airtime_s
 
 
 class _Sender:
-    __slots__ = ("duty", "queue", "uncounted")
+    __slots__ = ("duty", "packets", "queue", "uncounted")
 
     def __init__(self) -> None:
         self.queue = SendQueue()
         self.duty = DutyCycle()
-        self.uncounted: deque[tuple[float, int, bool, list[str]]] = deque()
-        """Packets not yet started: start time, size, `data`, and the hearers that lose them."""
+        self.packets = 0
+        self.uncounted: deque[tuple[float, int, bool, float, list[str]]] = deque()
+        """Packets not yet started: start time, size, `data`, airtime, and the hearers that lose them."""
 
 
 class _Reservations:

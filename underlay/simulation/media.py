@@ -14,6 +14,7 @@ from underlay.channel import ChannelModel
 from underlay.link import DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter
 from underlay.network import Channel, Link, Network, hearer_rng, link_rng
+from underlay.radio.coverage import coverage_of
 from underlay.trace import LinkUsage
 
 ArrivalOf = Callable[[float, int, bool], float]
@@ -106,7 +107,7 @@ class ChannelHop:
         model.add_hearer(source, target, hearer_rng(seed, channel, source, target))
 
     def _unicast(self, now_s: float, size_bytes: int, data: bool) -> float:
-        end_s = self.model.transmit(self.source, now_s, size_bytes, data)
+        end_s = self.model.transmit(self.source, now_s, size_bytes, data, self.target)
         return end_s if end_s < 0 else self.model.hear(self.source, self.target, end_s, size_bytes)
 
     def count_cut(self) -> None:
@@ -159,10 +160,15 @@ class Media:
                 self._links.append(hop)
                 self.hops[source].setdefault(hop.target, []).append(hop)
         for channel in network.channels:
-            self._add_channel(channel, seed)
+            self._add_channel(network, channel, seed)
 
-    def _add_channel(self, channel: Channel, seed: int) -> None:
-        model = ChannelModel(channel.spec, channel.duty_cycle_ratio)
+    def _add_channel(self, network: Network, channel: Channel, seed: int) -> None:
+        model = ChannelModel(
+            channel.spec,
+            channel.duty_cycle_ratio,
+            coverage_of(network, channel, seed),
+            f"{seed}/{channel.name}",
+        )
         heard_by: dict[str, list[ChannelHop]] = {member: [] for member in channel.members}
         for a, b in channel.pairs:
             for source, target in ((a, b), (b, a)):

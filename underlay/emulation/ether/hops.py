@@ -15,6 +15,7 @@ from underlay.frame_faults import FaultyHops, FrameFaults
 from underlay.link import DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter
 from underlay.network import Channel, Link, Network, hearer_rng, link_rng
+from underlay.radio.coverage import coverage_of
 from underlay.trace import LinkUsage
 
 CUT = -3.0
@@ -127,7 +128,8 @@ Outcome = tuple[Hop, float]
 class SharedChannel:
     """A channel's model and one transmitter per member."""
 
-    def __init__(self, seed: int, channel: Channel, taps: Sequence[Tap]) -> None:
+    def __init__(self, seed: int, network: Network, channel: Channel, taps: Sequence[Tap]) -> None:
+        self._coverage = coverage_of(network, channel, seed)
         self._seed = seed
         self.channel = channel
         tap_of = {tap.port.device: tap for tap in taps}
@@ -138,11 +140,18 @@ class SharedChannel:
         self.transmitters = [Transmitter(self, member, hops[member]) for member in channel.members]
         for transmitter in self.transmitters:
             tap_of[transmitter.source].transmitter = transmitter
-        self.restart()
+        self._use(ChannelModel(channel.spec, channel.duty_cycle_ratio))  # Positions need the run's time.
 
     def restart(self) -> None:
         """Reset the model to the planned spec."""
-        self._use(ChannelModel(self.channel.spec, self.channel.duty_cycle_ratio))
+        self._use(
+            ChannelModel(
+                self.channel.spec,
+                self.channel.duty_cycle_ratio,
+                self._coverage,
+                f"{self._seed}/{self.channel.name}",
+            )
+        )
 
     def use_probe_specs(self, spec: LinkSpec) -> None:
         """Use `spec` until the next restart, without the duty cycle, which would prevent measuring."""
@@ -197,7 +206,8 @@ class Transmitter:
             return outcomes
         size_bytes = len(frame) - ETHERNET_BYTES
         data = frame_class is not None and frame_class(memoryview(frame)[ETHERNET_BYTES:])
-        end_s = model.transmit(source, now_s, size_bytes, data)
+        target = hops[0].target if hops and not frame[0] & 1 else None
+        end_s = model.transmit(source, now_s, size_bytes, data, target)
         for hop in open_hops:
             arrival_s = end_s if end_s < 0 else model.hear(source, hop.target, end_s, size_bytes)
             if arrival_s < 0:
@@ -254,7 +264,9 @@ class Media:
                 tap_at[link.name, source].hop = hop
                 self.link_hops.append(hop)
         self.channels = [
-            SharedChannel(seed, channel, [tap_at[channel.name, member] for member in channel.members])
+            SharedChannel(
+                seed, network, channel, [tap_at[channel.name, member] for member in channel.members]
+            )
             for channel in network.channels
         ]
 

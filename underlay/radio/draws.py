@@ -1,0 +1,10 @@
+"""Random numbers that depend only on a key, so that one draw more or less does not shift the others."""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+
+
+def draw(*key: str | int) -> float:
+    """A uniform number in [0, 1), the same in every process."""
+    return int.from_bytes(blake2b(repr(key).encode(), digest_size=6).digest()) / (1 << 48)
