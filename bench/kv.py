@@ -8,7 +8,7 @@ Birdhouse and etcd acknowledge a write when a majority has it on disk, and their
 is there for scale: its three masters sync every write, but each key has only one copy.
 
     python -m bench.kv                                  # about 5 minutes
-    python -m bench.kv --keys 10000000                  # etcd needs about 12 GB of memory
+    python -m bench.kv --keys 10000000
     python -m bench.kv --keys 10000000 --only birdhouse
 """
 

@@ -109,13 +109,14 @@ class Ours:
 
     def overwrite(self, keys: int, writes: int) -> None:
         """Let redis-benchmark write to that many keys, in pipelines."""
-        for _ in range(TRIES):
+        for attempt in range(1, TRIES + 1):
             command = ["redis-benchmark", "-h", self.addresses[self.leader()], "-p", str(PORT), "-q"]
             command += f"-t set -c 64 -P 16 -n {writes} -r {keys} -d {VALUE_BYTES}".split()
             done = subprocess.run(command, capture_output=True, text=True, check=False)
             if not done.returncode:
                 return
-        raise ClientFailed(f"redis-benchmark: {done.stderr.strip()[:200]}")
+            if attempt == TRIES:
+                raise ClientFailed(f"redis-benchmark: {done.stderr.strip()[:200]}")
 
     def _locate(self, replica: Address) -> tuple[str, int] | None:
         device, _, node = replica.partition("/")

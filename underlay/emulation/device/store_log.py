@@ -2,7 +2,7 @@
 
 All writes of one turn form one record, so they are atomic. When most of the log is obsolete, compaction
 writes a new file, one piece per commit, and replaces the old one. Space for the new file is reserved, and
-compaction starts earlier on a nearly full disk. All data must fit in memory.
+compaction starts earlier on a nearly full disk. All data must fit in memory; storage hosts use `rocks`.
 """
 
 from __future__ import annotations
