@@ -64,7 +64,7 @@ class Deadlines:
         """No record is below this key. A scan from it avoids the storage engine's tombstones."""
         self.due_ms = NEVER_MS
         """A lower bound of the first deadline."""
-        self.due(0, 1)
+        self.find_first()
 
     def add(self, due_ms: int, name: bytes) -> None:
         key = self._prefix + due_ms.to_bytes(8) + name
@@ -75,18 +75,18 @@ class Deadlines:
     def remove(self, due_ms: int, name: bytes) -> None:
         self._records.delete(self._prefix + due_ms.to_bytes(8) + name)
 
-    def due(self, now_ms: int, count: int) -> list[bytes]:
-        """Up to `count` names whose time has come. This also makes `due_ms` exact."""
+    def due(self, now_ms: int, count: int) -> Iterator[bytes]:
+        """Up to `count` names whose time has come. The caller removes each and adds none meanwhile."""
+        found = self._records.scan(self._floor, self._prefix + (now_ms + 1).to_bytes(8))
+        for key, _ in list(islice(found, count)):
+            self._floor = key
+            yield key[9:]
+
+    def find_first(self) -> None:
+        """Make `due_ms` exact."""
         never = self._prefix + NEVER_MS.to_bytes(8)
-        later = self._prefix + (now_ms + 1).to_bytes(8)
-        first, names = never, []
-        for key, _ in islice(self._records.scan(self._floor, never), count):
-            first = min(first, key)
-            if key >= later:
-                break
-            names.append(key[9:])
-        self._floor, self.due_ms = first, int.from_bytes(first[1:9])
-        return names
+        self._floor, _ = next(self._records.scan(self._floor, never), (never, b""))
+        self.due_ms = int.from_bytes(self._floor[1:9])
 
 
 class CompactionQueue:

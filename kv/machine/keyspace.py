@@ -297,7 +297,7 @@ class Keyspace:
             size_bytes += delete(name)
             if size_bytes > EXPIRE_BYTES_MAX:
                 break
-        deadlines.due(0, 1)
+        deadlines.find_first()
 
     def _expire_key(self, name: bytes) -> int:
         number, key = int.from_bytes(name[:2]), name[2:]
