@@ -93,8 +93,9 @@ class Server(Node):
             self.handle_message(ctx, sender, message)
         except Damaged as damage:
             self._heal(ctx, damage)
-            if isinstance(message, Submit) and self._only_reads(message):
-                ctx.send(sender, NotHere(message.number, ""))
+            if isinstance(message, Submit):
+                reason = "not leading" if self._only_reads(message) else "left office"
+                ctx.send(sender, NotHere(message.number, "", reason))
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         try:

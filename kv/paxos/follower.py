@@ -138,7 +138,8 @@ class Follower:
         snapshot = self.snapshot
         if snapshot is None or number != self._snapshot_number:
             return
-        if next_ == 0 and snapshot.acknowledged:
+        # A lower number is a late acknowledgement, unless nothing else comes: then it has lost chunks.
+        if next_ < snapshot.acknowledged and (next_ == 0 or not self._progresses(ctx.now)):
             self.begin_snapshot(ctx)
         elif next_ > snapshot.acknowledged:
             self._note_progress(ctx)

@@ -208,6 +208,8 @@ class Paxos:
             taken = acceptor.accept(self.disk(ctx), accept.first, accept.entries)
             acceptor.learn(accept.chosen)
             ctx.send(sender, m.Accepted(accept.ballot, self.me.disk, self._acknowledge(), not taken))
+            if self.execution.worth_writing:
+                self._checkpoint(ctx)
             self._execute(ctx)
 
     def _acknowledge(self) -> int:
@@ -285,6 +287,8 @@ class Paxos:
     def _on_flush(self, ctx: Context, sender: Address, flush: m.Flush) -> None:
         if self.leads is not None:
             self.leads.flush(ctx)
+            if self.execution.worth_writing:
+                self._checkpoint(ctx)
 
     def _advance(self, ctx: Context, leader: Leader) -> None:
         """Execute newly chosen entries and refill the pipeline."""

@@ -203,6 +203,8 @@ class PrimaryBackup:
         backup = self._serving(ctx, sender, forward.view)
         if backup is not None and backup.installed:
             ctx.send(sender, backup.log(_store(ctx), forward))
+            if self.journal.worth_writing:
+                self.journal.checkpoint()
             self._execute_as_backup(ctx, backup)
 
     def _on_confirm(self, ctx: Context, sender: Address, confirm: m.Confirm) -> None:
@@ -285,6 +287,8 @@ class PrimaryBackup:
         if primary is not None and entries:
             first = primary.append(ctx, entries)
             self.journal.write(_store(ctx), first)
+            if self.journal.worth_writing:
+                self.journal.checkpoint()
             ctx.when_durable(primary.logged_message())
 
     def _recover(self, store: Store) -> tuple[int, int] | None:

@@ -62,6 +62,7 @@ class ViewService(Node):
         ctx.set_timer(_TICK, self.settings.ping_s)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
+        self._heal_if_damaged(ctx)
         self._advance(ctx)
         ctx.set_timer(_TICK, self.settings.ping_s)
 
@@ -144,7 +145,19 @@ class ViewService(Node):
     def _save(self, ctx: Context, view_state: ViewState) -> None:
         if view_state != self.view_state:
             self.view_state = view_state
-            ChecksummedStore(ctx.store).put(_VIEW_STATE, msgspec.msgpack.encode(view_state))
+            self._heal_if_damaged(ctx)
+            self._write(ctx)
+
+    def _heal_if_damaged(self, ctx: Context) -> None:
+        """Rewrite the state from memory, before a restart would lose it."""
+        try:
+            ChecksummedStore(ctx.store).get(_VIEW_STATE)
+        except Damaged:
+            ctx.store.wipe()
+            self._write(ctx)
+
+    def _write(self, ctx: Context) -> None:
+        ChecksummedStore(ctx.store).put(_VIEW_STATE, msgspec.msgpack.encode(self.view_state))
 
     def _stop(self, ctx: Context, known: int) -> None:
         """Halt: this node's disk is lost or stale, so it cannot tell which server has the whole state."""

@@ -58,6 +58,11 @@ class StoredMachine(ABC):
         records = self.records
         return len(records.changes) >= CHECKPOINT_RECORDS or records.changed_bytes >= CHECKPOINT_BYTES
 
+    @property
+    def worth_writing(self) -> bool:
+        """Whether a handler that writes the log should add a checkpoint, which then shares its sync."""
+        return len(self.records.changes) >= CHECKPOINT_RECORDS // 4 and not self.full
+
     def open(self, store: Store, generation: int) -> None:
         """Run the machine on the records of that generation, and delete all other generations."""
         self.store, self.generation = store, generation

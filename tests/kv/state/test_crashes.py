@@ -18,7 +18,7 @@ from tests.kv.state.group import PROTOCOLS, Group
 from tests.kv.stored import records_of
 from underlay.faults import Crash, Restart
 
-pytestmark = pytest.mark.parametrize("protocol", PROTOCOLS)
+both_protocols = pytest.mark.parametrize("protocol", PROTOCOLS)
 KEYS = [b"{%d}%d" % (number % 3, number) for number in range(20)]
 PHOTOGRAPH = bytes(range(256)) * 200
 
@@ -44,6 +44,7 @@ def power_cycle(group, names, down_s=0.0):
 
 
 @pytest.mark.sweep(3)
+@both_protocols
 def test_replicas_that_crash_while_compacting_end_with_the_same_records(protocol, seed):
     history = 60 if seed % 2 else 7  # with and without packed versions
     rng, group = Random(seed), Group(protocol, seed, history)
@@ -77,6 +78,7 @@ def to_layout_1(store, protocol):
 
 
 @pytest.mark.sweep(3)
+@both_protocols
 def test_an_interrupted_upgrade_goes_on(protocol, seed):
     """Each step waits for the disk here, so that crashes fall between the steps."""
     downgrade, progress = [], set()
@@ -123,6 +125,7 @@ def test_an_interrupted_upgrade_goes_on(protocol, seed):
 
 
 @pytest.mark.parametrize("command", [(b"GET", b"k"), (b"SETNX", b"k", b""), (b"KEYS", b"k"), (b"GET", b"p")])
+@both_protocols
 def test_damage_that_a_command_finds_is_healed_from_the_group(protocol, command):
     group = Group(protocol)
     group.do((b"SET", b"k", b"precious"), (b"SET", b"p", b"precious" + PHOTOGRAPH))
@@ -138,3 +141,12 @@ def test_damage_that_a_command_finds_is_healed_from_the_group(protocol, command)
     assert server.machine.query((b"GET", b"k")).value == b"precious"
     group.run(1.0)
     assert server.complete
+
+
+def test_a_running_view_service_rewrites_its_damaged_record():
+    group = Group("primary-backup")
+    group.world.endpoints["v/views"].live.store.put(b"pv", b"rotten")
+    group.run(0.5)
+    power_cycle(group, ["v"])
+    group.world.apply(Crash(group.leader()))
+    assert group.do((b"SET", b"k", b"v")) == ["OK"]
