@@ -11,6 +11,7 @@ import msgspec
 from topologies.build.experiment import build_experiment
 from topologies.build.faults.triggers import describe_triggers
 from topologies.build.feasibility import expected_observations, warnings_of
+from topologies.build.motion.reach import describe_motion
 from topologies.build.plan import build_plan
 from topologies.build.topology import Topology, build_topology
 from topologies.spec.graph import hops_from
@@ -52,6 +53,8 @@ class Checked(msgspec.Struct, frozen=True):
     """The names that a network file writes differently, by device."""
     triggers: tuple[str, ...] = ()
     """The faults whose times only a run shows."""
+    motion: tuple[str, ...] = ()
+    """The range of channels and the ways of devices. Hops count every pair that is ever in range."""
 
 
 def check_spec(
@@ -93,6 +96,7 @@ def check_spec(
         left=topology.provenance.left,
         labels=dict(topology.labels),
         triggers=describe_triggers(loaded),
+        motion=tuple(describe_motion(topology.network, loaded.duration_s)),
     )
     return checked, topology
 

@@ -61,3 +61,9 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
             return msgspec.convert(given, TableOptions)
         except msgspec.ValidationError as error:
             raise InputError(str(error).replace("`", ""), key="table") from error
+
+
+def as_spec_keys(text: str) -> str:
+    """Name the spec's keys in place of the command line's flags."""
+    text = re.sub(r"--missing=(\S+)", r"table.missing = [\1]", re.sub(r"--(columns|kind)", r"`\1`", text))
+    return re.sub(r"--([a-z][a-z-]+)", lambda flag: f"`table.{flag[1].replace('-', '_')}`", text)

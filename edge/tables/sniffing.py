@@ -55,6 +55,15 @@ def sniff(path: Path, options: TableOptions, wanted_kind: str = "") -> Layout:
     return _cached(path, version, msgspec.msgpack.encode(options), wanted_kind)
 
 
+def column_names(path: Path, options: TableOptions) -> tuple[str, ...]:
+    """The headings of a table, or of a workbook's first sheet, whatever they mean. Raises InputError."""
+    options = _checked(options)
+    layout = _container(path, options)
+    if layout.container == "workbook" and not layout.sheet:
+        layout = replace(layout, sheet=next(iter(containers.sheet_names(path, layout.packing)), ""))
+    return _named(path, layout, options).names
+
+
 @lru_cache(maxsize=256)
 def _cached(path: Path, version: tuple[int, ...], options: bytes, wanted_kind: str) -> Layout:
     """Sniffing can take a pass over the file, and a command asks several times."""
@@ -152,19 +161,25 @@ def _first_sheet(path: Path, layout: Layout, options: TableOptions, wanted_kind:
     raise InputError("; ".join(map(str, problems)) or "has no visible sheet")
 
 
-def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) -> Layout:
+def _named(path: Path, layout: Layout, options: TableOptions) -> Layout:
     if layout.container == "parquet":
         layout = replace(layout, names=containers.parquet_names(path, layout.packing))
-        for folder in path.absolute().parents:  # Hive partitions, as the gateway writes them
-            role, _, name = folder.name.partition("=")
-            if role in ("device", "kind") and role not in layout.names and not getattr(options, role):
-                options = replace(options, **{role: name})
     elif layout.container in ("json", "jsonl"):
         layout = _json_header(path, layout, options)
     else:
         layout = _header(path, layout, options)
     if not layout.names:
         raise InputError("is empty")
+    return layout
+
+
+def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) -> Layout:
+    layout = _named(path, layout, options)
+    if layout.container == "parquet":
+        for folder in path.absolute().parents:  # Hive partitions, as the gateway writes them
+            role, _, name = folder.name.partition("=")
+            if role in ("device", "kind") and role not in layout.names and not getattr(options, role):
+                options = replace(options, **{role: name})
     width = len(layout.names)
     rows = [cells + [""] * (width - len(cells)) for _, cells in islice(_rows(path, layout), SAMPLE_ROWS)]
     sample = [[row[at] for row in rows] for at in range(width)]

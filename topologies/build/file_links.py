@@ -6,18 +6,22 @@ From weakest to strongest: the class's profile, values converted from the file, 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
-from typing import Any
+from collections.abc import Iterable, Mapping
+from typing import Any, TypeVar
 
+import msgspec
 from msgspec.structs import replace
 
 from topologies.spec.files.graph import counted
 from topologies.spec.layout import SINK, Edge, Provenance
-from topologies.spec.model import LinkClass, Links, LinkSettings, Spec
+from topologies.spec.model import DeviceSettings, LinkClass, Links, LinkSettings, Spec
 from topologies.spec.profiles import AUTO, link_profile
 from topologies.spec.shapes import NetworkFile
+from underlay.errors import InputError
 
 FIBRE_KM_PER_MS = 200.0
+
+_Settings = TypeVar("_Settings", LinkSettings, DeviceSettings)
 
 
 def edge_settings(edge: Edge, settings: LinkClass) -> LinkSettings:
@@ -69,6 +73,17 @@ def with_joined_parts(shape: NetworkFile, spec: Spec) -> NetworkFile:
     for channel in spec.channel:
         named += [channel.members] if isinstance(channel.members, str) else channel.members
     return replace(shape, part=tuple(named))
+
+
+def from_file(
+    what: str, attributes: Mapping[str, Any], kind: type[_Settings], **fixed: Any
+) -> _Settings | None:
+    """The settings among a file's attributes, if any. The file cannot override the keys in `fixed`."""
+    given = {key: attributes[key] for key in attributes if key in kind.__struct_fields__ and key not in fixed}
+    try:
+        return msgspec.convert(fixed | given, kind, strict=False) if given else None
+    except msgspec.ValidationError as error:
+        raise InputError(f"invalid attribute of {what}: {error}", key="network.file") from error
 
 
 def _overridden_by(key: str, settings: LinkClass) -> str | None:

@@ -12,7 +12,7 @@ from anyascii import anyascii
 
 from edge.recordings import RecordedSeries, Recording
 from edge.tables.blocks import blocks
-from edge.tables.options import TableOptions
+from edge.tables.options import TableOptions, as_spec_keys
 from edge.tables.sniffing import sniff
 from edge.tables.survey import survey
 from gateway.validation import EVENT_S_MAX
@@ -48,9 +48,9 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
     try:
         return _replay(Recording(str(path), options, sensor.kind), f"{key}: {sensor.file}")
     except InputError as error:
-        where = ": ".join(filter(None, (sensor.file, _as_keys(error.key or ""))))
+        where = ": ".join(filter(None, (sensor.file, as_spec_keys(error.key or ""))))
         raise InputError(
-            f"{where}: {error.problem}", key=f"{key}.file", hint=_as_keys(error.hint or "")
+            f"{where}: {error.problem}", key=f"{key}.file", hint=as_spec_keys(error.hint or "")
         ) from error
 
 
@@ -79,15 +79,9 @@ def _replay(recording: Recording, label: str) -> Replay:
     notes = [*layout.notes, *found.warnings]
     if found.left_out:
         notes.append(f"rows left out: {found.left_out}, such as {found.examples[0]}")
-    return Replay(series, tuple(f"{label}: {_as_keys(note)}" for note in notes))
+    return Replay(series, tuple(f"{label}: {as_spec_keys(note)}" for note in notes))
 
 
 def _plain(name: str) -> str:
     """A name in the characters that topics and keys allow."""
     return re.sub(r"[^a-z0-9._-]+", "-", anyascii(name).lower()).strip("._-")
-
-
-def _as_keys(text: str) -> str:
-    """Name the spec's keys in place of the command line's flags."""
-    text = re.sub(r"--missing=(\S+)", r"table.missing = [\1]", re.sub(r"--(columns|kind)", r"`\1`", text))
-    return re.sub(r"--([a-z][a-z-]+)", lambda flag: f"`table.{flag[1].replace('-', '_')}`", text)

@@ -82,6 +82,7 @@ def check_table(checked: Checked) -> Table:
         "sink": [f"{_device(checked, checked.sink)}, attached to {sink_at}: {checked.sink_reason}"],
         "taken from the file": checked.taken,
         "not used": checked.left,
+        "motion": checked.motion,
     }
     for heading, lines in about.items():
         if lines:

@@ -15,6 +15,11 @@ PAIRS_MAX = 500_000
 """Pairs of neighbours, in a shape or on a channel."""
 FAULTS_MAX = 500_000
 """Single faults of one run, with all repetitions and draws."""
+TRACK_BYTES_MAX = 64_000_000
+WAYPOINTS_MAX = 1_000_000
+"""Of one file, and of all tracks during a run."""
+PAIR_LEGS_MAX = 20_000_000
+"""The way-points of both devices, summed over the pairs of a channel."""
 NAME_CHARACTERS_MAX = 63
 """A device's name is a DNS label, and the gateway accepts no longer one."""
 
@@ -27,6 +32,11 @@ def check_devices(count: int, key: str) -> None:
 def check_pairs(count: int, key: str, hint: str) -> None:
     if count > PAIRS_MAX:
         raise InputError(f"more than {PAIRS_MAX:,} pairs of devices would be neighbours", key=key, hint=hint)
+
+
+def check_waypoints(count: int) -> None:
+    if count > WAYPOINTS_MAX:
+        raise InputError(f"more than {WAYPOINTS_MAX:,} way-points", hint="use fewer points, or a shorter run")
 
 
 def shortened(name: str) -> str:

@@ -19,6 +19,7 @@ from topologies.spec.faults import FaultKind as FaultKind
 from topologies.spec.faults import FaultSettings as FaultSettings
 from topologies.spec.faults import RandomFault as RandomFault
 from topologies.spec.lifetime import LifetimeSettings
+from topologies.spec.motion import Degrees, Position, SignalSettings, TrackSettings, Waypoints
 from topologies.spec.options import ARCHITECTURES
 from topologies.spec.shapes import AnyShape, Tree
 from topologies.spec.values import Factor as Factor
@@ -48,6 +49,17 @@ else:
     )
 
 
+class DownSettings(Table, frozen=True, kw_only=True):
+    """What differs in a link's other direction."""
+
+    rate_kbps: Kbps | None = None
+    delay_ms: Seconds | None = None
+    jitter_ms: Seconds | None = None
+    loss_ratio: Ratio | None = None
+    burst_frames: Annotated[float, msgspec.Meta(ge=1)] | None = None
+    queue_bytes: Annotated[int, msgspec.Meta(ge=1)] | None = None
+
+
 class LinkSettings(Table, frozen=True, kw_only=True):
     """A link profile with overrides. Omitted keys keep the profile's value."""
 
@@ -68,6 +80,8 @@ class LinkSettings(Table, frozen=True, kw_only=True):
     """A Mahimahi trace of delivery opportunities, one time in ms per line. It replaces the rate."""
     duty_cycle_ratio: Annotated[float, msgspec.Meta(gt=0, le=1)] | None = None
     """Share of the time a sender may transmit: on a channel, or on all its limited links together."""
+    down: DownSettings | None = None
+    """Overrides for the direction away from the sink; on an added link, towards its first device."""
 
 
 class LinkClass(LinkSettings, frozen=True, kw_only=True):
@@ -75,6 +89,8 @@ class LinkClass(LinkSettings, frozen=True, kw_only=True):
 
     shared: bool = False
     """Whether the links form one half-duplex channel, on which a broadcast reaches all neighbours."""
+    signal: SignalSettings | None = None
+    """Makes the channel's rate and loss depend on distance. `{}` takes the profile's figures."""
 
 
 class RadioLinks(LinkClass, frozen=True, kw_only=True):
@@ -118,10 +134,12 @@ class ExplicitChannel(LinkSettings, frozen=True, kw_only=True):
     members: Globs
     pairs: tuple[tuple[str, str], ...] = ()
     """The members that are in range of each other. Default: all."""
+    signal: SignalSettings | None = None
+    """Makes the channel's rate and loss depend on distance. `{}` takes the profile's figures."""
 
 
 class DeviceSettings(Table, frozen=True, kw_only=True):
-    """Hardware and clocks of devices. Later tables override earlier ones."""
+    """Hardware, clocks and positions of devices. Later tables override earlier ones."""
 
     devices: Globs
     profile: str | None = None
@@ -138,6 +156,18 @@ class DeviceSettings(Table, frozen=True, kw_only=True):
     """Bytes of commits that the disk has left. Default: those of a new one."""
     clock_offset_s: float = 0.0
     drift_ppm: float = 0.0
+    position_m: Position | None = None
+    """`[x, y]`: metres to the east and north."""
+    position_deg: Degrees | None = None
+    """`[latitude, longitude]`. The first such point of the spec or its track files is `[0, 0]` in metres."""
+    track: TrackSettings | Waypoints | str | None = None
+    """How the devices move. A list is short for `{ points = ... }`, and text for `{ file = ... }`."""
+
+    def __post_init__(self) -> None:
+        if isinstance(self.track, str):
+            msgspec.structs.force_setattr(self, "track", TrackSettings(file=self.track))
+        elif isinstance(self.track, tuple):
+            msgspec.structs.force_setattr(self, "track", TrackSettings(points=self.track))
 
 
 class SensorSettings(Table, frozen=True, kw_only=True):

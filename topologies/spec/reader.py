@@ -157,6 +157,10 @@ def _check_keys(kind: inspect.Type, value: Any, path: str) -> None:
                 _check_keys(tagged[tag_value], value, path)
             elif not tagged and len(types) == 2 and any(isinstance(t, inspect.NoneType) for t in types):
                 _check_keys(next(t for t in types if not isinstance(t, inspect.NoneType)), value, path)
+            elif isinstance(value, dict):
+                for each in types:
+                    if isinstance(each, inspect.StructType):
+                        _check_keys(each, value, path)
         case inspect.VarTupleType(item_type=item_type) if isinstance(value, list):
             for n, item in enumerate(value):
                 _check_keys(item_type, item, f"{path}[{n}]")

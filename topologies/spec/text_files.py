@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import codecs
+import re
+from xml.etree.ElementTree import Element, fromstring
 
 _MARKS = (  # UTF-32 first: its little-endian mark begins with that of UTF-16
     ((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE), "utf-32"),
@@ -21,3 +23,12 @@ def decode(data: bytes) -> str:
     if "\0" in text:
         raise ValueError("it is not UTF-8 text; save the file as UTF-8")
     return text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+
+
+def parse_xml(data: bytes) -> Element:
+    """The root of a document. Raises ValueError, LookupError or ParseError."""
+    declared = re.match(rb"\s*<\?xml[^>]*encoding\s*=\s*[\"']([\w.-]+)", data)
+    if declared and not declared[1].lower().startswith(b"utf"):
+        return fromstring(data.decode(declared[1].decode()).strip())
+    # the XML parser recognises UTF-16 without a byte order mark
+    return fromstring(data if data.startswith((b"<\0", b"\0<")) else decode(data).strip())

@@ -81,9 +81,10 @@ def test_link_values_are_converted(load, attributes, expected):
 
 
 def test_a_file_may_set_the_keys_of_links_and_devices():
-    assert {*LINK_KEYS, "opportunities_file"} == set(LinkSettings.__struct_fields__)
+    assert {*LINK_KEYS, "opportunities_file", "down"} == set(LinkSettings.__struct_fields__)
     # A file's own attribute `disk` may mean anything, and must not make the file unreadable.
     spec_only = ("devices", "enforce_profile", "disk", "disk_endurance_bytes")
+    spec_only += ("position_m", "position_deg", "track")
     assert {*DEVICE_KEYS, *spec_only} == set(DeviceSettings.__struct_fields__)
 
 

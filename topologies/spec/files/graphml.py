@@ -12,7 +12,7 @@ from pathlib import Path
 from xml.etree.ElementTree import Element, ParseError, fromstring
 
 from topologies.spec.files.graph import Attributes, FileGraph, file_error, listed
-from topologies.spec.text_files import decode
+from topologies.spec.text_files import parse_xml
 
 
 def read_graphml(path: Path, data: bytes) -> FileGraph:
@@ -48,11 +48,7 @@ def read_graphml(path: Path, data: bytes) -> FileGraph:
 
 
 def _document(data: bytes) -> Element:
-    declared = re.match(rb"\s*<\?xml[^>]*encoding\s*=\s*[\"']([\w.-]+)", data)
-    if declared and not declared[1].lower().startswith(b"utf"):
-        root = fromstring(data.decode(declared[1].decode()).strip())
-    else:  # the XML parser recognises UTF-16 without a byte order mark
-        root = fromstring(data if data.startswith((b"<\0", b"\0<")) else decode(data).strip())
+    root = parse_xml(data)
     if embedded := root.findtext("topology", "").strip():  # Shadow's configuration file
         root = fromstring(embedded)
     if root.tag.rpartition("}")[2] != "graphml" or root.find("{*}graph") is None:

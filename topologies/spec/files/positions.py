@@ -52,10 +52,10 @@ def positions(graph: FileGraph, net: Any, geography: Geography, hub: str) -> dic
     ):
         if 2 * given >= len(net) == len(points) and len(set(points.values())) > 1:
             graph.taken.append(f"{source} for the position of {counted(given, 'device')}")
-            return _fitted(points)
+            return fitted(points)
     if len(net) > _SPRING_NODES_MAX:
-        return _fitted(_radial(net, hub))
-    return _fitted({node: (float(x), float(y)) for node, (x, y) in nx.spring_layout(net, seed=1).items()})
+        return fitted(_radial(net, hub))
+    return fitted({node: (float(x), float(y)) for node, (x, y) in nx.spring_layout(net, seed=1).items()})
 
 
 def _take_points(graph: FileGraph, across: Sequence[str], up: Sequence[str], most: Point) -> dict[str, Point]:
@@ -107,15 +107,15 @@ def _radial(net: Any, hub: str) -> dict[str, Point]:
     }
 
 
-def _fitted(points: dict[str, Point]) -> dict[str, Point]:
+def fitted(points: dict[str, Point]) -> dict[str, Point]:
     """Scale both axes alike into the unit square. Nodes at one point are spread on a small spiral."""
     xs, ys = zip(*points.values(), strict=True)
     scale = 0.9 / (max(max(xs) - min(xs), max(ys) - min(ys)) or 1.0)
     middle_x, middle_y = (min(xs) + max(xs)) / 2, (min(ys) + max(ys)) / 2
-    fitted, seen = {}, Counter[Point]()
+    found, seen = {}, Counter[Point]()
     for node, (x, y) in points.items():
         x, y = round(0.5 + (x - middle_x) * scale, 4), round(0.5 + (y - middle_y) * scale, 4)
         radius, angle = min(0.045, 0.02 * sqrt(seen[x, y])), seen[x, y] * _GOLDEN_ANGLE
         seen[x, y] += 1
-        fitted[node] = round(x + radius * cos(angle), 4), round(y + radius * sin(angle), 4)
-    return fitted
+        found[node] = round(x + radius * cos(angle), 4), round(y + radius * sin(angle), 4)
+    return found

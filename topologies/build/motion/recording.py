@@ -1,0 +1,33 @@
+"""What a track file holds, in any format."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from topologies.spec.limits import check_waypoints
+from topologies.spec.motion import COORDINATE_MAX_M
+from underlay.radio.motion import Waypoint
+
+
+@dataclass
+class Recording:
+    """Way-points by the name of their track, in the file's order."""
+
+    geographic: bool = False
+    """Whether a way-point is time, latitude and longitude."""
+    timed: bool = True
+    """If not, the times only give the order."""
+    dated: bool = False
+    """Whether the times are those of a clock, so that the earliest is the start of the run."""
+    tracks: dict[str, list[Waypoint]] = field(default_factory=dict)
+    _count: int = 0
+
+    def add(self, name: str, time_s: float, first: float, second: float) -> None:
+        """Raises ValueError for an impossible position, and InputError for too many."""
+        if self.geographic and not (abs(first) <= 90 and abs(second) <= 360):
+            raise ValueError(f"{first:g}, {second:g} is not a latitude and a longitude in degrees")
+        if not (abs(first) <= COORDINATE_MAX_M and abs(second) <= COORDINATE_MAX_M):
+            raise ValueError(f"{first:g}, {second:g} is not a position in metres")
+        self._count += 1
+        check_waypoints(self._count)
+        self.tracks.setdefault(name, []).append((time_s, first, second))

@@ -1,0 +1,67 @@
+"""The keys for positions, tracks and signal."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from edge.tables.options import TableOptions
+from topologies.spec.values import Seconds, Table
+
+COORDINATE_MAX_M = 1e8
+
+Coordinate = Annotated[float, Meta(ge=-COORDINATE_MAX_M, le=COORDINATE_MAX_M)]
+Position = tuple[Coordinate, Coordinate]
+Degrees = tuple[Annotated[float, Meta(ge=-90, le=90)], Annotated[float, Meta(ge=-180, le=180)]]
+Waypoints = Annotated[tuple[tuple[Seconds, Coordinate, Coordinate], ...], Meta(min_length=1)]
+Length = Annotated[float, Meta(ge=1, le=COORDINATE_MAX_M)]
+Speed = Annotated[float, Meta(ge=1e-3, le=1e4)]
+# Not a fixed tuple: in a union with a bounded number, that crashes msgspec.
+Speeds = Annotated[tuple[Speed, ...], Meta(min_length=2, max_length=2)]
+Decibels = Annotated[float, Meta(ge=-200, le=200)]
+
+
+class TrackSettings(Table, frozen=True, kw_only=True):
+    """How a device moves. Give one of `points`, `path_m`, `file` and `area_m`."""
+
+    points: Waypoints | None = None
+    """Way-points as `[seconds, x, y]`."""
+    path_m: Annotated[tuple[Position, ...], Meta(min_length=2)] | None = None
+    """Way-points as `[x, y]`, passed at `speed_mps`."""
+    file: str | None = None
+    """A table, a GPX file or an ns-2 `setdest` script, relative to the spec."""
+    area_m: tuple[Length, Length] | None = None
+    """Random way-points between `[0, 0]` and this corner."""
+    speed_mps: Speed | Speeds | None = None
+    """Default: walking, 1.34. It replaces a file's times. Random way-points also take `[least, most]`."""
+    pause_s: Seconds | None = None
+    """The rest at each random way-point."""
+    start_s: Annotated[float, Meta(ge=-1e8, le=1e8)] = 0.0
+    """Added to all times. A negative value skips the beginning."""
+    repeat: bool = False
+    """Whether to go round a closed track, or back and forth on an open one."""
+    name: str | int | None = None
+    """Which track of `file`. Default: the one with the device's name, or else one each in order."""
+    columns: dict[str, str] | None = None
+    """The columns of `time`, `device`, and `x` and `y` or `lat` and `lon`, if they are not recognised."""
+    table: TableOptions | None = None
+    """Other options for reading a table, such as `time_format`."""
+
+
+class SignalSettings(Table, frozen=True, kw_only=True):
+    """Makes a channel's rate and loss depend on distance. Omitted keys keep the profile's value."""
+
+    tx_power_dbm: Decibels | None = None
+    """Transmit power, with the gain of both antennas."""
+    sensitivity_dbm: Decibels | None = None
+    """The signal at which a tenth of the frames is lost. It defines the range."""
+    reference_loss_db: Decibels | None = None
+    """The path loss at `reference_m`."""
+    reference_m: Length | None = None
+    exponent: Annotated[float, Meta(ge=1, le=10)] | None = None
+    """The path loss exponent: 2 in free space, 3 to 4 with obstacles."""
+    shadowing_db: Annotated[float, Meta(ge=0, le=30)] | None = None
+    """Standard deviation of a further loss, drawn once for each pair of devices."""
+    rates: tuple[tuple[Decibels, Annotated[float, Meta(ge=1e-4, le=1)]], ...] | None = None
+    """Steps of the rate, as `[dB above the sensitivity, share of rate_kbps]`."""
