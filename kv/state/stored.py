@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 
 from kv.operations import Operation, Outcome
-from kv.replication import Machine
+from kv.state.machine import Machine
 from kv.state.records import Change, Records, apply
 from underlay.store import OrderedMap, Store, delete_range, prefix_end
 
