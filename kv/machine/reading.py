@@ -20,6 +20,9 @@ from kv.slots import SLOTS, slot_of
 RANGE_BYTES_MAX = 32 * 1024
 """Size limit of a page, so that it fits a message. The first item may exceed it."""
 
+RANGE_OBJECT_BYTES_MAX = 1024 * 1024
+"""A page of BH.RANGE may hold large objects of this total size in addition."""
+
 PAGE_WORK = 1200
 """Limit of the `Records.work` for one page, which keeps handlers short. A small key costs 1."""
 
@@ -187,7 +190,7 @@ def range_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     revision = _readable(space, command[4]) if len(command) == 5 else space.revision
     keys: list[bytes] = []
     values: list[Value] = []
-    size_bytes = 0
+    size_bytes = object_bytes = 0
     work_max = space.records.work + PAGE_WORK
     for _, key, newest in space.walk(slot.number, start, slot.number, end, revision):
         if keys and space.records.work > work_max:
@@ -195,8 +198,13 @@ def range_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
         version = space.as_of(slot.number, key, newest, revision)
         if version is None or version.value is None:
             continue
-        size_bytes += len(key) + _size_bytes(version.value)
-        if len(keys) == limit_keys or (keys and size_bytes > RANGE_BYTES_MAX):
+        size_bytes += len(key)
+        if isinstance(version.value, Reference):
+            object_bytes += version.value.size_bytes
+        else:
+            size_bytes += len(version.value)
+        full = size_bytes > RANGE_BYTES_MAX or object_bytes > RANGE_OBJECT_BYTES_MAX
+        if len(keys) == limit_keys or (keys and full):
             return Outcome([revision, keys, values, 1])
         keys.append(key)
         values.append(version.value)
