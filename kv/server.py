@@ -18,6 +18,8 @@ from kv.machine import Reference
 from kv.machine.attachments import WRAPPABLE
 from kv.machine.commands import beyond_limits
 from kv.machine.strings import VALUE_POSITIONS
+from kv.maintenance.disk_space import DiskSpace, Space, SpaceReport
+from kv.maintenance.snapshots import Snapshots
 from kv.messages import CLIENT_MESSAGES, Answered, AskStatus, NotHere, Status, Submit
 from kv.objects import OBJECT_MESSAGES, Objects
 from kv.operations import Command, Operation, Outcome
@@ -74,7 +76,9 @@ class Server(Node):
         """The problems for which this incarnation wiped its store."""
         self.replication = replicate(self, machine)
         self.objects = Objects(machine, self._members, self.holders)
-        types = (*CLIENT_MESSAGES, *OBJECT_MESSAGES, *self.messages, *self.replication.protocol)
+        self.disk = DiskSpace(self.replication)
+        self._snapshots = Snapshots(self)
+        types = (*CLIENT_MESSAGES, *OBJECT_MESSAGES, SpaceReport, *self.messages, *self.replication.protocol)
         self.protocol = _protocol(types)  # type: ignore[misc]  # the class cannot know its replication's messages
         self._waiting: dict[Token, PendingRequest | Then] = {}
         self._large = LargeProposals()
@@ -90,7 +94,8 @@ class Server(Node):
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         try:
-            self.handle_message(ctx, sender, message)
+            if not self.disk.on_message(ctx, sender, message):
+                self.handle_message(ctx, sender, message)
         except Damaged as damage:
             self._heal(ctx, damage)
             if isinstance(message, Submit):
@@ -99,7 +104,8 @@ class Server(Node):
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         try:
-            self.handle_timer(ctx, timer)
+            if not (self._snapshots.on_timer(ctx, timer) or self.disk.on_timer(ctx, timer)):
+                self.handle_timer(ctx, timer)
         except Damaged as damage:
             self._heal(ctx, damage)
 
@@ -117,9 +123,10 @@ class Server(Node):
 
     def handle_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if isinstance(message, Submit):
-            self.on_submit(ctx, sender, message)
+            if not self._snapshots.on_submit(ctx, sender, message):
+                self.on_submit(ctx, sender, message)
         elif isinstance(message, AskStatus):
-            ctx.send(sender, self.status(message.number))
+            ctx.send(sender, self.disk.annotate(self.status(message.number)))
         elif self.objects.on_message(ctx, sender, message):
             self._answer_resolved(ctx)
         elif not isinstance(message, CLIENT_MESSAGES):
@@ -143,12 +150,19 @@ class Server(Node):
         replication = self.replication
         reads = self._only_reads(submit)
         if not (submit.stale and reads):
+            if self.disk.space is Space.SUSPENDED:
+                ctx.send(sender, NotHere(submit.number, self.disk.leader))
+                return
             if not replication.leading:
                 leader = replication.leader or ""
                 ctx.send(sender, NotHere(submit.number, "" if leader == ctx.address else leader))
                 return
-            if len(self._waiting) >= WAITING_MAX or (self._large.full and not reads):
+            writes_wait = self._large.full or self.disk.space is Space.ASKING
+            if len(self._waiting) >= WAITING_MAX or (writes_wait and not reads):
                 ctx.send(sender, NotHere(submit.number, ctx.address, "busy"))
+                return
+            if self._snapshots.paused and not reads:
+                self._snapshots.hold(sender, submit)
                 return
         refused = {
             place: outcome
@@ -164,20 +178,29 @@ class Server(Node):
             admitted = [
                 operation for place, operation in enumerate(submit.operations) if place not in refused
             ]
-            self._propose(ctx, admitted, self._remember(waiting))
+            if refused and all(self.machine.is_read(operation.command) for operation in admitted):
+                replication.read(ctx, self._remember(waiting))  # a full disk must not log them
+            else:
+                self._propose(ctx, admitted, self._remember(waiting))
 
     def refuse(self, ctx: Context, submit: Submit, operation: Operation) -> Outcome | None:
         """Return a failure to refuse the operation. Checks of replicated state belong in the machine."""
         command = operation.command
         if not command or command[0].startswith(b"@"):
             return Outcome(failure="ERR unknown command")
-        failure = beyond_limits(command)
-        return Outcome(failure=failure) if failure else None
+        if failure := beyond_limits(command):
+            return Outcome(failure=failure)
+        no_space = self.disk.refusal(ctx, command)
+        return None if no_space is None or self.machine.is_read(command) else no_space
 
     def order(self, ctx: Context, *commands: Command, then: Then | None = None) -> None:
         """Propose internal commands as leader. Calls `then` unless the replica steps down first."""
         operations = [Operation(command) for command in commands]
         self.replication.propose(ctx, operations, self._remember(then or _done))
+
+    def when_readable(self, ctx: Context, then: Then) -> None:
+        """As leader, call `then` once the machine has all acknowledged writes, unless it steps down first."""
+        self.replication.read(ctx, self._remember(then))
 
     def status(self, number: int) -> Status:
         keys = self.machine.query((b"DBSIZE",)).value
@@ -213,6 +236,8 @@ class Server(Node):
         waiting = self._waiting.pop(token, None)
         if isinstance(waiting, PendingRequest):
             self._answer_reads(ctx, waiting)
+        elif waiting is not None:
+            waiting(ctx, ())
 
     def became_leader(self, ctx: Context) -> None:
         ctx.emit(TookOffice(self.group, str(self.replication.describe()["ballot"])))

@@ -7,6 +7,7 @@ does depends only on the records, so it is the same after a restart.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator
 from heapq import merge
 
@@ -222,6 +223,11 @@ class Keyspace:
             return False
         self.put(slot, key, None)
         return True
+
+    def skip_to(self, revision: int) -> None:
+        """Continue at a later revision and drop all history, in one long step."""
+        self.revision = self.flushed = revision
+        self._compact(sys.maxsize)
 
     def flush(self) -> None:
         """Delete all keys with their history. Sessions stay, so that a retried write is not repeated."""

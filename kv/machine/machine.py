@@ -118,6 +118,10 @@ class KeyValueMachine:
             if version.value is not None
         )
 
+    def skip_to(self, revision: int) -> None:
+        """In a stopped store, continue at a much later revision. Earlier ones become unreadable."""
+        self._space.skip_to(revision)
+
     def slot_of(self, command: Command) -> int | None:
         """The command's slot; None if it has no keys or is invalid."""
         try:

@@ -33,7 +33,7 @@ from underlay.store import Store
 _HEARTBEAT: Timer = ("replication", "heartbeat")
 _GREET: Timer = ("replication", "greet")
 _EXECUTE: Timer = ("replication", "execute")
-_DISK = b"pd"
+DISK = b"pd"
 _RETAINED_FACTOR_MAX = 8
 """For a follower that is catching up, the log may grow to this multiple of what is usually retained."""
 _TRUNCATED_ENTRIES_MAX = 1500
@@ -379,7 +379,7 @@ class Paxos:
 
     def _recover(self, store: Store) -> int | None:
         """Load the stored state and return the disk id, or None if the disk is empty."""
-        disk = store.get(_DISK)
+        disk = store.get(DISK)
         stored_from = self.execution.load(store)
         if stored_from is not None:
             self.acceptor.load(store, stored_from, self.execution.applied)
@@ -388,7 +388,7 @@ class Paxos:
     def _begin(self, ctx: Context, disk: int | None) -> None:
         if disk is None:
             disk = ctx.rng.getrandbits(63) | 1
-            self.disk(ctx).put(_DISK, disk.to_bytes(8, "big"))
+            self.disk(ctx).put(DISK, disk.to_bytes(8, "big"))
         self.me = m.Member(ctx.address, disk)
         self._newcomer = Joiner(self.me, self._initial, self._replaces, self.disk(ctx))
         if self._in_group:

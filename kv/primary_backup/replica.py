@@ -27,8 +27,8 @@ from underlay.store import Store
 _PING: Timer = ("replication", "ping")
 _TAKEOVER: Timer = ("replication", "office")
 _EXECUTE: Timer = ("replication", "execute")
-_DISK = b"pd"
-_KNOWN = b"pv"
+DISK = b"pd"
+KNOWN_VIEW = b"pv"
 
 
 class PrimaryBackup:
@@ -80,7 +80,7 @@ class PrimaryBackup:
             self._lease_granted_until_s = ctx.now + self.settings.takeover_delay_s
         disk, starts = identity
         self._me = m.Member(ctx.address, disk, starts + 1)
-        _store(ctx).put(_DISK, msgspec.msgpack.encode((disk, starts + 1)))
+        _store(ctx).put(DISK, msgspec.msgpack.encode((disk, starts + 1)))
         self._ping(ctx)
         ctx.set_timer(_PING, self.settings.ping_s)
 
@@ -150,7 +150,7 @@ class PrimaryBackup:
             return
         self.view = view
         self._known = max(self._known, view.number)
-        _store(ctx).put(_KNOWN, msgspec.msgpack.encode(self._known))
+        _store(ctx).put(KNOWN_VIEW, msgspec.msgpack.encode(self._known))
         self._backup = None
         if view.primary == self._me:
             if self._primary is None:
@@ -293,7 +293,7 @@ class PrimaryBackup:
 
     def _recover(self, store: Store) -> tuple[int, int] | None:
         """Load the stored state. Return the disk id and start count, or None for a new disk."""
-        identity, known = store.get(_DISK), store.get(_KNOWN)
+        identity, known = store.get(DISK), store.get(KNOWN_VIEW)
         self._known = msgspec.msgpack.decode(known, type=int) if known is not None else 0
         self.journal.load(store)
         return None if identity is None else msgspec.msgpack.decode(identity, type=tuple[int, int])

@@ -19,7 +19,7 @@ from kv.records import ChecksummedStore, Damaged
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 
-_VIEW_STATE = b"pv"
+VIEW_STATE = b"pv"
 _TICK: Timer = "tick"
 
 
@@ -50,7 +50,7 @@ class ViewService(Node):
 
     def on_start(self, ctx: Context) -> None:
         try:
-            data = ChecksummedStore(ctx.store).get(_VIEW_STATE)
+            data = ChecksummedStore(ctx.store).get(VIEW_STATE)
         except Damaged:
             ctx.store.wipe()
             data = None
@@ -151,13 +151,13 @@ class ViewService(Node):
     def _heal_if_damaged(self, ctx: Context) -> None:
         """Rewrite the state from memory, before a restart would lose it."""
         try:
-            ChecksummedStore(ctx.store).get(_VIEW_STATE)
+            ChecksummedStore(ctx.store).get(VIEW_STATE)
         except Damaged:
             ctx.store.wipe()
             self._write(ctx)
 
     def _write(self, ctx: Context) -> None:
-        ChecksummedStore(ctx.store).put(_VIEW_STATE, msgspec.msgpack.encode(self.view_state))
+        ChecksummedStore(ctx.store).put(VIEW_STATE, msgspec.msgpack.encode(self.view_state))
 
     def _stop(self, ctx: Context, known: int) -> None:
         """Halt: this node's disk is lost or stale, so it cannot tell which server has the whole state."""

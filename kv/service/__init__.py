@@ -14,16 +14,24 @@ from kv.client.sync_client import OutcomeUnknown, StoreFailed
 from kv.service.changes import join, leave, move, replace
 from kv.service.connection import Where
 from kv.service.data import delete, get, put, range_, scan
+from kv.service.recovery.backup import backup
+from kv.service.recovery.backup_file import Backup
+from kv.service.recovery.backup_file import verify as verify_backup
+from kv.service.recovery.refound import Refounding, refound
+from kv.service.recovery.restore import restore
 from kv.service.serving import serve
 from kv.service.status import GroupStatus, ReplicaStatus, StoreStatus, status
 
 __all__ = [
+    "Backup",
     "GroupStatus",
     "OutcomeUnknown",
+    "Refounding",
     "ReplicaStatus",
     "StoreFailed",
     "StoreStatus",
     "Where",
+    "backup",
     "delete",
     "get",
     "join",
@@ -31,8 +39,11 @@ __all__ = [
     "move",
     "put",
     "range_",
+    "refound",
     "replace",
+    "restore",
     "scan",
     "serve",
     "status",
+    "verify_backup",
 ]

@@ -56,7 +56,7 @@ def ensure_store(
             if exists(folder):
                 _check(folder, load(folder).tier, kind, hosts, groups, replicas)
             else:
-                layout = _tier(kind or DEFAULT_KIND, hosts, groups, replicas, settings)
+                layout = new_tier(kind or DEFAULT_KIND, hosts, groups, replicas, settings)
                 service = Service(layout, port or DEFAULT_PORT)
                 check_ports(service, layout.hosts)
                 save(folder, service)
@@ -81,9 +81,10 @@ def check_ports(service: Service, hosts: Iterable[str]) -> None:
                 ) from error
 
 
-def _tier(
+def new_tier(
     kind: Kind, hosts: int | None, groups: int | None, replicas: int | None, settings: Settings | None
 ) -> Tier:
+    """Lay out a store, with defaults for the arguments that are None. Raises InputError."""
     if kind != "sharded" and groups not in (None, 1):
         raise InputError(f"a {kind} store has only one group", key="--groups", hint="use --kind sharded")
     hosts = hosts or HOSTS[kind]

@@ -35,6 +35,8 @@ class Connection(msgspec.Struct, frozen=True):
 
     store: Store
     replicas: tuple[Address, ...]
+    folder: Path | None = None
+    """The store's folder, if it is on this machine."""
 
     async def statuses(self) -> dict[Address, Status | None]:
         """The status of each replica; None if it does not answer."""
@@ -69,7 +71,7 @@ async def connect(where: Where, deadline_s: float = DEADLINE_S, lanes: int = 1) 
             replica for replica in sorted(replicas_known) if replica.partition("/")[0] in layout.hosts
         )
         async with Store(layout.directory(), service.locate, patience, lanes=lanes) as store:
-            yield Connection(store, present)
+            yield Connection(store, present, where)
     else:
         directory, replicas = await _discover(where)
         async with Store(directory, _locator(where), patience, lanes=lanes) as store:

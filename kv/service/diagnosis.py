@@ -1,20 +1,41 @@
-"""Explains a store's status in sentences: which data was damaged, and why a group is not served."""
+"""Explains a store's status in sentences: which disks are damaged or full, and why a group is not served."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime
 
 from kv.service.status import ReplicaStatus, StoreStatus
 
 
-def damage_reports(replicas: Iterable[ReplicaStatus]) -> list[str]:
-    """One sentence for each replica that discarded damaged data."""
-    return [
-        f"{replica.host}/{replica.group} found damaged data on its disk and discarded its copy; "
-        + ("its group restores it" if replica.lag is not None else "it needs a leader to get a new one")
-        for replica in replicas
-        if replica.damaged
-    ]
+def disk_reports(replicas: Iterable[ReplicaStatus]) -> list[str]:
+    """One sentence for each replica whose disk was damaged, is full, or holds data of an old group."""
+    reports = []
+    for replica in replicas:
+        name = f"{replica.host}/{replica.group}"
+        if replica.damage_count:
+            reports.append(f"{name} {_damage(replica)}")
+        if replica.role == "suspended":
+            reports.append(f"{name} has a full disk; its group serves without it until there is room")
+        elif replica.disk_full and replica.role in ("joining", "idle"):
+            reports.append(f"{name} has a full disk; it cannot join its group until there is room")
+        elif replica.disk_full:
+            reports.append(f"{name} has a full disk; its group refuses writes until there is room")
+        elif replica.role == "fenced":
+            reports.append(
+                f"{name} has data from before `birdhouse kv refound` and takes no part; "
+                f"stop {replica.host} and empty its folder"
+            )
+    return reports
+
+
+def utc(unix_s: float) -> str:
+    """A time for messages.
+
+    >>> utc(86400.5)
+    '1970-01-02 00:00:00 UTC'
+    """
+    return f"{datetime.fromtimestamp(unix_s, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
 
 def outages(now: StoreStatus) -> list[str]:
@@ -26,20 +47,39 @@ def outages(now: StoreStatus) -> list[str]:
     ]
 
 
+def _damage(replica: ReplicaStatus) -> str:
+    text = "found damaged data on its disk and discarded its copy "
+    text += "once" if replica.damage_count == 1 else f"{replica.damage_count} times, last"
+    if replica.damage_unix_s is not None:
+        text += f" at {utc(replica.damage_unix_s)}"
+    if replica.role in ("leader", "follower", "candidate", "primary") or (
+        replica.role == "backup" and replica.lag == 0
+    ):
+        return f"{text}; it is healed"
+    if not replica.damaged:
+        return text
+    return f"{text}; " + (
+        "it needs a leader to get a new one" if replica.lag is None else "its group restores it"
+    )
+
+
 def _cause(replicas: Sequence[ReplicaStatus]) -> str:
     answering = [replica for replica in replicas if replica.role != "silent"]
     if not answering:
         return "no replica answers"
     count = f"{len(answering)} of {len(replicas)} replicas {'answers' if len(answering) == 1 else 'answer'}"
+    remedy = f"if those disks are lost, see `birdhouse kv refound {replicas[0].group}`"
     if any(replica.role in ("backup", "idle") for replica in answering):
-        return f"{count}, and none is primary: that needs the view service and an up-to-date replica"
+        return (
+            f"{count}, and none is primary: that needs the view service and an up-to-date replica; {remedy}"
+        )
     majority = len(replicas) // 2 + 1
-    joining = [replica.host for replica in answering if replica.role == "joining"]
+    joining = [replica.host for replica in answering if replica.role in ("joining", "fenced")]
     if len(answering) - len(joining) >= majority:
         return f"{count}, and no leader is elected yet"
     if not joining:
         return f"{count}, and a majority is {majority}"
     return (
         f"{count}, but {', '.join(joining)} cannot vote (a new, lost or damaged disk), "
-        f"and a majority is {majority}"
+        f"and a majority is {majority}; {remedy}"
     )

@@ -11,17 +11,20 @@ import os
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 import msgspec
 
 from kv.redis.binding import Listener, redis_port
+from kv.service.hosting import hosted
 from kv.sharding.config import GROUPS_MAX
 from kv.tiers import Tier, port_of
+from underlay.emulation.device.log_file import sync_folder
 from underlay.emulation.device.loopback import Site
 from underlay.errors import InputError
 from underlay.node import Address
-from underlay.plan import DevicePlan
+from underlay.plan import DevicePlan, NodePlan
 
 DEFAULT_PORT = 7001
 HOSTS_MAX = 64
@@ -42,11 +45,25 @@ class Service(msgspec.Struct, frozen=True):
     tier: Tier
     port: int = DEFAULT_PORT
     """Redis port of the first host, on 127.0.0.1."""
+    epochs: dict[str, int] = {}
+    """How often each group was founded again, if at all."""
+    refounding: Address = ""
+    """The replica from which an unfinished `kv refound` copies."""
 
     def __post_init__(self) -> None:
         if not PORT_MIN <= self.port <= PORT_MAX:
             raise InputError(
                 f"port {self.port} is out of range", key="--port", hint=f"{PORT_MIN} to {PORT_MAX}"
+            )
+
+    def check_not_refounding(self, folder: Path) -> None:
+        """Raises InputError if a refounding must be finished first."""
+        if self.refounding:
+            group = self.refounding.partition("/")[2]
+            raise InputError(
+                f"the refounding of {group} was interrupted",
+                file=folder,
+                hint=f"finish it with `birdhouse kv refound {group} --yes`",
             )
 
     def address(self, host: str) -> str:
@@ -68,7 +85,7 @@ class Service(msgspec.Struct, frozen=True):
         advertised = {host: (LOOPBACK, self.redis_port(host)) for host in _NAMES}
         devices = {
             host: DevicePlan(
-                nodes=(router, *nodes),
+                nodes=(router, *(self._hosted(node, folder / host) for node in nodes)),
                 bindings=(redis_port(_NAMES, [Listener(*advertised[host], advertised=advertised)]),),
             )
             for host, nodes in self.tier.nodes().items()
@@ -88,6 +105,10 @@ class Service(msgspec.Struct, frozen=True):
             return None
         nodes = tuple(node.name for node in layout.nodes()[host])
         return HostConfig(nodes, layout.controller, {} if layout.kind == "sharded" else layout.groups)
+
+    def _hosted(self, node: NodePlan, folder: Path) -> NodePlan:
+        make = partial(hosted, node.make, folder, self.epochs.get(node.name, 0))
+        return msgspec.structs.replace(node, make=make)
 
 
 class HostConfig(msgspec.Struct, frozen=True):
@@ -142,6 +163,7 @@ def save(folder: Path, service: Service) -> None:
             file.flush()
             os.fsync(file.fileno())
         fresh.replace(folder / _FILE)
+        sync_folder(folder)
     except OSError as error:
         with suppress(OSError):
             fresh.unlink()
@@ -165,11 +187,11 @@ def file_version(folder: Path) -> object:
 
 
 @contextmanager
-def change_lock(folder: Path) -> Iterator[None]:
-    """Hold the exclusive lock for creating or changing the store; blocks until it is free."""
+def change_lock(folder: Path) -> Iterator[Path]:
+    """Hold the lock for creating or changing the store; blocks until it is free. Yields its file."""
     with (folder / _LOCK).open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
-        yield
+        yield folder / _LOCK
 
 
 _NAMES = [host_named(number) for number in range(1, HOSTS_MAX + 1)]

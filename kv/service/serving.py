@@ -8,11 +8,8 @@ supervisors from running the same host.
 from __future__ import annotations
 
 import asyncio
-import fcntl
-import os
 import signal
 from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from time import monotonic
@@ -21,9 +18,11 @@ from typing import IO
 import msgspec
 
 from kv.paxos import Settings
+from kv.service.ballast import adjust_ballast
 from kv.service.bootstrap import check_ports, ensure_store
+from kv.service.claims import claim
 from kv.service.connection import connect
-from kv.service.diagnosis import damage_reports, outages
+from kv.service.diagnosis import disk_reports, outages
 from kv.service.service import HostConfig, Service, change_lock, file_version, load, save
 from kv.service.status import ReplicaStatus, StoreStatus, fetch_status
 from kv.slots import SLOTS
@@ -77,6 +76,7 @@ def serve(
     ensure_store(folder, kind, hosts, groups, replicas, port, settings)
     with change_lock(folder):
         service = load(folder)
+        service.check_not_refounding(folder)
         moved = msgspec.structs.replace(service, port=port or service.port)
         if only and moved != service:
             raise InputError(
@@ -123,8 +123,8 @@ class _Supervisor:
         check_ports(self._service, self._own_hosts())
 
     def release(self) -> None:
-        for claim in self._claims.values():
-            claim.close()
+        for file in self._claims.values():
+            file.close()
         self._claims.clear()
 
     def run(self) -> None:
@@ -136,6 +136,8 @@ class _Supervisor:
             while self._own_hosts():
                 for ended in self.hosts.ended(POLL_S):
                     self._on_ended(ended)
+                for host in self.hosts.running:
+                    adjust_ballast(self._folder / host)
                 self._start_due()
                 self._reconcile()
         except KeyboardInterrupt:
@@ -171,6 +173,7 @@ class _Supervisor:
             self._began_s[host] = monotonic()
             self._due_s.pop(host, None)
             self._claim(host)
+            adjust_ballast(self._folder / host)
             self._roles[host] = role
         try:
             self.hosts.start(*hosts)
@@ -215,7 +218,7 @@ class _Supervisor:
             return [replica for replica in now.replicas if replica.host == host]
 
         now = self._wait(lambda now: all(replica.role != "silent" for replica in own(now)), FOLLOW_S)
-        for note in damage_reports(own(now)):
+        for note in disk_reports(own(now)):
             self._say(note)
 
     def _try_to_start(self, host: str) -> bool:
@@ -269,7 +272,7 @@ class _Supervisor:
             return
         now = self._wait(self._is_ready, READY_S)
         ready = now.slots == SLOTS
-        for note in (*damage_reports(now.replicas), *(() if ready else outages(now))):
+        for note in (*disk_reports(now.replicas), *(() if ready else outages(now))):
             self._say(note)
         self._say("ready; Ctrl-C ends it" if ready else "some slots are not served yet: birdhouse kv status")
 
@@ -291,25 +294,11 @@ class _Supervisor:
 
     def _claim(self, host: str) -> None:
         """Lock the host. The lock lasts while the file is open."""
-        if host in self._claims:
-            return
-        folder = self._folder / host
         try:
-            folder.mkdir(exist_ok=True)
-            claim = (folder / "claim").open("a+")
+            if host not in self._claims:
+                self._claims[host] = claim(self._folder, host)
         except OSError as error:
             raise self._cannot_start(host, error) from error
-        try:
-            fcntl.flock(claim, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError as error:
-            claim.seek(0)
-            by = claim.read().strip() or "unknown"
-            claim.close()
-            raise InputError(f"{host} is already served by process {by}", file=self._folder) from error
-        with suppress(OSError):  # on a full disk the lock holds without the process id
-            claim.truncate(0)
-            os.write(claim.fileno(), b"%d\n" % os.getpid())
-        self._claims[host] = claim
 
 
 def _follows(now: StoreStatus, host: str, groups: Collection[str]) -> bool:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from pathlib import Path
 
 import msgspec
 
 from kv.messages import Status
 from kv.service.connection import Connection, Where, use
+from kv.service.hosting import read_damage
 from kv.tiers import CONTROLLER
 from underlay.node import Address, device_of
 
@@ -20,7 +22,9 @@ class ReplicaStatus(msgspec.Struct, frozen=True):
     host: str
     group: str
     role: str
-    """"leader", "follower", "candidate", "joining", "primary", "backup", "idle"; or "silent"."""
+    """"leader", "follower", "candidate", "joining", "primary", "backup", "idle"; "suspended" while its
+    disk is full; "fenced" with data from before a refounding; or "silent".
+    """
     ballot: str = ""
     """Ballot, or number of the view."""
     chosen: int = 0
@@ -34,6 +38,11 @@ class ReplicaStatus(msgspec.Struct, frozen=True):
     keys: int = 0
     damaged: bool = False
     """Since its process started, it found its stored data damaged and discarded it."""
+    damage_count: int = 0
+    """How often it has ever done so. Without the store's folder, this is at most 1."""
+    damage_unix_s: float | None = None
+    """The last time it did, if known."""
+    disk_full: bool = False
 
 
 class GroupStatus(msgspec.Struct, frozen=True):
@@ -88,7 +97,7 @@ async def fetch_status(client: Connection) -> StoreStatus:
     order = sorted(groups, key=lambda group: (group != CONTROLLER, len(group), group))
     return StoreStatus(
         tuple(
-            _replica(replica, statuses[replica], statuses)
+            _with_damage(_replica(replica, statuses[replica], statuses), client.folder)
             for group in order
             for replica in sorted(members[group], key=_natural)
         ),
@@ -146,4 +155,13 @@ def _replica(
         lag=None if leader is None else max(0, leader.chosen - reported.applied),
         keys=reported.keys,
         damaged=bool(reported.details.get("damaged")),
+        disk_full=bool(reported.details.get("disk_full")),
+    )
+
+
+def _with_damage(replica: ReplicaStatus, folder: Path | None) -> ReplicaStatus:
+    recorded = read_damage(folder / replica.host) if folder else []
+    times_s = [damage.unix_s for damage in recorded if damage.group == replica.group]
+    return msgspec.structs.replace(
+        replica, damage_count=len(times_s) or int(replica.damaged), damage_unix_s=max(times_s, default=None)
     )

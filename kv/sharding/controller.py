@@ -12,7 +12,7 @@ A group with slots applies configurations one at a time, so the history reaches 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import msgspec
@@ -118,6 +118,14 @@ class ControllerMachine:
                     self._revision = msgspec.msgpack.decode(value, type=int)
         if not self._history:
             self._history[0] = Configuration()
+
+    def replace_history(self, configurations: Iterable[Configuration]) -> None:
+        """Adopt these consecutive configurations, outside the log. The groups then report again."""
+        self.records.truncate(_CONFIGURATION)
+        for configuration in configurations:
+            self._put(_CONFIGURATION + configuration.number.to_bytes(8), configuration)
+        self._bump_revision()
+        self.open(self.records)
 
     def _execute(self, command: Command, time_s: float) -> Outcome:
         match command:

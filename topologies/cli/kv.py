@@ -16,7 +16,7 @@ from topologies.cli.group import Commands
 from topologies.cli.sudo import owned_by_caller
 
 if TYPE_CHECKING:
-    from kv.service import Where
+    from kv.service import Backup, Where
 
 app = typer.Typer(
     name="kv",
@@ -238,6 +238,86 @@ def replace(
 
     with owned_by_caller(folder):
         print(service.replace(folder, old, new, deadline_s=deadline_s))
+
+
+@app.command()
+def backup(
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="Replaced if it is an older backup.")],
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    deadline_s: Annotated[
+        float,
+        typer.Option(
+            "--deadline", metavar="S", min=0.1, max=3600.0, help="Seconds to retry after a failure."
+        ),
+    ] = 30.0,
+) -> None:
+    """Write all keys, as of one instant, to a file while the store serves."""
+    from kv import service
+
+    with owned_by_caller(file):
+        print(f"{file}: {_contents(service.backup(_where(folder, at), file, deadline_s=deadline_s))}")
+
+
+@app.command()
+def restore(
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="A file from `birdhouse kv backup`.")],
+    folder: Annotated[
+        Path, typer.Option("--dir", metavar="DIR", help="A new or empty folder.")
+    ] = DEFAULT_FOLDER,
+    kind: Annotated[KindName | None, typer.Option(help="Kind of the new store.")] = None,
+    hosts: Annotated[int | None, typer.Option(metavar="N", min=1, help="Number of hosts.")] = None,
+    groups: Annotated[int | None, typer.Option(metavar="N", min=1, help="Groups in a sharded store.")] = None,
+    replicas: Annotated[int | None, typer.Option(metavar="N", min=1, help="Replicas per group.")] = None,
+    check: Annotated[bool, typer.Option("--check", help="Only verify the file.")] = False,
+) -> None:
+    """Create a store from a backup, by default of the same kind and size as the original."""
+    from kv import service
+
+    if check:
+        print(f"{file} is intact: {_contents(service.verify_backup(file))}")
+        return
+    with owned_by_caller(folder):
+        restored = service.restore(
+            file, folder, kind=kind.value if kind else None, hosts=hosts, groups=groups, replicas=replicas
+        )
+    print(f"restored {_contents(restored)}")
+    _log(f"birdhouse kv serve --dir {folder} starts the store")
+
+
+@app.command()
+def refound(
+    group: Annotated[str, typer.Argument(metavar="GROUP", help="Such as g1, or ctl for the controller.")],
+    source: Annotated[
+        str | None,
+        typer.Option("--from", metavar="HOST", help="The disk to keep. Default: the most recent intact one."),
+    ] = None,
+    folder: DirOption = DEFAULT_FOLDER,
+    yes: Annotated[bool, typer.Option("--yes", help="Accept the loss and proceed.")] = False,
+) -> None:
+    """Found a group of a stopped store again from one good disk, after too many disks were lost.
+
+    Prints what may be lost. Without --yes it changes nothing, and the exit code is 1.
+    """
+    from kv import service
+
+    def confirm(plan: service.Refounding) -> bool:
+        print("\n".join(plan.describe()), flush=True)
+        return yes
+
+    with owned_by_caller(folder):
+        service.refound(folder, group, source=source, confirm=confirm)
+    if not yes:
+        _log("nothing was changed; add --yes to proceed")
+        raise typer.Exit(1)
+    _log(f"{group} is founded again; birdhouse kv serve --dir {folder} starts the store")
+
+
+def _contents(backup: Backup) -> str:
+    from kv.service.diagnosis import utc
+
+    keys = "1 key" if backup.keys == 1 else f"{backup.keys:,} keys"
+    return f"{keys} as of {utc(backup.header.unix_s)}, {backup.size_bytes:,} bytes"
 
 
 def _where(folder: Path, at: list[str] | None) -> Where:

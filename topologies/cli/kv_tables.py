@@ -12,12 +12,19 @@ from rich.table import Table
 from rich.text import Text
 
 from kv.service import GroupStatus, ReplicaStatus, StoreStatus, Where, status
-from kv.service.diagnosis import damage_reports, outages
+from kv.service.diagnosis import disk_reports, outages
 from kv.slots import SLOTS
 from topologies.cli.tables import console, fitted, print_json
 
 _RANGES_SHOWN = 3
-_STYLES = {"leader": "bold green", "primary": "bold green", "silent": "red", "candidate": "yellow"}
+_STYLES = {
+    "leader": "bold green",
+    "primary": "bold green",
+    "silent": "red",
+    "fenced": "red",
+    "suspended": "red",
+    "candidate": "yellow",
+}
 
 
 def show(where: Where, *, as_json: bool) -> bool:
@@ -46,7 +53,7 @@ def watch_lines(where: Where, every_s: float) -> None:
 
 
 def picture(now: StoreStatus) -> RenderableType:
-    notes = [Text(note) for note in (*damage_reports(now.replicas), *outages(now))]
+    notes = [Text(note) for note in (*disk_reports(now.replicas), *outages(now))]
     return Group(_groups(now), _replicas(now), *notes)
 
 
@@ -87,7 +94,7 @@ def _replicas(now: StoreStatus) -> Table:
 
 def _cells(replica: ReplicaStatus) -> list[str | Text]:
     role = Text(replica.role, _STYLES.get(replica.role, ""))
-    if replica.role == "silent":
+    if replica.role in ("silent", "fenced"):
         return [replica.host, role]
     numbers = (replica.chosen, replica.applied, replica.log_from)
     counts = [f"{number:,}" for number in numbers]

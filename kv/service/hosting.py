@@ -1,0 +1,118 @@
+"""What `birdhouse kv serve` adds to a replica: a record of damage, and a fence against data of an old group.
+
+Damage is recorded beside the store, because the store itself is discarded. Each refounding raises the group's
+*epoch* in `service.json`. A replica with data of another epoch is *fenced*: it only reports its status.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from kv.messages import AskStatus, NotHere, Status, Submit
+from kv.records import ChecksummedStore
+from kv.server import Server
+from underlay.messages import Message
+from underlay.node import Address, Context, Node, Timer
+from underlay.store import Damaged, Store
+
+_EPOCH = b"e"
+_DAMAGE_FILE = "damage.jsonl"
+
+
+class Damage(msgspec.Struct, frozen=True):
+    """An occasion on which a replica discarded its data."""
+
+    group: str
+    unix_s: float
+    problem: str
+
+
+def hosted(make: Callable[[], Node], folder: Path, epoch: int) -> Node:
+    """Make a node of the host with this folder."""
+    node = make()
+    return _HostedReplica(node, folder, epoch) if isinstance(node, Server) else node
+
+
+def epoch_of(store: Store) -> int | None:
+    """The epoch of a replica's data, or None if it has none."""
+    if next(store.scan(), None) is None:
+        return None
+    return int(store.get(_EPOCH) or 0)
+
+
+def set_epoch(store: Store, epoch: int) -> None:
+    if epoch:
+        store.put(_EPOCH, b"%d" % epoch)
+
+
+def read_damage(folder: Path) -> list[Damage]:
+    """All damage that the host with this folder has found. Unreadable lines are skipped."""
+    found = []
+    with suppress(OSError):
+        for line in (folder / _DAMAGE_FILE).read_bytes().splitlines():
+            with suppress(msgspec.DecodeError, UnicodeDecodeError):
+                found.append(msgspec.json.decode(line, type=Damage))
+    return found
+
+
+def record_damage(folder: Path, damage: Damage) -> None:
+    """Append to the host's record. A failure is ignored, so that it cannot prevent the healing."""
+    with suppress(OSError), (folder / _DAMAGE_FILE).open("ab", buffering=0) as file:
+        file.write(msgspec.json.encode(damage) + b"\n")
+        os.fsync(file.fileno())
+
+
+class _HostedReplica(Node):
+    def __init__(self, server: Server, folder: Path, epoch: int) -> None:
+        self.protocol = server.protocol  # type: ignore[misc]  # it depends on the server's replication
+        self._server = server
+        self._folder = folder
+        self._epoch = epoch
+        self._fenced = False
+        self._recorded = 0
+
+    def on_start(self, ctx: Context) -> None:
+        try:
+            stored = epoch_of(ChecksummedStore(ctx.store))
+        except Damaged as damage:  # data of an unknown epoch must not be used
+            self._server.damages.append(str(damage))
+            ctx.store.wipe()
+            stored = None
+        self._fenced = stored not in (None, self._epoch)
+        if not self._fenced:
+            self._server.on_start(ctx)
+            set_epoch(ChecksummedStore(ctx.store), self._epoch)
+            self._note_damage(ctx)
+
+    def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        if not self._fenced:
+            self._server.on_message(ctx, sender, message)
+            self._note_damage(ctx)
+        elif isinstance(message, Submit):
+            ctx.send(sender, NotHere(message.number))
+        elif isinstance(message, AskStatus):
+            ctx.send(
+                sender, Status(message.number, self._server.group, "fenced", "", "", (), 0, 0, 0, 0, 0, ())
+            )
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        self._server.on_timer(ctx, timer)
+        self._note_damage(ctx)
+
+    def on_peer_down(self, ctx: Context, peer: Address) -> None:
+        if not self._fenced:
+            self._server.on_peer_down(ctx, peer)
+            self._note_damage(ctx)
+
+    def _note_damage(self, ctx: Context) -> None:
+        """Record new damage, and write the epoch again in the batch that wiped the store."""
+        server = self._server
+        while self._recorded < len(server.damages):
+            record_damage(self._folder, Damage(server.group, ctx.unix_now, server.damages[self._recorded]))
+            set_epoch(ChecksummedStore(ctx.store), self._epoch)
+            self._recorded += 1

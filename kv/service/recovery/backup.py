@@ -1,0 +1,165 @@
+"""`birdhouse kv backup`: takes snapshots of all groups at one instant and streams them into a file.
+
+`kv.maintenance.snapshots` describes the protocol.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Coroutine, Iterable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from time import monotonic, time
+from typing import Any, BinaryIO, TypeVar
+
+import msgspec
+
+from kv.client.sync_client import StoreFailed, value_of
+from kv.maintenance.snapshots import LENGTH_BYTES, PAUSE_S, SNAPSHOT, Extent, Item
+from kv.service.connection import Connection, Where, use
+from kv.service.diagnosis import outages
+from kv.service.recovery.backup_file import MAGIC, Backup, Header, Writer
+from kv.service.service import load
+from kv.service.status import StoreStatus, fetch_status
+from kv.sharding.config import GROUPS_MAX, expand
+from kv.slots import SLOTS
+from kv.tiers import CONTROLLER, Kind
+from underlay.emulation.device.log_file import sync_folder
+from underlay.errors import InputError, RunFailed
+from underlay.node import Address, address
+
+DEADLINE_S = 30.0
+_RETRY_S = 0.5
+
+T = TypeVar("T")
+
+_decode_items = msgspec.msgpack.Decoder(list[Item]).decode
+
+
+def backup(where: Where, path: Path, *, deadline_s: float = DEADLINE_S) -> Backup:
+    """Write all keys of a running store to a file, which appears or replaces an older backup when complete.
+
+    The file has every write acknowledged before one instant during the call, and none sent after it. A backup
+    that loses a host starts again, until `deadline_s` after it first failed. Raises InputError or RunFailed.
+    """
+    try:
+        _check_target(path)
+        partial = path.with_name(f".{path.name}.{os.getpid()}.partial")
+        file = partial.open("wb")
+    except OSError as error:
+        raise InputError(f"cannot be written: {error.strerror}", file=path) from error
+    try:
+        with file:
+            written = use(where, lambda client: _write(client, file, deadline_s), lanes=2 * GROUPS_MAX)
+            file.flush()
+            os.fsync(file.fileno())
+        partial.replace(path)
+        sync_folder(path.parent)
+    except OSError as error:
+        raise RunFailed(f"{path}: cannot be written: {error.strerror}") from error
+    finally:
+        partial.unlink(missing_ok=True)
+    return written
+
+
+def sources(extents: Mapping[Address, Extent]) -> dict[int, Address]:
+    """The snapshot to read each slot from. Raises StoreFailed if a slot is in none, or in two.
+
+    A slot in transit is read at its source, whose frozen copy is current while the receiver waits for it.
+    """
+    arriving = {(each.configuration, slot) for each in extents.values() for slot in expand(each.arriving)}
+    found: list[tuple[int, Address]] = []
+    for replica, extent in extents.items():
+        in_transit = [slot for slot in expand(extent.frozen) if (extent.configuration, slot) in arriving]
+        found += [(slot, replica) for slot in (*expand(extent.served), *in_transit)]
+    chosen = dict(found)
+    if len(chosen) < SLOTS:
+        raise StoreFailed(f"{SLOTS - len(chosen)} slots are not served")
+    if len(found) > SLOTS:
+        raise StoreFailed("slots moved while the snapshots were taken")
+    return chosen
+
+
+def _check_target(path: Path) -> None:
+    if path.is_file():
+        with path.open("rb") as file:
+            if file.read(len(MAGIC)) in (MAGIC, b""):
+                return
+    if path.exists():
+        raise InputError("exists and is not a backup", file=path, hint="choose another file name")
+
+
+async def _write(client: Connection, file: BinaryIO, deadline_s: float) -> Backup:
+    until_s = None
+    while True:
+        now = await fetch_status(client)
+        if all(replica.role == "silent" for replica in now.replicas) and until_s is not None:
+            raise RunFailed("no backup was written: no host answers (`birdhouse kv serve` starts the store)")
+        try:
+            return await _attempt(client, now, file)
+        except StoreFailed as error:
+            until_s = until_s or monotonic() + deadline_s
+            if monotonic() > until_s:
+                raise RunFailed("; ".join([f"no backup was written: {error}", *outages(now)])) from error
+        file.seek(0)
+        file.truncate()
+        await asyncio.sleep(_RETRY_S)
+
+
+async def _attempt(client: Connection, now: StoreStatus, file: BinaryIO) -> Backup:
+    name = os.urandom(8)
+    leaders = [address(g.leader, g.group) for g in now.groups if g.leader and g.group != CONTROLLER]
+
+    async def ask(leader: Address, step: bytes, *arguments: bytes, within_s: float | None = PAUSE_S) -> Any:
+        return value_of(
+            await client.store.do((SNAPSHOT, step, name, *arguments), to=leader, deadline_s=within_s)
+        )
+
+    async def copy(leader: Address) -> None:
+        received, page = bytearray(), 1
+        while (data := await ask(leader, b"READ", b"%d" % page, within_s=None)) is not None:
+            page += 1
+            received += data
+            if len(received) == LENGTH_BYTES + int.from_bytes(received[:LENGTH_BYTES]):
+                items = _decode_items(received[LENGTH_BYTES:])
+                writer.add([item[1:] for item in items if source[item[0]] == leader])
+                received.clear()
+
+    try:
+        await _together(ask(leader, b"PAUSE") for leader in leaders)
+        unix_s = time()
+        taken = await _together(ask(leader, b"TAKE") for leader in leaders)
+        extents = [msgspec.msgpack.decode(data, type=Extent) for data in taken]
+        source = sources(dict(zip(leaders, extents, strict=True)))
+        writer = Writer(file, _header(client.folder, now, unix_s, extents))
+        await _together(map(copy, leaders))
+        return writer.finish()
+    finally:
+        with suppress(StoreFailed):
+            await _together(ask(leader, b"CLOSE") for leader in leaders)
+
+
+async def _together(calls: Iterable[Coroutine[None, None, T]]) -> list[T]:
+    """Run the calls concurrently. The first error cancels the others."""
+    tasks = [asyncio.create_task(call) for call in calls]
+    try:
+        return await asyncio.gather(*tasks)
+    finally:
+        for task in tasks:
+            task.cancel()
+
+
+def _header(folder: Path | None, now: StoreStatus, unix_s: float, extents: list[Extent]) -> Header:
+    kind: Kind = "sharded" if now.groups[0].group == CONTROLLER else "paxos"
+    if any(replica.role == "primary" for replica in now.replicas):
+        kind = "primary-backup"
+    hosts = load(folder).tier.hosts if folder else {each.host for each in now.replicas}
+    return Header(
+        unix_s,
+        max(extent.revision for extent in extents),
+        kind,
+        hosts=len(hosts),
+        groups=sum(bool(extent.served) for extent in extents) or 1,
+        replicas=sum(replica.group == now.groups[0].group for replica in now.replicas),
+    )

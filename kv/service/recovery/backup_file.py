@@ -1,0 +1,141 @@
+"""The backup file, which does not depend on the store's layout or engine.
+
+It has `MAGIC`, a 2-byte version, and frames: one `Header`, any number of `Keys`, and one `End`. A frame is a
+4-byte length, a 4-byte CRC-32 and a MessagePack payload. Numbers are big-endian. The CRC covers all payloads
+so far, so it also detects missing and reordered frames.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator
+from pathlib import Path
+from typing import BinaryIO
+from zlib import crc32
+
+import msgspec
+
+from kv.tiers import Kind
+from underlay.errors import InputError
+
+MAGIC = b"birdhouse-kv-backup\n"
+VERSION = 1
+FRAME_BYTES_MAX = 64 << 20
+
+_PREFIX = struct.Struct("!II")
+
+
+class Header(msgspec.Struct, frozen=True, tag="header"):
+    """The instant of a backup, and the store's size, which is the default of a restore."""
+
+    unix_s: float
+    revision: int
+    """The highest revision of any group."""
+    kind: Kind
+    hosts: int
+    groups: int
+    replicas: int
+
+
+class Keys(msgspec.Struct, frozen=True, tag="keys"):
+    """Some keys, each with its value and its expiry in Unix milliseconds or 0."""
+
+    items: list[tuple[bytes, bytes, int]]
+
+
+class End(msgspec.Struct, frozen=True, tag="end"):
+    """Marks a complete file."""
+
+    keys: int
+
+
+class Backup(msgspec.Struct, frozen=True):
+    """A summary of a complete backup file."""
+
+    header: Header
+    keys: int
+    size_bytes: int
+
+
+Frame = Header | Keys | End
+
+_decode = msgspec.msgpack.Decoder(Frame).decode
+
+
+class Writer:
+    """Writes a backup to an open file."""
+
+    def __init__(self, file: BinaryIO, header: Header) -> None:
+        self._file = file
+        self._header = header
+        self._checksum = self._keys = 0
+        file.write(MAGIC + VERSION.to_bytes(2))
+        self._write(header)
+
+    def add(self, items: list[tuple[bytes, bytes, int]]) -> None:
+        self._keys += len(items)
+        self._write(Keys(items))
+
+    def finish(self) -> Backup:
+        self._write(End(self._keys))
+        return Backup(self._header, self._keys, self._file.tell())
+
+    def _write(self, frame: Frame) -> None:
+        payload = msgspec.msgpack.encode(frame)
+        self._checksum = crc32(payload, self._checksum)
+        self._file.write(_PREFIX.pack(len(payload), self._checksum) + payload)
+
+
+def verify(path: Path) -> Backup:
+    """Read a whole backup file. Raises InputError if it is damaged, incomplete or something else."""
+    frames = read(path)
+    header = next(frames)
+    assert isinstance(header, Header)
+    keys = sum(len(frame.items) for frame in frames if isinstance(frame, Keys))
+    return Backup(header, keys, path.stat().st_size)
+
+
+def read(path: Path) -> Iterator[Frame]:
+    """Yield the frames of a file. Raises InputError on reaching a defect."""
+    try:
+        if path.exists() and not path.is_file():
+            raise InputError("is not a regular file", file=path)
+        with path.open("rb") as file:
+            yield from _frames(path, file)
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", file=path) from error
+
+
+def _frames(path: Path, file: BinaryIO) -> Iterator[Frame]:
+    def take(size_bytes: int) -> bytes:
+        data = file.read(size_bytes)
+        if len(data) < size_bytes:
+            raise InputError(f"is cut off after {file.tell():,} bytes", file=path, hint="use another copy")
+        return data
+
+    if file.read(len(MAGIC)) != MAGIC:
+        raise InputError("is not a backup", file=path, hint="`birdhouse kv backup` writes one")
+    if (version := int.from_bytes(take(2))) != VERSION:
+        raise InputError(f"has backup format {version}", file=path, hint=f"this version reads {VERSION}")
+    frame: Frame | None = None
+    checksum = keys = 0
+    while not isinstance(frame, End):
+        damaged = InputError(f"is damaged after byte {file.tell():,}", file=path, hint="use another copy")
+        size_bytes, expected = _PREFIX.unpack(take(_PREFIX.size))
+        if size_bytes > FRAME_BYTES_MAX:
+            raise damaged
+        payload, first = take(size_bytes), frame is None
+        if (checksum := crc32(payload, checksum)) != expected:
+            raise damaged
+        try:
+            frame = _decode(payload)
+        except msgspec.DecodeError as error:
+            raise damaged from error
+        if isinstance(frame, Keys):
+            keys += len(frame.items)
+        if isinstance(frame, Header) != first or (
+            isinstance(frame, End) and (frame.keys != keys or file.read(1))
+        ):
+            raise damaged
+        assert frame is not None
+        yield frame

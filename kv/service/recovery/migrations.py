@@ -1,0 +1,124 @@
+"""Brings an outdated replica into line with the slot migrations that the rest of the store has seen.
+
+Without this, a group founded from an old disk would serve slots that it has given away, and wait for ever for
+slots that their source has deleted. An old controller would reuse configuration numbers.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+import msgspec
+
+from kv.operations import Command
+from kv.sharding.config import Configuration
+from kv.sharding.controller import ControllerMachine
+from kv.sharding.machine import (
+    ShardMachine,
+    SlotState,
+    config_command,
+    drop_command,
+    install_command,
+    release_command,
+)
+from kv.sharding.messages import Part
+from underlay.errors import RunFailed
+
+Configurations = Mapping[int, Configuration]
+
+
+def known_configurations(
+    controllers: Sequence[ControllerMachine], shards: Sequence[ShardMachine]
+) -> dict[int, Configuration]:
+    """The configurations on any of these replicas, by number. Those that a group has adopted prevail."""
+    found = [
+        Configuration.decode(controller.query((b"BH.QUERY", b"%d" % number)).value)
+        for controller in controllers
+        for number in range(controller.oldest, controller.latest.number + 1)
+    ]
+    found += [each for shard in shards for each in (shard.before, shard.configuration)]
+    return {each.number: each for each in found}
+
+
+def controller_history(known: Configurations, shards: Sequence[ShardMachine]) -> list[Configuration]:
+    """The latest configurations without a gap. Raises RunFailed if a group needs an earlier one."""
+    first = last = max(known)
+    while first - 1 in known:
+        first -= 1
+    reached = {shard.group: shard.configuration for shard in sorted(shards, key=_number)}
+    for group, configuration in reached.items():
+        number = configuration.number
+        if number < first and configuration.slots_of(group) != known[first].slots_of(group):
+            raise RunFailed(
+                f"{group} is at configuration {number}, and no disk has configuration {first - 1}; "
+                f"refound {group} first, or restore a backup"
+            )
+    return [known[number] for number in range(first, last + 1)]
+
+
+def catch_up(
+    machine: ShardMachine,
+    execute: Callable[[Command], object],
+    known: Configurations,
+    peers: Sequence[ShardMachine],
+    finished: int,
+) -> list[int]:
+    """Repeat the group's part in the migrations that `peers` prove. Return the slots whose keys are lost.
+
+    Args:
+        peers: replicas of the other groups.
+        finished: a configuration that the controller knows all groups to have finished.
+    """
+    by_group: dict[str, list[ShardMachine]] = {}
+    for peer in peers:
+        by_group.setdefault(peer.group, []).append(peer)
+
+    def passed(group: str, number: int, slot: int, *states: SlotState) -> bool:
+        return any(
+            _number(peer) > number or (_number(peer) == number and peer.state(slot) in states)
+            for peer in by_group.get(group, ())
+        )
+
+    def taken(receiver: str, number: int, slot: int) -> bool:
+        return passed(receiver, number, slot, SlotState.OWNED) or any(
+            _number(peer) == number and peer.cursor(slot) for peer in by_group.get(receiver, ())
+        )
+
+    def dropped(source: str, number: int, slot: int) -> bool:
+        return passed(source, number, slot, SlotState.DROPPING, SlotState.ABSENT)
+
+    def took_part(number: int) -> bool:
+        if number - 1 not in known:
+            return False
+        owners = enumerate(zip(known[number - 1].table(), known[number].table(), strict=True))
+        return any(
+            taken(new, number, slot) if old == machine.group else dropped(old, number, slot)
+            for slot, (old, new) in owners
+            if old != new and machine.group in (old, new)
+        )
+
+    later = sorted(number for number in known if number > _number(machine))
+    finished = max([finished, *(number for number in later if number - 1 not in known)])
+    reached = max([finished, *filter(took_part, later)])
+    lost: set[int] = set()
+    while True:
+        number = _number(machine)
+        over = number < reached or number <= finished
+        leaving, arriving = machine.slots_in(SlotState.LEAVING), machine.slots_in(SlotState.ARRIVING)
+        gone = [slot for slot in leaving if over or taken(machine.owner_of(slot), number, slot)]
+        empty = [slot for slot in arriving if over or dropped(machine.source_of(slot), number, slot)]
+        execute(release_command(number, gone))
+        execute(install_command(number, 0, [Part(slot, machine.cursor(slot), (), True) for slot in empty]))
+        lost = lost.union(empty).difference(gone)
+        while over and (left := machine.slots_in(SlotState.FROZEN, SlotState.DROPPING)):
+            execute(drop_command(number, left))
+        if number >= reached:
+            return sorted(lost)
+        # A discarded configuration is stood in for by the next known one.
+        following = known[next(each for each in later if each > number)]
+        execute(config_command(msgspec.structs.replace(following, number=number + 1)))
+        assert _number(machine) == number + 1
+
+
+def _number(shard: ShardMachine) -> int:
+    return shard.configuration.number

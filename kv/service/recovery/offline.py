@@ -1,0 +1,183 @@
+"""Reads and writes the replicas of a stopped store, and founds a group as copies of one replica."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, closing
+from hashlib import sha256
+from pathlib import Path
+from secrets import randbits
+
+import msgspec
+
+from kv.machine import KeyValueMachine, Reference
+from kv.objects.blob_store import BlobStore, cut
+from kv.operations import Command, Operation, Outcome
+from kv.paxos import messages as paxos
+from kv.paxos.execution import Execution
+from kv.paxos.log import Log
+from kv.paxos.replica import DISK as PAXOS_DISK
+from kv.primary_backup import messages as primary_backup
+from kv.primary_backup.journal import Journal
+from kv.primary_backup.replica import DISK as SERVER_DISK
+from kv.primary_backup.replica import KNOWN_VIEW
+from kv.primary_backup.view_change import ViewState
+from kv.primary_backup.views import VIEW_STATE
+from kv.records import ChecksummedStore
+from kv.replication import Machine
+from kv.service.hosting import set_epoch
+from kv.service.service import Service
+from kv.sharding.controller import ControllerMachine
+from kv.sharding.machine import ShardMachine
+from kv.state.stored import STATE
+from kv.tiers import CONTROLLER
+from underlay.emulation.device.disks import DeviceDisk, open_disk
+from underlay.node import Address, address, device_of
+from underlay.store import Store
+
+REVISION_GAP = 1 << 32
+"""Added to the revision, so that clients do not see the versions of lost writes again."""
+_COMMIT_BYTES = 1 << 20
+
+
+class Disks(ExitStack):
+    """Opens the hosts' disks on demand. Leaving the `with` block drops uncommitted writes. Raises OSError."""
+
+    def __init__(self, folder: Path, service: Service) -> None:
+        super().__init__()
+        self.tier = service.tier
+        self._site = service.site(folder)
+        self._disks: dict[str, DeviceDisk] = {}
+
+    def replicas(self, group: str) -> list[Address]:
+        """The group's members and their pending replacements."""
+        plans = self._site.devices.items()
+        return [address(host, group) for host, plan in plans if any(n.name == group for n in plan.nodes)]
+
+    def store(self, replica: Address) -> Store:
+        """The replica's records, with their checksums."""
+        host, _, node = replica.partition("/")
+        if host not in self._disks:
+            path, nodes = self._site.store(host), [each.name for each in self._site.devices[host].nodes]
+            path.parent.mkdir(exist_ok=True)
+            self._disks[host] = self.enter_context(closing(open_disk(path, large=True, nodes=nodes)))
+        return self._disks[host].store(node)
+
+    def commit(self, replica: Address) -> None:
+        """Commit all writes on the replica's host."""
+        self._disks[device_of(replica)].commit()
+
+
+class OfflineReplica:
+    """A replica that has executed its whole log, chosen or not, without committing. Raises `Damaged`."""
+
+    def __init__(self, disks: Disks, replica: Address) -> None:
+        self.address = replica
+        self.group = replica.partition("/")[2]
+        self.store = ChecksummedStore(disks.store(replica))
+        self.keys = KeyValueMachine()
+        """Unused in the controller."""
+        self.machine: Machine = self.keys
+        if disks.tier.kind == "sharded":
+            self.machine = (
+                ControllerMachine() if self.group == CONTROLLER else ShardMachine(self.group, self.keys)
+            )
+        self._disks = disks
+        self._blob_bytes = 0
+        self.exists = self.store.get(STATE) is not None
+        """Whether the disk has a state of the group."""
+        self.stored = self._replay_journal() if disks.tier.kind == "primary-backup" else self._replay_log()
+        self.stored.checkpoint()
+        self.blobs = BlobStore(self.store)
+        while not self.blobs.indexed:
+            self.blobs.index_more()
+
+    @property
+    def votes(self) -> bool:
+        """Whether this disk is a voter of a Paxos group."""
+        me = paxos.Member(self.address, int.from_bytes(self.store.get(PAXOS_DISK) or b""))
+        return isinstance(self.stored, Execution) and me in self.stored.members
+
+    def execute(self, command: Command) -> Outcome:
+        """Execute a command outside the log. Commits from time to time."""
+        outcome = self.machine.execute(Operation(command), self.stored.time_s)
+        if self.stored.full:
+            self.stored.checkpoint()
+            self._disks.commit(self.address)
+        return outcome
+
+    def keep(self, content: bytes) -> Reference:
+        """Store a large value. Commits from time to time."""
+        digest, chunks = sha256(content).digest(), cut(content)
+        for number, data in enumerate(chunks):
+            self.blobs.put(digest, number, len(chunks), data)
+        self._blob_bytes += len(content)
+        if self._blob_bytes > _COMMIT_BYTES:
+            self._blob_bytes = 0
+            self._disks.commit(self.address)
+        return Reference(digest, len(content))
+
+    def found_group(self, epoch: int) -> None:
+        """Replace the data of all replicas of the group with this one's, under new disk ids."""
+        disks, stored, tier = self._disks, self.stored, self._disks.tier
+        ids = {replica: randbits(63) | 1 for replica in disks.replicas(self.group)}
+        if isinstance(stored, Execution):
+            members = tier.controller if self.group == CONTROLLER else tier.groups[self.group]
+            stored.members = tuple(sorted(paxos.Member(member, ids[member]) for member in members))
+            # A founder without data would be told to begin with an empty machine, so no disk is one.
+            stored.founders = tuple(paxos.Member(member, 0) for member in sorted(members))
+        else:
+            self.store.delete(KNOWN_VIEW)
+        stored.checkpoint()
+        set_epoch(self.store, epoch)
+        disks.commit(self.address)
+        for replica, disk in ids.items():
+            if replica != self.address:
+                self._copy_to(replica)
+            store = ChecksummedStore(disks.store(replica))
+            if isinstance(stored, Execution):
+                store.put(PAXOS_DISK, disk.to_bytes(8))
+            else:
+                store.put(SERVER_DISK, msgspec.msgpack.encode((disk, 0)))
+            store.put(STATE, stored.encoded_state())
+            disks.commit(replica)
+        if tier.views:
+            view = primary_backup.View(1, primary_backup.Member(self.address, ids[self.address], 0))
+            store = ChecksummedStore(disks.store(tier.views))
+            store.wipe()
+            store.put(VIEW_STATE, msgspec.msgpack.encode(ViewState(view)))
+            disks.commit(tier.views)
+
+    def _copy_to(self, replica: Address) -> None:
+        """Copy all but `STATE`, so that an interrupted copy counts as empty."""
+        target, size_bytes = self._disks.store(replica), 0
+        target.wipe()
+        for key, value in self._disks.store(self.address).scan():
+            if key != STATE:
+                target.put(key, value)
+            size_bytes += len(key) + len(value)
+            if size_bytes > _COMMIT_BYTES:
+                size_bytes = 0
+                self._disks.commit(replica)
+
+    def _replay_log(self) -> Execution:
+        execution, log = Execution(self.machine), Log()
+        log.load(self.store, execution.load(self.store) or 1)
+        entries, last = {}, execution.applied
+        while (slot := log.get(last + 1)) is not None:
+            last += 1
+            entries[last] = slot.entry
+        while execution.behind(last):
+            list(execution.step(last, entries.__getitem__))
+            execution.checkpoint()
+        log.truncate(self.store, log.last + 1)
+        execution.stored_from, execution.offset = last + 1, 0
+        return execution
+
+    def _replay_journal(self) -> Journal:
+        journal = Journal(self.machine, self._disks.tier.pings.checkpoint_operations)
+        journal.load(self.store)
+        self.exists |= journal.last > 0
+        while journal.behind(journal.last):
+            list(journal.execute(journal.last))
+        journal.offset = 0
+        return journal

@@ -1,0 +1,236 @@
+"""`birdhouse kv refound`: founds a group of a stopped store again from one replica's disk.
+
+All hosts are locked, so no old member runs. Every member gets a copy of the chosen disk and a new identity.
+An old disk that returns later has the wrong epoch and is fenced (`kv.service.hosting`). While the disks are
+rewritten, `service.json` says so, and the store does not start.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from time import time
+
+import msgspec
+
+from kv.machine import KeyValueMachine, Reference
+from kv.objects.blob_store import BlobStore
+from kv.operations import Command, Operation
+from kv.records import ChecksummedStore
+from kv.service.claims import claim
+from kv.service.diagnosis import utc
+from kv.service.hosting import Damage, epoch_of, record_damage
+from kv.service.recovery.migrations import catch_up, controller_history, known_configurations
+from kv.service.recovery.offline import REVISION_GAP, Disks, OfflineReplica
+from kv.service.service import Service, change_lock, load, save
+from kv.sharding.config import Range, compact
+from kv.sharding.controller import ControllerMachine
+from kv.sharding.machine import ShardMachine
+from kv.state.records import Records
+from kv.tiers import CONTROLLER
+from underlay.errors import InputError, RunFailed
+from underlay.node import Address, address, device_of
+from underlay.store import Damaged, OrderedMap
+
+_DAMAGED = "damaged"
+
+
+class Copy(msgspec.Struct, frozen=True):
+    """What one host's disk has of the group."""
+
+    host: str
+    problem: str = ""
+    """Why it cannot be used; empty if it is intact."""
+    position: int = 0
+    """The end of its log."""
+    unix_s: float = 0.0
+    """The time of its last write; 0 if unknown."""
+    keys: int = 0
+    votes: bool = False
+
+    def __str__(self) -> str:
+        last = f", last write at {utc(self.unix_s)}" if self.unix_s else ""
+        keys = f", {self.keys:,} key{'s' * (self.keys > 1)}" if self.keys else ""
+        return f"{self.host}: " + (self.problem or f"intact, log position {self.position:,}{keys}{last}")
+
+
+class Refounding(msgspec.Struct, frozen=True):
+    """What a refounding keeps and loses."""
+
+    group: str
+    copies: tuple[Copy, ...]
+    source: Copy
+    lost_slots: tuple[Range, ...] = ()
+    """Slots that moved to the group after the source's last write, and that their old group has deleted."""
+    lost_values: int = 0
+    """Number of keys whose large value is on no disk."""
+
+    def describe(self) -> list[str]:
+        """Lines for the operator."""
+        source = self.source
+        what = "changes of the configuration" if self.group == CONTROLLER else "writes"
+        when = f" ({utc(source.unix_s)})" if source.unix_s else ""
+        lines = [
+            *map(str, self.copies),
+            f"{self.group} is founded again from {source.host}; its data on the other hosts is overwritten.",
+            f"May be lost: acknowledged {what} after log position {source.position:,}{when}.",
+            "May take effect: writes in this log that were never acknowledged.",
+        ]
+        newer = [copy.host for copy in self.copies if _recency(copy) > _recency(source)]
+        if newer:
+            lines.append(f"Lost: the later log entries on {', '.join(newer)}.")
+        if self.lost_slots:
+            slots = ",".join(f"{first}-{last}" for first, last in self.lost_slots)
+            lines.append(f"Lost: the keys that moved here later, in slots {slots}.")
+        if self.lost_values:
+            lines.append(f"Lost: keys whose large value is on no disk ({self.lost_values:,}).")
+        if 2 * sum(copy.votes for copy in self.copies) > len(self.copies):
+            lines.append("A majority is intact, so `birdhouse kv serve` should recover without any loss.")
+        return lines
+
+
+def refound(
+    folder: Path, group: str, *, source: str | None = None, confirm: Callable[[Refounding], bool]
+) -> Refounding:
+    """Examine a stopped store's disks, and found the group again if `confirm` accepts the plan.
+
+    `source` names the copy to use, by default the most recent intact one. Raises InputError if a host
+    runs or there is no such copy, and RunFailed if a disk fails. An interrupted call must be repeated.
+    """
+    load(folder)
+    try:
+        with change_lock(folder), ExitStack() as claims:
+            service = load(folder)
+            groups = _groups(service)
+            if group not in groups:
+                raise InputError(f"there is no group {group!r}", file=folder, hint=", ".join(groups))
+            if not service.refounding.endswith(f"/{group}"):
+                service.check_not_refounding(folder)
+            for host in service.tier.hosts:
+                claims.enter_context(claim(folder, host, hint="stop the store first"))
+            survey = _Survey(folder, service, group)
+            plan = survey.plan(source or device_of(service.refounding))
+            if confirm(plan):
+                survey.carry_out(plan)
+            return plan
+    except (OSError, Damaged) as error:
+        raise RunFailed(f"{folder}: {error} (make room or replace that disk, and try again)") from error
+
+
+class _Survey:
+    """The state of all disks of a stopped store, as far as it concerns one group."""
+
+    def __init__(self, folder: Path, service: Service, group: str) -> None:
+        self._folder, self._service, self._group = folder, service, group
+        self._controllers: list[ControllerMachine] = []
+        self._shards: dict[Address, ShardMachine] = {}
+        """Slot states only, without keys."""
+        with Disks(folder, service) as disks:
+            replicas = [replica for name in _groups(service) for replica in disks.replicas(name)]
+            self._copies = {replica: self._examine(disks, replica) for replica in replicas}
+        self._known = known_configurations(self._controllers, list(self._shards.values()))
+
+    def plan(self, host: str) -> Refounding:
+        group = self._group
+        copies = tuple(copy for replica, copy in self._copies.items() if replica.endswith(f"/{group}"))
+        usable = [copy for copy in copies if not copy.problem and host in ("", copy.host)]
+        if not usable:
+            raise InputError(
+                f"there is no intact copy of {group} on {host or 'any host'}: {'; '.join(map(str, copies))}",
+                file=self._folder,
+                hint="name an intact one with --from, or use `birdhouse kv restore`",
+            )
+        source = max(usable, key=_recency)
+        if group == CONTROLLER:
+            controller_history(self._known, list(self._shards.values()))
+            return Refounding(group, copies, source)
+        lost_slots: Sequence[int] = ()
+        with Disks(self._folder, self._service) as disks:
+            replica = OfflineReplica(disks, address(source.host, group))
+            if isinstance(replica.machine, ShardMachine):
+                trial = _slot_states(replica)
+                lost_slots = self._catch_up(trial, lambda command: trial.execute(Operation(command), 0.0))
+            lost_keys = self._find_values(disks, replica, lambda _: None)
+        return Refounding(group, copies, source, compact(lost_slots), len(lost_keys))
+
+    def carry_out(self, plan: Refounding) -> None:
+        folder, service, group = self._folder, self._service, self._group
+        source, epoch = address(plan.source.host, group), service.epochs.get(group, 0) + 1
+        save(folder, msgspec.structs.replace(service, refounding=source))
+        with Disks(folder, service) as disks:
+            replica = OfflineReplica(disks, source)
+            if isinstance(replica.machine, ControllerMachine):
+                replica.machine.replace_history(controller_history(self._known, list(self._shards.values())))
+            else:
+                if isinstance(replica.machine, ShardMachine):
+                    self._catch_up(replica.machine, replica.execute)
+                for key in self._find_values(disks, replica, replica.keep):
+                    replica.keys.execute(Operation((b"DEL", key)), replica.stored.time_s)
+                replica.keys.skip_to(replica.keys.revision + REVISION_GAP)
+            replica.found_group(epoch)
+        for copy in plan.copies:
+            if copy.problem == _DAMAGED:
+                record_damage(folder / copy.host, Damage(group, time(), "found by kv refound"))
+        save(folder, msgspec.structs.replace(service, epochs=service.epochs | {group: epoch}, refounding=""))
+
+    def _examine(self, disks: Disks, name: Address) -> Copy:
+        host, _, group = name.partition("/")
+        try:
+            store = ChecksummedStore(disks.store(name))
+            epoch = epoch_of(store)
+            if group == self._group:
+                deque(store.scan(), maxlen=0)  # verifies every checksum
+            replica = OfflineReplica(disks, name)
+            if not replica.exists:
+                return Copy(host, "empty")
+            if (epoch or 0) < self._service.epochs.get(group, 0):
+                return Copy(host, "from before the last refounding")
+            if isinstance(replica.machine, ControllerMachine):
+                self._controllers.append(replica.machine)
+            elif isinstance(replica.machine, ShardMachine):
+                self._shards[name] = _slot_states(replica)
+            keys = replica.machine.query((b"DBSIZE",)).value or 0
+            votes = replica.votes and not self._service.refounding
+            return Copy(host, "", replica.stored.applied, replica.stored.time_s, keys, votes)
+        except Damaged:
+            return Copy(host, _DAMAGED)
+
+    def _catch_up(self, machine: ShardMachine, execute: Callable[[Command], object]) -> list[int]:
+        peers = [shard for shard in self._shards.values() if shard.group != self._group]
+        finished = max((controller.oldest for controller in self._controllers), default=0)
+        return catch_up(machine, execute, self._known, peers, finished)
+
+    def _find_values(
+        self, disks: Disks, replica: OfflineReplica, keep: Callable[[bytes], object]
+    ) -> list[bytes]:
+        """Pass large values that only other disks have to `keep`. Return the keys whose value is nowhere."""
+        missing = dict.fromkeys(
+            digest for digest in replica.keys.references.after() if digest not in replica.blobs
+        )
+        for name, copy in self._copies.items():
+            if missing and not copy.problem:
+                with suppress(Damaged):
+                    blobs = BlobStore(ChecksummedStore(disks.store(name)))
+                    for digest in [digest for digest in missing if digest in blobs]:
+                        keep(blobs.read(digest))
+                        del missing[digest]
+        items = replica.keys.export() if missing else ()
+        return [key for _, key, value, _ in items if isinstance(value, Reference) and value.digest in missing]
+
+
+def _groups(service: Service) -> list[str]:
+    return [*([CONTROLLER] if service.tier.controller else []), *service.tier.groups]
+
+
+def _recency(copy: Copy) -> tuple[float, int]:
+    """Time comes first, because a deposed leader may have a long log that was never chosen."""
+    return copy.unix_s, copy.position
+
+
+def _slot_states(replica: OfflineReplica) -> ShardMachine:
+    """An in-memory copy of a group's machine without its keys, whose records sort after its own."""
+    machine = ShardMachine(replica.group, KeyValueMachine())
+    machine.open(Records(OrderedMap(dict(replica.stored.records.scan(b"\0", b"\1")))))
+    return machine

@@ -1,0 +1,97 @@
+"""Full disks in the simulation, whose disks end a host when a commit does not fit."""
+
+from math import inf
+from random import Random
+
+import pytest
+
+from kv.checking.linearizability import find_violation
+from kv.operations import OK
+from kv.tiers import tier
+from tests.kv.cluster import CALM_S, END_S, Cluster
+from tests.kv.small import submit
+from tests.kv.test_tiers import HOSTS, ask, leader, running, status
+from underlay.faults import Crash
+from underlay.node import device_of
+
+SMALL_BYTES = 200_000
+KINDS = ["paxos", "primary-backup"]
+
+
+class Group:
+    def __init__(self, kind):
+        made = tier(kind, HOSTS[:3], replicas=3 if kind == "paxos" else 2)
+        self.world, self.replicas = running(made), made.groups["g1"]
+        self.world.run_until(3.0)
+        assert self.do(b"SET", b"k", b"v") == OK
+        self.leader = leader(self.world, self.replicas).leader
+        self.followers = [replica for replica in self.replicas if replica != self.leader]
+
+    def do(self, *command):
+        return ask(self.world, leader(self.world, self.replicas).leader, submit(1, command)).outcomes[0]
+
+    def resize(self, size_bytes, *replicas):
+        for replica in replicas:
+            self.world.hosts[device_of(replica)].disk.size_bytes = size_bytes
+        self.world.run_until(self.world.now + 4.0)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("leads", [True, False])
+def test_one_full_disk_costs_its_replica_until_there_is_room(kind, leads):
+    group = Group(kind)
+    full = group.leader if leads else group.followers[0]
+    group.resize(SMALL_BYTES, full)
+    for number in range(8):  # more than fits there
+        assert group.do(b"SET", b"%d" % number, bytes(30_000)) == OK
+    assert status(group.world, full).role == "suspended"
+    group.resize(inf, full)
+    back = status(group.world, full)
+    assert (back.role in ("follower", "backup"), back.keys, back.details.get("disk_full")) == (True, 9, None)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_with_all_disks_full_only_reads_and_deletions_are_served(kind):
+    group = Group(kind)
+    group.resize(SMALL_BYTES, group.leader)
+    group.resize(SMALL_BYTES, *group.followers)
+    assert group.do(b"SET", b"k", b"w").failure.startswith("NOSPACE the disk is full on store")
+    before = leader(group.world, group.replicas)
+    mixed = ask(group.world, before.leader, submit(1, (b"SET", b"k", b"w"), (b"GET", b"k")))
+    assert (mixed.outcomes[1].value, status(group.world, before.leader).chosen) == (b"v", before.chosen)
+    assert group.do(b"DEL", b"k").value == 1
+    group.resize(inf, *group.replicas)
+    assert group.do(b"SET", b"k", b"w") == OK
+
+
+def test_a_leader_with_room_refuses_writes_that_need_a_full_follower():
+    group = Group("paxos")
+    dead, full = group.followers
+    group.world.apply(Crash(device_of(dead)))
+    group.replicas = (group.leader, full)
+    group.resize(SMALL_BYTES, full)
+    assert f"full on {device_of(full)};" in group.do(b"SET", b"k", b"w").failure
+    assert group.do(b"GET", b"k").value == b"v"
+
+
+def test_a_full_primary_that_nobody_replaces_serves_reads_again():
+    group = Group("primary-backup")
+    group.world.apply(Crash("store3"))  # the view service
+    group.resize(SMALL_BYTES, group.leader)
+    group.world.run_until(group.world.now + 4.0)
+    assert group.do(b"GET", b"k").value == b"v"
+
+
+@pytest.mark.sweep(1)
+@pytest.mark.parametrize("kind", [*KINDS, "sharded"])
+def test_histories_stay_linearizable_while_disks_fill_among_other_faults(kind, seed):
+    cluster, rng = Cluster(kind, seed, pause_s=0.1), Random(seed)
+    disks = [cluster.world.hosts[host].disk for host in cluster.hosts]
+    for second in range(2, int(CALM_S)):
+        cluster.world.run_until(second)
+        rng.choice(disks).size_bytes = rng.choice([900_000, inf])
+    for disk in disks:
+        disk.size_bytes = inf
+    cluster.run()
+    assert find_violation(cluster.history()) is None
+    assert all(client.last_reply_s > END_S - 3 for client in cluster.client_nodes())

@@ -1,0 +1,54 @@
+"""Runs a store's hosts without the command line, which saves starting Python."""
+
+from contextlib import contextmanager
+from time import sleep
+
+import msgspec
+
+from kv import service
+from kv.client.sync_client import value_of
+from kv.service.connection import use
+from kv.service.recovery.backup_file import Header, Keys, Writer, read
+from kv.service.service import load, save
+from tests.topologies.cli.test_kv import free_ports
+from underlay.emulation.device.loopback import LocalDevices
+
+PATIENCE_S = 60.0
+
+
+@contextmanager
+def running(folder, *hosts):
+    moved = msgspec.structs.replace(load(folder), port=free_ports(5))
+    save(folder, moved)
+    with LocalDevices(moved.site(folder)) as devices:
+        devices.start(*hosts)
+        yield devices
+
+
+def until(folder, condition):
+    """Wait for a status, as long as the test's timeout allows."""
+    while not condition(now := service.status(folder)):
+        sleep(0.1)
+    return now
+
+
+def do(folder, *command):
+    return value_of(use(folder, lambda client: client.store.do(command), PATIENCE_S))
+
+
+def write_backup(path, items, kind="paxos"):
+    """A backup of three hosts, with one frame per key."""
+    header = Header(1e9, 7, kind, 3, 2 if kind == "sharded" else 1, 2 if kind == "primary-backup" else 3)
+    with path.open("wb") as file:
+        writer = Writer(file, header)
+        for item in items:
+            writer.add([item])
+        writer.finish()
+    return path
+
+
+def contents(folder):
+    """Sorted keys, values and expiry times of a running store, from a backup."""
+    path = folder.with_suffix(".backup")
+    service.backup(folder, path, deadline_s=PATIENCE_S)
+    return sorted(item for frame in read(path) if isinstance(frame, Keys) for item in frame.items)
