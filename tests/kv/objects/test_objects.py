@@ -202,3 +202,22 @@ def test_chunks_may_come_twice_and_in_any_order() -> None:
         blobs.put(digest, number, 2, content[number * CHUNK_BYTES :][:CHUNK_BYTES])
     again = BlobStore(store)
     assert again.read(digest) == content
+
+
+def test_more_objects_than_one_handler_checks_are_all_fetched_confirmed_and_deleted(monkeypatch) -> None:
+    monkeypatch.setattr("kv.objects.objects.DIGESTS_MAX", 2)
+    monkeypatch.setattr("kv.objects.objects.UNREFERENCED_S", 5.0)
+    group, photographs = Group(), [PHOTOGRAPH + bytes([number]) for number in range(7)]
+    for photograph in photographs:
+        group.do(b"SET", photograph[-1:], photograph)
+    lost = group.leader
+    for fault in (Crash(lost), LoseDisk(lost), Restart(lost)):
+        group.world.apply(fault)
+    group.run(30.0)
+    assert all(group.holders(photograph) == list(HOSTS) for photograph in photographs)
+    confirmed, ctx = [], group.world.endpoints[f"{group.leader}/g1"].live
+    group.server(group.leader).objects.when_replicated(ctx, confirmed.append)
+    group.run(1.0)
+    assert confirmed
+    group.do(b"FLUSHALL", wait_s=30.0)
+    assert not any(group.holders(photograph) for photograph in photographs)
