@@ -19,6 +19,7 @@ BENCHMARKS = {
     "campaign": "1,000 simulated runs on two cores and on one, and their memory",
     "devices": "service time and commit time of each device profile on both fabrics",
     "faults": "how soon a fault takes effect on Mininet",
+    "motion": "fifty moving devices on Mininet, beside the same at rest",
     "lifetime": "ten years of fifty birdhouses",
     "scale": "check and the start of a run with up to ten thousand birdhouses",
     "kv": "the storage tier beside etcd",

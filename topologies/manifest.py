@@ -50,6 +50,20 @@ class LinkInfo(msgspec.Struct, frozen=True):
     overhead_bytes: int = 0
     """Framing per fragment of at most mtu_bytes."""
     channel: bool = False
+    asymmetric: bool = False
+    """Whether the direction from b to a has other values."""
+
+
+class Way(msgspec.Struct, frozen=True):
+    """Where a device was during the run."""
+
+    device: str
+    points: tuple[tuple[float, float, float], ...]
+    """Seconds, and x and y in metres. A fixed device has one point."""
+    range_m: float = 0.0
+    """How far it reaches devices that move, without shadowing."""
+    margins_db: tuple[float, ...] = ()
+    """The strongest neighbour's signal above the sensitivity, at even steps from start to end."""
 
 
 class FabricChoice(msgspec.Struct, frozen=True):
@@ -123,6 +137,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """The sampling weight of those devices."""
     expect: dict[str, float | str] = {}
     """The spec's `[expect]`."""
+    ways: tuple[Way, ...] = ()
+    """Empty if nothing moves."""
 
     @property
     def sinks(self) -> frozenset[str]:
@@ -176,10 +192,11 @@ def link_infos(network: Network) -> tuple[LinkInfo, ...]:
         for channel in network.channels
         for a, b in channel.pairs
     ]
+    uneven = {link.name for link in network.links if link.forward != link.backward}
     return tuple(
         LinkInfo(
             name, a, b, profile, None if isinf(spec.rate_kbps) else spec.rate_kbps, spec.delay_ms,
-            spec.jitter_ms, spec.loss_ratio, spec.mtu_bytes, spec.overhead_bytes, channel,
+            spec.jitter_ms, spec.loss_ratio, spec.mtu_bytes, spec.overhead_bytes, channel, name in uneven,
         )
         for name, a, b, profile, spec, channel in links
     )  # fmt: skip

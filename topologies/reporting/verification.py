@@ -46,9 +46,12 @@ class Verification(NamedTuple):
 def verification(manifest: Manifest) -> Verification:
     """Summarize the link rows of a run's verdict."""
     profile_of = {link.name: link.profile for link in manifest.links}
+    down = {(link.name, link.b) for link in manifest.links if link.asymmetric}
     by_profile: dict[str, list[Row]] = {}
     for row in manifest.verdict.links:
-        by_profile.setdefault(profile_of.get(row.get("medium", ""), "link"), []).append(row)
+        medium = row.get("medium", "")
+        suffix = ", down" if (medium, row.get("source")) in down else ""
+        by_profile.setdefault(profile_of.get(medium, "link") + suffix, []).append(row)
     doubts = [f"{_direction(row)}: {reason}" for row in manifest.verdict.links for reason in _reasons(row)]
     return Verification(
         title=f"{manifest.architecture}, seed {manifest.seed}",

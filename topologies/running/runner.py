@@ -14,6 +14,7 @@ import msgspec
 from topologies.build.experiment import Experiment
 from topologies.build.feasibility import warnings_of
 from topologies.build.jobs import aggregation_tree
+from topologies.build.motion.ways import ways_of
 from topologies.build.plan import build_plan
 from topologies.job_results import collect
 from topologies.manifest import FabricChoice, Manifest, Verdict, device_infos, link_infos
@@ -114,6 +115,7 @@ def manifest_of(
             topology.network, {name: str(role) for name, role in topology.roles.items()}, topology.labels
         ),
         links=link_infos(topology.network),
+        ways=ways_of(topology.network, spec.duration_s, spec.seed),
         command=command,
         versions=dict(versions()),
         expect=spec.expect,
@@ -147,6 +149,8 @@ def _not_modelled(plan: Plan, chosen: FabricChoice) -> list[str]:
     notes = []
     if plan.network.channels:
         notes.append("collisions and spatial reuse on shared channels are not modelled")
+    if chosen.fabric == "mininet" and any(channel.signal for channel in plan.network.channels):
+        notes.append("the probes before the run measure channels at full signal, whatever the distances")
     if chosen.fabric == "mininet":
         notes.append("a crash discards a node's uncommitted writes, but not the kernel's page cache")
     return notes

@@ -21,7 +21,7 @@ from underlay.errors import InputError
 from underlay.radio.motion import Point, Track, Waypoint
 
 _NUMBER = r"\s+([-+]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][-+]?\d{1,2})?)"
-_NODE = r"\\?\$node_?\((\d{1,9})\)\s+"
+_NODE = r"\\?\$[A-Za-z_]+\(?(\d{1,9})\)?\s+"
 _START = re.compile(rf"{_NODE}set\s+([XYZ])_{_NUMBER}")
 _MOVE = re.compile(rf'\$ns_?\s+at{_NUMBER}\s+["{{]\s*{_NODE}setdest{_NUMBER * 3}\s*["}}]')
 
@@ -38,7 +38,7 @@ def read_tracks(path: Path, columns: dict[str, str], options: TableOptions) -> R
     try:
         if re.match(r"\s*<", text):
             recording = _gpx(data)
-        elif re.search(_NODE, text):
+        elif re.search(r"\$\S{1,40}\s+(setdest|set\s+[XY]_)\s", text):
             recording = _setdest(text)
         else:
             recording = read_table(path, columns, options)
@@ -96,7 +96,7 @@ def _setdest(text: str) -> Recording:
         elif re.search(r"setdest|set\s+[XY]_", line, re.IGNORECASE):
             raise InputError(
                 f"line {number}: cannot read {line!r:.70}",
-                hint='write $node_(0) set X_ 10, or $ns_ at 2.5 "$node_(0) setdest X Y SPEED"',
+                hint='write $node_(0) set X_ 10, or $ns_ at 2.5 "$node_(0) setdest X Y SPEED"; Tcl is not run',
             )
     recording = Recording()
     for index in sorted(starts | moves):

@@ -9,6 +9,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from edge.tables.blocks import blocks
+from edge.tables.layout import Layout
 from edge.tables.options import TableOptions
 from edge.tables.roles import heading_of
 from edge.tables.rows import readings
@@ -28,6 +29,7 @@ _SPELLINGS = {
 """Without case, punctuation and units. `edge.tables` knows more headings of times and devices."""
 _METRES = {"": 1.0, "m": 1.0, "km": 1e3, "cm": 1e-2, "mm": 1e-3, "ft": 0.3048}
 _RUN_MAX_S = 1e8
+_DAY_S = 86_400
 
 
 def read_table(path: Path, columns: dict[str, str], options: TableOptions) -> Recording:
@@ -39,7 +41,7 @@ def read_table(path: Path, columns: dict[str, str], options: TableOptions) -> Re
     expected = {name: name for name in ("x", "y", "lat", "lon", "latitude", "longitude")}
     names = column_names(path, replace(options, columns=expected | _with_t_event(columns)))
     stated, axes = _roles(names, columns)
-    layout = sniff(path, replace(options, columns=_with_t_event(stated)))
+    layout = _layout(path, replace(options, columns=_with_t_event(stated)))
     heading = names[layout.time[0]].lower()
     if not options.time_format and layout.time_format in ("s", "excel"):
         if re.search(r"(?<![a-z])ms\b", heading):
@@ -62,6 +64,8 @@ def read_table(path: Path, columns: dict[str, str], options: TableOptions) -> Re
                 raise ValueError(f"{axis} is {value or ''!r:.40}, not a number")
         if not device:
             raise ValueError("the device is empty")
+        if layout.time_format.startswith("%H") and time_s < 0 and device in recording.tracks:  # past midnight
+            time_s += _DAY_S * round((recording.tracks[device][-1][0] - time_s) / _DAY_S)
         recording.dated |= abs(time_s) > _RUN_MAX_S
         recording.add(device, time_s, *(cells[axis] * scales[axis] for axis in axes))
 
@@ -72,6 +76,17 @@ def read_table(path: Path, columns: dict[str, str], options: TableOptions) -> Re
     for _ in readings(layout, blocks(path, layout), add, refuse):
         pass
     return recording
+
+
+def _layout(path: Path, options: TableOptions) -> Layout:
+    """Unlike readings, a track can do with times of day."""
+    try:
+        return sniff(path, options)
+    except InputError as error:
+        clock = re.match(r"'\d\d?:\d\d:\d\d(\.\d+)?'", error.problem)
+        if clock is None:
+            raise
+    return sniff(path, replace(options, time_format="%H:%M:%S.%f" if clock[1] else "%H:%M:%S"))
 
 
 def _roles(names: tuple[str, ...], columns: dict[str, str]) -> tuple[dict[str, str], tuple[str, str]]:

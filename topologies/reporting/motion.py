@@ -1,0 +1,111 @@
+"""Draws the ways of moving devices to scale, and their signal over time."""
+
+from __future__ import annotations
+
+from math import dist
+from typing import TYPE_CHECKING
+
+from topologies.manifest import Manifest, Way
+from topologies.metrics.comparison import seconds
+from topologies.reporting.canvas import LETTER_PX, SMALL_PX, TEXT_PX, Canvas
+from topologies.reporting.palette import GRID, INK, MUTED, PAPER, Palette
+from underlay.radio.motion import Point, Track
+
+if TYPE_CHECKING:
+    from matplotlib.axes import Axes
+
+_WIDTH_PX, _HEIGHT_PX = 480, 340
+_MARKS_APART_PX = 45
+_NAMED_MAX = 12
+_DRAWN_MAX = 200
+
+
+def motion_charts(manifest: Manifest) -> dict[str, str]:
+    """The charts `ways` and `signal`, if the run has something to show in them."""
+    if not manifest.ways:
+        return {}
+    followed = [way for way in manifest.ways if way.margins_db]
+    palette = Palette(f"way {way.device}" for way in followed)
+    colours = {way.device: palette[f"way {way.device}"] for way in followed}
+    found = {"ways": _map(manifest, colours).svg("ways", "The ways of the devices that move", palette)}
+    if followed:
+        about = "The signal of moving devices over time"
+        found["signal"] = _signal(followed, manifest.duration_s, colours).svg("signal", about, palette)
+    return found
+
+
+def _map(manifest: Manifest, colours: dict[str, str]) -> Canvas:
+    from matplotlib.patches import Circle
+
+    canvas = Canvas(_WIDTH_PX, _HEIGHT_PX, left=56, right=16, top=10, bottom=46)
+    axes = canvas.axes
+    axes.grid(axis="x", color=GRID, linewidth=1)
+    axes.set(xlabel="x, m", ylabel="y, m")
+    fixed = [way for way in manifest.ways if len(way.points) == 1]
+    moving = [way for way in manifest.ways if len(way.points) > 1]
+    for way in moving[:_DRAWN_MAX]:
+        _, xs, ys = zip(*way.points, strict=True)
+        width = 1.8 if way.device in colours else 0.6
+        colour = colours.get(way.device, MUTED)
+        axes.plot(
+            xs, ys, "-o", color=colour, linewidth=width, zorder=1 + width, markevery=[0], mfc=PAPER, ms=5
+        )
+    xs, ys = (tuple(way.points[0][axis] for way in fixed) for axis in (1, 2))
+    axes.plot(xs, ys, "s", color=INK, markersize=6 if len(fixed) <= _NAMED_MAX else 2, zorder=4)
+    axes.margins(0.18)
+    axes.set_aspect("equal", adjustable="datalim")
+    axes.apply_aspect()
+    labels = _Labels(axes)
+    for way in moving:
+        if way.device in colours or len(moving) <= _NAMED_MAX:
+            labels.add(way.device, way.points[0][1:], colours.get(way.device, MUTED), bold=True)
+    for way in fixed if len(fixed) <= _NAMED_MAX else ():
+        labels.add(way.device, way.points[0][1:], INK, bold=True)
+        if way.range_m:  # as an artist, it does not widen the map
+            axes.add_artist(Circle(way.points[0][1:], way.range_m, fill=False, color=MUTED, linestyle="--"))
+    for way in (way for way in moving if way.device in colours):
+        track = Track.through(way.points)
+        last_m = track.position_m(0.0)
+        for time_s in (manifest.duration_s * n / 5 for n in range(1, 6)):
+            at_m = track.position_m(time_s)
+            if dist(*axes.transData.transform([last_m, at_m])) > _MARKS_APART_PX:
+                axes.plot(*at_m, "o", color=colours[way.device], markersize=4, zorder=3)
+                labels.add(seconds(time_s), at_m, colours[way.device], bold=False)
+                last_m = at_m
+    return canvas
+
+
+class _Labels:
+    """Writes text above or below a point, unless both places are taken."""
+
+    def __init__(self, axes: Axes) -> None:
+        self._axes = axes
+        self._taken: list[tuple[float, float, float]] = []
+
+    def add(self, text: str, at_m: Point, colour: str, *, bold: bool) -> None:
+        x_px, y_px = self._axes.transData.transform(at_m)
+        half_px = len(text) * LETTER_PX / 2
+        for up_px in (11, -12):
+            if all(
+                abs(x_px - x) > half_px + half or abs(y_px + up_px - y) > TEXT_PX
+                for x, y, half in self._taken
+            ):
+                self._taken.append((x_px, y_px + up_px, half_px))
+                self._axes.annotate(
+                    text, at_m, xytext=(0, up_px), textcoords="offset points", ha="center", va="center",
+                    color=colour, fontsize=SMALL_PX, fontweight="bold" if bold else "normal", zorder=5,
+                )  # fmt: skip
+                return
+
+
+def _signal(ways: list[Way], duration_s: float, colours: dict[str, str]) -> Canvas:
+    right_px = 18 + LETTER_PX * min(20, max(len(way.device) for way in ways))
+    canvas = Canvas(_WIDTH_PX, _HEIGHT_PX, left=50, right=right_px, top=10, bottom=46)
+    for way in ways:
+        steps = len(way.margins_db) - 1
+        times_s = [duration_s * n / steps for n in range(steps + 1)]
+        canvas.axes.plot(times_s, way.margins_db, color=colours[way.device], linewidth=1.8)
+    canvas.axes.plot((0, duration_s), (0, 0), "--", color=MUTED, linewidth=1)
+    canvas.axes.set(xlim=(0, duration_s), xlabel="time, s", ylabel="dB above the sensitivity")
+    canvas.label_ends([(way.margins_db[-1], way.device, colours[way.device]) for way in ways])
+    return canvas
