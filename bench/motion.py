@@ -1,6 +1,6 @@
 """What motion costs on Mininet: 50 devices on random way-points against the same at rest. Needs root.
 
-Each device sends readings by MQTT over one Wi-Fi channel. Positions are evaluated in the ether, whose CPU time
+Each device sends readings by MQTT over one channel. Positions are evaluated in the ether, whose CPU time
 is exact. The whole machine's includes changes of routes, and any other load. The target is 20 % of a core.
 """
 
@@ -53,7 +53,7 @@ def main() -> None:
             )
     extra = cores["moving"] - cores["at rest"]
     print(
-        f"motion adds {extra:.1%}; target of {TARGET_RATIO:.0%}: {'met' if extra < TARGET_RATIO else 'MISSED'}"
+        f"motion adds {extra:.1%}, target {TARGET_RATIO:.0%}: {'met' if extra < TARGET_RATIO else 'MISSED'}"
     )
 
 

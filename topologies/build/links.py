@@ -212,14 +212,14 @@ def _channel(
     if settings.down is not None:
         raise InputError("a shared channel has no directions", key=f"{key}.down", hint="use separate links")
     forward, _ = link_specs(settings, key, folder)
+    signal, profile = settings.signal, settings.profile or "ideal"
     return Channel(
         name=name,
         spec=forward,
         pairs=pairs,
         duty_cycle_ratio=forward.duty_cycle_ratio,
         profile=settings.profile or "custom",
-        signal=settings.signal
-        and signal_model(settings.signal, settings.profile or "ideal", f"{key}.signal"),
+        signal=signal_model(signal, profile, f"{key}.signal") if signal else None,
     )
 
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from itertools import pairwise
 from math import dist, inf
 from pathlib import Path
-from xml.etree.ElementTree import ParseError
+from xml.etree.ElementTree import Element, ParseError
 
 from edge.tables.cells import name_of, number_of
 from edge.tables.containers import packing_of, unpacked
@@ -57,18 +58,20 @@ def _gpx(data: bytes) -> Recording:
         raise ValueError(f"is not valid XML: {error}") from error
     if root.tag.rpartition("}")[2] != "gpx":
         raise InputError("is XML, but not GPX", hint="export the track as GPX or CSV")
+    found: list[tuple[Element, list[Element]]] = []
     for group, tag in (("{*}trk", "trkpt"), ("{*}rte", "rtept"), (".", "wpt")):
         found = [(each, points) for each in root.findall(group) if (points := each.findall(f".//{{*}}{tag}"))]
         if found:
             break
-    stamps = [{point.findtext("{*}time", "").strip() for point in points} - {""} for _, points in found]
-    # Route planners write no times, or the same one everywhere.
-    timed = all(stamps) and any(len(each) > 1 for each in stamps)
-    recording, time_of = Recording(geographic=True, timed=timed, dated=True), time_parser("iso")
+    recording, time_of = Recording(geographic=True, dated=True), time_parser("iso")
     for number, (element, points) in enumerate(found, 1):
         name = name_of(element.findtext("{*}name", "")) or str(number)
-        for n, point in enumerate(points, 1):
-            stamp = point.findtext("{*}time", "").strip()
+        # Route planners write no times, or the same one everywhere.
+        stamps = [point.findtext("{*}time", "").strip() for point in points]
+        timed = len(set(stamps) - {""}) >= min(2, len(points))
+        if not timed:
+            recording.untimed.add(name)
+        for n, (point, stamp) in enumerate(zip(points, stamps, strict=True), 1):
             if timed and not stamp:  # an editor inserted it
                 continue
             try:
@@ -78,6 +81,8 @@ def _gpx(data: bytes) -> Recording:
                 recording.add(name, time_s, number_of(point.attrib["lat"]), number_of(point.attrib["lon"]))
             except (ValueError, OverflowError) as error:
                 raise ValueError(f"point {n} of track {name!r}: {error}") from error
+    ways = recording.tracks.values()
+    recording.one_journey = not recording.untimed and all(a[-1][0] <= b[0][0] for a, b in pairwise(ways))
     return recording
 
 
@@ -96,7 +101,7 @@ def _setdest(text: str) -> Recording:
         elif re.search(r"setdest|set\s+[XY]_", line, re.IGNORECASE):
             raise InputError(
                 f"line {number}: cannot read {line!r:.70}",
-                hint='write $node_(0) set X_ 10, or $ns_ at 2.5 "$node_(0) setdest X Y SPEED"; Tcl is not run',
+                hint='write $node_(0) set X_ 10, or $ns_ at 2 "$node_(0) setdest X Y SPEED"; Tcl is not run',
             )
     recording = Recording()
     for index in sorted(starts | moves):

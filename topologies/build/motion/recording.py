@@ -15,8 +15,10 @@ class Recording:
 
     geographic: bool = False
     """Whether a way-point is time, latitude and longitude."""
-    timed: bool = True
-    """If not, the times only give the order."""
+    untimed: set[str] = field(default_factory=set)
+    """The tracks whose times only give the order."""
+    one_journey: bool = False
+    """Whether the tracks follow each other, as when a receiver starts a new one after each break."""
     dated: bool = False
     """Whether the times are those of a clock, so that the earliest is the start of the run."""
     tracks: dict[str, list[Waypoint]] = field(default_factory=dict)

@@ -60,8 +60,10 @@ def read_table(path: Path, columns: dict[str, str], options: TableOptions) -> Re
         if values == [None, None] or (recording.geographic and values == [0, 0]):
             return
         for axis, value in zip(axes, values, strict=True):
+            if value is None:
+                raise ValueError(f"{axis} is missing")
             if not isinstance(value, int | float) or abs(value) > 1e300:
-                raise ValueError(f"{axis} is {value or ''!r:.40}, not a number")
+                raise ValueError(f"{axis} is {value!r:.40}, not a number")
         if not device:
             raise ValueError("the device is empty")
         if layout.time_format.startswith("%H") and time_s < 0 and device in recording.tracks:  # past midnight

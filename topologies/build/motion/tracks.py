@@ -102,14 +102,25 @@ class _Builder:
         if repr(source) not in self._recordings:
             self._recordings[repr(source)] = read_tracks(*source)
         recording = self._recordings[repr(source)]
-        zero_s = min(min(way)[0] for way in recording.tracks.values()) if recording.dated else 0.0
-        for name in self._chosen(list(recording.tracks), track, devices):
+        ways = recording.tracks
+        starts_s = (min(way)[0] for name, way in ways.items() if name not in recording.untimed)
+        zero_s = min(starts_s, default=0.0) if recording.dated else 0.0
+        if recording.one_journey and len(devices) == 1 and track.name is None and not self._named(ways):
+            ways = {path.name: [waypoint for way in ways.values() for waypoint in way]}
+        for name in self._chosen(list(ways), track, devices):
             way = [
                 (time_s - zero_s, *(self._projected(a, b) if recording.geographic else (a, b)))
-                for time_s, a, b in sorted(recording.tracks[name], key=itemgetter(0))
+                for time_s, a, b in sorted(ways[name], key=itemgetter(0))
             ]
-            way = list(_one_per_time(way, name))
-            yield way if recording.timed and not track.speed_mps else _paced([w[1:] for w in way], track)
+            if track.speed_mps or name in recording.untimed:
+                yield _paced([waypoint[1:] for waypoint in way], track)
+            else:
+                yield list(_one_per_time(way, name))
+
+    def _named(self, offered: Iterable[str]) -> dict[str, str]:
+        """The tracks that have a device's name, by device."""
+        spelled = {self._names.spellings.get(name, name.lower()): name for name in offered}
+        return {device: name for device, name in spelled.items() if device in self._names.roles}
 
     def _chosen(self, offered: list[str], track: TrackSettings, devices: Sequence[str]) -> list[str]:
         """The name of each device's track in a file."""
@@ -117,8 +128,7 @@ class _Builder:
             if (name := name_of(str(track.name))) not in offered:
                 raise unknown("track", name, offered, "name")
             return [name] * len(devices)
-        named = {self._names.spellings.get(name, name.lower()): name for name in offered}
-        if len(offered) > 1 and named.keys() & self._names.roles.keys():
+        if len(offered) > 1 and (named := self._named(offered)):
             for device in devices:
                 if device not in named:
                     raise InputError(f"has no track of {device}", hint="add one, or choose another by `name`")
@@ -165,7 +175,7 @@ def _one_per_time(way: Iterable[Waypoint], name: str) -> Iterator[Waypoint]:
         if any(dist(first[1:], other[1:]) > _SAME_PLACE_M for other in others):
             raise InputError(
                 f"{name!r} is in two places at {time_s:g} s",
-                hint='if a column tells devices apart, give columns = { device = "NAME" }',
+                hint='tell devices apart by columns = { device = "NAME" }, or replace the times by speed_mps',
             )
         yield time_s, first[1], first[2]
 

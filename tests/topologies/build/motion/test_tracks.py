@@ -28,8 +28,9 @@ SAME_WALK = {
     "logger without a fix": "Date,Time,Latitude,Longitude,x,y\n2024-06-01,09:59:00,0,0,1,1\n"
     "2024-06-01,10:00:00,60,5,1,1\n2024-06-01,10:00:09,,,1,1\n2024-06-01,10:00:20,60.001,5.001,1,1\n",
     "times of day": "time,x,y\n23:59:50,0,0\n00:00:10,55.6,111.2\n",
-    "JSON": '[{"ts": 1717236000000, "lat": 60, "lng": 5}, {"ts": 1717236020000, "lat": 60.001, "lng": 5.001}]',
+    "JSON": '[{"ts":1717236000000,"lat":60,"lng":5}, {"ts": 1717236020000, "lat": 60.001, "lng": 5.001}]',
     "GPX across the date line": GPX,
+    "GPX with a break": GPX.replace("</trkseg>\n<trkseg>", "</trkseg></trk><trk><trkseg>"),
     "GPX in UTF-16": GPX.encode("utf-16"),
     "compressed GPX": gzip.compress(GPX.encode()),
     "setdest with an interrupted leg": SETDEST,
