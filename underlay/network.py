@@ -13,8 +13,8 @@ from underlay.clock import DeviceClock
 from underlay.device_usage import Drive
 from underlay.energy import Radio
 from underlay.link import LinkSpec
-from underlay.radio.motion import Track
-from underlay.radio.signal import SignalModel
+from underlay.motion import Track
+from underlay.path_loss import SignalModel
 
 
 class Device(msgspec.Struct, frozen=True):

@@ -8,9 +8,9 @@ from heapq import merge
 from itertools import pairwise
 from math import dist, sqrt
 
+from underlay.motion import Point, Track
 from underlay.network import Channel, Network, seeded
-from underlay.radio.motion import Point, Track
-from underlay.radio.signal import SignalModel
+from underlay.path_loss import SignalModel
 
 Interval = tuple[float, float]
 

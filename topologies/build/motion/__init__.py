@@ -1,1 +1,1 @@
-"""Turns the positions, tracks and `signal` tables of a spec into the models of `underlay.radio`."""
+"""Turns the positions, tracks and `signal` tables of a spec into the models of `underlay`."""

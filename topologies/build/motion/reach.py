@@ -18,10 +18,10 @@ from topologies.spec.limits import PAIR_LEGS_MAX
 from topologies.spec.model import Spec
 from topologies.spec.motion import SignalSettings
 from underlay.errors import InputError
+from underlay.motion import Track
 from underlay.network import Channel, Network
+from underlay.path_loss import SignalModel
 from underlay.radio.coverage import Coverage, coverage_of
-from underlay.radio.motion import Track
-from underlay.radio.signal import SignalModel
 
 _SAMPLES = 200
 _SAMPLED_PAIRS_MAX = 200_000
@@ -80,8 +80,10 @@ def within_range(channel: Channel, tracks: Mapping[str, Track], spec: Spec) -> C
 def describe_motion(network: Network, duration_s: float) -> Iterator[str]:
     """Lines for `birdhouse check`."""
     for channel in network.channels:
-        if channel.signal:
-            yield f"{channel.name} reaches {channel.signal.range_m:,.0f} m"
+        if model := channel.signal:
+            fast = msgspec.structs.replace(model, sensitivity_dbm=model.sensitivity_dbm + model.rates[-1][0])
+            slower = f", and is slower beyond {fast.range_m:,.0f} m" if len(model.rates) > 1 else ""
+            yield f"{channel.name} reaches {model.range_m:,.0f} m{slower}"
     moving = [
         (device.name, device.track) for device in network.devices if device.track and device.track.moves
     ]

@@ -48,7 +48,10 @@ def test_only_pairs_that_come_in_range_are_neighbours():
 
 def test_check_tells_the_range_the_way_and_the_time_out_of_range(spec):
     checked = topologies.check(spec)
-    assert checked.motion == ("air reaches 100 m", "cam1 moves 320 m, from [20, 0] to [20, 0]")
+    assert checked.motion == (
+        "air reaches 100 m, and is slower beyond 24 m",
+        "cam1 moves 320 m, from [20, 0] to [20, 0]",
+    )
     assert checked.warnings[0].endswith("cam1 (about 20 %)")
     assert "cam1 changes no link" in topologies.check(spec, settings={"channel": []}).warnings[0]
 
