@@ -2,6 +2,7 @@
 
 This is the only module that imports scapy (GPL-2.0-only, see `docs/architecture.md`). Frames lost on the link
 count, because they were transmitted. Frames marked `queue full` or `cut by a fault` do not.
+On a channel with collisions a packet counts once, however often the radio repeated it.
 
 Every byte is attributed once:
 - MQTT by control packet type, after TCP reassembly. Repeated bytes are `tcp retransmission`; headers and
@@ -130,7 +131,7 @@ def protocol_rows(analyses: Mapping[str, CaptureAnalysis]) -> list[tuple[str, li
 
 
 def frames(file: Path) -> Iterator[Frame]:
-    """The frames of one capture, in the order the ether read them."""
+    """The frames of one capture, in the order the ether decided their fate."""
     logging.getLogger("scapy").setLevel(logging.ERROR)
     from scapy.utils import RawPcapNgReader  # slow to import and GPL, so loaded only on demand
 
@@ -156,11 +157,17 @@ def _framing_bytes(link: LinkInfo, size_bytes: int) -> int:
 
 def _compare_with_counters(folder: Path, captured: dict[tuple[str, str], list[int]]) -> tuple[Direction, ...]:
     counted: dict[tuple[str, str], list[int]] = defaultdict(lambda: [0, 0])
+    contended: dict[tuple[str, str], list[int]] = defaultdict(lambda: [0, 0])
     for record in read_trace(folder / "trace.jsonl"):
         if record["event"] == "link-usage" and record.get("frames"):
             total = counted[record["link"], record["source"]]
             total[0] += record["frames"]
             total[1] += record["bytes_on_air"]
+        elif record["event"] == "access-usage":
+            total = contended[record["channel"], record["source"]]
+            total[0] += record["packets"]
+            total[1] += record["packet_bytes"]
+    counted.update(contended)
     return tuple(
         Direction(link, source, *(n for pair in zip(captured[key], counted[key], strict=True) for n in pair))
         for key in sorted({*captured, *counted})

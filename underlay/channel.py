@@ -1,11 +1,12 @@
 """A shared half-duplex radio channel. A broadcast is sent once and reaches all devices in range.
 
 All senders share one rate. Each has its own queue and duty cycle, and each receiver (hearer) has its own
-loss, delay and jitter. Transmissions are serialised as by ideal CSMA, without collisions or spatial reuse.
+loss, delay and jitter. `ChannelModel` is the ideal queue. Collisions are in `underlay.access`.
 """
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections import defaultdict, deque
 from random import Random
@@ -15,10 +16,9 @@ from underlay.radio.coverage import Coverage
 from underlay.radio.draws import draw
 
 
-class ChannelModel:
-    """State of one channel.
+class ChannelBase(ABC):
+    """The hearers and counters of a channel with any kind of access.
 
-    `transmit` reserves the medium once; `hear` then decides for every hearer separately.
     Counters per sender: `frames`, `bytes_on_air`, `data_bytes`, `airtime_s`, `queue_dropped`; per
     (sender, hearer): `lost`. Call `settle` before reading them.
 
@@ -27,11 +27,6 @@ class ChannelModel:
         key: names the run and the channel in random draws.
     """
 
-    __slots__ = (
-        "_coverage", "_hearers", "_key", "_reservations", "_senders", "_settled_s", "airtime_s",
-        "bytes_on_air", "data_bytes", "duty_cycle_ratio", "frames", "lost", "queue_dropped", "spec",
-    )  # fmt: skip
-
     def __init__(
         self, spec: LinkSpec, duty_cycle_ratio: float = 1.0, coverage: Coverage | None = None, key: str = ""
     ) -> None:
@@ -39,9 +34,6 @@ class ChannelModel:
         self._key = key
         self.spec = spec
         self.duty_cycle_ratio = min(duty_cycle_ratio, spec.duty_cycle_ratio)
-        self._reservations = _Reservations()
-        self._settled_s = 0.0
-        self._senders: defaultdict[str, _Sender] = defaultdict(_Sender)
         self._hearers: dict[tuple[str, str], _Hearer] = {}
         self.frames: dict[str, int] = {}
         self.bytes_on_air: dict[str, int] = {}
@@ -59,6 +51,35 @@ class ChannelModel:
         """The devices in range of `sender`, in the order they were added."""
         return [hearer for s, hearer in self._hearers if s == sender]
 
+    @abstractmethod
+    def take_queue_peak_bytes(self, sender: str) -> int:
+        """The greatest length of the sender's queue since the last call."""
+
+    def settle(self, now_s: float) -> None:  # noqa: B027
+        """Bring the counters up to date, if they can lag."""
+
+    def _rate_ratio(self, sender: str, target: str | None, time_s: float) -> float:
+        if self._coverage is None:
+            return 1.0
+        if target is None:
+            return self._coverage.model.basic_rate_ratio
+        return self._coverage.model.rate_ratio(self._coverage.signal_dbm(sender, target, time_s))
+
+
+class ChannelModel(ChannelBase):
+    """A channel on which transmissions take turns, without collisions or spatial reuse.
+
+    `transmit` reserves the medium once; `hear` then decides for every hearer separately.
+    """
+
+    def __init__(
+        self, spec: LinkSpec, duty_cycle_ratio: float = 1.0, coverage: Coverage | None = None, key: str = ""
+    ) -> None:
+        super().__init__(spec, duty_cycle_ratio, coverage, key)
+        self._reservations = _Reservations()
+        self._settled_s = 0.0
+        self._senders: defaultdict[str, _Sender] = defaultdict(_Sender)
+
     def transmit(
         self, sender: str, now_s: float, size_bytes: int, data: bool = False, target: str | None = None
     ) -> float:
@@ -74,14 +95,7 @@ class ChannelModel:
             return QUEUE_FULL
         state.packets += 1
         earliest_s = max(now_s, state.duty.ready_s)
-        airtime_s = self.spec.airtime_s(size_bytes)
-        if self._coverage is not None:
-            model = self._coverage.model
-            airtime_s /= (
-                model.basic_rate_ratio
-                if target is None
-                else model.rate_ratio(self._coverage.signal_dbm(sender, target, earliest_s))
-            )
+        airtime_s = self.spec.airtime_s(size_bytes) / self._rate_ratio(sender, target, earliest_s)
         start_s = self._reservations.reserve(now_s, earliest_s, airtime_s)
         state.queue.add(now_s, start_s, size_bytes)
         state.duty.charge(start_s, airtime_s, self.duty_cycle_ratio)

@@ -20,6 +20,10 @@ LOST = -1.0
 """In place of an arrival time: the packet was transmitted and lost."""
 QUEUE_FULL = -2.0
 """In place of an arrival time: the sender's queue dropped the packet."""
+CUT = -3.0
+"""In place of an arrival time: a fault dropped the packet."""
+COLLIDED = -4.0
+"""In place of an arrival time: another transmission destroyed the packet."""
 
 
 class LinkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -7,7 +7,7 @@ from operator import sub
 
 from msgspec import UNSET
 
-from underlay.channel import ChannelModel
+from underlay.channel import ChannelBase
 from underlay.link import LinkModel
 from underlay.trace import LinkUsage
 
@@ -53,7 +53,7 @@ class ChannelMeter:
         self._reported = (0, 0, 0, 0.0, 0)
         self._missed = {target: (0, cut) for target, cut in cuts}
 
-    def read(self, model: ChannelModel, now_s: float, cuts: Iterable[tuple[str, int]]) -> Iterator[LinkUsage]:
+    def read(self, model: ChannelBase, now_s: float, cuts: Iterable[tuple[str, int]]) -> Iterator[LinkUsage]:
         """Yield the sender's usage since the last call, then that of each hearer."""
         model.settle(now_s)
         channel, source = self._channel, self._source

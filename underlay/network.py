@@ -9,6 +9,7 @@ from random import Random
 
 import msgspec
 
+from underlay.access_rules import Access
 from underlay.clock import DeviceClock
 from underlay.device_usage import Drive
 from underlay.energy import Radio
@@ -78,6 +79,8 @@ class Channel(msgspec.Struct, frozen=True):
     profile: str = "custom"
     signal: SignalModel | None = None
     """With it, rate and loss depend on the members' tracks, and `pairs` are those that are ever in range."""
+    access: Access | None = None
+    """None is an ideal queue, in which nothing collides."""
 
     @property
     def members(self) -> tuple[str, ...]:

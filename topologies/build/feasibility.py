@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cache
-from math import inf
+from math import exp, inf
 from statistics import fmean
 
 import msgspec
@@ -15,6 +15,7 @@ import msgspec
 from edge.datasets import KINDS, Pictures, track
 from edge.observation import Observation, ObservationId
 from edge.sensor import SensorConfig
+from edge.unconfirmed import OBSERVATION_BYTES_MAX
 from topologies.build.architectures.gossip import (
     ANNOUNCE_TURNS,
     CONTROL_BYTES,
@@ -30,7 +31,7 @@ from topologies.build.timeline import timeline_warnings
 from topologies.spec.graph import hops_from
 from topologies.spec.options import GossipOptions
 from underlay.link import LinkSpec
-from underlay.network import seeded
+from underlay.network import Channel, seeded
 from underlay.routes import Router
 from underlay.simulation.forwarding import TTL
 
@@ -45,6 +46,7 @@ MESSAGES_PER_ANNOUNCEMENT = 2
 TCP_RTO_S = 1.0
 """TCP's initial retransmission timeout (RFC 6298 §2)."""
 LOAD_WARNING_RATIO = 0.8
+COLLISION_WARNING_RATIO = 0.1
 LINKS_NAMED_MAX = 10
 CONTROL_WARNING_RATIO = 0.5
 """Warn if gossip's control messages take more than this share of a sender's capacity."""
@@ -76,8 +78,11 @@ def warnings_of(experiment: Experiment) -> list[str]:
         found += _gossip_warnings(experiment, experiment.options)
     if experiment.architecture == "star":
         found += _ttl_warnings(experiment)
+    if experiment.architecture == "unconfirmed":
+        found += _datagram_warnings(experiment)
     found += timeline_warnings(experiment.spec, experiment.topology)
     found += _load_warnings(experiment)
+    found += _access_warnings(experiment, hops)
     found += [warning for replay in experiment.replays.values() for warning in replay.warnings]
     found += [
         f"opportunities_file has no effect on the shared channel {channel.name}: its rate_kbps applies"
@@ -225,6 +230,50 @@ def _load_warnings(experiment: Experiment) -> Iterator[str]:
         yield f"{len(full) - LINKS_NAMED_MAX} more links would be full with observations alone"
 
 
+def _datagram_warnings(experiment: Experiment) -> Iterator[str]:
+    for sensor in experiment.spec.sensor:
+        if (size := typical_bytes(sensor.kind, sensor.pictures)) > OBSERVATION_BYTES_MAX:
+            yield f"a {sensor.kind} of {size:,} bytes does not fit one datagram, so it is discarded"
+
+
+def _access_warnings(experiment: Experiment, hops: dict[str, FirstHop]) -> Iterator[str]:
+    """Warn of a crowded ALOHA channel, and of a rate that the timing of CSMA does not allow."""
+    for channel in experiment.topology.network.channels:
+        if channel.access is None:
+            continue
+        spec, csma = channel.spec, channel.access.csma
+        if csma is not None:
+            rate_kbps = csma.net_rate_kbps(spec.bytes_on_air(spec.mtu_bytes), csma.byte_s(spec))
+            if rate_kbps < 0.99 * spec.rate_kbps:
+                yield (
+                    f"back-off and acknowledgements limit the channel {channel.name} to {rate_kbps:,.0f} of "
+                    f'its {spec.rate_kbps:,.0f} kbit/s; access = "queue" has no such limit'
+                )
+        elif (ratio := 1.0 - exp(-2.0 * _rival_load(experiment, channel, hops))) > COLLISION_WARNING_RATIO:
+            yield (
+                f"nobody listens before sending on the channel {channel.name}: with observations alone, "
+                f"each sent once, up to {ratio:.0%} of the packets overlap at its busiest receiver"
+            )
+
+
+def _rival_load(experiment: Experiment, channel: Channel, hops: dict[str, FirstHop]) -> float:
+    """The greatest share of the time for which a receiver hears other sources at a source's rate."""
+    loads = {
+        device: sum(
+            airtime_s(hops[device].spec, typical_bytes(s.kind, s.pictures)) / s.period_s for s in sensors
+        )
+        for device, sensors in experiment.sources.items()
+        if hops[device].name == channel.name
+    }
+    heard: dict[tuple[str, float], list[float]] = {}
+    for pair in channel.pairs:
+        for source, hearer in (pair, pair[::-1]):
+            if source in loads:
+                load = min(loads[source], channel.duty_cycle_ratio)
+                heard.setdefault((hearer, hops[source].spec.rate_kbps), []).append(load)
+    return max((sum(each) - min(each) for each in heard.values()), default=0.0)
+
+
 def _first_hops(experiment: Experiment) -> dict[str, FirstHop]:
     """The fastest link of each source."""
     network = experiment.topology.network
@@ -240,8 +289,9 @@ def _first_hops(experiment: Experiment) -> dict[str, FirstHop]:
         offer(link.a, FirstHop(link.name, link.profile, link.forward))
         offer(link.b, FirstHop(link.name, link.profile, link.backward))
     for channel in network.channels:
+        own = {device: each.spec for device, each in channel.access.spreading} if channel.access else {}
         for device in channel.members:
-            offer(device, FirstHop(channel.name, channel.profile, channel.spec))
+            offer(device, FirstHop(channel.name, channel.profile, own.get(device, channel.spec)))
     return found
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from topologies.build.access import with_access
 from topologies.build.file_links import (
     edge_settings,
     from_file,
@@ -20,6 +21,7 @@ from topologies.build.roles import Roles
 from topologies.spec.layout import Edge, Layout
 from topologies.spec.limits import check_pairs
 from topologies.spec.model import (
+    ChannelSettings,
     DownSettings,
     ExplicitChannel,
     LinkClass,
@@ -36,14 +38,15 @@ from underlay.network import Channel, Link
 def build_links(spec: Spec, layout: Layout, names: Roles, folder: Path) -> tuple[list[Link], list[Channel]]:
     """File names are relative to `folder`. Raises InputError."""
     for name, settings in msgspec.structs.asdict(spec.links).items():
-        if settings.signal is not None and not settings.shared:
-            raise InputError(
-                "applies only to a channel", key=f"links.{name}.signal", hint="add shared = true"
-            )
+        for key in ChannelSettings.__struct_fields__[len(LinkSettings.__struct_fields__) :]:
+            if getattr(settings, key) is not None and not settings.shared:
+                raise InputError(
+                    "applies only to a channel", key=f"links.{name}.{key}", hint="add shared = true"
+                )
     channels = [_explicit_channel(channel, n, names, folder) for n, channel in enumerate(spec.channel)]
     covered = {frozenset(pair) for channel in channels for pair in channel.pairs}
     edges = _edges(spec, layout, names, covered)
-    links, class_channels = _links(spec, edges, folder)
+    links, class_channels = _links(spec, edges, names, folder)
     channels += class_channels
     _check_names(spec, class_channels)
     return links, channels
@@ -155,7 +158,9 @@ def _overridden(base: LinkSettings, over: LinkSettings, *, symmetric: bool = Fal
     return LinkSettings(**{**kept, **given})
 
 
-def _links(spec: Spec, edges: list[_ConfiguredEdge], folder: Path) -> tuple[list[Link], list[Channel]]:
+def _links(
+    spec: Spec, edges: list[_ConfiguredEdge], names: Roles, folder: Path
+) -> tuple[list[Link], list[Channel]]:
     links: list[Link] = []
     shared: dict[str, list[tuple[str, str]]] = {}
     specs: dict[LinkSettings, tuple[LinkSpec, LinkSpec]] = {}
@@ -179,7 +184,9 @@ def _links(spec: Spec, edges: list[_ConfiguredEdge], folder: Path) -> tuple[list
     for key, pairs in shared.items():
         name = key.removeprefix("links.")
         settings = with_profile(getattr(spec.links, name))
-        channels.append(_channel(name, settings, tuple(pairs), key, folder))
+        channels.append(
+            with_access(_channel(name, settings, tuple(pairs), key, folder), settings, names, key)
+        )
     return links, channels
 
 
@@ -199,12 +206,12 @@ def _explicit_channel(channel: ExplicitChannel, n: int, names: Roles, folder: Pa
         pairs = tuple(combinations(members, 2))
     if not pairs:
         raise InputError("a channel needs two members", key=f"{key}.members")
-    return _channel(channel.name, channel, pairs, key, folder)
+    return with_access(_channel(channel.name, channel, pairs, key, folder), channel, names, key)
 
 
 def _channel(
     name: str,
-    settings: LinkClass | ExplicitChannel,
+    settings: ChannelSettings,
     pairs: tuple[tuple[str, str], ...],
     key: str,
     folder: Path,

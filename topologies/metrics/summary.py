@@ -16,6 +16,7 @@ import msgspec
 import numpy as np
 
 from topologies.manifest import Manifest, Validity
+from topologies.metrics.access import DeviceAccess
 from topologies.metrics.age import Age, age, age_curves
 from topologies.metrics.caching import CacheUse, cache_use
 from topologies.metrics.checks.judge import expectations, judge
@@ -113,6 +114,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     disk_losses: tuple[DiskLoss, ...] = ()
     dead_letters: dict[str, int] = {}
     """Observations that the gateway rejected permanently, by reason. They count as undelivered."""
+    access: tuple[DeviceAccess, ...] = ()
+    """Each sender on a channel with collisions."""
     verdict: RunVerdict = RunVerdict()
     expectations: tuple[Expectation, ...] = ()
 
@@ -187,6 +190,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
             "dead_letters": sum(self.dead_letters.values()),
             "weight": self.survivors.weight,
             **self.verdict.row,
+            "collisions": sum(each.collisions for each in self.access),
+            "link_retries": sum(each.retries for each in self.access),
         }
 
 
@@ -249,6 +254,7 @@ def summary_of(trace: TraceData) -> Summary:
         age=age(curves, start_s, stop_s, threshold_s=manifest.deadline_s),
         traffic=traffic(trace, pairs),
         links=link_traffic(trace.usage),
+        access=trace.access.by_device(),
         load=load(trace),
         energy=energy_use(trace, down_times(found, manifest.duration_s)),
         cache=cache_use(trace.answers, trace.origin_requests),

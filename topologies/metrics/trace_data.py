@@ -20,6 +20,7 @@ from gateway.delivery.routing.routes import STORE
 from gateway.ingest.share import NODE as SHARE
 from gateway.messages import NODE as GATEWAY
 from topologies.manifest import Manifest
+from topologies.metrics.access import AccessTotals
 from topologies.metrics.custody import Custody
 from topologies.metrics.utilisation import BusyTimes
 from underlay.faults import AnyFault
@@ -134,6 +135,7 @@ class TraceData:
         """The hosts of each replica group that holds data."""
         self.busy_links = BusyTimes(manifest.warmup_s, manifest.stop_s)
         self.busy_devices = BusyTimes(manifest.warmup_s, manifest.stop_s)
+        self.access = AccessTotals()
         self.origin_requests = 0
         self.timeline: list[AppliedFault | ProcessExit] = []
         self.warnings: list[str] = []
@@ -165,6 +167,7 @@ class TraceData:
             "routed-elsewhere": trace._routed_elsewhere,
             "read-back": trace._read_back,
             "link-usage": trace._link_usage,
+            "access-usage": trace.access.add,
             "messages-sent": trace._messages_sent,
             "served": trace._served,
             "origin-served": trace._origin_served,

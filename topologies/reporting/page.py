@@ -36,6 +36,7 @@ from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.outages import OutageEffect, Window, overlapping
 from topologies.metrics.summary import Summary
 from topologies.reporting import charts, drawing
+from topologies.reporting.access import access_tables
 from topologies.reporting.headline import opening_text
 from topologies.reporting.jobs import Jobs, job_sections
 from topologies.reporting.motion import motion_charts
@@ -107,6 +108,7 @@ def _context(runs: Runs, captures: Captures, jobs: Jobs) -> dict[str, Any]:
         "parts": _parts(compared if compared == everything else everything),
         "failures": _failures(compared),
         "kinds": _kinds(groups),
+        "access": list(access_tables(groups)),
         "caches": _caches(groups),
         "protocols": (list(captures), protocol_rows(captures)) if captures else None,
         "captures_agree": all(analysis.agrees for analysis in captures.values()),

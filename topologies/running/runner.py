@@ -147,10 +147,14 @@ def _verdict(folder: Path, chosen: FabricChoice) -> Verdict:
 
 def _not_modelled(plan: Plan, chosen: FabricChoice) -> list[str]:
     notes = []
-    if plan.network.channels:
-        notes.append("collisions and spatial reuse on shared channels are not modelled")
-    if chosen.fabric == "mininet" and any(channel.signal for channel in plan.network.channels):
-        notes.append("the probes before the run measure channels at full signal, whatever the distances")
+    if chosen.fabric == "mininet" and any(
+        channel.signal or channel.access for channel in plan.network.channels
+    ):
+        notes.append("the probes before the run measure channels at full signal and without collisions")
+    if queues := [channel.name for channel in plan.network.channels if channel.access is None]:
+        notes.append(f'senders take ideal turns on channels with access = "queue": {", ".join(queues)}')
+    if len(plan.network.channels) > 1:
+        notes.append("different channels do not disturb each other")
     if chosen.fabric == "mininet":
         notes.append("a crash discards a node's uncommitted writes, but not the kernel's page cache")
     return notes

@@ -84,13 +84,26 @@ class LinkSettings(Table, frozen=True, kw_only=True):
     """Overrides for the direction away from the sink; on an added link, towards its first device."""
 
 
-class LinkClass(LinkSettings, frozen=True, kw_only=True):
+class ChannelSettings(LinkSettings, frozen=True, kw_only=True):
+    """The keys that apply only to a shared channel."""
+
+    signal: SignalSettings | None = None
+    """Makes the channel's rate and loss depend on distance. `{}` takes the profile's figures."""
+    access: Literal["queue", "aloha", "csma"] | None = None
+    """Whether senders take ideal turns, send without listening, or listen and back off."""
+    capture_db: Annotated[float, msgspec.Meta(gt=0, le=100)] | Literal["never"] | None = None
+    """A frame survives an overlap if it is this much stronger."""
+    retries: Annotated[int, msgspec.Meta(ge=0, le=255)] | None = None
+    """How often `csma` repeats an unacknowledged frame. With 0 there are no acknowledgements."""
+    spreading_factors: dict[str, Annotated[int, msgspec.Meta(ge=7, le=12)]] | None = None
+    """LoRa devices that use a lower spreading factor than the profile, such as `{ "cam1*" = 7 }`."""
+
+
+class LinkClass(ChannelSettings, frozen=True, kw_only=True):
     """All links of a class."""
 
     shared: bool = False
     """Whether the links form one half-duplex channel, on which a broadcast reaches all neighbours."""
-    signal: SignalSettings | None = None
-    """Makes the channel's rate and loss depend on distance. `{}` takes the profile's figures."""
 
 
 class RadioLinks(LinkClass, frozen=True, kw_only=True):
@@ -127,15 +140,13 @@ class ExplicitLink(LinkSettings, frozen=True, kw_only=True):
     """Whether to remove the shape's link."""
 
 
-class ExplicitChannel(LinkSettings, frozen=True, kw_only=True):
+class ExplicitChannel(ChannelSettings, frozen=True, kw_only=True):
     """A shared channel among `members`. It replaces the shape's links between members that are in range."""
 
     name: str
     members: Globs
     pairs: tuple[tuple[str, str], ...] = ()
     """The members that are in range of each other. Default: all."""
-    signal: SignalSettings | None = None
-    """Makes the channel's rate and loss depend on distance. `{}` takes the profile's figures."""
 
 
 class DeviceSettings(Table, frozen=True, kw_only=True):

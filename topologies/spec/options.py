@@ -128,3 +128,11 @@ class GossipOptions(Options, frozen=True):
     memory_bytes: PositiveInt | None = None
     """Memory for items that neighbours may still request. The oldest are evicted first.
     Default: 8 MB, or 32 MB with `large` and 64 MB with `huge` pictures."""
+
+
+@architecture("unconfirmed", "UDP: each observation is sent once, as in LoRaWAN")
+class UnconfirmedOptions(Options, frozen=True):
+    """UDP: one datagram to each subscriber, without acknowledgements. What a link loses stays lost."""
+
+    spread_s: Annotated[float, msgspec.Meta(ge=0, le=86_400)] = 0.0
+    """The longest random wait before sending. Without it, two sensors that collide do so in every period."""

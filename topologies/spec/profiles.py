@@ -11,6 +11,7 @@ from typing import Literal, TypeVar
 
 import msgspec
 
+from underlay.access_rules import AccessKind
 from underlay.device_usage import MESSAGE_CPU_MS
 from underlay.energy import Radio
 from underlay.errors import InputError, nearest
@@ -42,6 +43,11 @@ class LinkProfile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     spreading_factor: int | None = None
     radio: str | None = None
     """Radio profile of the devices at both ends. None for a wired or mains-powered link."""
+    access: AccessKind = "queue"
+    """How the members of a channel share it."""
+    csma: str = "802.15.4"
+    """The standard whose timing `access = "csma"` uses."""
+    capture_db: float | None = None
 
     @property
     def forward(self) -> LinkSpec:

@@ -92,6 +92,8 @@ class Computer:
         self.frozen = False
         self.backlog: deque[tuple[Call, object, object]] = deque()
         self.service_s = device.message_cpu_ms * 1e-3 / (device.cpu_share or 1.0)
+        self.active = False
+        """Whether it has counted a message since the last record. Idle devices are not asked for one."""
         self.dropped = 0
         """Datagrams that found the backlog full since the last record."""
         self.sync_ms = device.drive.sync_ms if device.drive else plan.disk_sync_ms
@@ -117,6 +119,7 @@ class Computer:
         now_s, until_s = self.events.now, self._busy_until_s
         cost_s = ratio * self.service_s
         self._busy_s += cost_s
+        self.active = True
         self._busy_until_s = until_s = (until_s if until_s > now_s else now_s) + cost_s
         if until_s - CPU_PERIOD_S > now_s:
             self.paused = self._saturated = True
@@ -125,6 +128,7 @@ class Computer:
     def usage(self) -> DeviceUsage | None:
         """The use since the last call. None if there was none, or if messages cost this device nothing."""
         disk = self.disk
+        self.active = bool(self._busy_s)  # Some of it may fall into the next interval.
         if not (self._busy_s or (self.service_s and (self.dropped or disk.written_bytes))):
             self.dropped = disk.written_bytes = 0
             return None

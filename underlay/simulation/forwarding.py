@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import partial
 from operator import add
 
+from underlay.access.contention import ContendedChannel
 from underlay.faults import Crash, Degrade, FrameFault, OneWayCut, Recharge, Restart
 from underlay.frame_faults import FaultyHops
+from underlay.link import CUT
 from underlay.network import Network
 from underlay.network_state import Change, NetworkState
 from underlay.routes import Router, hop_weight
@@ -85,6 +88,9 @@ class Machine:
         hop, following = step
         if not hop.open:
             hop.count_cut()
+        elif ttl and hop.contended:
+            decided = partial(self._ip_layer.on_decided, [(hop, following.relay)], packet, ttl - 1)
+            hop.contended.send(self.name, hop.target, packet.size_bytes, packet.data, decided)
         elif ttl:
             arrival_s = hop.arrival_of(self._events.now, packet.size_bytes, packet.data)
             if arrival_s < 0.0:
@@ -110,7 +116,7 @@ class IpLayer:
     """All machines, the media between them, and the routes."""
 
     def __init__(self, network: Network, seed: int, events: EventQueue, state: NetworkState) -> None:
-        self.media = Media(network, seed)
+        self.media = Media(network, seed, events)
         self.faulty = FaultyHops(seed)
         self._events = events
         self._router = Router(network)
@@ -136,6 +142,33 @@ class IpLayer:
             for _ in range(copies[0] if len(arrivals_s) == 1 else 1):  # Reassembly ignores duplicates.
                 self._events.at(last_s, call, a, b, hop)
 
+    def broadcast(
+        self,
+        channel: ContendedChannel,
+        hearers: list[tuple[Hop, Call]],
+        sizes: list[int],
+        data: bool,
+        a: object,
+        b: object,
+    ) -> None:
+        """Broadcast a datagram's fragments. A hearer's `call(a, b)` runs when it has all of them."""
+        parts: list[tuple[Hop, Call]] = [
+            (hop, _Reassembly(len(sizes), call, a, b).arrived) for hop, call in hearers
+        ]
+        for n, size_bytes in enumerate(sizes):
+            receivers = (parts, n, None) if len(sizes) > 1 else (hearers, a, b)
+            channel.send(hearers[0][0].source, None, size_bytes, data, partial(self.on_decided, *receivers))
+
+    def on_decided(
+        self, hearers: list[tuple[Hop, Call]], a: object, b: object, fates: dict[str, float]
+    ) -> None:
+        """Deliver a packet whose last transmission on a contended channel has ended."""
+        for hop, call in hearers:
+            if (arrival_s := fates[hop.target]) >= 0.0:
+                self.arrive(hop, (arrival_s,), call, a, b)
+            elif arrival_s == CUT:
+                hop.count_cut()
+
     def hops_to(self, source: str, target: str) -> int:
         """The route's hop count, or 0 without a route."""
         route = self._router.route(source, target)
@@ -160,6 +193,9 @@ class IpLayer:
         for pair in (*change.opened, *change.closed):
             for hop in between(*pair):
                 hop.open = self._state.passes(*pair)
+        for channel in self.media.contended:
+            channel.cut(change.closed, cut=True)
+            channel.cut(change.opened, cut=False)
         if change.closed:
             for hop in self._events.drop_packets({hop for pair in change.closed for hop in between(*pair)}):
                 hop.count_cut()

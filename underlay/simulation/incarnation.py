@@ -100,12 +100,14 @@ class Endpoint:
             host.backlog.append((self._receive_late, sender, message))
         else:
             host.dropped += 1
+            host.active = True
 
     def count(self, message: Message, size_bytes: int, hops: int, copies: int = 1) -> None:
         """Count a sent message. A broadcast has one copy for each link and channel."""
         counter = self.sent.get(type(message))
         if counter is None:
             counter = self.sent[type(message)] = MessageCounter(type(message))
+        self.host.active = True
         counter.count += copies
         counter.bytes += copies * size_bytes
         counter.hops += copies * hops

@@ -10,11 +10,14 @@ from collections.abc import Callable, Iterator
 from random import Random
 from typing import Protocol
 
+from underlay.access.contention import ContendedChannel, model_of
+from underlay.access.usage import AccessUsage
 from underlay.channel import ChannelModel
 from underlay.link import DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter
 from underlay.network import Channel, Link, Network, hearer_rng, link_rng
 from underlay.radio.coverage import coverage_of
+from underlay.simulation.event_queue import EventQueue
 from underlay.trace import LinkUsage
 
 ArrivalOf = Callable[[float, int, bool], float]
@@ -30,6 +33,8 @@ class Hop(Protocol):
     planned: LinkSpec
     spec: LinkSpec
     arrival_of: ArrivalOf
+    contended: ContendedChannel | None
+    """A channel that decides later. It takes the packets in place of `arrival_of`."""
 
     def count_cut(self) -> None:
         """Count a packet dropped because the hop is closed."""
@@ -42,8 +47,8 @@ class LinkHop:
     """One direction of a point-to-point link. The model is created on first use, as many links stay idle."""
 
     __slots__ = (
-        "_duty", "_link", "_meter", "_seed", "arrival_of", "cut", "model", "open", "planned", "source",
-        "spec", "target",
+        "_duty", "_link", "_meter", "_seed", "arrival_of", "contended", "cut", "model", "open", "planned",
+        "source", "spec", "target",
     )  # fmt: skip
 
     def __init__(self, seed: int, link: Link, source: str, duty: DutyCycle) -> None:
@@ -56,6 +61,7 @@ class LinkHop:
         self.target = link.other(source)
         self.open = True
         self.cut = 0
+        self.contended: ContendedChannel | None = None
         self.model: LinkModel | None = None
         self.arrival_of: ArrivalOf = self._first_arrival
 
@@ -91,14 +97,18 @@ class ChannelHop:
     """The hop from one sender to one hearer of a channel. A unicast occupies the whole channel."""
 
     __slots__ = (
-        "_channel", "_seed", "arrival_of", "cut", "model", "open", "planned", "source", "spec", "target",
+        "_channel", "_seed", "arrival_of", "contended", "cut", "model", "open", "planned", "source", "spec",
+        "target",
     )  # fmt: skip
 
-    def __init__(self, seed: int, channel: Channel, model: ChannelModel, source: str, target: str) -> None:
+    def __init__(
+        self, seed: int, channel: Channel, model: ChannelModel | ContendedChannel, source: str, target: str
+    ) -> None:
         self._seed = seed
         self._channel = channel
         self.planned = self.spec = channel.spec
         self.model = model
+        self.contended = model if isinstance(model, ContendedChannel) else None
         self.source = source
         self.target = target
         self.open = True
@@ -107,11 +117,14 @@ class ChannelHop:
         model.add_hearer(source, target, hearer_rng(seed, channel, source, target))
 
     def _unicast(self, now_s: float, size_bytes: int, data: bool) -> float:
+        assert isinstance(self.model, ChannelModel)
         end_s = self.model.transmit(self.source, now_s, size_bytes, data, self.target)
         return end_s if end_s < 0 else self.model.hear(self.source, self.target, end_s, size_bytes)
 
     def count_cut(self) -> None:
         self.cut += 1
+        if self.contended:
+            self.contended.mark_active(self.source)
 
     def configure(self, spec: LinkSpec, nth: int) -> None:
         self.spec = spec
@@ -124,7 +137,9 @@ class Antenna:
 
     __slots__ = ("_meter", "hops", "model", "name", "source")
 
-    def __init__(self, channel: Channel, model: ChannelModel, source: str, hops: list[ChannelHop]) -> None:
+    def __init__(
+        self, channel: Channel, model: ChannelModel | ContendedChannel, source: str, hops: list[ChannelHop]
+    ) -> None:
         self._meter = ChannelMeter(channel.name, source)
         self.name = channel.name
         self.model = model
@@ -134,6 +149,7 @@ class Antenna:
     def broadcast(self, now_s: float, sizes: list[int], data: bool) -> list[float]:
         """Broadcast a datagram's fragments; return each hearer's arrival time, negative if any is lost."""
         model, source = self.model, self.source
+        assert isinstance(model, ChannelModel)
         heard = [0.0] * len(self.hops)
         for size_bytes in sizes:
             end_s = model.transmit(source, now_s, size_bytes, data)
@@ -149,7 +165,9 @@ class Antenna:
 class Media:
     """Every hop and antenna of a network. `hops[source][target]` lists links before channels."""
 
-    def __init__(self, network: Network, seed: int) -> None:
+    def __init__(self, network: Network, seed: int, events: EventQueue) -> None:
+        self._events = events
+        self.contended: list[ContendedChannel] = []
         self.hops: dict[str, dict[str, list[Hop]]] = {device.name: {} for device in network.devices}
         self.antennas: dict[str, list[Antenna]] = {device.name: [] for device in network.devices}
         self._links: list[LinkHop] = []
@@ -161,14 +179,14 @@ class Media:
                 self.hops[source].setdefault(hop.target, []).append(hop)
         for channel in network.channels:
             self._add_channel(network, channel, seed)
+        self._queued = [
+            each for own in self.antennas.values() for each in own if isinstance(each.model, ChannelModel)
+        ]
 
     def _add_channel(self, network: Network, channel: Channel, seed: int) -> None:
-        model = ChannelModel(
-            channel.spec,
-            channel.duty_cycle_ratio,
-            coverage_of(network, channel, seed),
-            f"{seed}/{channel.name}",
-        )
+        model = model_of(channel, self._events, coverage_of(network, channel, seed), seed)
+        if isinstance(model, ContendedChannel):
+            self.contended.append(model)
         heard_by: dict[str, list[ChannelHop]] = {member: [] for member in channel.members}
         for a, b in channel.pairs:
             for source, target in ((a, b), (b, a)):
@@ -186,15 +204,18 @@ class Media:
         """The hops from `source` to `target`; empty if they are not neighbours."""
         return self.hops[source].get(target, [])
 
-    def usage(self, now_s: float) -> Iterator[LinkUsage]:
-        """Yield the usage of all active hops since the last call, in the network's order."""
+    def usage(self, now_s: float) -> Iterator[LinkUsage | AccessUsage]:
+        """Yield the usage of all active hops since the last call."""
         for hop in self._links:
             record = hop.usage(now_s)
             if record is not None:
                 yield record
-        for antennas in self.antennas.values():
-            for antenna in antennas:
-                yield from antenna.usage(now_s)
+        for antenna in self._queued:
+            yield from antenna.usage(now_s)
+        for channel in self.contended:
+            for source in channel.active:
+                yield from next(each for each in self.antennas[source] if each.model is channel).usage(now_s)
+            yield from channel.take_usage()
 
 
 _UNUSED = Random(0)

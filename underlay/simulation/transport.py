@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from heapq import heappush
 
+from underlay.access.contention import ContendedChannel
 from underlay.messages import Message
 from underlay.node import Address
 from underlay.simulation.event_queue import Call, EventQueue
@@ -40,6 +41,7 @@ class Transports:
         """Messages sent to external clients, by client handle."""
         self.faulty = carrier.faulty.active
         self.arrive = carrier.arrive
+        self.broadcast = carrier.broadcast
         self._ip_layer = carrier
         self._endpoints = endpoints
         self._wrap = wrap
@@ -61,7 +63,7 @@ class Transports:
         target = self._endpoints.get(peer)
         step = here.next_step(there)
         transport: Transport
-        if step is not None and step[1] is there and target is not None:
+        if step is not None and step[1] is there and target is not None and not step[0].contended:
             transport = OneHopTransport(self, peer, [(step[0], target.receive)], [])
         else:
             transport = RoutedTransport(
@@ -177,6 +179,9 @@ class OneHopTransport:
             else:
                 hop.count_cut()
         for antenna, hearers in self._broadcasts:
+            if isinstance(antenna.model, ContendedChannel):
+                self._transports.broadcast(antenna.model, hearers, sizes, data, sender, message)
+                continue
             if not any(hop.open for hop, _ in hearers):
                 for hop, _ in hearers:
                     hop.count_cut()
@@ -190,7 +195,7 @@ class OneHopTransport:
 
 
 class RoutedTransport:
-    """Sends over several hops. A datagram without a route is dropped silently."""
+    """Sends over several hops or a contended channel. A datagram without a route is dropped silently."""
 
     __slots__ = ("_here", "_hops", "_peer", "_receive", "_there", "_transports")
 

@@ -196,10 +196,11 @@ class World:
     def _write_usage(self) -> None:
         for usage in self.carrier.media.usage(self.now):
             self.emit(usage)
-        for host in self.hosts.values():
+        active = [host for host in self.hosts.values() if host.active or host.disk.written_bytes]
+        for host in active:
             if (used := host.usage()) is not None:
                 self._trace.write(self.now, used, host.name)
-        for endpoint in self.endpoints.values():
+        for endpoint in (endpoint for host in active for endpoint in host.endpoints.values()):
             for counter in endpoint.sent.values():
                 if counter.count:
                     endpoint.emit(counter.take())

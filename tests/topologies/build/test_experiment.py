@@ -170,7 +170,7 @@ def test_a_flow_has_its_rate() -> None:
     assert sum(record["bytes"] for record in sent) == pytest.approx(100_000, rel=0.03)
 
 
-@pytest.mark.parametrize("name", VARIANTS)
+@pytest.mark.parametrize("name", [name for name in VARIANTS if name != "unconfirmed"])
 def test_a_run_without_faults_delivers_everything(name: str) -> None:
     """Spec to trace on the simulation: each observation reaches the sink and is stored."""
     records = run_records(build_plan(experiment_of(name=name)))

@@ -9,17 +9,18 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import msgspec
 
+from underlay.access.contention import ContendedChannel, model_of
+from underlay.access.usage import AccessUsage
 from underlay.channel import ChannelModel
+from underlay.emulation.ether.agenda import EtherAgenda
 from underlay.faults import AnyFrameFault
 from underlay.frame_faults import FaultyHops, FrameFaults
-from underlay.link import DutyCycle, LinkModel, LinkSpec
+from underlay.link import CUT, DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter
 from underlay.network import Channel, Link, Network, hearer_rng, link_rng
 from underlay.radio.coverage import coverage_of
 from underlay.trace import LinkUsage
 
-CUT = -3.0
-"""An outcome like `LOST` and `QUEUE_FULL`: a fault dropped the frame before it was sent."""
 ETHERNET_BYTES = 14
 """The header that the TAP adds to an IP packet, and that no emulated link carries."""
 VLAN_BYTES = 4
@@ -122,13 +123,19 @@ class ChannelHop(Hop):
 
 
 Outcome = tuple[Hop, float]
-"""A hop and the frame's arrival time, or `LOST`, `QUEUE_FULL` or `CUT` in place of the time."""
+"""A hop and the frame's arrival time, or `LOST`, `COLLIDED`, `QUEUE_FULL` or `CUT` in place of the time."""
 
 
 class SharedChannel:
-    """A channel's model and one transmitter per member."""
+    """A channel's model and one transmitter per member.
 
-    def __init__(self, seed: int, network: Network, channel: Channel, taps: Sequence[Tap]) -> None:
+    Until the run starts it is an ideal queue at full signal, which is what the probes measure.
+    """
+
+    def __init__(
+        self, seed: int, network: Network, channel: Channel, taps: Sequence[Tap], agenda: EtherAgenda
+    ) -> None:
+        self._agenda = agenda
         self._coverage = coverage_of(network, channel, seed)
         self._seed = seed
         self.channel = channel
@@ -140,30 +147,26 @@ class SharedChannel:
         self.transmitters = [Transmitter(self, member, hops[member]) for member in channel.members]
         for transmitter in self.transmitters:
             tap_of[transmitter.source].transmitter = transmitter
-        self._use(ChannelModel(channel.spec, channel.duty_cycle_ratio))  # Positions need the run's time.
+        self._use(ChannelModel(channel.spec, channel.duty_cycle_ratio))
 
     def restart(self) -> None:
         """Reset the model to the planned spec."""
-        self._use(
-            ChannelModel(
-                self.channel.spec,
-                self.channel.duty_cycle_ratio,
-                self._coverage,
-                f"{self._seed}/{self.channel.name}",
-            )
-        )
+        self._use(model_of(self.channel, self._agenda, self._coverage, self._seed))
 
     def use_probe_specs(self, spec: LinkSpec) -> None:
         """Use `spec` until the next restart, without the duty cycle, which would prevent measuring."""
         self._use(ChannelModel(spec))
 
-    def _use(self, model: ChannelModel) -> None:
+    def _use(self, model: ChannelModel | ContendedChannel) -> None:
         self.model = model
         for transmitter in self.transmitters:
             transmitter.restart()
             for hop in transmitter.hops:
                 rng = hearer_rng(self._seed, self.channel, hop.source, hop.target)
                 self.model.add_hearer(hop.source, hop.target, rng)
+        if isinstance(model, ContendedChannel):
+            hops = (hop for transmitter in self.transmitters for hop in transmitter.hops)
+            model.cut([(hop.source, hop.target) for hop in hops if hop.is_cut], cut=True)
 
     def reconfigure(self, hop: ChannelHop, spec: LinkSpec, nth: int) -> None:
         """Change loss and delay for one receiver. The channel's rate stays the same."""
@@ -186,34 +189,47 @@ class Transmitter:
         """Reset the usage meter."""
         self._meter = ChannelMeter(self._shared.channel.name, self.source, self._cuts())
 
-    def carry(self, frame: bytes, now_s: float, frame_class: FrameClass | None) -> list[Outcome]:
-        """Transmit a frame and return its outcome for each addressee (all receivers for a group address).
+    def carry(
+        self,
+        frame: bytes,
+        now_s: float,
+        frame_class: FrameClass | None,
+        decided: Callable[[list[Outcome]], None],
+    ) -> None:
+        """Transmit a frame. `decided` gets the outcome for each addressee, at once or when it is known.
 
-        A frame to a device out of range still uses airtime. A frame whose receivers are all cut does not.
+        A group address means all receivers. A frame whose receivers are all cut uses no airtime.
         """
         model, source = self._shared.model, self.source
         hops = self.hops if frame[0] & 1 else self._by_mac.get(frame[:6], [])
-        outcomes: list[Outcome] = []
-        open_hops = []
-        for hop in hops:
-            hop.offered += 1
-            if hop.is_cut:
-                hop.cut += 1
-                outcomes.append((hop, CUT))
-            else:
-                open_hops.append(hop)
-        if outcomes and not open_hops:
-            return outcomes
+        target = hops[0].target if hops and not frame[0] & 1 else None
         size_bytes = len(frame) - ETHERNET_BYTES
         data = frame_class is not None and frame_class(memoryview(frame)[ETHERNET_BYTES:])
-        target = hops[0].target if hops and not frame[0] & 1 else None
-        end_s = model.transmit(source, now_s, size_bytes, data, target)
-        for hop in open_hops:
-            arrival_s = end_s if end_s < 0 else model.hear(source, hop.target, end_s, size_bytes)
-            if arrival_s < 0:
-                hop.dropped += 1
-            outcomes.append((hop, arrival_s))
-        return outcomes
+        for hop in hops:
+            hop.offered += 1
+
+        def count(fates: dict[str, float]) -> None:
+            outcomes: list[Outcome] = [(hop, fates.get(hop.target, CUT)) for hop in hops]
+            for hop, arrival_s in outcomes:
+                if arrival_s == CUT:
+                    hop.cut += 1
+                elif arrival_s < 0.0:
+                    hop.dropped += 1
+            decided(outcomes)
+
+        hearers = [hop.target for hop in hops if not hop.is_cut]
+        if hops and not hearers:
+            count({})
+        elif isinstance(model, ContendedChannel):
+            model.send(source, target, size_bytes, data, count)
+        else:
+            end_s = model.transmit(source, now_s, size_bytes, data, target)
+            count(
+                {
+                    each: end_s if end_s < 0 else model.hear(source, each, end_s, size_bytes)
+                    for each in hearers
+                }
+            )
 
     def usage(self, now_s: float) -> Iterator[LinkUsage]:
         """Return the sender's usage since the last call, followed by each receiver's."""
@@ -254,6 +270,7 @@ class Media:
 
     def __init__(self, network: Network, ports: Sequence[Port], seed: int) -> None:
         self._faulty = FaultyHops(seed)
+        self.agenda = EtherAgenda()
         self.taps = [Tap(port) for port in ports]
         tap_at = {(tap.port.medium, tap.port.device): tap for tap in self.taps}
         self.link_hops: list[LinkHop] = []
@@ -265,7 +282,11 @@ class Media:
                 self.link_hops.append(hop)
         self.channels = [
             SharedChannel(
-                seed, network, channel, [tap_at[channel.name, member] for member in channel.members]
+                seed,
+                network,
+                channel,
+                [tap_at[channel.name, member] for member in channel.members],
+                self.agenda,
             )
             for channel in network.channels
         ]
@@ -299,6 +320,9 @@ class Media:
         for hop in self.hops():
             if (hop.source, hop.target) in wanted:
                 hop.is_cut = cut
+        for shared in self.channels:
+            if isinstance(shared.model, ContendedChannel):
+                shared.model.cut(pairs, cut)
 
     def disturb(self, a: str, b: str, faults: tuple[AnyFrameFault, ...]) -> None:
         """Set the frame faults between two neighbours, on every medium."""
@@ -317,13 +341,15 @@ class Media:
                     if (heard.medium, heard.source, heard.target) == (medium, source, target):
                         shared.reconfigure(heard, spec, nth)
 
-    def usage(self, now_s: float) -> Iterator[LinkUsage | None]:
+    def usage(self, now_s: float) -> Iterator[LinkUsage | AccessUsage | None]:
         """Yield each direction's usage since the last call. Idle links yield None, so callers can pause."""
         for hop in self.link_hops:
             yield hop.usage(now_s)
         for shared in self.channels:
             for transmitter in shared.transmitters:
                 yield from transmitter.usage(now_s)
+            if isinstance(shared.model, ContendedChannel):
+                yield from shared.model.take_usage()
 
     def hop_totals(self) -> list[HopTotals]:
         """Return the counters of every direction."""

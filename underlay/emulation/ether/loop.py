@@ -9,14 +9,18 @@ from __future__ import annotations
 import os
 import select
 from collections.abc import Callable, Sequence
+from functools import partial
 from heapq import heappop, heappush
 from itertools import count
+from math import inf
 from time import monotonic
 from typing import Any
 
-from underlay.emulation.ether.hops import CUT, ETHERNET_BYTES, FrameClass, Hop, LinkHop, Outcome, Tap
+from underlay.emulation.ether.agenda import EtherAgenda
+from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Hop, LinkHop, Outcome, Tap
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagHistogram
 from underlay.emulation.kernel.timerfd import Timer
+from underlay.link import CUT
 
 BURST_FRAMES = 32
 """Frames read from one TAP before the next is served."""
@@ -36,7 +40,11 @@ write = os.write
 class EtherLoop:
     """Moves frames until `stop`. `origin_s` is the monotonic time at which the models' time is zero."""
 
-    def __init__(self, taps: Sequence[Tap], frame_class: FrameClass | None = None) -> None:
+    def __init__(
+        self, taps: Sequence[Tap], agenda: EtherAgenda, frame_class: FrameClass | None = None
+    ) -> None:
+        self._agenda = agenda
+        self._alarm_s = inf
         self.origin_s = monotonic()
         self.observer: Observer | None = None
         self.lag = LagHistogram()
@@ -60,6 +68,10 @@ class EtherLoop:
     def at(self, due_s: float, action: Callable[[], None]) -> None:
         """Call `action` at `due_s`, between frames."""
         heappush(self._heap, (due_s, self._number(), None, action, 0.0))
+
+    def advance(self, now_s: float) -> None:
+        """Bring the contended channels up to a monotonic time."""
+        self._agenda.run_until(now_s - self.origin_s)
 
     def stop(self) -> None:
         """Make `run` return. Frames in flight are not delivered."""
@@ -157,13 +169,32 @@ class EtherLoop:
                 return
             tap.read += 1
             now_s = monotonic()
-            outcomes = tap.transmitter.carry(frame, now_s - self.origin_s, self._frame_class)
-            scheduled = [(hop, due_s + self.origin_s if due_s >= 0.0 else due_s) for hop, due_s in outcomes]
-            for hop, due_s in scheduled:
-                if due_s >= 0.0:
-                    self._schedule(due_s, hop, frame, now_s - earliest_s)
-            if self.observer is not None:
-                self.observer(tap, frame, now_s, scheduled)
+            decided = partial(self._on_decided, tap, frame, now_s, now_s - earliest_s)
+            self.advance(now_s)
+            tap.transmitter.carry(frame, now_s - self.origin_s, self._frame_class, decided)
+            self._set_alarm()
+
+    def _on_decided(
+        self, tap: Tap, frame: bytes, read_s: float, waited_s: float, outcomes: list[Outcome]
+    ) -> None:
+        scheduled = [(hop, due_s + self.origin_s if due_s >= 0.0 else due_s) for hop, due_s in outcomes]
+        for hop, due_s in scheduled:
+            if due_s >= 0.0:
+                self._schedule(due_s, hop, frame, waited_s)
+        if self.observer is not None:
+            self.observer(tap, frame, read_s, scheduled)
+
+    def _set_alarm(self) -> None:
+        """Make sure that the loop wakes for the agenda's next call."""
+        if (next_s := self._agenda.next_s) < self._alarm_s:
+            self._alarm_s = next_s
+            self.at(self.origin_s + next_s, partial(self._on_alarm, next_s))
+
+    def _on_alarm(self, due_s: float) -> None:
+        if due_s == self._alarm_s:
+            self._alarm_s = inf
+            self.advance(monotonic())
+            self._set_alarm()
 
     def _schedule(self, due_s: float, hop: Hop, frame: bytes, waited_s: float) -> None:
         """Schedule a frame under the hop's frame faults. A duplicate counts as one more offered frame."""

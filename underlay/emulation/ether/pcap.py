@@ -14,8 +14,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import BinaryIO
 
-from underlay.emulation.ether.hops import CUT, Media, Outcome, Tap
-from underlay.link import LOST, QUEUE_FULL
+from underlay.emulation.ether.hops import Media, Outcome, Tap
+from underlay.link import COLLIDED, CUT, LOST, QUEUE_FULL
 
 FLUSH_BYTES = 1 << 18
 """Buffer size, large so that the ether rarely waits for the disk."""
@@ -92,7 +92,10 @@ def _comment(outcomes: Sequence[Outcome]) -> str | None:
             missed.setdefault(_REASONS[outcome], []).append(hop.target)
     if len(outcomes) == 1:
         return next(iter(missed), None)
-    return "; ".join(f"{reason} for {', '.join(targets)}" for reason, targets in missed.items()) or None
+    parts = [f"{reason} for {', '.join(targets)}" for reason, targets in missed.items()]
+    if _REASONS[CUT] in missed and any(outcome not in (CUT, QUEUE_FULL) for _, outcome in outcomes):
+        parts.insert(0, "sent")  # The first words say whether it was on the air.
+    return "; ".join(parts) or None
 
 
 def _block(kind: int, body: bytes) -> bytes:
@@ -104,7 +107,7 @@ def _option(code: int, value: bytes) -> bytes:
     return struct.pack("<HH", code, len(value)) + value + bytes(-len(value) % 4)
 
 
-_REASONS = {LOST: "lost on the air", QUEUE_FULL: "queue full", CUT: "cut by a fault"}
+_REASONS = {LOST: "lost on the air", COLLIDED: "collided", QUEUE_FULL: "queue full", CUT: "cut by a fault"}
 
 _SECTION, _INTERFACE, _PACKET = 0x0A0D_0D0A, 1, 6
 _BYTE_ORDER_MAGIC = 0x1A2B_3C4D

@@ -85,7 +85,7 @@ class EtherProcess:
         self._control = control
         self._trace = trace
         self._interval_s = usage_interval_s
-        self._loop = EtherLoop(media.taps, frame_class)
+        self._loop = EtherLoop(media.taps, media.agenda, frame_class)
         self._loop.on_readable(control.fileno(), self._on_command)
         self._capture: FrameCapture | None = None
         self._probes: list[FrameOutcome] | None = None
@@ -119,6 +119,7 @@ class EtherProcess:
             case Start(t0_s):
                 self._loop.at(t0_s, lambda: self._begin(t0_s))
             case Cut(pairs, cut):
+                self._loop.advance(monotonic())
                 self._media.cut(pairs, cut)
             case Reconfigure(medium, source, target, spec, nth):
                 self._media.reconfigure(medium, source, target, spec, nth)

@@ -10,10 +10,9 @@ from typing import Literal
 
 import msgspec
 
-from underlay.emulation.ether.hops import CUT
 from underlay.emulation.ether.messages import FrameOutcome
 from underlay.emulation.verify.probes import FRAMES_FOR_DELAY, FRAMES_FOR_RATE, Observations, Stream, key
-from underlay.link import QUEUE_FULL, LinkSpec
+from underlay.link import CUT, QUEUE_FULL, LinkSpec
 
 DELAY_ERROR_MAX_MS = 1.0
 """Limit for the p99 difference between observed and modelled arrival times."""

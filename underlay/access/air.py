@@ -1,0 +1,119 @@
+"""The transmissions on a channel: who senses them, and where they survive an overlap.
+
+A frame is compared with each interferer separately, as in Bor et al., MSWiM 2016. Without a signal model all
+devices in range are equally strong. Signals take no time to travel.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from underlay.access_rules import Access
+from underlay.radio.coverage import Coverage
+
+REJECTION_DB = {
+    7: {8: -8, 9: -9, 10: -9, 11: -9, 12: -9},
+    8: {7: -11, 9: -11, 10: -12, 11: -13, 12: -13},
+    9: {7: -15, 8: -13, 10: -13, 11: -14, 12: -15},
+    10: {7: -19, 8: -18, 9: -17, 11: -17, 12: -18},
+    11: {7: -22, 8: -22, 9: -21, 10: -20, 12: -20},
+    12: {7: -25, 8: -25, 9: -25, 10: -24, 11: -23},
+}
+"""The least signal over an interferer, by the spreading factors of the frame and of the interferer.
+These are the thresholds of the FLoRa simulator, after the measurements of Croce et al., 2018."""
+_DB_PER_FACTOR = 2.5
+"""Each step of the spreading factor lowers the least signal-to-noise ratio by this much."""
+_SPARE_SYMBOLS = 3
+"""A LoRa receiver needs only the last 5 of the preamble's 8 symbols."""
+_BANDWIDTH_HZ = 125e3
+_MEMORY_S = 1e-3
+"""How long an ended transmission is kept for carrier sense. It exceeds every interframe space."""
+
+
+@dataclass(slots=True, eq=False)
+class Transmission:
+    """One frame on the air."""
+
+    sender: str
+    reach: frozenset[str]
+    """The sender's neighbours, without those that were cut off when it began."""
+    start_s: float
+    end_s: float
+    reserved_s: float = 0.0
+    """The end of the acknowledgement that the frame announces, or else `end_s`."""
+    factor: int | None = None
+    """LoRa's spreading factor."""
+    overlaps: list[Transmission] = field(default_factory=list)
+
+
+class Air:
+    """Call `begin` no later than a transmission begins. Ask for its fate when it ends, then call `end`."""
+
+    def __init__(self, access: Access, coverage: Coverage | None = None) -> None:
+        self._access = access
+        self._coverage = coverage
+        self._running: dict[Transmission, None] = {}
+        self._ended: list[Transmission] = []
+
+    def begin(self, frame: Transmission) -> None:
+        for other in self._running:
+            if (
+                not frame.reach.isdisjoint(other.reach)
+                or other.sender in frame.reach
+                or frame.sender in other.reach
+            ):
+                other.overlaps.append(frame)
+                frame.overlaps.append(other)
+        self._running[frame] = None
+
+    def end(self, frame: Transmission) -> None:
+        del self._running[frame]
+        frame.overlaps.clear()  # The ether collects no reference cycles.
+        self._ended = [each for each in self._ended if each.reserved_s + _MEMORY_S > frame.end_s]
+        self._ended.append(frame)
+
+    def sensed_by(self, device: str) -> Iterator[Transmission]:
+        """The current and the latest transmissions that a device senses."""
+        return (frame for frame in (*self._running, *self._ended) if self.senses(device, frame))
+
+    def senses(self, device: str, frame: Transmission) -> bool:
+        """Whether the frame is the device's own or audible there."""
+        if device not in frame.reach:
+            return device == frame.sender
+        return self._coverage is None or self._coverage.model.audible(self._despread_dbm(frame, device))
+
+    def noise_loss_ratio(self, frame: Transmission, hearer: str) -> float:
+        """The probability that the frame is too weak, even without an overlap."""
+        if hearer not in frame.reach:
+            return 1.0
+        return self._coverage.model.loss_ratio(self._despread_dbm(frame, hearer)) if self._coverage else 0.0
+
+    def collides(self, frame: Transmission, hearer: str) -> bool:
+        """Whether another transmission destroys the frame at `hearer`. A radio that sends hears nothing."""
+        needed_from_s = frame.start_s
+        if frame.factor and self._access.capture_db is not None:
+            needed_from_s += _SPARE_SYMBOLS * (1 << frame.factor) / _BANDWIDTH_HZ
+            if needed_from_s >= frame.end_s:  # The spec has made the channel faster than LoRa is.
+                needed_from_s = frame.start_s
+        return any(
+            max(other.start_s, needed_from_s) < min(other.end_s, frame.end_s)
+            and (other.sender == hearer or (hearer in other.reach and self._drowns(other, frame, hearer)))
+            for other in frame.overlaps
+        )
+
+    def _drowns(self, other: Transmission, frame: Transmission, hearer: str) -> bool:
+        least_db = self._access.capture_db
+        if frame.factor and other.factor and frame.factor != other.factor:
+            least_db = REJECTION_DB[frame.factor][other.factor]
+        if least_db is None:
+            return self.senses(hearer, other)
+        return self._signal_dbm(frame, hearer) - self._signal_dbm(other, hearer) < least_db
+
+    def _signal_dbm(self, frame: Transmission, hearer: str) -> float:
+        return self._coverage.signal_dbm(frame.sender, hearer, frame.start_s) if self._coverage else 0.0
+
+    def _despread_dbm(self, frame: Transmission, hearer: str) -> float:
+        """The signal that would be as easy to receive at the channel's own spreading factor."""
+        steps = (frame.factor or 0) - (self._access.spreading_factor or 0)
+        return self._signal_dbm(frame, hearer) + steps * _DB_PER_FACTOR

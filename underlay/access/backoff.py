@@ -1,0 +1,113 @@
+"""When a device may send its next frame. There is one class for each method of access.
+
+Each `wait` is a generator that yields the times at which it wants to go on. It returns when the transmission
+is to begin, with False if the device gives up. `random(n)` is the attempt's nth random number.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from dataclasses import dataclass
+
+from underlay.access.air import Air, Transmission
+from underlay.access_rules import Csma
+
+Wait = Generator[float, None, bool]
+Draws = Callable[[int], float]
+
+ASSESSMENT_S = 128e-6
+"""A clear channel assessment of 802.15.4 takes 8 symbols."""
+ASSESSMENTS_MAX = 5
+"""macMaxCSMABackoffs + 1."""
+_ROUNDING_S = 1e-7
+
+
+class Aloha:
+    """Sends at once."""
+
+    def wait(self, device: str, now_s: float, attempt: int, random: Draws) -> Wait:
+        yield now_s
+        return True
+
+    def on_carrier(self, frame: Transmission) -> None:
+        """Nobody listens."""
+
+
+class UnslottedCsma:
+    """IEEE 802.15.4: backs off and then checks the medium. It is deaf while it turns around to send."""
+
+    def __init__(self, csma: Csma, air: Air) -> None:
+        self._csma = csma
+        self._air = air
+
+    def wait(self, device: str, now_s: float, attempt: int, random: Draws) -> Wait:
+        csma = self._csma
+        for frame in self._air.sensed_by(device):
+            if frame.sender == device:  # Assessment and turnaround count towards the spacing.
+                now_s = max(now_s, frame.reserved_s + csma.spacing_s - ASSESSMENT_S - csma.turnaround_s)
+        for busy in range(ASSESSMENTS_MAX):
+            window = min(csma.window_min << busy, csma.window_max)
+            now_s += int(random(busy) * window) * csma.slot_s + ASSESSMENT_S
+            yield now_s
+            if self._is_clear(device, now_s):
+                yield now_s + csma.turnaround_s
+                return True
+        return False
+
+    def on_carrier(self, frame: Transmission) -> None:
+        """The radio does not listen during its back-off."""
+
+    def _is_clear(self, device: str, now_s: float) -> bool:
+        """An acknowledgement that the device is about to send also makes the medium busy."""
+        return not any(
+            frame.end_s > now_s - ASSESSMENT_S and (frame.start_s < now_s or frame.sender == device)
+            for frame in self._air.sensed_by(device)
+        )
+
+
+@dataclass(slots=True)
+class _Countdown:
+    from_s: float
+    slots: int
+
+
+class Dcf:
+    """IEEE 802.11 without RTS/CTS: counts down idle slots. Devices that finish in the same slot collide.
+
+    Whoever senses a unicast also waits for its acknowledgement, by the NAV or by EIFS.
+    """
+
+    def __init__(self, csma: Csma, air: Air) -> None:
+        self._csma = csma
+        self._air = air
+        self._counting: dict[str, _Countdown] = {}
+
+    def wait(self, device: str, now_s: float, attempt: int, random: Draws) -> Wait:
+        csma = self._csma
+        window = min(csma.window_min << attempt, csma.window_max)
+        idle_s = max([now_s, *(frame.reserved_s for frame in self._air.sensed_by(device))])
+        countdown = self._counting[device] = _Countdown(idle_s + csma.spacing_s, int(random(0) * window))
+        try:
+            while (due_s := countdown.from_s + countdown.slots * csma.slot_s) > now_s:
+                now_s = due_s
+                yield now_s
+        finally:
+            del self._counting[device]
+        return True
+
+    def on_carrier(self, frame: Transmission) -> None:
+        """Freeze the countdown of those who sense the frame in time, which takes a slot."""
+        slot_s, resume_s = self._csma.slot_s, frame.reserved_s + self._csma.spacing_s
+        noticed_s = frame.start_s + slot_s - _ROUNDING_S
+        for device, countdown in self._counting.items():
+            if countdown.from_s < resume_s - _ROUNDING_S and self._air.senses(device, frame):
+                passed = int((noticed_s - countdown.from_s) // slot_s)
+                if passed < countdown.slots or device == frame.sender:
+                    countdown.slots -= min(max(passed, 0), countdown.slots)
+                    countdown.from_s = resume_s
+
+
+def backoff_of(csma: Csma | None, air: Air) -> Aloha | UnslottedCsma | Dcf:
+    if csma is None:
+        return Aloha()
+    return Dcf(csma, air) if csma.freezes else UnslottedCsma(csma, air)

@@ -1,0 +1,340 @@
+"""A channel with collisions: queues, fragments, acknowledgements, retries and the duty cycle.
+
+A packet's fate is known only when its last transmission ends, so it is reported by a callback. The fabric
+supplies the clock. Each sender is a generator that yields the time at which it wants to go on.
+
+The spec's `loss_ratio` is what remains after retries, as on a link. Its random stream advances once for each
+packet and addressee, and all other draws are keyed. One differing collision therefore shifts no later draw.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict, deque
+from collections.abc import Callable, Generator, Iterable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, Protocol
+
+from underlay.access.air import Air, Transmission
+from underlay.access.backoff import backoff_of
+from underlay.access.usage import AccessUsage
+from underlay.access_rules import Csma
+from underlay.channel import ChannelBase, ChannelModel
+from underlay.link import COLLIDED, CUT, LOST, QUEUE_FULL, LinkSpec
+from underlay.network import Channel
+from underlay.radio.coverage import Coverage
+from underlay.radio.draws import draw
+
+Decided = Callable[[dict[str, float]], None]
+"""Gets each addressee's arrival time, or `LOST`, `COLLIDED`, `QUEUE_FULL` or `CUT`."""
+_Process = Generator[float, None, None]
+
+SILENCE_JITTER_RATIO = 0.1
+"""A packet that waits for the duty cycle waits up to this share longer, or two busy senders that collided
+once would do so for ever. The figure is assumed."""
+
+
+class Agenda(Protocol):
+    """A fabric's clock and timers, in seconds of the run."""
+
+    now: float
+
+    def at(self, t_s: float, call: Callable[[Any, Any], object], a: Any, b: Any, /) -> None: ...
+
+
+@dataclass(slots=True)
+class _Packet:
+    number: int
+    target: str | None
+    size_bytes: int
+    data: bool
+    decided: Decided | None
+    """None once it has been called."""
+    spec: LinkSpec
+    factor: int | None
+    hearers: list[str]
+    missed: dict[str, float]
+    """The addressees that cannot get the packet any more, with the reason."""
+    airtime_s: float = 0.0
+
+
+@dataclass(slots=True)
+class _Tally:
+    transmissions: int = 0
+    collisions: int = 0
+    retries: int = 0
+    abandoned: int = 0
+    packets: int = 0
+    packet_bytes: int = 0
+    airtime_s: float = 0.0
+
+
+@dataclass(slots=True)
+class _Station:
+    name: str
+    neighbours: list[str]
+    reach: frozenset[str]
+    """The neighbours that no fault cuts off."""
+    queue: deque[_Packet] = field(default_factory=deque)
+    queued_bytes: int = 0
+    peak_bytes: int = 0
+    packets: int = 0
+    ready_s: float = 0.0
+    """When the duty cycle allows the next packet."""
+    silence_s: float = 0.0
+    process: _Process | None = None
+
+
+class ContendedChannel(ChannelBase):
+    """The state of a channel that has `access`. `key` names the run and the channel in random draws."""
+
+    def __init__(
+        self, channel: Channel, agenda: Agenda, coverage: Coverage | None = None, key: str = ""
+    ) -> None:
+        assert channel.access is not None
+        super().__init__(channel.spec, channel.duty_cycle_ratio, coverage, key)
+        self._name = channel.name
+        self._agenda = agenda
+        self._csma = channel.access.csma
+        self._factor = channel.access.spreading_factor
+        self._spreading = dict(channel.access.spreading)
+        self._air = Air(channel.access, coverage)
+        self._backoff = backoff_of(self._csma, self._air)
+        self._tallies: defaultdict[str, _Tally] = defaultdict(_Tally)
+        neighbours: defaultdict[str, dict[str, None]] = defaultdict(dict)
+        for a, b in channel.pairs:
+            neighbours[a][b] = neighbours[b][a] = None
+        self._stations = {
+            name: _Station(name, list(near), frozenset(near)) for name, near in neighbours.items()
+        }
+
+    def send(self, sender: str, target: str | None, size_bytes: int, data: bool, decided: Decided) -> None:
+        """Queue an IP packet for a neighbour, or with None for all. `decided` is called exactly once."""
+        station = self._stations[sender]
+        hearers = station.neighbours if target is None else [target]
+        missed = {hearer: CUT for hearer in hearers if hearer not in station.reach}
+        if len(missed) == len(hearers):
+            decided(missed)
+            return
+        station.packets += 1
+        self.mark_active(sender)
+        if station.queue and station.queued_bytes + size_bytes > self.spec.queue_bytes:
+            self.queue_dropped[sender] = self.queue_dropped.get(sender, 0) + 1
+            decided(dict.fromkeys(hearers, QUEUE_FULL) | missed)
+            return
+        own = self._spreading.get(sender) or self._spreading.get(target or "")
+        spec, factor = (own.spec, own.factor) if own else (self.spec, self._factor)
+        station.queue.append(
+            _Packet(station.packets, target, size_bytes, data, decided, spec, factor, hearers, missed)
+        )
+        station.queued_bytes += size_bytes
+        if station.process is None:
+            station.process = self._serve(station)
+            self._resume(station, station.process)
+        station.peak_bytes = max(station.peak_bytes, station.queued_bytes)
+
+    def cut(self, pairs: Iterable[tuple[str, str]], cut: bool) -> None:
+        """Cut or restore `(source, target)` pairs. A cut pair neither hears nor disturbs.
+
+        A crash cuts all pairs of a device. That ends its transmission and empties its queue.
+        """
+        targets: defaultdict[str, list[str]] = defaultdict(list)
+        for source, target in pairs:
+            if (source, target) in self._hearers:
+                targets[source].append(target)
+        for source, changed in targets.items():
+            station = self._stations[source]
+            station.reach = station.reach.difference(changed) if cut else station.reach.union(changed)
+            if cut:
+                self._drop_unreachable(station)
+
+    def take_queue_peak_bytes(self, sender: str) -> int:
+        station = self._stations[sender]
+        peak_bytes, station.peak_bytes = station.peak_bytes, 0
+        return peak_bytes
+
+    def mark_active(self, sender: str) -> None:
+        """Note that some counter of the sender has changed."""
+        self._tallies.setdefault(sender, _Tally())
+
+    @property
+    def active(self) -> list[str]:
+        """The senders whose counters have changed since `take_usage`."""
+        return list(self._tallies)
+
+    def take_usage(self) -> list[AccessUsage]:
+        """What each active sender did since the last call."""
+        tallies, self._tallies = self._tallies, defaultdict(_Tally)
+        return [
+            AccessUsage(
+                self._name,
+                sender,
+                t.transmissions,
+                t.collisions,
+                t.retries,
+                t.abandoned,
+                round(t.airtime_s, 9),
+                t.packets,
+                t.packet_bytes,
+            )
+            for sender, t in tallies.items()
+            if t != _Tally()
+        ]
+
+    def _resume(self, station: _Station, process: _Process) -> None:
+        if (due_s := next(process, None)) is not None:
+            self._agenda.at(due_s, self._resume, station, process)
+
+    def _drop_unreachable(self, station: _Station) -> None:
+        for packet in station.queue:
+            packet.missed |= {hearer: CUT for hearer in packet.hearers if hearer not in station.reach}
+            if len(packet.missed) == len(packet.hearers):
+                station.queued_bytes -= packet.size_bytes
+                self._decide(station, packet)
+        station.queue = deque(packet for packet in station.queue if packet.decided)
+        if not station.reach and station.process is not None:
+            with suppress(_PowerCut, StopIteration):
+                station.process.throw(_PowerCut())
+            station.process = None
+
+    # ------------------------------------------------------------------------------------- a sender's process
+
+    def _serve(self, station: _Station) -> _Process:
+        while station.queue:
+            if station.ready_s > self._agenda.now:
+                share = SILENCE_JITTER_RATIO * draw(self._key, station.name, station.queue[0].number)
+                yield station.ready_s + share * station.silence_s
+                continue
+            packet = station.queue.popleft()
+            station.queued_bytes -= packet.size_bytes
+            try:
+                for fragment in range(packet.spec.fragments(packet.size_bytes)):
+                    if not (yield from self._send_fragment(station, packet, fragment)):
+                        self._tallies[station.name].abandoned += 1
+                        packet.missed = dict.fromkeys(packet.hearers, LOST) | packet.missed
+                        break
+            except _PowerCut:
+                packet.missed = dict.fromkeys(packet.hearers, CUT)
+            self._decide(station, packet)
+            station.silence_s = packet.airtime_s * (1.0 / self.duty_cycle_ratio - 1.0)
+            station.ready_s = self._agenda.now + station.silence_s
+        station.process = None
+
+    def _send_fragment(
+        self, station: _Station, packet: _Packet, fragment: int
+    ) -> Generator[float, None, bool]:
+        """Send one frame until it is acknowledged, if it needs to be. Returns False after giving up."""
+        csma, target, spec = self._csma, packet.target, packet.spec
+        retries = csma.retries if csma and target else 0
+        rest_bytes = packet.size_bytes - fragment * spec.mtu_bytes
+        frame_bytes = min(rest_bytes, spec.mtu_bytes) + spec.overhead_bytes
+        missing = {hearer: LOST for hearer in packet.hearers if hearer not in packet.missed}
+        sent = False
+        for attempt in range(retries + 1):
+            random = partial(draw, self._key, station.name, packet.number, fragment, attempt)
+            if not (yield from self._backoff.wait(station.name, self._agenda.now, attempt, random)):
+                break
+            frame = self._frame(station, packet, frame_bytes)
+            if csma and retries:
+                frame.reserved_s += csma.turnaround_s + csma.ack_s
+            self._count(station.name, packet, frame_bytes, attempt)
+            packet.airtime_s += frame.end_s - frame.start_s
+            failed = yield from self._transmit(frame, packet.hearers, random)
+            self._tallies[station.name].collisions += COLLIDED in failed.values()
+            missing = {hearer: failed[hearer] for hearer in missing if hearer in failed}
+            if not missing and rest_bytes <= spec.mtu_bytes:
+                self._decide(station, packet)
+            sent = not retries
+            if csma and target and retries:
+                sent = not failed and (yield from self._acknowledge(csma, frame, target, random))
+                if sent:
+                    break
+                yield max(self._agenda.now, frame.end_s + csma.ack_timeout_s)
+        packet.missed |= missing
+        return sent
+
+    def _acknowledge(
+        self, csma: Csma, frame: Transmission, hearer: str, random: Callable[[str], float]
+    ) -> Generator[float, None, bool]:
+        start_s, end_s = frame.end_s + csma.turnaround_s, frame.reserved_s
+        ack = Transmission(hearer, self._stations[hearer].reach, start_s, end_s, end_s, frame.factor)
+        return not (yield from self._transmit(ack, [frame.sender], random))
+
+    def _transmit(
+        self, frame: Transmission, hearers: list[str], random: Callable[[str], float]
+    ) -> Generator[float, None, dict[str, float]]:
+        """Put a frame on the air. Returns the hearers that missed it, with the reason."""
+        air, sender = self._air, frame.sender
+        air.begin(frame)
+        self._backoff.on_carrier(frame)
+        try:
+            yield frame.end_s
+        except _PowerCut:
+            frame.end_s = frame.reserved_s = max(frame.start_s, self._agenda.now)
+            self._end(frame)
+            raise
+        failed, reach = {}, self._stations[sender].reach
+        for hearer in hearers:
+            if hearer not in reach:
+                failed[hearer] = CUT
+            elif (ratio := air.noise_loss_ratio(frame, hearer)) and random(hearer) < ratio:
+                failed[hearer] = LOST
+            elif frame.overlaps and air.collides(frame, hearer):
+                failed[hearer] = COLLIDED
+        self._end(frame)
+        return failed
+
+    def _frame(self, station: _Station, packet: _Packet, frame_bytes: int) -> Transmission:
+        now_s, csma = self._agenda.now, self._csma
+        ratio = self._rate_ratio(station.name, packet.target, now_s)
+        if csma is None:
+            end_s = now_s + frame_bytes * 8e-3 / (packet.spec.rate_kbps * ratio)
+        else:
+            end_s = now_s + csma.preamble_s + frame_bytes * csma.byte_s(packet.spec, ratio)
+        return Transmission(station.name, station.reach, now_s, end_s, end_s, packet.factor)
+
+    def _count(self, sender: str, packet: _Packet, frame_bytes: int, attempt: int) -> None:
+        tally = self._tallies[sender]
+        tally.transmissions += 1
+        tally.retries += attempt > 0
+        self.frames[sender] = self.frames.get(sender, 0) + (not packet.airtime_s)
+        self.bytes_on_air[sender] = self.bytes_on_air.get(sender, 0) + frame_bytes
+        if packet.data:
+            self.data_bytes[sender] = self.data_bytes.get(sender, 0) + frame_bytes
+
+    def _end(self, frame: Transmission) -> None:
+        self._air.end(frame)
+        airtime_s = frame.end_s - frame.start_s
+        self._tallies[frame.sender].airtime_s += airtime_s
+        self.airtime_s[frame.sender] = self.airtime_s.get(frame.sender, 0.0) + airtime_s
+
+    def _decide(self, station: _Station, packet: _Packet) -> None:
+        """Report the packet's fate, unless that is done."""
+        decided, packet.decided = packet.decided, None
+        if decided is None:
+            return
+        fragments, fates = packet.spec.fragments(packet.size_bytes), {}
+        for hearer in packet.hearers:
+            arrival_s = self._hearers[station.name, hearer].arrival_s(self._agenda.now, fragments)
+            fates[hearer] = packet.missed.get(hearer, arrival_s) if hearer in station.reach else CUT
+            self.lost[station.name, hearer] += fates[hearer] in (LOST, COLLIDED)
+        if any(fate != CUT for fate in fates.values()):
+            tally = self._tallies[station.name]
+            tally.packets += 1
+            tally.packet_bytes += self.spec.bytes_on_air(packet.size_bytes)
+        decided(fates)
+
+
+def model_of(
+    channel: Channel, agenda: Agenda, coverage: Coverage | None, seed: int
+) -> ChannelModel | ContendedChannel:
+    """The model for the channel's kind of access."""
+    key = f"{seed}/{channel.name}"
+    if channel.access is None:
+        return ChannelModel(channel.spec, channel.duty_cycle_ratio, coverage, key)
+    return ContendedChannel(channel, agenda, coverage, key)
+
+
+class _PowerCut(Exception):
+    """Thrown into the process of a sender that has lost all its neighbours."""

@@ -1,0 +1,88 @@
+"""The parameters of medium access."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from underlay.link import LinkSpec
+
+AccessKind = Literal["queue", "aloha", "csma"]
+
+_DATA_SHARE_MIN = 0.1
+"""The part of a frame exchange that its bytes take at least. It bounds the net rate of a `Csma`."""
+
+
+class Csma(msgspec.Struct, frozen=True, kw_only=True):
+    """The timing of a standard that listens before it talks."""
+
+    freezes: bool
+    """Whether the back-off pauses while the medium is busy (802.11), or ends with one check (802.15.4)."""
+    slot_s: float
+    window_min: int
+    """A back-off is fewer slots than the window, which doubles up to `window_max`."""
+    window_max: int
+    spacing_s: float
+    """Silence after an exchange: DIFS, or LIFS."""
+    turnaround_s: float
+    """From receiving to sending: SIFS, or aTurnaroundTime."""
+    ack_s: float
+    ack_timeout_s: float
+    """From the end of a frame."""
+    preamble_s: float = 0.0
+    retries: int
+    """With 0, frames are not acknowledged."""
+
+    @property
+    def overhead_s(self) -> float:
+        """The mean time that a lone sender spends on an acknowledged frame, apart from its bytes."""
+        backoff_s = (self.window_min - 1) / 2 * self.slot_s
+        return backoff_s + self.preamble_s + self.turnaround_s + self.ack_s + self.spacing_s
+
+    def byte_s(self, spec: LinkSpec, rate_ratio: float = 1.0) -> float:
+        """The time of a byte on the air at which a lone sender of full frames gets the spec's net rate."""
+        exchange_s = spec.airtime_s(spec.mtu_bytes) / rate_ratio
+        least_s = self.overhead_s * _DATA_SHARE_MIN / (1.0 - _DATA_SHARE_MIN)
+        return max(exchange_s - self.overhead_s, least_s) / spec.bytes_on_air(spec.mtu_bytes)
+
+    def net_rate_kbps(self, frame_bytes: int, byte_s: float) -> float:
+        """The inverse of `byte_s`. `frame_bytes` is the size of a full frame with its headers."""
+        return frame_bytes * 8e-3 / (frame_bytes * byte_s + self.overhead_s)
+
+
+STANDARDS = {
+    "802.15.4": Csma(
+        freezes=False, slot_s=320e-6, window_min=8, window_max=32, spacing_s=640e-6, turnaround_s=192e-6,
+        ack_s=352e-6, ack_timeout_s=864e-6, retries=3,
+    ),
+    "802.11b": Csma(
+        freezes=True, slot_s=20e-6, window_min=32, window_max=1024, spacing_s=50e-6, turnaround_s=10e-6,
+        ack_s=304e-6, ack_timeout_s=314e-6, preamble_s=192e-6, retries=6,
+    ),
+    "802.11a": Csma(
+        freezes=True, slot_s=9e-6, window_min=16, window_max=1024, spacing_s=34e-6, turnaround_s=16e-6,
+        ack_s=28e-6, ack_timeout_s=44e-6, preamble_s=20e-6, retries=6,
+    ),
+}  # fmt: skip
+"""The constants of IEEE Std 802.15.4 at 2.4 GHz and of IEEE Std 802.11. 802.11g has the timing of 802.11a."""
+
+
+class Spreading(msgspec.Struct, frozen=True):
+    """A LoRa spreading factor, with the rate and framing that it gives."""
+
+    factor: int
+    spec: LinkSpec
+
+
+class Access(msgspec.Struct, frozen=True, kw_only=True):
+    """How the members of a channel contend for it."""
+
+    csma: Csma | None = None
+    """None is ALOHA."""
+    capture_db: float | None = None
+    """A frame survives an overlap if it is this much stronger. With None, neither survives."""
+    spreading_factor: int | None = None
+    """That of the channel's spec, if it is LoRa."""
+    spreading: tuple[tuple[str, Spreading], ...] = ()
+    """The devices that send and are addressed at another spreading factor."""
