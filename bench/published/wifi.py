@@ -13,7 +13,7 @@ SLOT_S, SUCCESS_S, COLLISION_S = 50e-6, 8982e-6, 8713e-6
 
 def bianchi(stations: int, window: int, doublings: int) -> float:
     """The share of the time that carries payload. A station sends in a slot with probability `tau`."""
-    low, high = 0.0, 1.0
+    low, high, tau, p = 0.0, 1.0, 0.0, 0.0
     for _ in range(50):
         tau = (low + high) / 2
         p = 1 - (1 - tau) ** (stations - 1)
