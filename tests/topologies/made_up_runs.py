@@ -126,7 +126,7 @@ def caricature(folder: Path, architecture: str, seed: int = 1, **changes: Any) -
         links=links,
         versions={"birdhouse": "0.1.0", "python": "3.11"},
         command=f"birdhouse run caricature.toml --seed {seed}",
-        notes=("Collisions on a shared channel are not modelled.",),
+        notes=("Different channels do not disturb each other.",),
         **changes,
     )
     records: list[Timed] = [

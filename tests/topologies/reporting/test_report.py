@@ -152,7 +152,7 @@ def test_invalid_runs_are_marked(tmp_path: Path) -> None:
     lagging = manifest(
         verdict=Verdict("invalid", "the ether lagged by 40 ms", links=(lost_probes,)),
         chosen=FabricChoice("simulation", "simulation", "auto", "there is no Mininet"),
-        notes=("collisions are not modelled",),
+        notes=("walls are not modelled",),
     )
     text = page([write_run(tmp_path / "run", records, lagging)], tmp_path / "report.html")
     assert '<span class="pill invalid">invalid</span>' in text
@@ -160,7 +160,7 @@ def test_invalid_runs_are_marked(tmp_path: Path) -> None:
     assert "SIMULATED" in text
     assert "0 of 1" in text
     assert "cam1 → hub: invalid, 3 probes went astray" in text
-    assert "Collisions are not modelled" in text
+    assert "Walls are not modelled" in text
 
 
 def test_names_cannot_break_out_of_the_page(tmp_path: Path) -> None:
