@@ -16,6 +16,7 @@ import msgspec
 
 from topologies import quickstart
 from topologies.build.experiment import build_experiment
+from topologies.build.roaming import baseline_of
 from topologies.campaigns.execution import campaign
 from topologies.campaigns.results import Campaign
 from topologies.checking import Checked, check_spec
@@ -100,8 +101,14 @@ def run(
     folder = new_folder(loaded.name, Path(out) if out is not None else None)
     with atomic_folder(folder) as partial:
         run_experiment(experiment, chosen, partial, command=command, say=say)
+        if (baseline := baseline_of(loaded)) is not None:
+            say("the same run without the roaming controller")
+            (partial / Run.BASELINE).mkdir()
+            alone = msgspec.structs.replace(experiment, spec=baseline)
+            run_experiment(alone, chosen, partial / Run.BASELINE, command=command)
         if report:
-            write_page([partial], partial / "report.html")
+            shown = Run(partial).with_baseline()
+            write_page([each.folder for each in shown.runs], partial / "report.html", shown.names)
     return Run(folder)
 
 
@@ -220,8 +227,9 @@ def report(folders: Iterable[Path | str], target: Path | str) -> Path:
             runs += [run.folder for run in loaded.runs]
             names += loaded.names()
         else:
-            runs.append(loaded.folder)
-            names.append(loaded.manifest.architecture)
+            shown = loaded.with_baseline()
+            runs += [run.folder for run in shown.runs]
+            names += shown.names
     try:
         write_page(runs, Path(target), names)
     except OSError as error:

@@ -23,6 +23,9 @@ Row = dict[str, Any]
 class Run:
     """The folder of one run."""
 
+    BASELINE = "no-controller"
+    """The subfolder that `roaming.baseline` adds."""
+
     def __init__(self, folder: Path | str) -> None:
         self.folder = Path(folder)
 
@@ -43,6 +46,19 @@ class Run:
     def verdict(self) -> RunVerdict:
         """Safe, degraded or broken, with each check and its evidence."""
         return self.summary.verdict
+
+    @property
+    def baseline(self) -> Run | None:
+        """The same run without the roaming controller, if the spec asked for it."""
+        folder = self.folder / self.BASELINE
+        return Run(folder) if folder.is_dir() else None
+
+    def with_baseline(self) -> RunGroup:
+        """The runs that its table and report show."""
+        name, baseline = self.manifest.architecture, self.baseline
+        if baseline is None:
+            return RunGroup({}, (name,), (self,))
+        return RunGroup({}, (name, f"{name}-no-controller"), (self, baseline))
 
     def trace(self) -> Iterator[Record]:
         """Every record, in order of time."""

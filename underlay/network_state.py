@@ -103,6 +103,7 @@ class NetworkState:
         self._holders: dict[_Effect, dict[int, Any]] = {}
         self._effects: dict[int, dict[_Effect, None]] = {}
         self._closed: set[Pair] = set()
+        self._muted: set[str] = set()
         self._dead: dict[str, dict[str, None]] = {}
         self._services: dict[str, None] = {}
         """Every service that a fault has stopped so far."""
@@ -125,8 +126,8 @@ class NetworkState:
         return ("paused", device) in self._holders
 
     def passes(self, source: str, target: str) -> bool:
-        """Whether both neighbours have power and the hop is not cut."""
-        return self.powered(source) and self.powered(target) and ("cut", source, target) not in self._holders
+        """Whether both neighbours have power and the hop is neither cut nor muted."""
+        return source not in self._muted and target not in self._muted and self._works(source, target)
 
     def disk_fails(self, device: str) -> bool:
         """Whether the device's next commit fails."""
@@ -199,6 +200,19 @@ class NetworkState:
     def process_died(self, device: str, program: str) -> None:
         """Note a process that ended on a device with power. `Restart` revives it."""
         self._dead.setdefault(device, {})[program] = None
+
+    def mute(self, device: str, muted: bool) -> tuple[list[Pair], list[Pair]]:
+        """Silence a radio for a handover, or end that. Returns the hops that close and those that open.
+
+        This is no fault: routes do not converge around it, and no verb ends it.
+        """
+        pairs = self._hops_of(device)
+        before = [pair for pair in pairs if self.passes(*pair)]
+        if muted:
+            self._muted.add(device)
+            return before, []
+        self._muted.discard(device)
+        return [], [] if before else [pair for pair in pairs if self.passes(*pair)]
 
     def apply(self, fault: AnyFault, number: int | None = None, ends: int | None = None) -> Change:
         """Apply one verb; `number` and `ends` are those of `TimedFault`."""
@@ -312,17 +326,23 @@ class NetworkState:
                 return [("stopped", device, service)]
         return [(_DEVICE_EFFECTS[type(fault)], *devices_named(fault))]
 
+    def _works(self, source: str, target: str) -> bool:
+        return self.powered(source) and self.powered(target) and ("cut", source, target) not in self._holders
+
+    def _hops_of(self, device: str) -> list[Pair]:
+        others = self._neighbours.get(device, ())
+        return [pair for other in others for pair in ((device, other), (other, device))]
+
     def _update_hops(self, effect: _Effect, change: Change) -> None:
         match effect:
             case ("cut", source, target):
                 pairs = [(source, target)]
             case ("down" | "empty", device):
-                others = self._neighbours.get(device, ())
-                pairs = [pair for other in others for pair in ((device, other), (other, device))]
+                pairs = self._hops_of(device)
             case _:
                 return
         for pair in pairs:
-            passes = self.passes(*pair)
+            passes = self._works(*pair)
             if passes and pair in self._closed:
                 self._closed.remove(pair)
                 change.opened.append(pair)

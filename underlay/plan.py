@@ -151,6 +151,8 @@ class Plan(msgspec.Struct, frozen=True):
     """Devices by role (`hub`, `cache`), for faults that are injected while the network is up."""
     watcher: Watcher | None = None
     """Adds faults that depend on what happens in the run."""
+    stations: Mapping[str, str] = {}
+    """The first access point of each device that roams."""
 
     def ports(self) -> dict[str, int]:
         """Port of every node name."""

@@ -31,6 +31,7 @@ from kv.tiers import Tier, tier
 from topologies.build.gateways import gateways_of, retention_of
 from topologies.build.jobs import aggregation_tree, load_job
 from topologies.build.replays import Replay, load_replay
+from topologies.build.roaming import cells_of
 from topologies.build.timeline import timeline
 from topologies.build.topology import Topology, build_topology
 from topologies.build.traffic import Flow, Traffic
@@ -192,6 +193,7 @@ def build_experiment(
     if storing is not None:
         raise InputError(f"{storing} is a sink and cannot have a sensor", key="sensor")
     workload(experiment)  # Rejects invalid traffic and programs before anything starts.
+    cells_of(spec, topology)  # Likewise for roaming.
     return experiment
 
 

@@ -18,6 +18,7 @@ from topologies.build.architectures import Deployment
 from topologies.build.experiment import Experiment, client_of, workload
 from topologies.build.faults.triggers import watcher_of
 from topologies.build.jobs import engine_plan
+from topologies.build.roaming import with_roaming
 from underlay.errors import InputError
 from underlay.plan import DevicePlan, NodePlan, Plan, merge_plans
 
@@ -45,7 +46,7 @@ def build_plan(experiment: Experiment) -> Plan:
         for device, more in engine_plan(topology, connect, experiment.jobs, api_devices).items():
             devices[device] = merge_plans(devices[device], more)
     _check_programs(devices)
-    return Plan(
+    plan = Plan(
         seed=spec.seed,
         duration_s=spec.duration_s,
         network=topology.network,
@@ -57,6 +58,7 @@ def build_plan(experiment: Experiment) -> Plan:
         aliases=topology.aliases,
         watcher=watcher_of(experiment),
     )
+    return with_roaming(plan, spec, topology)
 
 
 def _add_brokers(routing: Routing, devices: dict[str, DevicePlan]) -> None:

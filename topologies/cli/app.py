@@ -208,7 +208,7 @@ def run(
     if as_json:
         print_json({"folder": str(result.folder), **result.table()[0]})
     else:
-        console().print(table_of([result.summary]))
+        console().print(table_of(result.with_baseline().summaries))
         _print_protocols([result.folder])
         _print_location(result.folder)
     exit_if_unmet([result])

@@ -208,6 +208,11 @@ def lines(summaries: Sequence[Summary], outages_max: int | None = None) -> list[
     add(part, "latency p99", lambda s: or_infinity(s.delivery.p99_s), seconds, "less")
     if any(summary.run.subscribers == "all" for summary in summaries):
         add(part, f"to the sink, within {deadline}", lambda s: s.storage.ratio, percent, "more")
+    part = "Roaming"
+    add(part, "handovers", lambda s: s.roaming.handovers, count, None)
+    add(part, "of which steered", lambda s: s.roaming.steered, count, None)
+    add(part, "longest link silence", lambda s: s.roaming.silence_max_s, seconds, "less")
+    add(part, "longest application pause", lambda s: s.roaming.pause_max_s, seconds, "less")
     part = "Age at the sink"
     add(part, "mean", lambda s: s.age.mean_s, age, "less")
     add(part, "peak", lambda s: s.age.peak_s, age, "less")

@@ -33,6 +33,7 @@ from topologies.metrics.outages import (
     effects,
     outages,
 )
+from topologies.metrics.roaming import Roaming, roaming
 from topologies.metrics.survivors import Survivors, survivors
 from topologies.metrics.tier import Tier, storage_outages, tier
 from topologies.metrics.trace_data import TraceData
@@ -116,6 +117,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     """Observations that the gateway rejected permanently, by reason. They count as undelivered."""
     access: tuple[DeviceAccess, ...] = ()
     """Each sender on a channel with collisions."""
+    roaming: Roaming = Roaming()
     verdict: RunVerdict = RunVerdict()
     expectations: tuple[Expectation, ...] = ()
 
@@ -189,6 +191,9 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
             "tier_held": self.tier.held,
             "dead_letters": sum(self.dead_letters.values()),
             "weight": self.survivors.weight,
+            "handovers": self.roaming.handovers,
+            "link_silence_max_s": self.roaming.silence_max_s,
+            "application_pause_max_s": self.roaming.pause_max_s,
             **self.verdict.row,
             "collisions": sum(each.collisions for each in self.access),
             "link_retries": sum(each.retries for each in self.access),
@@ -274,6 +279,7 @@ def summary_of(trace: TraceData) -> Summary:
         ),
         disk_losses=disk_losses(trace),
         dead_letters=dict(sorted(Counter(trace.dead_letters.values()).items())),
+        roaming=roaming(trace),
         verdict=judge(trace, pairs, to_sink, found),
     )
     return msgspec.structs.replace(summary, expectations=expectations(manifest.expect, summary.row))

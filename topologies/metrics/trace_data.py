@@ -136,6 +136,8 @@ class TraceData:
         self.busy_links = BusyTimes(manifest.warmup_s, manifest.stop_s)
         self.busy_devices = BusyTimes(manifest.warmup_s, manifest.stop_s)
         self.access = AccessTotals()
+        self.associations: defaultdict[str, list[Record]] = defaultdict(list)
+        """The `associated` and `leaving` records of each station."""
         self.origin_requests = 0
         self.timeline: list[AppliedFault | ProcessExit] = []
         self.warnings: list[str] = []
@@ -177,6 +179,8 @@ class TraceData:
             "malformed": trace._malformed,
             "slow-handler": trace._slow_handler,
             "process-ended": trace._process_ended,
+            "associated": lambda record: trace.associations[record["station"]].append(record),
+            "leaving": lambda record: trace.associations[record["device"]].append(record),
             "run-ended": trace._run_ended,
             "device-usage": trace._device_usage,
             **trace.custody.handlers(),

@@ -61,6 +61,11 @@ def opening_text(summaries: Sequence[Summary]) -> Opening:
         headline, paragraphs = _survivors_headline(summaries), []
     else:
         headline, paragraphs = _delivery_headline(compared), []
+        paragraphs = [
+            Paragraph(name, _roaming_paragraph(runs))
+            for name, runs in groups.items()
+            if any(run.roaming.handovers for run in runs)
+        ]
     return Opening(headline + _lost_in_storage(compared), paragraphs, _cost(compared))
 
 
@@ -73,6 +78,13 @@ def most_decisive_outage(summaries: Sequence[Summary]) -> Outage | None:
         return sum(window.expected - window.on_time for window in windows)
 
     return max(found, key=lambda outage: (_gap(summaries, outage), missed(outage)), default=None)
+
+
+def _roaming_paragraph(runs: Sequence[Summary]) -> str:
+    silence_s = max(run.roaming.silence_max_s or 0.0 for run in runs)
+    pause_s = max(run.roaming.pause_max_s or 0.0 for run in runs)
+    paused = f", and observations paused for up to {seconds(pause_s)}" if pause_s else ""
+    return f"At a handover, the link was silent for up to {seconds(silence_s)}{paused}."
 
 
 def _lost_in_storage(summaries: Sequence[Summary]) -> str:

@@ -41,6 +41,7 @@ from topologies.reporting.headline import opening_text
 from topologies.reporting.jobs import Jobs, job_sections
 from topologies.reporting.motion import motion_charts
 from topologies.reporting.palette import Palette
+from topologies.reporting.roaming import roaming_charts
 from topologies.reporting.survival_chart import survival
 from topologies.reporting.verdicts import CHECK_TITLES, tally, worst_runs
 from topologies.reporting.verification import verification
@@ -104,6 +105,7 @@ def _context(runs: Runs, captures: Captures, jobs: Jobs) -> dict[str, Any]:
         "energy_shown": _shown(summary.energy.by_device for summary in compared),
         "charts": _charts(everything, compared, palette),
         "motion": motion_charts(runs[0][0]),
+        "roaming": roaming_charts(compared, palette),
         "maps": _maps(manifests, groups, palette),
         "parts": _parts(compared if compared == everything else everything),
         "failures": _failures(compared),

@@ -21,6 +21,7 @@ from topologies.spec.faults import RandomFault as RandomFault
 from topologies.spec.lifetime import LifetimeSettings
 from topologies.spec.motion import Degrees, Position, SignalSettings, TrackSettings, Waypoints
 from topologies.spec.options import ARCHITECTURES
+from topologies.spec.roaming import RoamingSettings
 from topologies.spec.shapes import AnyShape, Tree
 from topologies.spec.values import Factor as Factor
 from topologies.spec.values import Globs as Globs
@@ -307,6 +308,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     sensor: tuple[SensorSettings, ...] = (
         SensorSettings(kind="temperature", period_s=1.0, devices="birdhouses"),
     )
+    roaming: RoamingSettings | None = None
     site: tuple[Site, ...] = ()
     fault: tuple[FaultSettings, ...] = ()
     random_fault: tuple[RandomFault, ...] = ()

@@ -9,6 +9,7 @@ from underlay.clock import SkewedClock
 from underlay.device_usage import CPU_PERIOD_S, DeviceUsage
 from underlay.network import Device, seeded
 from underlay.plan import Plan
+from underlay.radio.routing import Routing
 from underlay.simulation.disk import Disk
 from underlay.simulation.event_queue import Call, EventQueue
 from underlay.simulation.streams import Listeners
@@ -70,6 +71,9 @@ class Computer:
         end_nodes: terminates the process of the device's nodes.
         stored_bytes: returns the total size of their stores.
     """
+
+    routing: Routing
+    """Set by the world before a node starts."""
 
     def __init__(
         self,

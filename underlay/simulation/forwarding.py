@@ -11,7 +11,7 @@ from underlay.faults import Crash, Degrade, FrameFault, OneWayCut, Recharge, Res
 from underlay.frame_faults import FaultyHops
 from underlay.link import CUT
 from underlay.network import Network
-from underlay.network_state import Change, NetworkState
+from underlay.network_state import Change, NetworkState, Pair
 from underlay.routes import Router, hop_weight
 from underlay.simulation.event_queue import Call, EventQueue
 from underlay.simulation.media import Antenna, Hop, Media
@@ -190,20 +190,25 @@ class IpLayer:
             case Degrade(a, b):
                 for hop in (*between(a, b), *between(b, a)):
                     hop.configure(self._state.degraded(a, b, hop.planned), nth)
-        for pair in (*change.opened, *change.closed):
+        self.update_hops(change.closed, change.opened)
+
+    def update_hops(self, closed: Sequence[Pair], opened: Sequence[Pair]) -> None:
+        """Let these hops follow the state. Packets on the closed ones are lost."""
+        between = self.media.between
+        for pair in (*opened, *closed):
             for hop in between(*pair):
                 hop.open = self._state.passes(*pair)
         for channel in self.media.contended:
-            channel.cut(change.closed, cut=True)
-            channel.cut(change.opened, cut=False)
-        if change.closed:
-            for hop in self._events.drop_packets({hop for pair in change.closed for hop in between(*pair)}):
+            channel.cut(closed, cut=True)
+            channel.cut([pair for pair in opened if self._state.passes(*pair)], cut=False)
+        if closed:
+            for hop in self._events.drop_packets({hop for pair in closed for hop in between(*pair)}):
                 hop.count_cut()
 
-    def converge(self) -> int:
-        """Route around the current failures; return the number of discarded route entries."""
+    def reroute(self, down: Sequence[str], cut: Sequence[Pair]) -> int:
+        """Route around these devices and hops; return the number of discarded route entries."""
         entries = self._router.entries
-        self._router.change(self._state.down, self._state.cut)
+        self._router.change(down, cut)
         for machine in self.machines.values():
             machine.clear_routes()
         return entries

@@ -250,6 +250,15 @@ class Incarnation:
     def emit(self, event: Event) -> None:
         self.endpoint.emit(event)
 
+    # The `RadioContext` interface.
+
+    @property
+    def run_time_s(self) -> float:
+        return self._events.now
+
+    def associate(self, access_point: str, silent_s: float) -> None:
+        self.host.routing.associate(self.device, access_point, silent_s)
+
     # Called by the simulation.
 
     def start(self) -> None:

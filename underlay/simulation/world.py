@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from io import BytesIO
 from typing import BinaryIO
 
@@ -19,6 +19,7 @@ from underlay.network import seeded
 from underlay.network_state import Change, NetworkState
 from underlay.node import Address, Node
 from underlay.plan import Plan
+from underlay.radio.routing import RoutedRun, Routing
 from underlay.services import absence
 from underlay.simulation.event_queue import EventQueue
 from underlay.simulation.forwarding import IpLayer
@@ -31,7 +32,6 @@ from underlay.simulation.transport import Transports
 from underlay.trace import (
     Event,
     Record,
-    RoutesChanged,
     RunEnded,
     RunStarted,
     TraceWriter,
@@ -75,6 +75,7 @@ class World:
         self._reports = 0
         self._converging_at_s = -1.0
         self.emit(RunStarted("simulation", plan.seed))
+        self._start_routing()
         self._install(transports, CheckedEndpoint if check_codec else Endpoint)
         schedule_faults(plan, self.events, self.state, self._trace, self._apply_planned)
         self.events.at(plan.usage_interval_s, self._report)
@@ -164,6 +165,7 @@ class World:
         listeners = Listeners(self.events, self.carrier.machines)
         for name, device_plan in self.plan.devices.items():
             host = Host(devices[name], self.plan, self.events, listeners, self._trace, self.state)
+            host.routing = self._routing
             self.hosts[name] = host
             models = {each.name: each.model for each in device_plan.programs if each.model is not None}
             models |= {binding.name: binding.model for binding in device_plan.bindings}
@@ -184,9 +186,22 @@ class World:
             self.events.at(self._converging_at_s, self._converge)
 
     def _converge(self, _: object, __: object) -> None:
-        self.emit(RoutesChanged(self.carrier.converge()))
+        self._routing.converge()
+
+    def _start_routing(self) -> None:
+        def at(t_s: float, call: Callable[[], object]) -> None:
+            self.events.at(t_s, lambda _, __: call())
+
+        self._routing = Routing(self.plan, self.state)
+        self._reroute(None)
+        self._routing.start(
+            RoutedRun(lambda: self.now, at, self.emit, self._reroute, self.carrier.update_hops)
+        )
+
+    def _reroute(self, _station: str | None) -> int:
         for endpoint in self.endpoints.values():
             endpoint.transports.clear()
+        return self.carrier.reroute(self._routing.down, self._routing.cut)
 
     def _report(self, _: object, __: object) -> None:
         self._reports += 1

@@ -17,6 +17,7 @@ from edge.gossip.peer import GossipConfig, GossipPeer
 from topologies.build.architectures import Deployment
 from topologies.build.buffers import default_capacity
 from topologies.build.experiment import PORTS, Experiment
+from topologies.build.roaming import cells_of
 from topologies.spec.options import GossipOptions
 from underlay.link import LinkSpec
 from underlay.network import Channel, Link, Network
@@ -44,13 +45,9 @@ def deploy(experiment: Experiment) -> Deployment:
     part_bytes = part_bytes_of(options, network)
     memory_bytes = options.memory_bytes or default_capacity(experiment.spec, GossipConfig(()).memory_bytes)
     turns_s = turns(network)
-    heard = {device: set[str]() for device in turns_s}
-    for channel in network.channels:
-        for a, b in channel.pairs:
-            heard[a].add(b)
-            heard[b].add(a)
+    neighbours, heard = _peers(experiment)
     devices = {}
-    for device, peers in network.neighbours().items():
+    for device, peers in neighbours.items():
         knobs = msgspec.structs.asdict(options) | intervals(options, turns_s[device])
         knobs |= {"part_bytes": part_bytes, "memory_bytes": memory_bytes}
         config = GossipConfig(
@@ -63,6 +60,26 @@ def deploy(experiment: Experiment) -> Deployment:
         )
         devices[device] = DevicePlan(nodes=(experiment.node(partial(GossipPeer, config)),))
     return Deployment(devices, partial(carries_payload, port=PORTS[experiment.architecture]))
+
+
+def _peers(experiment: Experiment) -> tuple[dict[str, tuple[str, ...]], dict[str, set[str]]]:
+    """Each device's peers, and those of them that it reaches by broadcast.
+
+    A roaming station's peers are the access points. It uses unicast, which follows its handovers.
+    """
+    network, cells = experiment.topology.network, cells_of(experiment.spec, experiment.topology)
+    neighbours = network.neighbours()
+    stations = {station for station, _ in cells.coverages} if cells else set()
+    if cells is not None:
+        served = {*cells.coverages, *((b, a) for a, b in cells.coverages)}
+        for a, peers in neighbours.items():
+            neighbours[a] = tuple(b for b in peers if (a, b) in served or stations.isdisjoint((a, b)))
+    heard = {device: set[str]() for device in neighbours}
+    for channel in network.channels:
+        for a, b in filter(stations.isdisjoint, channel.pairs):
+            heard[a].add(b)
+            heard[b].add(a)
+    return neighbours, heard
 
 
 def turns(network: Network) -> dict[str, float]:

@@ -67,6 +67,8 @@ class DeviceLoop:
         """For the next `DeviceUsage`."""
         self.listeners: list[Callable[[], None]] = []
         """Called after a turn that leaves the device not busy, to resume reading from external clients."""
+        self.associate: Callable[[str, float], None] | None = None
+        """Passes `RadioContext.associate` to the supervisor."""
         self._t0_s: float | None = None
         self._started = False
         self._trace = TraceWriter(trace) if trace is not None else None

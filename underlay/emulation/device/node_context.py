@@ -111,6 +111,14 @@ class NodeContext:
     def emit(self, event: Event) -> None:
         self._device_loop.trace(event, self.plan.name)
 
+    @property
+    def run_time_s(self) -> float:
+        return self._device_loop.t()
+
+    def associate(self, access_point: str, silent_s: float) -> None:
+        assert self._device_loop.associate is not None, "only the devices of a run have a radio"
+        self._device_loop.send(self.store, self._device_loop.associate, access_point, silent_s)
+
     # ----------------------------------------------------------------------------------------------- plumbing
 
     async def open(self) -> None:

@@ -51,6 +51,13 @@ class Failed(msgspec.Struct, frozen=True, tag=True):
     cause: Cause = "error"
 
 
+class Associate(msgspec.Struct, frozen=True, tag=True):
+    """The device changes its access point."""
+
+    access_point: str
+    silent_s: float
+
+
 class Go(msgspec.Struct, frozen=True, tag=True):
     """Tells the device to start its nodes."""
 
@@ -90,7 +97,7 @@ class Stop(msgspec.Struct, frozen=True, tag=True):
     """Tells the device to shut down."""
 
 
-FromDevice = Ready | Failed
+FromDevice = Ready | Failed | Associate
 Condition = DiskState | ClockState | StoppedBindings
 ToDevice = Go | Hops | Condition | Stop
 
@@ -174,6 +181,7 @@ def _cause(error: Exception) -> Cause:
 async def _serve(incarnation: Incarnation, channel: socket.socket, trace: TraceFile | None) -> None:
     shared = loaded()
     driver = await open_driver(incarnation, trace)
+    driver.associate = lambda name, silent_s: send_message(channel, Associate(name, silent_s))
     gc.freeze()  # Scanning the start-up objects would cause pauses.
     stopped = asyncio.Event()
 

@@ -15,6 +15,7 @@ from underlay.emulation.device.disks import lose, rot
 from underlay.emulation.device.incarnation import Incarnation
 from underlay.emulation.device.logs import last_lines
 from underlay.emulation.device.process import (
+    Associate,
     Condition,
     Failed,
     Go,
@@ -53,6 +54,9 @@ class Watcher(Protocol):
 
     def booted(self, machine: Machine) -> None:
         """The programs serve and the nodes' sockets are bound."""
+
+    def associate(self, machine: Machine, access_point: str, silent_s: float) -> None:
+        """A station changes its access point."""
 
 
 class Machine:
@@ -274,6 +278,8 @@ class Machine:
             case Ready(imported):
                 self.imported = imported
                 self._watcher.booted(self)
+            case Associate(access_point, silent_s):
+                self._watcher.associate(self, access_point, silent_s)
             case Failed() as failed:
                 self._failed(failed)
             case None:

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.mininet.unnumbered import replace_routes, route_table
 from underlay.emulation.run.link_emulators import LinkEmulator
 from underlay.faults import AnyFault, Degrade, FrameFault
 from underlay.network import Network as Graph
-from underlay.network_state import Change, NetworkState, directions
-from underlay.routes import Routes, shortest_paths
+from underlay.network_state import Change, NetworkState, Pair, directions
+from underlay.routes import Routes, path, shortest_paths
 
 
 class Medium:
@@ -42,10 +42,7 @@ class Medium:
 
     def follow(self, change: Change) -> None:
         """Carry out a change of the state."""
-        if change.closed:
-            self._emulator.cut(change.closed)
-        if change.opened:
-            self._emulator.restore(change.opened)
+        self.update_hops(change.closed, change.opened)
         if isinstance(change.fault, FrameFault):
             self._disturb(change.fault)
         if isinstance(change.fault, Degrade):
@@ -54,9 +51,22 @@ class Medium:
                     medium, source, target, self._state.degraded(source, target, planned)
                 )
 
-    def converge(self) -> int:
-        """Install routes over the working devices and links. Return the number of entries."""
-        self.routes = shortest_paths(self._graph, down=self._state.down, cut=self._state.cut)
+    def update_hops(self, closed: Sequence[Pair], opened: Sequence[Pair]) -> None:
+        """Let these hops follow the state."""
+        if closed:
+            self._emulator.cut(closed)
+        if passing := [pair for pair in opened if self._state.passes(*pair)]:
+            self._emulator.restore(passing)
+
+    def reroute(self, down: Sequence[str], cut: Sequence[Pair], station: str | None) -> int:
+        """Install routes around these devices and hops. Return the number of entries.
+
+        Tables change outwards from a station that has moved, so that its packets never loop.
+        """
+        self.routes = routes = shortest_paths(self._graph, down=down, cut=cut)
+        if station is not None:
+            outwards = sorted(routes, key=lambda device: len(path(routes, device, station) or ()))
+            self.routes = {device: routes[device] for device in outwards}
         replace_routes(self._network, route_table(self._network, self.routes))
         return sum(len(table) for table in self.routes.values())
 

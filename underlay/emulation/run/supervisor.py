@@ -45,12 +45,12 @@ from underlay.emulation.verify.verification import LinkVerification
 from underlay.errors import InputError, RunFailed
 from underlay.network_state import NetworkState
 from underlay.plan import Plan
+from underlay.radio.routing import RoutedRun, Routing
 from underlay.routes import Routes, shortest_paths
 from underlay.trace import (
     NODES,
     Event,
     ProcessEnded,
-    RoutesChanged,
     RunStarted,
     TraceWriter,
 )
@@ -135,7 +135,9 @@ class Supervisor:
 
     def _build(self) -> Network:
         graph = self._plan.network
-        routes = shortest_paths(graph)
+        self._state = NetworkState(graph, self._plan.faults)
+        self._routing = Routing(self._plan, self._state)
+        routes = shortest_paths(graph, cut=self._routing.cut)
         self._hops = hop_counts(routes)
         network = build_network(graph, self._options.emulator.link_class)
         try:
@@ -151,9 +153,8 @@ class Supervisor:
     def _attach_emulator(self, network: Network, routes: Routes) -> None:
         self._emulator = self._options.emulator.attach(self._plan, network, self._reactor, self._layout)
         self._findings.extend(self._emulator.limitations)
-        self._state = state = NetworkState(self._plan.network, self._plan.faults)
-        self._medium = Medium(self._plan.network, network, self._emulator, routes, state)
-        self._failures = Failures(self._plan, state, self._medium, self._machines, self)
+        self._medium = Medium(self._plan.network, network, self._emulator, routes, self._state)
+        self._failures = Failures(self._plan, self._state, self._medium, self._machines, self)
         self._emulator_pidfds = [os.pidfd_open(pid) for pid in self._emulator.pids]
         for pidfd in self._emulator_pidfds:
             self._reactor.watch(pidfd, self._emulator_ended)
@@ -178,6 +179,7 @@ class Supervisor:
         self._t0_s = monotonic() + START_DELAY_S
         self._emulator.start(self._t0_s)
         self._trace.write(0.0, RunStarted(FABRIC, self._plan.seed))
+        self._routing.start(RoutedRun(self.t, self.at, self.write, self._reroute, self._medium.update_hops))
         for machine in self._machines.values():
             machine.go(self._t0_s)
         for timed in self._plan.faults:
@@ -268,11 +270,14 @@ class Supervisor:
 
     def converge(self) -> None:
         """Recompute the routes."""
-        entries = self._medium.converge()
+        self._routing.converge()
+
+    def _reroute(self, station: str | None) -> int:
+        entries = self._medium.reroute(self._routing.down, self._routing.cut, station)
         self._hops = hop_counts(self._medium.routes)
         for machine in self._machines.values():
             machine.set_hops(self._hops.get(machine.name, {}))
-        self.write(RoutesChanged(entries))
+        return entries
 
     def write(self, event: Event, device: str | None = None, t_s: float | None = None) -> None:
         """Append to the trace."""
@@ -288,6 +293,10 @@ class Supervisor:
         self._booting.pop(machine.name, None)
         if self._t0_s is not None:
             machine.go(self._t0_s)
+
+    def associate(self, machine: Machine, access_point: str, silent_s: float) -> None:
+        if not self._over():
+            self._routing.associate(machine.name, access_point, silent_s)
 
     def failed(self, machine: Machine, problem: str) -> None:
         """An error fails an experiment, whose results would be wrong. A network that is up goes on."""

@@ -1,0 +1,99 @@
+"""Steers stations to an access point that has been better by a margin for some time, like LTE's event A3.
+
+All its state comes from recent reports, so a restarted controller needs no disk.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from math import inf
+from statistics import fmean
+
+import msgspec
+
+from edge.roaming.messages import ACCESS_POINT, PROTOCOL, Heard, Report, Steer
+from edge.roaming.radio import Cells, Recent, radio_of
+from underlay.messages import Message
+from underlay.node import Address, Context, Node, Timer, address, device_of
+
+WEAK_DB = 5.0
+"""Less than this above the sensitivity, frames get lost, and signal matters more than load."""
+_FORECAST_STEPS = 8
+
+
+class Policy(msgspec.Struct, frozen=True):
+    """The keys of these names in the spec's `[roaming]`."""
+
+    margin_db: float
+    hold_s: float
+    load_db: float
+    lookahead_s: float
+
+    def choose(self, serving: str, margins_db: Mapping[str, float], loads: Mapping[str, int]) -> str:
+        """The access point that a station should use. `loads` counts the other stations."""
+        own_db = margins_db.get(serving, -inf)
+        load_db = self.load_db if own_db >= WEAK_DB else 0.0
+        scores = {
+            name: margin_db - load_db * loads.get(name, 0)
+            for name, margin_db in margins_db.items()
+            if margin_db >= min(own_db, WEAK_DB + self.margin_db)
+        }
+        best = max(scores, key=scores.__getitem__, default=serving)
+        return best if scores.get(best, -inf) > scores.get(serving, -inf) + self.margin_db else serving
+
+
+class Controller(Node):
+    protocol = PROTOCOL
+
+    def __init__(self, cells: Cells, policy: Policy) -> None:
+        self._cells = cells
+        self._policy = policy
+        self._reports: Recent[tuple[str, str], Heard] = Recent(cells.missed_beacons)
+        self._moves: dict[Steer, tuple[str, float]] = {}
+        """The target of each intended handover, and since when the station has had a better choice."""
+
+    def on_start(self, ctx: Context) -> None:
+        self._cells.schedule_tick(ctx)
+
+    def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        for heard in message.heard if isinstance(message, Report) else ():
+            if (pair := (heard.station, device_of(sender))) in self._cells.coverages:
+                self._reports.put(pair, heard)
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        self._cells.schedule_tick(ctx)
+        self._reports.tick()
+        latest: dict[str, Heard] = {}
+        measured: dict[str, dict[str, float]] = {}
+        for (station, access_point), heard in self._reports.values.items():
+            measured.setdefault(station, {})[access_point] = heard.margin_db
+            if heard.association >= latest.get(station, heard).association:
+                latest[station] = heard
+        serving = {Steer(station, heard.association): heard.serving for station, heard in latest.items()}
+        intended = {steer: self._moves.get(steer, (name, ctx.now)) for steer, name in serving.items()}
+        # Intended handovers count as load. Otherwise a whole crowd would move to the empty cell, and back.
+        loads = Counter(target for target, _ in intended.values())
+        self._moves = {}
+        for steer, (target, since_s) in intended.items():
+            loads[target] -= 1
+            margins_db = {
+                name: margin_db + self._trend_db(ctx, steer.station, name)
+                for name, margin_db in measured[steer.station].items()
+                if margin_db >= 0.0 or name == serving[steer]
+            }
+            chosen = self._policy.choose(serving[steer], margins_db, loads)
+            loads[chosen] += 1
+            if chosen != serving[steer]:
+                self._moves[steer] = chosen, since_s
+                if ctx.now - since_s >= self._policy.hold_s:
+                    ctx.send(address(chosen, ACCESS_POINT), steer)
+
+    def _trend_db(self, ctx: Context, station: str, access_point: str) -> float:
+        """By how much the mean signal along the track ahead exceeds the present one."""
+        if not self._policy.lookahead_s:
+            return 0.0
+        now_s, step_s = radio_of(ctx).run_time_s, self._policy.lookahead_s / _FORECAST_STEPS
+        times_s = (now_s + n * step_s for n in range(_FORECAST_STEPS + 1))
+        ahead_db = [self._cells.margin_db(station, access_point, time_s) for time_s in times_s]
+        return fmean(ahead_db) - ahead_db[0]

@@ -1,0 +1,169 @@
+"""Decides which hops routes may use: those that work, are in range, and join a station to its access point.
+
+Each of the three changes on its own. So a handover does not reveal a fault early, and convergence after a
+fault does not undo a handover. `edge.roaming` chooses the access points.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from functools import partial
+from heapq import heapreplace
+from itertools import pairwise
+from math import ceil, dist
+from typing import NamedTuple, Protocol
+
+from underlay.motion import Track
+from underlay.network_state import NetworkState, Pair
+from underlay.node import Context
+from underlay.path_loss import NEAREST_M
+from underlay.plan import Plan
+from underlay.radio.coverage import Coverage, coverage_of
+from underlay.trace import Event, RoutesChanged
+
+
+class RadioContext(Context, Protocol):
+    """What both fabrics add to the context of a node that operates its device's radio."""
+
+    @property
+    def run_time_s(self) -> float:
+        """The time of tracks and signal, free of the device's clock error."""
+
+    def associate(self, access_point: str, silent_s: float) -> None:
+        """Route this station through `access_point`, after its radio has been silent for `silent_s`."""
+
+
+class Associated(Event, frozen=True, tag="associated"):
+    """A station's routes now lead through this access point."""
+
+    station: str
+    access_point: str
+
+
+class RoutedRun(NamedTuple):
+    """What `Routing` needs of a fabric."""
+
+    now: Callable[[], float]
+    at: Callable[[float, Callable[[], object]], None]
+    write: Callable[[Event], None]
+    reroute: Callable[[str | None], int]
+    """Installs routes around `down` and `cut` and counts the entries. It is told which station has moved."""
+    update_hops: Callable[[Sequence[Pair], Sequence[Pair]], None]
+    """Closes the first hops and opens the second."""
+
+
+class Routing:
+    """The network as its routers know it."""
+
+    def __init__(self, plan: Plan, state: NetworkState) -> None:
+        self.down: tuple[str, ...] = ()
+        self._failed: tuple[Pair, ...] = ()
+        self._state = state
+        self._convergence_s = plan.route_convergence_s
+        self._serving = dict(plan.stations)
+        self._requests: Counter[str] = Counter()
+        self._neighbours = plan.network.neighbours() if plan.stations else {}
+        self._ranges = _Ranges(plan)
+        self._in_range = self._ranges.changes(0)
+
+    @property
+    def cut(self) -> list[Pair]:
+        """The hops that routes avoid."""
+        unused = [pair for pair, near in self._in_range.items() if not near]
+        for station, serving in self._serving.items():
+            unused += [(station, other) for other in self._neighbours[station] if other != serving]
+        return [*self._failed, *unused, *((b, a) for a, b in unused)]
+
+    def start(self, run: RoutedRun) -> None:
+        """Call at time 0, with the first routes installed."""
+        self._run = run
+        for station, access_point in self._serving.items():
+            run.write(Associated(station, access_point))
+        if self._in_range and self._convergence_s is not None:
+            self._follow_ranges(0, self._convergence_s)
+
+    def converge(self) -> None:
+        """Route around the faults that are in force now."""
+        self.down, self._failed = self._state.down, self._state.cut
+        self._run.write(RoutesChanged(self._run.reroute(None)))
+
+    def associate(self, station: str, access_point: str, silent_s: float) -> None:
+        """See `RadioContext.associate`. A request replaces an unfinished one."""
+        self._requests[station] += 1
+        finish = partial(self._finish, station, access_point, self._requests[station])
+        if silent_s:
+            self._run.update_hops(*self._state.mute(station, True))
+        self._run.at(self._run.now() + silent_s, finish)
+
+    def _finish(self, station: str, access_point: str, request: int) -> None:
+        if request != self._requests[station]:
+            return
+        if self._serving[station] != access_point:
+            self._serving[station] = access_point
+            self._run.reroute(station)
+        self._run.update_hops(*self._state.mute(station, False))
+        self._run.write(Associated(station, access_point))
+
+    def _follow_ranges(self, second: int, delay_s: float) -> None:
+        if changes := self._ranges.changes(second):
+            self._in_range |= changes
+            self._run.write(RoutesChanged(self._run.reroute(None)))
+        following = self._ranges.next_second
+        self._run.at(following + delay_s, partial(self._follow_ranges, following, delay_s))
+
+
+class _Ranges:
+    """Notices at whole seconds which pairs enter or leave each other's range.
+
+    A pair is checked again when it could first have reached the edge. A device with one neighbour has no
+    choice of route, so its pair is left out.
+    """
+
+    def __init__(self, plan: Plan) -> None:
+        network = plan.network
+        self._speeds_mps = speeds = {d.name: _top_speed_mps(d.track) for d in network.devices if d.track}
+        self._coverages: dict[Pair, list[Coverage]] = {}
+        self._in_range: dict[Pair, bool] = {}
+        if any(speeds.values()):
+            free = {name for name, peers in network.neighbours().items() if len(peers) > 1} - {*plan.stations}
+            always = [(link.a, link.b) for link in network.links]
+            for channel in network.channels:
+                coverage = coverage_of(network, channel, plan.seed)
+                for a, b in channel.pairs:
+                    if coverage is None:
+                        always.append((a, b))
+                    elif a in free and b in free and speeds[a] + speeds[b]:
+                        self._coverages.setdefault((min(a, b), max(a, b)), []).append(coverage)
+            for pair in always:
+                self._coverages.pop((min(pair), max(pair)), None)
+        self._due = sorted((0, pair) for pair in self._coverages)
+
+    @property
+    def next_second(self) -> int:
+        return self._due[0][0]
+
+    def changes(self, second: int) -> dict[Pair, bool]:
+        """Whether each pair that has changed since the last call is in range."""
+        found = {}
+        while self._due and self.next_second <= second:
+            a, b = pair = self._due[0][1]
+            inside_m = max(_inside_m(coverage, a, b, second) for coverage in self._coverages[pair])
+            if self._in_range.get(pair) != (inside_m >= 0.0):
+                found[pair] = self._in_range[pair] = inside_m >= 0.0
+            wait_s = ceil(abs(inside_m) / (self._speeds_mps[a] + self._speeds_mps[b]))
+            heapreplace(self._due, (second + max(1, wait_s), pair))
+        return found
+
+
+def _inside_m(coverage: Coverage, a: str, b: str, time_s: float) -> float:
+    """How far two devices are within their range; negative beyond it."""
+    model = coverage.model
+    apart_m = dist(coverage.tracks[a].position_m(time_s), coverage.tracks[b].position_m(time_s))
+    margin_db = coverage.signal_dbm(a, b, time_s) - model.sensitivity_dbm
+    return float(max(apart_m, NEAREST_M) * 10.0 ** (margin_db / (10.0 * model.exponent)) - apart_m)
+
+
+def _top_speed_mps(track: Track) -> float:
+    legs = zip(pairwise(track.points_m), pairwise(track.times_s), strict=True)
+    return max((dist(*ends) / (to_s - from_s) for ends, (from_s, to_s) in legs), default=0.0)
