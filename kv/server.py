@@ -78,6 +78,7 @@ class Server(Node):
         self.objects = Objects(machine, self._members, self.holders)
         self.disk = DiskSpace(self.replication)
         self._snapshots = Snapshots(self)
+        self._replication_types = frozenset(self.replication.protocol)
         types = (*CLIENT_MESSAGES, *OBJECT_MESSAGES, SpaceReport, *self.messages, *self.replication.protocol)
         self.protocol = _protocol(types)  # type: ignore[misc]  # the class cannot know its replication's messages
         self._waiting: dict[Token, PendingRequest | Then] = {}
@@ -94,7 +95,11 @@ class Server(Node):
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         try:
-            if not self.disk.on_message(ctx, sender, message):
+            if self.disk.on_message(ctx, sender, message):
+                return
+            if type(message) in self._replication_types:  # most messages, so they come first
+                self.replication.on_message(ctx, sender, message)
+            else:
                 self.handle_message(ctx, sender, message)
         except Damaged as damage:
             self._heal(ctx, damage)

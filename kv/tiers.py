@@ -8,7 +8,7 @@ new replicas are voters, and switch to `replaced`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
+from functools import lru_cache, partial
 from typing import Literal
 
 import msgspec
@@ -80,11 +80,10 @@ class Tier(msgspec.Struct, frozen=True):
 
     def initial(self) -> Configuration:
         """The first configuration, with all groups except those in `later`."""
-        configuration = Configuration()
-        for group, replicas in self.groups.items():
-            if group not in self.later:
-                configuration = join(configuration, group, replicas)
-        return msgspec.structs.replace(configuration, number=1)
+        groups = self.groups.items()
+        return _initial(
+            tuple((group, tuple(replicas)) for group, replicas in groups if group not in self.later)
+        )
 
     def with_group(self, group: str, hosts: Sequence[str]) -> Tier:
         """Return the tier with one more group on these new or existing hosts."""
@@ -229,6 +228,14 @@ def _group(number: int) -> str:
 def _places(hosts: Sequence[str], place: int, replicas: int, name: str) -> tuple[Address, ...]:
     first = place * replicas
     return tuple(address(hosts[(first + at) % len(hosts)], name) for at in range(replicas))
+
+
+@lru_cache(maxsize=16)  # every router of every run asks, and each join visits all slots
+def _initial(groups: tuple[tuple[str, tuple[Address, ...]], ...]) -> Configuration:
+    configuration = Configuration()
+    for group, replicas in groups:
+        configuration = join(configuration, group, replicas)
+    return msgspec.structs.replace(configuration, number=1)
 
 
 def _controller(

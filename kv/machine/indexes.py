@@ -44,8 +44,8 @@ class SlotTable:
         self.values[slot] = value
         self._changed[slot // _PAGE_SLOTS] = None
 
-    def nonzero(self) -> Iterator[int]:
-        return compress(range(SLOTS), self.values)
+    def nonzero(self, first: int = 0, last: int = SLOTS - 1) -> Iterator[int]:
+        return compress(range(first, last + 1), self.values[first : last + 1])
 
     def save(self) -> None:
         for page in self._changed:

@@ -238,7 +238,7 @@ def slots(space: Keyspace, slot: Slot, command: Command) -> Outcome:
                 ends[-1] = number
             else:
                 ends += [number, number]
-    served = [number for number in space.counts.nonzero() if first <= number <= last and space.serves(number)]
+    served = list(filter(space.serves, space.counts.nonzero(first, last)))
     return Outcome([space.revision, ends, served, [space.counts.values[number] for number in served]])
 
 

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 
 from kv.messages import Answered, AskStatus, Status, Submit
 from kv.operations import Operation
-from kv.sharding.config import Configuration, join
+from kv.sharding.config import Configuration, join, reassigned
 from underlay.node import Address, Context, device_of
 
 PAUSE_S = 0.05
@@ -32,7 +32,6 @@ class Directory:
         self._asked_controller_s = float("-inf")
         self._here: dict[str, dict[str, Address]] = {}
         self.configuration = configuration
-        self._table = configuration.table()
         self._adopt(configuration)
 
     @classmethod
@@ -127,10 +126,10 @@ class Directory:
             self._leaders.pop(group, None)
 
     def _adopt(self, configuration: Configuration) -> None:
-        before, self._table = self._table, configuration.table()
         self._moving = {
-            slot for slot, (old, new) in enumerate(zip(before, self._table, strict=True)) if old != new
+            slot for slots, _, _ in reassigned(self.configuration, configuration) for slot in slots
         }
+        self._table = configuration.table()
         self.configuration, self._here = configuration, {}
         groups = list(configuration.groups)
         self._only = groups[0] if len(groups) == 1 and not self.controller else None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import groupby
+from itertools import groupby, pairwise
 from typing import Annotated
 
 import msgspec
@@ -147,6 +147,21 @@ def balance(table: list[str], groups: Iterable[str]) -> list[str]:
     return result
 
 
+def reassigned(before: Configuration, after: Configuration) -> Iterator[tuple[range, str, str]]:
+    """Yield the slots that change their group, as (slots, old group, new group).
+
+    >>> first = join(Configuration(), "g1", ["store1/g1"])
+    >>> list(reassigned(first, join(first, "g2", ["store2/g2"])))
+    [(range(8192, 16384), 'g1', 'g2')]
+    """
+    old, new = ({first: group for first, _, group in each.ranges()} for each in (before, after))
+    source = owner = UNASSIGNED
+    for first, end in pairwise([*sorted(old | new), SLOTS]):
+        source, owner = old.get(first, source), new.get(first, owner)
+        if source != owner:
+            yield range(first, end), source, owner
+
+
 def compact(slots: Iterable[int]) -> tuple[Range, ...]:
     """Ascending slots as ranges.
 
@@ -203,7 +218,7 @@ def _following(
     index = {name: place for place, name in enumerate((UNASSIGNED, *groups))}
     runs: list[int] = []
     for owner, slots in groupby(table):
-        runs += (sum(1 for _ in slots), index[owner])
+        runs += (len(list(slots)), index[owner])
     following = Configuration(before.number + 1, groups, tuple(runs))
     if len(following.encode()) > ENCODED_BYTES_MAX:
         raise InputError(

@@ -23,14 +23,13 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
 from itertools import compress
-from operator import ne
 from typing import Any, Protocol
 
 import msgspec
 
 from kv.operations import OK, Command, Operation, Outcome
 from kv.replication import Machine, Referenced
-from kv.sharding.config import UNASSIGNED, Configuration, Range, compact, expand
+from kv.sharding.config import UNASSIGNED, Configuration, Range, compact, expand, reassigned
 from kv.sharding.messages import Part
 from kv.slots import SLOTS
 from kv.state.records import Records
@@ -222,17 +221,18 @@ class ShardMachine:
             self._states[slot] = SlotState.ABSENT
         self.before, self.configuration = self.configuration, following
         self._sources, self._owners = self._owners, following.table()
-        mine, leaving, owned, arriving = self.group, SlotState.LEAVING, SlotState.OWNED, SlotState.ARRIVING
-        for slot in compress(range(SLOTS), map(ne, self._sources, self._owners)):
-            if self._sources[slot] == mine:
-                self._states[slot] = leaving
-            elif self._owners[slot] == mine:
-                unassigned = self._sources[slot] == UNASSIGNED
-                self._states[slot] = owned if unassigned else arriving
+        for slots, source, owner in reassigned(self.before, following):
+            if source == self.group:
+                self._set_states(slots, SlotState.LEAVING)
+            elif owner == self.group:
+                self._set_states(slots, SlotState.OWNED if source == UNASSIGNED else SlotState.ARRIVING)
         self.records.put(_BEFORE, self.before.encode())
         self.records.put(_NOW, following.encode())
         self._slots_changed()
         return Outcome(following.number)
+
+    def _set_states(self, slots: range, state: SlotState) -> None:
+        self._states[slots.start : slots.stop] = bytes([state]) * len(slots)
 
     def _follows(self, following: Configuration) -> bool:
         """Whether it is the next configuration. A group that is in neither of the two may skip ahead."""
