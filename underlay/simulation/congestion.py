@@ -42,9 +42,9 @@ class RttEstimator:
     @property
     def timeout_s(self) -> float:
         """Seconds after which unacknowledged data is sent again."""
-        if not self.smoothed_s:
-            return min(RTO_INITIAL_S * self._backoff, RTO_MAX_S)
-        return min((self.smoothed_s + self._variation_s) * self._backoff, RTO_MAX_S)
+        base_s = self.smoothed_s + self._variation_s if self.smoothed_s else RTO_INITIAL_S
+        timeout_s = base_s * self._backoff
+        return timeout_s if timeout_s < RTO_MAX_S else RTO_MAX_S
 
     def sample(self, rtt_s: float, now_s: float) -> None:
         self.latest_s = rtt_s

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Sequence
 from pathlib import Path
 from typing import BinaryIO, ClassVar
 
 from underlay.errors import RunFailed
 from underlay.plan import Plan
+from underlay.simulation.collector import rare_collections
 from underlay.simulation.message_faults import Rule
 from underlay.simulation.world import World
 
@@ -23,10 +25,13 @@ class Simulation:
     def run(self, plan: Plan, folder: Path) -> None:
         """Run `plan` to its end, leaving `trace.jsonl` in `folder`; RunFailed if that cannot be written."""
         try:
-            with (folder / "trace.jsonl").open("wb") as trace_file:
+            with (folder / "trace.jsonl").open("wb") as trace_file, rare_collections():
                 world = World(plan, trace_file, check_codec=self._check_codec)
                 world.run_until(plan.duration_s)
                 world.finish()
+                # Free its cycles while they are young. Full collections are rare, so runs would pile up.
+                del world
+                gc.collect(1)
         except OSError as error:
             raise RunFailed(f"the trace could not be written: {error}") from error
 

@@ -36,18 +36,15 @@ _SYN_TIMEOUT_S = 1.0
 OPENING, ACCEPTING, OPEN, CLOSED = range(4)
 
 
-class Segment:
+class Segment(msgspec.Struct, gc=False):
     """Bytes `seq` to `end`, with cumulative and selective ACKs and the timestamps of RFC 7323."""
 
-    __slots__ = ("ack", "echo_s", "end", "sacks", "sent_s", "seq")
-
-    def __init__(self, seq: int, end: int, ack: int, sacks: Ranges, sent_s: float, echo_s: float) -> None:
-        self.seq = seq
-        self.end = end
-        self.ack = ack
-        self.sacks = sacks
-        self.sent_s = sent_s
-        self.echo_s = echo_s
+    seq: int
+    end: int
+    ack: int
+    sacks: Ranges
+    sent_s: float
+    echo_s: float
 
 
 class Listeners:
@@ -257,6 +254,8 @@ class Stream:
         if segment.end > segment.seq:
             self.receiver.on_data(segment.seq, segment.end, segment.sent_s)
         waiting = self.sender.waiting
+        if not waiting:
+            return
         self.sender.acknowledged(segment.ack, segment.sacks, segment.echo_s)
         if TRANSFER_BYTES_MIN < self.sender.waiting < waiting:
             self.sending_s = self.events.now

@@ -83,7 +83,9 @@ class Receiver:
             self._send_ack()
             return
         filled = bool(self._out_of_order)
-        self._advance(end)
+        self.next = end
+        if filled:
+            self._absorb_ranges()
         self._unacknowledged += end - seq
         if self._interactive:
             due = self._short > 1
@@ -104,6 +106,8 @@ class Receiver:
         self._quick -= self._quick > 0
         if with_data and self._events.now - self._last_s < DELAYED_ACK_S:
             self._interactive = True
+        if not self._duplicate and not self._out_of_order:
+            return self.next, ()
         duplicate, self._duplicate = self._duplicate, ()
         return self.next, (*duplicate, *self._out_of_order)[:_SACKS_MAX]
 
@@ -116,8 +120,7 @@ class Receiver:
                 seq, end = min(seq, low), max(end, high)
         self._out_of_order = [(seq, end), *apart]
 
-    def _advance(self, end: int) -> None:
-        self.next = end
+    def _absorb_ranges(self) -> None:
         for low, high in sorted(self._out_of_order):
             if low <= self.next:
                 self.next = max(self.next, high)

@@ -13,6 +13,8 @@ from collections import deque
 from collections.abc import Callable
 from math import inf
 
+import msgspec
+
 from underlay.messages import Message
 from underlay.simulation.congestion import Cubic, RttEstimator
 from underlay.simulation.event_queue import EventQueue
@@ -28,17 +30,17 @@ _DELAYED_ACK_MAX_S = 0.2
 NO_REPAIR, FAST, TIMEOUT = range(3)
 
 
-class SentSegment:
+class SentSegment(msgspec.Struct, gc=False):
     """A segment that is not acknowledged yet."""
 
-    __slots__ = ("data", "end", "first_s", "lost", "retransmitted", "sacked", "sent_s", "seq")
-
-    def __init__(self, seq: int, end: int, data: bool, now_s: float) -> None:
-        self.seq = seq
-        self.end = end
-        self.data = data
-        self.first_s = self.sent_s = now_s
-        self.sacked = self.lost = self.retransmitted = False
+    seq: int
+    end: int
+    data: bool
+    first_s: float
+    sent_s: float
+    sacked: bool = False
+    lost: bool = False
+    retransmitted: bool = False
 
 
 class Sender:
@@ -173,7 +175,7 @@ class Sender:
             data |= carries_data
             if reached >= end:
                 break
-        sent = SentSegment(self.next, end, data, self._events.now)
+        sent = SentSegment(self.next, end, data, self._events.now, self._events.now)
         if not self._launch(sent):
             return False
         while spans and spans[0][0] <= end:
@@ -222,13 +224,14 @@ class Sender:
     def _take_sacked(self, sacks: Ranges) -> int:
         delivered = 0
         for sent in self._flight:
-            if not sent.sacked and any(low <= sent.seq and sent.end <= high for low, high in sacks):
-                sent.sacked = True
-                self._lost -= sent.lost
-                sent.lost = False
-                self._sacked += 1
-                delivered += 1
-                self._note_delivered(sent)
+            for low, high in sacks:
+                if not sent.sacked and low <= sent.seq and sent.end <= high:
+                    sent.sacked = True
+                    self._lost -= sent.lost
+                    sent.lost = False
+                    self._sacked += 1
+                    delivered += 1
+                    self._note_delivered(sent)
         return delivered
 
     def _begin_repair(self, kind: int) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import gc
 from collections.abc import Callable, Sequence
 from io import BytesIO
 from typing import BinaryIO
@@ -21,6 +20,7 @@ from underlay.node import Address, Node
 from underlay.plan import Plan
 from underlay.radio.routing import RoutedRun, Routing
 from underlay.services import absence
+from underlay.simulation.collector import rare_collections
 from underlay.simulation.event_queue import EventQueue
 from underlay.simulation.forwarding import IpLayer
 from underlay.simulation.host import Host
@@ -36,9 +36,6 @@ from underlay.trace import (
     RunStarted,
     TraceWriter,
 )
-
-_YOUNG_OBJECTS = 100_000
-"""Garbage collection threshold. The default would keep rescanning the many acyclic event queue entries."""
 
 
 class World:
@@ -89,16 +86,13 @@ class World:
 
     def run_until(self, t_s: float) -> None:
         """Run up to and including `t_s`. A handler's exception propagates with a note of time and seed."""
-        thresholds = gc.get_threshold()
-        gc.set_threshold(_YOUNG_OBJECTS, *thresholds[1:])
         try:
-            self.events.run_until(t_s)
+            with rare_collections():
+                self.events.run_until(t_s)
         except Exception as error:
             error.add_note(f"at {self.now:.6f} s of a simulation with seed {self.plan.seed}")
             self._trace.flush()
             raise
-        finally:
-            gc.set_threshold(*thresholds)
 
     def node(self, address: Address) -> Node:
         """The running node object; raises KeyError if it does not exist or is down."""

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+import weakref
 from pathlib import Path
 
 import pytest
@@ -59,6 +60,20 @@ def eventful_plan(seed: int) -> Plan:
         duration_s=12.0,
         route_convergence_s=1.0,
     )
+
+
+def test_no_node_outlives_its_run(tmp_path: Path) -> None:
+    made = []
+
+    def make() -> Node:
+        node = Restless()
+        made.append(weakref.ref(node))
+        return node
+
+    Simulation().run(
+        plan_of({name: {"x": make} for name in NAMES}, every_pair(NAMES), duration_s=1.0), tmp_path
+    )
+    assert [node() for node in made] == [None] * len(NAMES)
 
 
 def test_the_same_seed_gives_the_same_trace_and_another_seed_another(tmp_path: Path) -> None:
