@@ -24,7 +24,9 @@ class SeenIds:
 
     def add(self, id: ObservationId) -> bool:  # noqa: A002
         """Record an id and return whether it is new."""
-        held = self._of_device.setdefault(id.device, Intervals())
+        held = self._of_device.get(id.device)
+        if held is None:
+            held = self._of_device[id.device] = Intervals()
         self._of_device.move_to_end(id.device)
         if len(self._of_device) > DEVICES_MAX:
             self._of_device.popitem(last=False)

@@ -77,7 +77,9 @@ class DeliveryQueue(Generic[Item]):
         if id_ in self._id_of:
             return
         self._id_of[id_] = observation.id
-        queue = self._queues.setdefault(device, _DeviceQueue())
+        queue = self._queues.get(device)
+        if queue is None:
+            queue = self._queues[device] = _DeviceQueue()
         if not queue.waiting and queue.due_s <= ctx.now and len(queue.in_flight) < IN_FLIGHT_MAX:
             queue.in_flight[id_] = item
             self._send(ctx, observation, id_)

@@ -70,6 +70,18 @@ class Intervals:
         if filled > 0:
             del self._first[1 : 1 + filled], self._last[:filled]
 
+    def drop_lowest(self, gaps_max: int) -> None:
+        """Bound memory by removing the lowest intervals until at most `gaps_max` gaps remain.
+
+        >>> held = Intervals((1, 1, 3, 3, 9, 9))
+        >>> held.drop_lowest(1)
+        >>> held.bounds()
+        (3, 3, 9, 9)
+        """
+        dropped = len(self._first) - 1 - gaps_max
+        if dropped > 0:
+            del self._first[:dropped], self._last[:dropped]
+
     def update(self, other: Intervals) -> None:
         """Add all of `other`. The cost depends on the number of intervals, not on their length.
 

@@ -66,7 +66,8 @@ class Observation(msgspec.Struct, frozen=True, array_like=True):
 
     def key(self) -> bytes:
         """The storage key `obs:{device}:kind:t_event:seq`, hash-tagged by device and ordered by time."""
-        return f"obs:{{{self.id.device}}}:{self.kind}:{self.t_event:017.3f}:{self.id.sequence:010d}".encode()
+        device, kind = self.id.device.encode(), self.kind.encode()
+        return b"obs:{%b}:%b:%017.3f:%010d" % (device, kind, self.t_event, self.id.sequence)
 
     def fingerprint(self) -> bytes:
         """A hash of key and payload: equal for retries, different for other contents under the same id.

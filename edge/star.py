@@ -137,6 +137,10 @@ class Star(Node):
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
+            case Received() | Kept() | Busy() | Subscribed() if self._subscriber:
+                self._subscriber.on_message(ctx, message)
+            case Observed() | Published() | Released() if self._publisher:
+                self._publisher.on_message(ctx, message)
             case Connected():
                 self._sessions[message.broker].on_connected(ctx, message)
                 if self._subscriber:
@@ -150,10 +154,6 @@ class Star(Node):
                 session.on_disconnected(ctx, message)
                 if self._publisher:
                     self._publisher.on_disconnected(ctx, message)
-            case Observed() | Published() | Released() if self._publisher:
-                self._publisher.on_message(ctx, message)
-            case Received() | Subscribed() | Kept() | Busy() if self._subscriber:
-                self._subscriber.on_message(ctx, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         if self._publisher and timer == _REPUBLISH:
@@ -358,9 +358,8 @@ class Subscriber:
 
     def on_message(self, ctx: Context, message: Received | Subscribed | Kept | Busy) -> None:
         match message:
-            case Subscribed():
-                if message.reason_code < REFUSED:
-                    self._unconfirmed_filters[message.broker].pop(message.filter, None)
+            case Received():
+                self._on_received(ctx, message)
             case Kept(id):
                 if self._deliveries:
                     self._deliveries.on_kept(ctx, id)
@@ -371,8 +370,9 @@ class Subscriber:
             case Busy():
                 if self._deliveries:
                     self._deliveries.on_busy(ctx, message)
-            case Received():
-                self._on_received(ctx, message)
+            case Subscribed():
+                if message.reason_code < REFUSED:
+                    self._unconfirmed_filters[message.broker].pop(message.filter, None)
 
     def on_retry_timer(self, ctx: Context) -> None:
         if self._deliveries:

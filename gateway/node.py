@@ -190,7 +190,7 @@ class Gateway(Node):
     def _on_observed(self, ctx: Context, sender: Address, message: Observed) -> None:
         """Reply to a dissemination with `Kept` once the observation is durable, or with `Busy`."""
         observation = message.observation
-        id_, device = str(observation.id), observation.id.device
+        device = observation.id.device
         wait_s = self._backoff.wait_s(device, ctx.now)
         if not wait_s:
             endpoint = sender.rpartition("/")[2]
@@ -203,8 +203,8 @@ class Gateway(Node):
                 self._pump(ctx)
                 return
             wait_s = verdict.retry_after_s
-            if self._backoff.block(device, id_, ctx.now + wait_s):
-                ctx.emit(SpoolFull(id_, sum(each.spool.size_bytes for each in self._writers.values())))
+            if self._backoff.block(device, verdict.id, ctx.now + wait_s):
+                ctx.emit(SpoolFull(verdict.id, sum(each.spool.size_bytes for each in self._writers.values())))
         ctx.send(sender, Busy(message.receipt, wait_s))
 
     def _on_handed_on(self, ctx: Context, sender: Address, received: HandOn | Part) -> None:
@@ -264,7 +264,7 @@ class Gateway(Node):
         for route in routes:
             self._counters.of(route.name).matched += 1
             if route.to != DROP:
-                self._spool(ctx, route, observation, data, hops)
+                self._spool(ctx, route, observation, data, fingerprint, hops)
         if not hops and all(route.to != STORE for route in routes):
             ctx.emit(RoutedElsewhere(id_, tuple(route.to for route in routes)))
         self._duplicates.add(observation, fingerprint, undated=undated)
@@ -291,12 +291,18 @@ class Gateway(Node):
         return None
 
     def _spool(
-        self, ctx: Context, route: Route, observation: Observation, data: bytes, hops: int = 0
+        self,
+        ctx: Context,
+        route: Route,
+        observation: Observation,
+        data: bytes,
+        fingerprint: bytes,
+        hops: int = 0,
     ) -> None:
         spool = self._writers[route.to].spool
         if route.to == STORE and self._config.read_back_at_s is not None:
             ctx.emit(Spooled(str(observation.id)))
-        for entry in spool.add(ctx.store, observation, data, ctx.now, route.name, hops):
+        for entry in spool.add(ctx.store, observation, data, ctx.now, route.name, hops, fingerprint):
             self._counters.of(entry.route).dropped += 1
             ctx.emit(DroppedOldest(entry.id, entry.route, route.to))
 
@@ -316,7 +322,7 @@ class Gateway(Node):
             found = self._dead.as_observation(ctx.store, ctx.device, letter, ctx.unix_now)
             data = found.encode()
             if not spool.refusal(ctx.device, len(data), ctx.now, route.name, room_bytes=ctx.room_bytes):
-                self._spool(ctx, route, found, data)
+                self._spool(ctx, route, found, data, found.fingerprint())
                 self._writers[route.to].pump(ctx)
                 return
         if route.to != DROP:

@@ -44,9 +44,7 @@ class Registry:
         reused = observation.id.sequence != UNNUMBERED and observation.id.sequence in known.numbers
         known.reused_numbers += reused
         known.numbers.add(observation.id.sequence)
-        bounds = known.numbers.bounds()
-        if len(bounds) > 2 * (GAPS_MAX + 1):
-            known.numbers = Intervals(bounds[2:])
+        known.numbers.drop_lowest(GAPS_MAX)
         known.newest = max(known.newest, made_s)
         before = known.latest.get(observation.kind)
         if (before is None and len(known.latest) < KINDS_MAX) or (
@@ -100,8 +98,7 @@ class Registry:
 
 
 def _latest(observation: Observation, size_bytes: int, now: float) -> Latest:
-    small = len(observation.payload) <= PAYLOAD_BYTES_MAX
-    latest = Latest(
+    return Latest(
         id=str(observation.id),
         kind=observation.kind,
         t_event=observation.t_event,
@@ -109,5 +106,5 @@ def _latest(observation: Observation, size_bytes: int, now: float) -> Latest:
         t_kept=now,
         size_bytes=size_bytes,
         key=observation.key(),
+        payload=observation.payload if len(observation.payload) <= PAYLOAD_BYTES_MAX else b"",
     )
-    return msgspec.structs.replace(latest, payload=observation.payload) if small else latest

@@ -279,6 +279,8 @@ class ModelBroker(Node):
             self._retain(packet)
         matched = False
         for session in self._database.sessions.values():
+            if not session.subscriptions:
+                continue
             matching = list(_matching(session, packet.topic))
             matched = matched or bool(matching)
             wanted = [s.qos for s in matching if not (s.no_local and session is source)]

@@ -119,6 +119,11 @@ class PahoClient(paho.Client):
         return self._chosen_mid or super()._mid_generate()
 
     def _handle_publish(self) -> MQTTErrorCode:
+        if self._protocol == paho.MQTTv5 and (
+            message := _plain_publish(self._in_packet["command"], self._in_packet["packet"])
+        ):
+            self._handle_on_message(message)
+            return MQTTErrorCode.MQTT_ERR_SUCCESS
         result = super()._handle_publish()
         while self._in_messages:
             self._handle_on_message(self._in_messages.popitem()[1])
@@ -145,3 +150,19 @@ class PahoClient(paho.Client):
         if not self._releasing:
             self.on_released()
         return MQTTErrorCode.MQTT_ERR_SUCCESS
+
+
+def _plain_publish(header: int, packet: bytearray) -> paho.MQTTMessage | None:
+    """Decode an MQTT 5 PUBLISH without properties (section 3.3). None leaves any other one to paho.
+
+    paho builds its tables of all properties for each packet, which doubles the cost of receiving it.
+    """
+    qos = header >> 1 & 3
+    topic_end = 2 + int.from_bytes(packet[:2])
+    id_end = topic_end + 2 if qos else topic_end
+    if qos > 2 or packet[id_end : id_end + 1] != b"\0":
+        return None
+    message = paho.MQTTMessage(int.from_bytes(packet[topic_end:id_end]), bytes(packet[2:topic_end]))
+    message.dup, message.qos, message.retain = bool(header & 8), qos, bool(header & 1)
+    message.payload = bytes(packet[id_end + 1 :])
+    return message

@@ -9,7 +9,7 @@ highest priority of its entries, and a rate-limited entry blocks the device's la
 
 from __future__ import annotations
 
-from collections import OrderedDict
+from collections import OrderedDict, defaultdict
 from collections.abc import Iterable, Iterator
 from math import inf
 
@@ -82,11 +82,11 @@ class Spool:
         }
         self.size_bytes = 0
         self._backlogs: dict[str, DeviceQueue] = {}
-        self._ready: dict[int, Queue] = {}
+        self._ready: defaultdict[int, Queue] = defaultdict(OrderedDict)
         """Devices that are ready to send a batch, by priority, in round-robin order."""
         self._throttled: dict[str, Queue] = {}
         """Devices whose first entry is blocked by a rate limit, by route."""
-        self._pending: dict[str, OrderedDict[bytes, Entry]] = {}
+        self._pending: defaultdict[str, OrderedDict[bytes, Entry]] = defaultdict(OrderedDict)
         """Entries that are not in flight, by route and spool key, in arrival order."""
         self._waiting: dict[str, int] = {}
         """The number of entries per route, including those in flight."""
@@ -170,8 +170,12 @@ class Spool:
         now: float,
         route: str = UNMATCHED,
         hops: int = 0,
+        fingerprint: bytes = b"",
     ) -> tuple[Entry, ...]:
-        """Spool an observation encoded as `data`. Return the entries dropped to make space."""
+        """Spool an observation encoded as `data`. Return the entries dropped to make space.
+
+        Pass the `fingerprint` if it is known, so that the payload is not hashed again.
+        """
         policy = self._policy(route)
         dropped: tuple[Entry, ...] = ()
         if policy.overflow == "drop-oldest":
@@ -184,7 +188,7 @@ class Spool:
         suffix = route.encode() + (bytes([0, min(hops, 255)]) if hops else b"")
         spool_key = self._prefix + self._number.to_bytes(NUMBER_BYTES, "big") + suffix
         store.put(spool_key, data)
-        self._index(_entry(spool_key, suffix, observation, len(data), now))
+        self._index(_entry(spool_key, suffix, observation, len(data), now, fingerprint))
         return dropped
 
     def _share_refusal(self, device: str, devices: int) -> Refusal | None:
@@ -210,7 +214,7 @@ class Spool:
 
     def _entries_to_drop(self, policy: Route, size_bytes: int) -> tuple[Entry, ...] | None:
         """Return the route's oldest entries to drop for a new one, or None if dropping all is not enough."""
-        pending = self._pending.get(policy.name) or OrderedDict()
+        pending = self._pending[policy.name]
         share = policy.spool_max_observations
         over = 0 if share is None else len(pending) - share + 1
         found: list[Entry] = []
@@ -300,7 +304,7 @@ class Spool:
             backlog.leave()
             del self._backlogs[backlog.device]
             return
-        ready = self._ready.setdefault(backlog.priority, OrderedDict())
+        ready = self._ready[backlog.priority]
         if backlog.queue is not ready:
             backlog.wait_in(ready)
 
@@ -330,7 +334,7 @@ class Spool:
         if backlog is None:
             backlog = self._backlogs[entry.device] = DeviceQueue(entry.device)
         backlog.add(entry, self._policy(entry.route).priority)
-        self._pending.setdefault(entry.route, OrderedDict())[entry.spool_key] = entry
+        self._pending[entry.route][entry.spool_key] = entry
         self._waiting[entry.route] = self._waiting.get(entry.route, 0) + 1
         self._keys[entry.key] = entry.spool_key
         self._fingerprints.add(entry.fingerprint)
@@ -368,13 +372,20 @@ def _parts(priorities: Iterable[int]) -> dict[int, float]:
     return {each: 0.5 + 0.5 * rank / len(ranked) for rank, each in enumerate(ranked, 1)}
 
 
-def _entry(spool_key: bytes, suffix: bytes, observation: Observation, size_bytes: int, now: float) -> Entry:
+def _entry(
+    spool_key: bytes,
+    suffix: bytes,
+    observation: Observation,
+    size_bytes: int,
+    now: float,
+    fingerprint: bytes = b"",
+) -> Entry:
     route, _, hops = suffix.partition(b"\0")
     return Entry(
         spool_key=spool_key,
         device=observation.id.device,
         key=observation.key(),
-        fingerprint=observation.fingerprint(),
+        fingerprint=fingerprint or observation.fingerprint(),
         id=str(observation.id),
         size_bytes=size_bytes,
         since_s=now,
