@@ -1,12 +1,13 @@
 """What motion costs on Mininet: 50 devices on random way-points against the same at rest. Needs root.
 
-Each device sends readings by MQTT over one channel. Positions are evaluated in the ether, whose CPU time
-is exact. The whole machine's includes changes of routes, and any other load. The target is 20 % of a core.
+Each device sends readings by MQTT over one channel. Positions are evaluated in the ether. The total is the
+CPU time of all processes, with set-up and changes of routes, over the run's duration.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
 import tempfile
 from pathlib import Path
 
@@ -33,28 +34,34 @@ CASES = {
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--devices", type=int, default=50)
-    parser.add_argument("--seconds", type=int, default=30)
-    text = SPEC.format(**vars(parser.parse_args()))
+    parser.add_argument("--seconds", type=int, default=60)
+    options = parser.parse_args()
     cores = {}
-    print(f"{'share of a core':16}{'ether':>8}{'machine':>9}{'delivered':>11}  links")
+    print(f"{'share of a core':16}{'ether':>8}{'total':>9}{'delivered':>11}  links")
     with tempfile.TemporaryDirectory() as folder:
         spec = Path(folder, "motion.toml")
-        spec.write_text(text)
+        spec.write_text(SPEC.format(**vars(options)))
         for n, (name, settings) in enumerate(CASES.items()):
+            before_s = _children_cpu_s()
             run = topologies.run(
                 spec, fabric="mininet", settings=settings, out=Path(folder, str(n)), report=False
             )
             verdict = run.manifest.verdict
-            cores[name] = verdict.health["cpu"]["mean_ratio"] * verdict.health["cpu"]["cores"]
+            cores[name] = (_children_cpu_s() - before_s) / options.seconds
             delivered = sum(record["event"] == "delivered" for record in run.trace())
             print(
                 f"{name:16}{verdict.health['ether_cpu_ratio']:8.1%}{cores[name]:9.1%}{delivered:11,}  "
-                f"{verdict.validity}: {verdict.reason}"
+                f"{verdict.validity}: {verdict.reason:.80}"
             )
     extra = cores["moving"] - cores["at rest"]
     print(
         f"motion adds {extra:.1%}, target {TARGET_RATIO:.0%}: {'met' if extra < TARGET_RATIO else 'MISSED'}"
     )
+
+
+def _children_cpu_s() -> float:
+    times = os.times()
+    return times.children_user + times.children_system
 
 
 if __name__ == "__main__":

@@ -31,7 +31,7 @@ FRAMES_FOR_DELAY = 100
 FRAMES_FOR_RATE = 20
 
 _BUDGET_PER_S = 10_000
-"""Total probe rate that the ether and the prober can sustain without lagging."""
+"""Total rate of arrivals that the ether and the prober can sustain without lagging."""
 _PER_STREAM_PER_S = 150
 _LONGEST_WINDOW_S = 10.5
 _DELAY_MAX_MS = 2_000.0
@@ -98,8 +98,8 @@ class Stream(msgspec.Struct, frozen=True):
 
 def plan_streams(network: Network) -> list[Stream]:
     """Plan one stream per sender and medium, scaled to fit the time limit and the probe budget."""
-    senders = sum(len(channel.members) for channel in network.channels) + 2 * len(network.links)
-    per_s = min(_PER_STREAM_PER_S, _BUDGET_PER_S / max(1, senders))
+    directions = 2 * sum(1 for _ in network.edges())  # on a channel, a probe arrives at every hearer
+    per_s = min(_PER_STREAM_PER_S, _BUDGET_PER_S / max(1, directions))
     streams = []
     for link in network.links:
         for source in (link.a, link.b):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Callable
-from itertools import pairwise
+from itertools import combinations, pairwise
 from math import inf
 from pathlib import Path
 
@@ -422,3 +422,10 @@ def test_a_channel_is_probed_by_its_members_together() -> None:
 def only(found: LinkVerification, medium: str, source: str) -> DirectionCheck:
     (check,) = (each for each in found.directions if (each.medium, each.source) == (medium, source))
     return check
+
+
+def test_the_probe_budget_counts_every_hearer_of_a_channel() -> None:
+    names = [f"d{n}" for n in range(50)]
+    channel = Channel("air", LTE, tuple(combinations(names, 2)))
+    streams = plan_streams(Network(tuple(map(Device, names)), channels=(channel,)))
+    assert sum(len(stream.targets) / stream.interval_s for stream in streams) < 11_500
