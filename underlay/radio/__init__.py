@@ -1,1 +1,1 @@
-"""Radio channels: how well devices hear each other, and who may send when."""
+"""Radio channels: how well devices hear each other."""
