@@ -84,7 +84,8 @@ def _roaming_paragraph(runs: Sequence[Summary]) -> str:
     silence_s = max(run.roaming.silence_max_s or 0.0 for run in runs)
     pause_s = max(run.roaming.pause_max_s or 0.0 for run in runs)
     paused = f", and observations paused for up to {seconds(pause_s)}" if pause_s else ""
-    return f"At a handover, the link was silent for up to {seconds(silence_s)}{paused}."
+    silent = f"silent for up to {seconds(silence_s)}" if silence_s else "never silent"
+    return f"At handovers, the link was {silent}{paused}."
 
 
 def _lost_in_storage(summaries: Sequence[Summary]) -> str:
