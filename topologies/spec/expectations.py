@@ -22,7 +22,7 @@ NUMBERS = (
     "convergence_t90_s", "convergence_t100_s", "same_set_s", "survivors_reachable_ratio", "tier_held",
     "dead_letters", "lost", "stored_twice", "out_of_order", "stale", "not_linearizable", "unavailable_max_s",
     "link_utilisation_max", "device_utilisation_max",
-    "handovers", "link_silence_max_s", "application_pause_max_s",
+    "handovers", "link_silence_max_s", "application_pause_max_s", "collisions", "link_retries",
 )  # fmt: skip
 WORDS = {
     "verdict": ("safe", "degraded", "broken"),
