@@ -11,8 +11,10 @@ from collections.abc import Mapping
 import msgspec
 
 from topologies.metrics.balance import jain
+from topologies.metrics.outages import down_times, outages
 from topologies.metrics.trace_data import TraceData
 from underlay.energy import RadioTime, energy
+from underlay.faults import EmptyBattery, Recharge
 
 
 class NodeEnergy(msgspec.Struct, frozen=True):
@@ -25,7 +27,7 @@ class NodeEnergy(msgspec.Struct, frozen=True):
     sleep_j: float
     battery: bool
     lifetime_s: float | None
-    """Lifetime of a full battery at the run's mean power. None on mains power."""
+    """Lifetime of a full battery at the mean power while it was not empty. None on mains power."""
 
 
 class EnergyShare(msgspec.Struct, frozen=True):
@@ -57,15 +59,21 @@ def energy_use(trace: TraceData, down_s: Mapping[str, float]) -> EnergyUse:
             transmit_s[source] += usage.airtime_s
             if target != "*":
                 receive_s[target] += usage.received_s
+    duration_s = trace.manifest.duration_s
+    flat_s = down_times(
+        outages(each for each in trace.faults if isinstance(each.fault, EmptyBattery | Recharge)), duration_s
+    )
     by_device = {}
     for device in trace.manifest.devices:
         if device.radio is None:
             continue
-        on_s = trace.manifest.duration_s - down_s.get(device.name, 0.0)
+        on_s = duration_s - down_s.get(device.name, 0.0)
         spent = energy(device.radio, RadioTime(on_s, transmit_s[device.name], receive_s[device.name]))
         lifetime_s = None
         if device.battery_j is not None and spent.total_j > 0:
-            lifetime_s = round(device.battery_j / spent.total_j * trace.manifest.duration_s, 3)
+            lifetime_s = round(
+                device.battery_j / spent.total_j * (duration_s - flat_s.get(device.name, 0.0)), 3
+            )
         by_device[device.name] = NodeEnergy(
             total_j=round(spent.total_j, 6),
             transmit_j=round(spent.transmit_j, 6),

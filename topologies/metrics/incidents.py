@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from math import inf
 
 from topologies.metrics.comparison import seconds, with_article
 from topologies.metrics.failed_machines import abridged_list
@@ -49,11 +50,16 @@ def _data(summary: Summary) -> list[str]:
 
 
 def _batteries(summary: Summary) -> list[str]:
-    lifetime_s = summary.energy.lifetime_s
-    if lifetime_s is None or lifetime_s >= summary.run.duration_s:
+    emptied = {outage.subject for outage in summary.outages if outage.detail == "empty-battery"}
+    lifetimes = (
+        (node.lifetime_s, name)
+        for name, node in summary.energy.by_device.items()
+        if node.lifetime_s is not None and name not in emptied
+    )
+    lifetime_s, device = min(lifetimes, key=lambda each: each[0], default=(inf, ""))
+    if lifetime_s >= summary.run.duration_s:
         return []
-    device = next(name for name, node in summary.energy.by_device.items() if node.lifetime_s == lifetime_s)
     return [
         f"the battery of {device} would be empty after {seconds(lifetime_s)}; "
-        "the device kept working, because only an empty-battery fault stops it"
+        "the device kept working, because no cascade with charge_ratio drains it"
     ]

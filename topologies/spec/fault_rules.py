@@ -15,6 +15,7 @@ from underlay.services import SERVICES
 
 TARGET_KEYS = ("device", "devices", "site", "between", "groups")
 _CONDITIONS = ("leader", "have_data_ratio", "queue_bytes", "backlog", "event")
+_LOAD_LIMITS = ("capacity_kbps", "tolerance_ratio", "wear_bytes")
 _CAUSES = ("mtbf_s", "infant_ratio", "wear_out_s")
 
 
@@ -45,8 +46,7 @@ def check_faults(spec: Spec) -> None:
                 case RandomFault():
                     _check_law(table, has_sites=bool(spec.site))
                 case Cascade():
-                    _at_least_one(table, "devices", "device")
-                    _at_least_one(table, "capacity_kbps", "tolerance_ratio", "wear_bytes")
+                    _check_cascade(table)
     causes_of(tables)
 
 
@@ -127,6 +127,15 @@ def _check_law(fault: RandomFault, has_sites: bool) -> None:
         raise InputError(f"{fault.mtbf_s:g} s is out of range", key="mtbf_s", hint="use 0.001 to 1e12")
     if fault.beta_group == "site" and not has_sites:
         raise InputError("the spec has no sites", key="beta_group", hint="add [[site]] tables")
+
+
+def _check_cascade(cascade: Cascade) -> None:
+    _at_least_one(cascade, "devices", "device")
+    _at_least_one(cascade, *_LOAD_LIMITS, "charge_ratio")
+    for key in _LOAD_LIMITS:
+        _at_most_one(cascade, key, "charge_ratio")
+    if cascade.charge_ratio and cascade.kind != "empty-battery":
+        raise InputError('requires kind = "empty-battery"', key="charge_ratio")
 
 
 def _keys_by_name(names: Mapping[str, str]) -> dict[str, str]:

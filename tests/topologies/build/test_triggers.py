@@ -1,5 +1,7 @@
 """Faults that depend on the run, and the timeline that repeats a run."""
 
+from math import ceil
+
 import pytest
 
 import topologies
@@ -9,6 +11,7 @@ from topologies.build.faults.explicit import applied, explicit_faults, tables_of
 from topologies.build.plan import build_plan
 from topologies.build.topology import build_topology
 from topologies.cli.timeline import timeline
+from topologies.metrics.incidents import incidents
 from topologies.spec.reader import load_spec, to_toml
 from underlay.errors import InputError
 from underlay.fault_requests import VERBS
@@ -27,6 +30,7 @@ traffic = [
 """
 """Each relay carries one flow, and relay2 can take over that of relay1."""
 SQUEEZE = 'at_s=5, kind="degrade", between=["cam3", "relay2"], changes={rate_kbps=40}'
+DRAIN = 'kind="empty-battery", charge_ratio=1'
 OPTIONS = {
     "degrade": "changes={loss_ratio=0.3}",
     "slow-disk": "commit_ms=20",
@@ -149,6 +153,44 @@ def test_twice_the_load_wears_a_neighbour_out_twice_as_fast():
     assert loaded_s == pytest.approx(alone_s / 2, rel=0.2)
 
 
+def test_a_battery_runs_empty_when_the_summary_projects_it(tmp_path):
+    text = DETOURS + 'device = [{ devices = "relay1", battery_j = 3 }]'
+    summaries = []
+    for name, tables in (("projected", {}), ("drained", {"cascade": f'devices="*", {DRAIN}'})):
+        (tmp_path / name).mkdir()
+        records, again = run(spec_of(text, duration_s=15, **tables), tmp_path / name)
+        summaries.append(topologies.load(tmp_path / name / "run").summary)
+    projected_s, drained_s = (each.energy.lifetime_s for each in summaries)
+    assert begun(records) == [(ceil(projected_s) + 0.001, "empty-battery relay1")] == begun(simulate(again))
+    assert drained_s == pytest.approx(projected_s, rel=0.02)
+    assert [bool(incidents(each)) for each in summaries] == [True, False]
+
+
+def test_a_battery_rests_in_a_crash_drains_faster_under_load_and_is_recharged():
+    def emptied_s(text="", **tables):
+        text += 'device = [{ devices = "cam1", battery_j = 3 }]'
+        records = simulate(spec_of(text, cascade=f'devices="cam1", for_s=2, {DRAIN}', **tables))
+        return [round(t_s) for t_s, verb in begun(records) if verb == "empty-battery cam1"]
+
+    life_s, second_s = emptied_s()
+    assert second_s == 2 * life_s + 2
+    assert emptied_s(fault='at_s=2, kind="crash", device="cam1", for_s=4')[0] == life_s + 4
+    assert emptied_s(DETOURS + "links.radio.rate_kbps = 100\n")[0] < life_s - 2
+
+
+@pytest.mark.parametrize(
+    ("keys", "problem"),
+    [
+        (f'devices="hub", {DRAIN}', "battery and a radio"),
+        ('devices="cam1", charge_ratio=1', "requires kind"),
+        (f'devices="cam1", wear_bytes=9, {DRAIN}', "does not go with"),
+    ],
+)
+def test_a_battery_that_cannot_drain_is_refused(keys, problem):
+    with pytest.raises(InputError, match=problem):
+        build_plan(build_experiment(spec_of(cascade=keys), "star"))
+
+
 def test_the_exported_timeline_gives_the_same_run(tmp_path):
     kinds = [kind for kind, (_, effect) in VERBS.items() if "for_s" in effect]
     spec = spec_of(
@@ -211,12 +253,17 @@ def test_mininet_has_the_same_drawn_faults_and_reacts_to_the_same_conditions(tmp
             'at_s=1, kind="slow-disk", factor=2, site="*", count=1, every_s=1, for_s=0.5, times=4',
         ],
         random_fault='kind="slow-disk", factor=3, devices="cam*", wear_out_s=3, beta=0.5, mttr_s=1, to_s=6',
-        cascade='devices="relay1", wear_bytes=3e4',
+        cascade=[
+            'devices="relay1", wear_bytes=3e4',
+            'devices="cam2", kind="empty-battery", charge_ratio=6e-5',
+        ],
     )
     records, again = run(spec, tmp_path, "mininet")
     real, simulated = ([verb for _, verb in begun(each)] for each in (records, simulate(spec)))
     drawn = [verb for verb in real if verb.startswith("slow-disk")]
     assert drawn == [verb for verb in simulated if verb.startswith("slow-disk")] != []
-    assert {"lose-disk cam4", "lose-disk cam3", "crash relay1"} <= set(real) & set(simulated)
+    assert {"lose-disk cam4", "lose-disk cam3", "crash relay1", "empty-battery cam2"} <= set(real) & set(
+        simulated
+    )
     assert {f"pause {each['device']}" for each in of(records, "took-office")} & set(real)
     assert begun(simulate(again)) == begun(records)

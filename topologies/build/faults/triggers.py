@@ -6,6 +6,7 @@ from functools import partial
 from math import floor
 
 from topologies.build.experiment import Experiment
+from topologies.build.faults.batteries import BatteryWatch, batteries_of
 from topologies.build.faults.cascades import LoadWatch
 from topologies.build.faults.conditions import Watch, check_condition, handlers_of
 from topologies.build.timeline.schedule import Schedule, Source
@@ -27,6 +28,9 @@ def watcher_of(experiment: Experiment) -> Watcher | None:
                 check_condition(source.table.when, experiment)
             trial.triggered(source, source.table.at_s or 0.0, source.watched[:1])  # Refuses too many faults.
         elif isinstance(source.table, Cascade):
+            if source.table.charge_ratio:
+                with errors_in_table(key):
+                    batteries_of(experiment.topology.network, set(source.watched), source.table.charge_ratio)
             trial.triggered(source, 0.0, source.watched[:1])
     return partial(_watch, experiment)
 
@@ -38,7 +42,7 @@ def describe_triggers(spec: Spec) -> tuple[str, ...]:
     for key, cause in causes_of(tables).items():
         table = tables[key]
         if isinstance(table, Cascade):
-            found[key] = "from load"
+            found[key] = "from the radio's energy" if table.charge_ratio else "from load"
         elif isinstance(table, FaultSettings) and (when := table.when) is not None:
             names = given(when, *when.__struct_fields__)
             found[key] = "when " + ", ".join(f"{name} = {getattr(when, name)}" for name in names)
@@ -53,7 +57,9 @@ def _watch(experiment: Experiment, run: WatchedRun) -> Readers:
     for source in schedule.sources.values():
         table, devices = source.table, dict.fromkeys(source.watched)
         fire = _Trigger(schedule, source, run).fire
-        if isinstance(table, Cascade):
+        if isinstance(table, Cascade) and table.charge_ratio:
+            handlers = BatteryWatch(table.charge_ratio, Watch(experiment, run, devices, 0.0, fire)).handlers()
+        elif isinstance(table, Cascade):
             handlers = LoadWatch(table, Watch(experiment, run, devices, 0.0, fire), source.rng).handlers()
         elif isinstance(table, FaultSettings) and table.when is not None:
             handlers = handlers_of(table.when, Watch(experiment, run, devices, table.at_s or 0.0, fire))
