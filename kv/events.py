@@ -27,6 +27,10 @@ class DamageFound(Event, frozen=True, tag="damage-found"):
     problem: str
 
 
+class Admitted(Event, frozen=True, tag="replica-admitted"):
+    """A Paxos replica that began with an empty disk has its group's state, and votes."""
+
+
 class ViewBegan(Event, frozen=True, tag="view-began"):
     """The view service decided on a new view."""
 
@@ -34,6 +38,12 @@ class ViewBegan(Event, frozen=True, tag="view-began"):
     primary: str
     backup: str
     """Empty if the view has no backup."""
+
+
+class ViewSynced(Event, frozen=True, tag="view-synced"):
+    """The backup of a view has the whole state."""
+
+    view: int
 
 
 class ViewsLost(Event, frozen=True, tag="views-lost"):

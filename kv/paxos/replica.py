@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
+from kv.events import Admitted
 from kv.operations import Operation
 from kv.paxos import messages as m
 from kv.paxos.acceptor import Acceptor
@@ -101,6 +102,10 @@ class Paxos:
     def leader(self) -> Address | None:
         return self._leader_address
 
+    @property
+    def logged(self) -> int:
+        return self.acceptor.log.last
+
     def on_start(self, ctx: Context) -> None:
         self._begin(ctx, self._recover(self.disk(ctx)))
 
@@ -124,6 +129,8 @@ class Paxos:
             self.election.on_timer(ctx)
         elif timer == _GREET and not self.votes:
             self._greet(ctx)
+        elif timer == _GREET and self.me not in self.execution.founders:
+            ctx.emit(Admitted())
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
         if self.leads is not None:

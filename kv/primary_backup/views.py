@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from kv.events import ViewBegan, ViewsLost
+from kv.events import ViewBegan, ViewsLost, ViewSynced
 from kv.messages import CLIENT_MESSAGES, AskStatus, Status
 from kv.primary_backup.messages import VIEW_MESSAGES, AskView, Member, Ping, View, Viewed, ViewIs
 from kv.primary_backup.settings import Settings
@@ -120,6 +120,8 @@ class ViewService(Node):
         view = self.view_state.view
         if member == view.primary and ping.acknowledged == view.number:
             self._silent = ping.silent
+            if ping.synced and view.backup is not None and not self.view_state.synced:
+                ctx.emit(ViewSynced(view.number))
             self._save(ctx, ViewState(view, True, self.view_state.synced or ping.synced))
         self._advance(ctx)
         ctx.send(sender, Viewed(self.view_state.view))

@@ -24,6 +24,7 @@ from topologies.metrics.access import AccessTotals
 from topologies.metrics.custody import Custody
 from topologies.metrics.utilisation import BusyTimes
 from underlay.faults import AnyFault
+from underlay.node import device_of
 from underlay.trace import Record, read_trace
 
 _CAUSES = {
@@ -91,6 +92,15 @@ class ProcessExit(NamedTuple):
     cause: str
 
 
+class StorageView(NamedTuple):
+    """A view of a primary/backup store."""
+
+    hosts: tuple[str, ...]
+    began_s: float
+    synced_s: float = inf
+    """When the backup had the whole state."""
+
+
 class TraceData:
     """The data extracted from a trace. Several gateways count as one sink.
 
@@ -133,6 +143,11 @@ class TraceData:
         self.custody = Custody(manifest.duration_s)
         self.groups: defaultdict[str, set[str]] = defaultdict(set)
         """The hosts of each replica group that holds data."""
+        self.admitted_s: defaultdict[tuple[str, str], list[float]] = defaultdict(list)
+        """When a host joined a Paxos group with a new disk, by host and group."""
+        self.views: list[StorageView] = []
+        self.views_lost: tuple[str, float] | None = None
+        """Where and when the view service halted for lack of its data."""
         self.busy_links = BusyTimes(manifest.warmup_s, manifest.stop_s)
         self.busy_devices = BusyTimes(manifest.warmup_s, manifest.stop_s)
         self.access = AccessTotals()
@@ -166,6 +181,10 @@ class TraceData:
             "destination-has": trace._destination_has,
             "gave-way": trace._gave_way,
             "node-started": trace._node_started,
+            "replica-admitted": trace._replica_admitted,
+            "view-began": trace._view_began,
+            "view-synced": trace._view_synced,
+            "views-lost": trace._views_lost,
             "routed-elsewhere": trace._routed_elsewhere,
             "read-back": trace._read_back,
             "link-usage": trace._link_usage,
@@ -266,6 +285,19 @@ class TraceData:
             self.custody.on_gateway_started(record["device"])
         elif record["device"] in self._tier and re.fullmatch(r"g\d+", node):
             self.groups[node].add(record["device"])
+
+    def _replica_admitted(self, record: Record) -> None:
+        self.admitted_s[record["device"], record["node"]].append(record["t"])
+
+    def _view_began(self, record: Record) -> None:
+        hosts = tuple(device_of(record[role]) for role in ("primary", "backup") if record[role])
+        self.views.append(StorageView(hosts, record["t"]))
+
+    def _view_synced(self, record: Record) -> None:
+        self.views[-1:] = [view._replace(synced_s=record["t"]) for view in self.views[-1:]]
+
+    def _views_lost(self, record: Record) -> None:
+        self.views_lost = self.views_lost or (record["device"], record["t"])
 
     def _routed_elsewhere(self, record: Record) -> None:
         self.elsewhere[record["id"]] = None

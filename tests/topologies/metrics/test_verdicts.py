@@ -14,8 +14,10 @@ from kv.client import Client
 from kv.messages import Answered
 from kv.operations import Outcome
 from topologies.cli.app import app
-from topologies.metrics.checks import store_history
+from topologies.metrics.checks import store_history, stored_data
+from topologies.metrics.checks.blame import Blame
 from topologies.metrics.comparison import describe_outage
+from topologies.metrics.trace_data import TraceData
 from topologies.metrics.verdict import STATES
 from topologies.spec.expectations import NUMBERS, WORDS
 from topologies.spec.reader import parse_spec
@@ -103,10 +105,10 @@ def test_a_sink_that_drops(run, plant, architecture):
 
 
 def test_a_gateway_that_alters(run, plant):
-    def alter(original, ctx, route, observation, data, hops):
+    def alter(original, ctx, route, observation, data, *rest):
         if str(observation.id) == VICTIM:
             observation = replace(observation, payload=b"other")
-        original(ctx, route, observation, observation.encode(), hops)
+        original(ctx, route, observation, observation.encode(), *rest)
 
     plant(Gateway, "_spool", alter)
     verdict = run(PAXOS).verdict
@@ -114,7 +116,8 @@ def test_a_gateway_that_alters(run, plant):
     assert "altered" in verdict.checks["lost"].evidence[0].detail
 
 
-def test_a_store_that_lied_before_the_gateway_restarted(run, monkeypatch):
+@pytest.fixture
+def lying_store(monkeypatch):
     original = Client.call
 
     def misplace(self, ctx, command, done, **options):
@@ -123,6 +126,36 @@ def test_a_store_that_lied_before_the_gateway_restarted(run, monkeypatch):
         original(self, ctx, command, done, **options)
 
     monkeypatch.setattr(Client, "call", misplace)
+
+
+@pytest.mark.parametrize("kind", ["paxos", "sharded", "primary-backup"])
+def test_disk_losses_that_were_repaired_in_turn_excuse_nothing(run, lying_store, kind):
+    text = PAXOS.replace("paxos", kind).replace("3", "4" if kind == "primary-backup" else "3")
+    for at_s, loss, host in ((8, "lose-disk", "store2"), (14, "rot-disk", "store3")):
+        text += fault(loss, at_s, None, host) + fault("crash", at_s, 0.5, host)
+    assert_broken(run(text).verdict, "lost", VICTIM)
+
+
+def test_a_copy_in_a_spool_that_was_not_read_is_not_called_lost(run):
+    text = PAXOS + fault("crash", 6, None, *STORES) + fault("lose-disk", 9, None, "sink")
+    trace = TraceData.of(run(text).folder)
+    assert "Storage lost" in stored_data.lost(trace, Blame(trace, ())).sentence
+    for spools in trace.custody.spooled.values():
+        spools["sink2"] = spools["sink"]
+    assert "Storage lost" not in stored_data.lost(trace, Blame(trace, ())).sentence
+
+
+def test_the_view_services_lost_disk_is_blamed_for_a_store_that_stays_down(run):
+    text = fault("lose-disk", 6, None, "store3") + fault("crash", 6, 1, *STORES)
+    assert "lose-disk store3" in run(PAXOS.replace("paxos", "primary-backup") + text).verdict.sentence
+
+
+def test_a_disk_is_not_repaired_before_its_host_restarts(run):
+    text = "".join(fault("lose-disk", 3 + 3 * n, None, host) for n, host in enumerate(STORES))
+    assert run(PAXOS + text + fault("crash", 12, 1, *STORES)).verdict.checks["lost"].result == "degraded"
+
+
+def test_a_store_that_lied_before_the_gateway_restarted(run, lying_store):
     result = run(PAXOS + fault("crash", 12, 1, "sink"), report=True)
     assert_broken(result.verdict, "lost", VICTIM)
     assert result.verdict.causes == ("lost", "not_linearizable")
@@ -141,11 +174,11 @@ def test_a_store_that_serves_stale_reads(run, plant):
 
 
 def test_a_gateway_that_stores_twice(run, plant):
-    def twice(original, ctx, route, observation, data, hops):
-        original(ctx, route, observation, data, hops)
+    def twice(original, ctx, route, observation, data, *rest):
+        original(ctx, route, observation, data, *rest)
         if str(observation.id) == VICTIM:
             again = replace(observation, t_event=observation.t_event + 1)
-            original(ctx, route, again, again.encode(), hops)
+            original(ctx, route, again, again.encode(), *rest)
 
     plant(Gateway, "_spool", twice)
     assert_broken(run(PAXOS).verdict, "stored_twice", VICTIM)
@@ -201,6 +234,16 @@ def test_storage_that_cannot_be_read_is_unknown_and_fails_its_expectation(run, t
 def test_a_history_beyond_the_budget_is_unknown(run, monkeypatch, budget):
     monkeypatch.setattr(store_history, budget, 0)
     assert run(PAXOS).verdict.named("unknown") == ("not_linearizable",)
+
+
+@pytest.mark.parametrize("hub_down_s", [6, None])
+def test_harmless_faults_of_a_source_are_not_blamed_for_the_hubs_crash(run, hub_down_s):
+    cams = "cam1", "cam2", "cam3"
+    skew = "".join(fault("skew-clock", 5, 9, cam) + "offset_s = 1\n" for cam in cams)
+    text = skew + fault("pause", 12, 0.1, *cams) + fault("crash", 5, hub_down_s, "hub")
+    verdict = run("star.qos = 0\n" + text).verdict
+    assert verdict.sentence.endswith("(crash hub at 5.0 s).")
+    assert verdict.checks["missed_deadline"].evidence[0].blame[0] == "crash hub at 5.0 s"
 
 
 def test_a_long_outage_is_measured_and_blamed(run):

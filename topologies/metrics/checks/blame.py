@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 
 from kv.paxos import Settings
+from topologies.metrics.checks.redundancy import excess_losses
 from topologies.metrics.losses import DiskLoss, disk_losses
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
@@ -12,6 +13,12 @@ from topologies.metrics.trace_data import TraceData
 BLAMED_MAX = 3
 BYSTANDER_WEIGHT = 0.25
 """Another birdhouse is less likely to be on a source's path than a relay, the hub or the sink."""
+OWN_WEIGHT = 2.0
+KIND_WEIGHTS = {
+    **dict.fromkeys(("degrade", "corrupt-frames", "slow-device", "slow-disk"), 0.4),
+    **dict.fromkeys(("skew-clock", "duplicate-frames", "reorder-frames"), 0.02),
+}
+"""How likely a fault is to stop data, relative to a crash or a cut. All weights are assumptions."""
 
 
 class Blame:
@@ -29,17 +36,19 @@ class Blame:
     def during(
         self, start_s: float, end_s: float, devices: Collection[str], own: str = ""
     ) -> tuple[str, ...]:
-        """The outages of `devices` in an interval: those of the device `own` first, then by best overlap."""
-        ranked = []
-        for outage in self._outages:
-            until_s = outage.until(self._trace.manifest.duration_s)
-            shared_s = min(end_s, until_s) - max(start_s, outage.start_s)
-            if shared_s >= 0 and any(device in devices for device in outage.devices):
-                spanned_s = max(end_s, until_s) - min(start_s, outage.start_s)
-                weight = 1 if self._birdhouses.isdisjoint(outage.devices) else BYSTANDER_WEIGHT
-                match = weight * shared_s / (spanned_s or 1)
-                ranked.append((own not in outage.devices, -match, _outage_text(outage)))
-        return tuple(text for *_, text in sorted(ranked)[:BLAMED_MAX])
+        """The outages of `devices` that best overlap an interval. `own` is the source that suffered."""
+
+        def overlap(from_s: float, until_s: float) -> float:
+            spanned_s = max(end_s, until_s) - min(start_s, from_s)
+            return (min(end_s, until_s) - max(start_s, from_s)) / (spanned_s or 1)
+
+        return self._ranked(start_s, end_s, devices, own, overlap)
+
+    def on_the_way(self, made_s: float, due_s: float, source: str) -> tuple[str, ...]:
+        """The outages that an observation met first. It was probably gone before the later ones began."""
+        return self._ranked(
+            made_s, due_s, self.edge, source, lambda from_s, _: 1 / (1 + max(0, from_s - made_s))
+        )
 
     def in_storage(self, start_s: float, end_s: float) -> tuple[str, ...]:
         """Lost disks and outages of gateways and storage hosts in an interval."""
@@ -53,13 +62,8 @@ class Blame:
         return tuple(_loss_text(e) for e in self._losses if e.device == device and e.at_s <= until_s)[-1:]
 
     def too_many_disks(self) -> tuple[str, ...]:
-        """The disk faults of a replica group that lost more disks than it can spare; empty if none did."""
-        for hosts in self._trace.groups.values():
-            spare = 1 if self._trace.manifest.storage == "primary-backup" else (len(hosts) - 1) // 2
-            losses = {each.device: each for each in self._losses if each.device in hosts}
-            if len(losses) > spare:
-                return tuple(map(_loss_text, losses.values()))
-        return ()
+        """The disk faults that left a replica group with too few disks at once; empty if none did."""
+        return tuple(map(_loss_text, excess_losses(self._trace)))
 
     def too_much_drift(self) -> tuple[str, ...]:
         """The faults that let a storage host's clock drift more than read leases allow for."""
@@ -69,6 +73,28 @@ class Blame:
             for t_s, fault, *_ in self._trace.faults
             if getattr(fault, "device", "") in self._hosts and abs(getattr(fault, "drift_ppm", 0)) > limit_ppm
         )[:BLAMED_MAX]
+
+    def _ranked(
+        self,
+        start_s: float,
+        end_s: float,
+        devices: Collection[str],
+        own: str,
+        match: Callable[[float, float], float],
+    ) -> tuple[str, ...]:
+        ranked = []
+        for outage in self._outages:
+            until_s = outage.until(self._trace.manifest.duration_s)
+            if max(start_s, outage.start_s) <= min(end_s, until_s) and any(
+                d in devices for d in outage.devices
+            ):
+                weight = KIND_WEIGHTS.get(outage.kind, 1.0)
+                if own in outage.devices:
+                    weight *= OWN_WEIGHT
+                elif not self._birdhouses.isdisjoint(outage.devices):
+                    weight *= BYSTANDER_WEIGHT
+                ranked.append((-weight * match(outage.start_s, until_s), -weight, _outage_text(outage)))
+        return tuple(text for *_, text in sorted(ranked)[:BLAMED_MAX])
 
 
 def _outage_text(outage: Outage) -> str:

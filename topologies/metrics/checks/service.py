@@ -118,9 +118,11 @@ def missed_deadline(trace: TraceData, pairs: Pairs, blame: Blame) -> Check:
     for n in range(0, len(rows), -(-len(rows) // EVIDENCE_MAX)):
         made, arrived_s = pairs.made[rows[n]], float(pairs.arrived_s[rows[n], columns[n]])
         receiver, due_s = pairs.subscribers[columns[n]], round(made.t_s + pairs.deadline_s, 6)
-        late = f"reached {receiver} after {arrived_s - made.t_s:.1f} s"
-        detail = late if arrived_s < inf else f"never reached {receiver}"
-        blamed = blame.during(made.t_s, due_s, blame.edge, made.source)
+        if arrived_s < inf:
+            detail = f"reached {receiver} after {arrived_s - made.t_s:.1f} s"
+            blamed = blame.during(made.t_s, due_s, blame.edge, made.source)
+        else:
+            detail, blamed = f"never reached {receiver}", blame.on_the_way(made.t_s, due_s, made.source)
         shown.append(Evidence(ids[made], made.t_s, due_s, detail, blamed))
     return Check("degraded", f"Only {sentence}", len(rows), tuple(shown))
 

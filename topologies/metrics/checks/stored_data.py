@@ -95,9 +95,10 @@ def out_of_order(trace: TraceData, blame: Blame, reordered: int) -> Check:
 
 
 def not_read_back(trace: TraceData, blame: Blame) -> Evidence:
-    """Names the faults that lasted to the end."""
+    """Names the faults whose effect lasted to the end."""
     end_s = trace.manifest.duration_s
-    blamed = blame.during(end_s, end_s, blame.storage) or blame.too_many_disks()
+    halted = blame.disk_of(*trace.views_lost) if trace.views_lost else ()
+    blamed = halted or blame.during(end_s, end_s, blame.storage) or blame.too_many_disks()
     return Evidence("storage", end_s, end_s, "the read-back was incomplete", blamed)
 
 
@@ -117,7 +118,11 @@ def _allowed_losses(trace: TraceData, absent: list[str], blame: Blame) -> Iterat
             times_s = custody.acknowledged[id_], trace.evicted[id_]
             yield Evidence(id_, *times_s, "a drop-oldest route was full", blame.in_storage(*times_s))
             continue
-        for gateway, since_s in custody.spooled.get(id_, {}).items():
+        spools, destroyed = custody.spooled.get(id_, {}), []
+        for gateway, since_s in spools.items():
             since_s = min(since_s, custody.acknowledged[id_])
             if later_s := [t_s for t_s in wiped.get(gateway, ()) if t_s > since_s]:
-                yield Evidence(id_, since_s, min(later_s), _ONLY_DISK, blame.disk_of(gateway, min(later_s)))
+                blamed = blame.disk_of(gateway, min(later_s))
+                destroyed.append(Evidence(id_, since_s, min(later_s), _ONLY_DISK, blamed))
+        if len(destroyed) == len(spools) or custody.was_searched(id_):  # else another spool may still have it
+            yield from destroyed

@@ -1,0 +1,35 @@
+"""Decides whether a replica group ever lacked more disks at once than it can spare."""
+
+from __future__ import annotations
+
+from math import inf
+
+from topologies.metrics.losses import DiskLoss, disk_losses
+from topologies.metrics.trace_data import TraceData
+
+
+def excess_losses(trace: TraceData) -> tuple[DiskLoss, ...]:
+    """The losses that a group had not repaired when it first had too many; empty if none ever had."""
+    for group, hosts in trace.groups.items():
+        spare = 1 if trace.manifest.storage == "primary-backup" else (len(hosts) - 1) // 2
+        unrepaired: dict[str, tuple[DiskLoss, float]] = {}
+        for loss in disk_losses(trace):
+            if loss.device in hosts:
+                unrepaired = {host: each for host, each in unrepaired.items() if each[1] >= loss.at_s}
+                unrepaired[loss.device] = loss, _repaired_s(trace, group, loss)
+                if len(unrepaired) > spare:
+                    return tuple(each for each, _ in unrepaired.values())
+    return ()
+
+
+def _repaired_s(trace: TraceData, group: str, loss: DiskLoss) -> float:
+    """When the group had all its copies again. The loss takes effect at the host's next start."""
+    wiped_s = trace.next_start_s(loss.device, loss.at_s)
+    if trace.manifest.storage != "primary-backup":
+        return next((t_s for t_s in trace.admitted_s[loss.device, group] if t_s > wiped_s), inf)
+    ends_s = [*(view.began_s for view in trace.views[1:]), inf]
+    for view, end_s in zip(trace.views, ends_s, strict=False):
+        unaffected = view.began_s >= wiped_s or (end_s >= wiped_s and loss.device not in view.hosts)
+        if unaffected and view.synced_s < inf:
+            return max(view.synced_s, loss.at_s if wiped_s == inf else wiped_s)
+    return inf
