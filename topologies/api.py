@@ -29,6 +29,7 @@ from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file, load_spec
+from topologies.studies import is_study, write_study_report
 from underlay.errors import InputError
 
 if TYPE_CHECKING:
@@ -219,6 +220,9 @@ def report(folders: Iterable[Path | str], target: Path | str) -> Path:
 
     Raises InputError if a folder holds no results or the file cannot be written.
     """
+    folders = list(folders)
+    if len(folders) == 1 and is_study(Path(folders[0])):
+        return write_study_report(Path(folders[0]), Path(target))
     runs: list[Path] = []
     names: list[str] = []
     for folder in folders:

@@ -13,6 +13,7 @@ import msgspec
 from topologies.manifest import Manifest
 from topologies.metrics import Summary, SurvivalCurve, read_summary, survivability
 from topologies.metrics.verdict import RunVerdict
+from topologies.studies import refuse_study
 from underlay.errors import InputError
 from underlay.trace import Record, read_trace
 
@@ -182,6 +183,7 @@ def load(folder: Path | str) -> Run | Comparison:
         return Comparison(folder)
     if (folder / "manifest.json").exists():
         return Run(folder)
+    refuse_study(folder)
     raise InputError(
         "is neither a run nor a comparison",
         file=folder,

@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from functools import partial
+from math import inf
 from pathlib import Path
 from time import monotonic
 from typing import Any
@@ -19,7 +20,7 @@ from topologies.campaigns.design import Design, Grid
 from topologies.campaigns.journal import RUNS, SHRUNK, Journal, folder_for, locked, read_design, write_json
 from topologies.campaigns.probing import PROBES_MAX, Prober
 from topologies.campaigns.results import Campaign
-from topologies.campaigns.trial import FIGURES, Outcome, Trial, run_trial
+from topologies.campaigns.trial import FIGURES, TIMEOUT_S, Outcome, Trial, run_trial
 from topologies.metrics.comparison import seconds
 from topologies.running.parallel import Workers, dask_workers, local_workers, worker_count
 from topologies.running.runner import OnMessage, quiet
@@ -46,6 +47,7 @@ def campaign(
     figure: str | None = None,
     workers: int | None = None,
     scheduler: str = "",
+    timeout_s: float = TIMEOUT_S,
     out: Path | str | None = None,
     say: OnMessage = quiet,
     report: bool = True,
@@ -62,12 +64,17 @@ def campaign(
         figure: the share that the charts of a sweep show, such as `availability`.
         workers: simulations to run at once; by default one per core.
         scheduler: the address of a Dask scheduler whose workers run the simulations.
+        timeout_s: a simulation that takes longer is an error. Resuming with more repeats those runs.
 
     Other arguments and errors are as in `compare`. A run that raises is an outcome, not an error.
     """
     path = quickstart() if spec is None else Path(spec)
     if figure is not None and figure not in FIGURES:
         raise unknown("figure", figure, FIGURES, "--figure")
+    if not 0 < timeout_s < inf:
+        raise InputError(
+            f"cannot limit a run to {timeout_s:g} s", key="--timeout", hint="use a positive number"
+        )
     if not path.is_dir():
         design = _design(path, settings or {}, fabric, SEEDS if seeds is None else seeds)
         design = replace(design, architectures=tuple(architectures), seed=seed, kill=kill)
@@ -88,9 +95,9 @@ def campaign(
         design = replace(design, inputs=grid.inputs)
         folder = folder_for(design, grid.specs[0].name, None if out is None else Path(out))
         with locked(folder) as scratch, stack:  # the workers end before their files are removed
-            run = partial(run_trial, None if scheduler else scratch)
+            run = partial(run_trial, None if scheduler else scratch, timeout_s=timeout_s)
             try:
-                _run_missing(Campaign(folder), pool, run, say)
+                _run_missing(Campaign(folder, timeout_s), pool, run, say)
                 result = Campaign(folder)
                 _write_runs(result)
                 _shrink(result, shrink, pool, run, say)
@@ -99,9 +106,9 @@ def campaign(
                     say(f"finished runs are kept; `birdhouse campaign {shlex.quote(str(folder))}` goes on")
                 raise
             if report:
-                from topologies.campaigns.report import write_report  # imports matplotlib
+                from topologies.campaigns.report import render  # imports matplotlib
 
-                write_report(result, figure)
+                (folder / "report.html").write_text(render(result, figure), encoding="utf-8")
     return result
 
 
@@ -171,7 +178,10 @@ def _shrink(
     result: Campaign, most: int, pool: Workers, run: Callable[[Trial], Outcome], say: OnMessage
 ) -> None:
     shrunk = list(result.shrunk)
-    for outcome, _ in result.findings[len(shrunk) : max(most, 0)]:
+    ended = [outcome for outcome, _ in result.findings if not outcome.timeout_s]
+    for outcome in ended[: max(most, 0)]:
+        if any(each.number == outcome.number for each in shrunk):
+            continue
         say(
             f"shrinking {len(outcome.schedule)} faults of {result.grid.condition(outcome.number).label()}, "
             f"seed {outcome.seed} ({', '.join(outcome.failures)}): "

@@ -1,4 +1,4 @@
-"""Chooses a campaign's charts and writes its one report."""
+"""Chooses a campaign's charts and renders its one report."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ class _Chart(NamedTuple):
     draw: Callable[..., str]
 
 
-def write_report(campaign: Campaign, figure: str | None = None) -> None:
-    """Write `report.html`. `figure` is the share that the charts of a sweep show."""
+def render(campaign: Campaign, figure: str | None = None) -> str:
+    """The page. `figure` is the share that the charts of a sweep show."""
     here = Path(__file__).parent
     environment = jinja2.Environment(
         loader=jinja2.FileSystemLoader([here, here.parent / "reporting"]),
@@ -39,7 +39,7 @@ def write_report(campaign: Campaign, figure: str | None = None) -> None:
         undefined=jinja2.StrictUndefined,
     )
     found = list(_charts(campaign, figure))
-    page = environment.get_template("campaign.html.j2").render(
+    return environment.get_template("campaign.html.j2").render(
         name=campaign.grid.specs[0].name,
         design=campaign.grid.design,
         headline=wording.headline(campaign),
@@ -52,7 +52,6 @@ def write_report(campaign: Campaign, figure: str | None = None) -> None:
         cells=wording.cell_rows(campaign),
         worst=wording.worst_rows(campaign),
     )
-    (campaign.folder / "report.html").write_text(page, encoding="utf-8")
 
 
 def _charts(campaign: Campaign, figure: str | None) -> Iterator[_Chart]:

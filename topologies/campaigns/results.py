@@ -63,15 +63,18 @@ class Shrunk(msgspec.Struct, frozen=True):
 
 
 class Campaign:
-    """The folder of a campaign, finished or not. Raises InputError for another folder."""
+    """The folder of a campaign, finished or not. Raises InputError for another folder.
 
-    def __init__(self, folder: Path | str) -> None:
+    Runs that timed out under a lower limit than `timeout_s` count as missing.
+    """
+
+    def __init__(self, folder: Path | str, timeout_s: float = 0.0) -> None:
         self.folder = Path(folder)
         self.grid = Grid(read_design(self.folder))
         self._journal = Journal(self.folder / RUNS, Outcome)
         self._offsets = array("q", [-1]) * len(self.grid)
         for offset, outcome in self._journal.scan():
-            if 0 <= outcome.number < len(self._offsets):
+            if 0 <= outcome.number < len(self._offsets) and (outcome.timeout_s or timeout_s) >= timeout_s:
                 self._offsets[outcome.number] = offset
 
     def __repr__(self) -> str:

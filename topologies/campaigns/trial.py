@@ -5,6 +5,7 @@ from __future__ import annotations
 import tempfile
 import traceback
 from collections.abc import Iterable
+from functools import partial
 from pathlib import Path
 from typing import Any, Literal
 
@@ -15,6 +16,7 @@ from topologies.build.faults.explicit import explicit_faults, recorded_faults
 from topologies.build.plan import build_plan
 from topologies.build.topology import build_topology
 from topologies.campaigns.shrinking import Schedule
+from topologies.campaigns.time_limit import TimedOut, call_within
 from topologies.metrics.summary import Summary, summary_of
 from topologies.metrics.trace_data import TraceData
 from topologies.running.fabrics import choose_fabric
@@ -25,7 +27,8 @@ from underlay.errors import InputError, RunFailed
 
 State = Literal["safe", "degraded", "broken", "error"]
 STATES: tuple[State, ...] = ("safe", "degraded", "broken", "error")
-"""The verdicts from best to worst. `error` is a run that raised an exception."""
+"""The verdicts from best to worst. `error` is a run that raised an exception or timed out."""
+TIMEOUT_S = 600.0
 FIGURES = {
     "delivery": "delivered in time",
     "survivability": "delivered among survivors",
@@ -66,6 +69,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     schedule: Schedule = ()
     """The faults of a failing run."""
     traceback: str = ""
+    timeout_s: float | None = None
+    """The limit that ended the run, if one did."""
 
     @property
     def badness(self) -> tuple[float, ...]:
@@ -76,11 +81,24 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return *severity, -delivered, -available, -self.number
 
 
-def run_trial(scratch: Path | None, trial: Trial) -> Outcome:
+def run_trial(scratch: Path | None, trial: Trial, timeout_s: float = TIMEOUT_S) -> Outcome:
     """Run in a temporary folder below `scratch`. Only bad input and this machine's troubles raise."""
     experiment = build_experiment(trial.spec, trial.spec.architectures[0])
-    outcome, late = _attempt(scratch, trial, experiment)
-    return _attempt(scratch, trial, experiment)[0] if late else outcome
+    attempt = partial(_attempt, scratch, trial, experiment)
+    if trial.spec.fabric.default == "mininet":  # it ends by the clock
+        outcome, late = attempt()
+        return attempt()[0] if late else outcome
+    try:
+        return call_within(timeout_s, attempt)[0]
+    except TimedOut as error:
+        return msgspec.structs.replace(
+            _raised(trial, error),
+            killed=trial.killed,
+            weight=trial.weight,
+            sentence=f"The simulation did not end within {timeout_s:g} s.",
+            failures=("timeout",),
+            timeout_s=timeout_s,
+        )
 
 
 def _attempt(scratch: Path | None, trial: Trial, experiment: Experiment) -> tuple[Outcome, bool]:

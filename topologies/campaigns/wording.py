@@ -95,9 +95,10 @@ def findings(campaign: Campaign) -> Iterator[Finding]:
     for outcome, runs in campaign.findings:
         title = f"{', '.join(outcome.failures)} in {_counted(runs, 'run')}; worst: {_run(campaign, outcome)}"
         if (shrunk := by_number.get(outcome.number)) is None:
-            yield Finding(
-                title, [outcome.sentence, "A larger --shrink shrinks it."], [], "", outcome.traceback
-            )
+            advice = "A larger --shrink shrinks it."
+            if outcome.timeout_s:
+                advice = "The report shows where it was. Resuming with a larger --timeout repeats it."
+            yield Finding(title, [outcome.sentence, advice], [], "", outcome.traceback)
             continue
         size = f"Shrunk from {_counted(shrunk.faults_before, 'fault')} to {len(shrunk.faults)}."
         faults = [_fault(**fault) for fault in shrunk.faults[:FAULTS_SHOWN]]

@@ -5,7 +5,6 @@ Commands import heavy libraries themselves, so that `birdhouse --help` starts qu
 
 from __future__ import annotations
 
-import shlex
 import sys
 from collections.abc import Sequence
 from contextlib import nullcontext
@@ -169,7 +168,7 @@ def list_(what: Annotated[Topic, typer.Argument()], as_json: JsonOption = False)
         print_json(rows)
     elif what is Topic.examples:
         for row in rows:
-            print(f"{row['name']}: {row['about']}\n  birdhouse compare {shlex.quote(str(row['file']))}")
+            print(f"{row['name']}: {row['about']}\n  {row['command']}")
     else:
         console().print(rows_table(rows))
 
@@ -376,7 +375,10 @@ def logs(node: NodeArgument, in_run: RunOption = None) -> None:
 
 @app.command()
 def report(
-    folders: Annotated[list[Path], typer.Argument(metavar="DIR", help="Runs or comparisons.")],
+    folders: Annotated[
+        list[Path],
+        typer.Argument(metavar="DIR", help="Runs, comparisons, or one campaign or lifetime study."),
+    ],
     out: Annotated[Path | None, typer.Option(help="Default: report.html in the first folder.")] = None,
 ) -> None:
     """Write a report from the folders of earlier runs."""

@@ -61,6 +61,9 @@ def campaign(
     scheduler: Annotated[
         str, typer.Option(metavar="ADDRESS", help="Run on this Dask scheduler's workers.")
     ] = "",
+    timeout: Annotated[
+        float, typer.Option(metavar="SECONDS", help="A simulation that takes longer ends as an error.")
+    ] = 600,
     out: OutOption = None,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
@@ -87,6 +90,7 @@ def campaign(
         figure=figure,
         workers=workers,
         scheduler=scheduler,
+        timeout_s=timeout,
         out=out,
         say=log,
         report=with_report,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import tomllib
 from collections.abc import Callable
 from math import isinf
@@ -86,8 +87,13 @@ def _faults() -> list[Row]:
 def _examples() -> list[Row]:
     rows = []
     for path in examples():
-        spec = tomllib.loads(path.read_text(encoding="utf-8"))
-        rows.append({"name": path.stem, "about": spec.get("description", ""), "file": str(path)})
+        text = path.read_text(encoding="utf-8")
+        verb = next((each for each in ("campaign", "lifetime") if f"birdhouse {each}" in text), "compare")
+        about, command = (
+            tomllib.loads(text).get("description", ""),
+            shlex.join(["birdhouse", verb, str(path)]),
+        )
+        rows.append({"name": path.stem, "about": about, "file": str(path), "command": command})
     return rows
 
 

@@ -7,6 +7,7 @@ from typing import Annotated
 
 import typer
 
+from topologies.cli.sudo import owned_by_caller
 from underlay.errors import InputError
 
 
@@ -25,7 +26,7 @@ def timeline(
         print(text, end="")
         return
     try:
-        with out.open("x", encoding="utf-8") as file:
+        with owned_by_caller(out), out.open("x", encoding="utf-8") as file:
             file.write(text)
     except OSError as error:
         raise InputError(

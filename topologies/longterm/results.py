@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from topologies.spec.lifetime import LifetimeSettings
+from underlay.errors import InputError
 
 
 class Estimate(msgspec.Struct, frozen=True):
@@ -61,6 +62,15 @@ class LifetimeStudy(msgspec.Struct, frozen=True, kw_only=True):
     outlooks: tuple[Outlook, ...]
     command: str = ""
     format: int = 1
+
+    @staticmethod
+    def read(folder: Path) -> LifetimeStudy:
+        """Raises InputError."""
+        path = folder / "lifetime.json"
+        try:
+            return msgspec.json.decode(path.read_bytes(), type=LifetimeStudy, dec_hook=lambda *_: folder)
+        except (OSError, ValueError, msgspec.DecodeError) as error:
+            raise InputError(f"cannot be read: {error}", file=path) from error
 
     def json(self) -> bytes:
         return msgspec.json.format(msgspec.json.encode(self, enc_hook=str)) + b"\n"

@@ -4,15 +4,20 @@ import json
 import subprocess
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 from typer.testing import CliRunner
 
 import topologies
 from edge.sink import Sink
-from topologies.campaigns import execution
+from tests.topologies.build.test_triggers import of, simulate
+from topologies.campaigns import execution, probing, trial
 from topologies.campaigns.journal import locked
+from topologies.campaigns.time_limit import TimedOut, call_within
 from topologies.cli.app import app
 from underlay.errors import InputError
 
@@ -112,12 +117,12 @@ def test_an_exception_is_a_finding_and_is_shrunk(monkeypatch):
 def test_nothing_runs_twice_after_an_interrupt(monkeypatch, finished):
     ran, run_trial = [], execution.run_trial
 
-    def interrupting(scratch, trial):
+    def interrupting(scratch, trial, **options):
         if len(ran) == finished:
             ran.append("interrupt")
             raise KeyboardInterrupt
         ran.append(repr(trial.spec))
-        return run_trial(scratch, trial)
+        return run_trial(scratch, trial, **options)
 
     monkeypatch.setattr(execution, "run_trial", interrupting)
     with pytest.raises(KeyboardInterrupt):
@@ -192,3 +197,47 @@ def test_bad_input_leaves_no_folder(options, message):
     with pytest.raises(InputError, match=message):
         campaign(**options)
     assert not Path("runs").exists()
+
+
+def spin(*_):
+    while True:
+        with suppress(Exception):
+            sum(range(100))
+
+
+@pytest.mark.parametrize("hang", [spin, lambda *_: time.sleep(3600)], ids=["a loop", "a blocking call"])
+def test_a_run_that_never_ends_is_an_error_until_it_gets_more_time(monkeypatch, hang):
+    campaign(seeds=1)  # so that no import is interrupted
+    with monkeypatch.context() as patch:
+        patch.setattr(trial, "record_run", hang)
+        result = campaign(seeds=2, timeout_s=0.2)
+    assert ([each.failures for each in result.outcomes()], result.shrunk) == ([("timeout",)] * 2, ())
+    for timeout_s, errors in ((0.2, 2), (600, 0)):
+        counts = topologies.campaign(result.folder, timeout_s=timeout_s, workers=1, report=False).counts
+        assert (counts["runs"], counts["error"]) == (2, errors)
+
+
+def test_the_time_limit_works_outside_the_main_thread():
+    with ThreadPoolExecutor(1) as thread:
+        assert isinstance(thread.submit(call_within, 0.05, spin).exception(), TimedOut)
+        assert thread.submit(call_within, 600, lambda: 7).result() == 7
+
+
+def test_shrinking_shifts_no_draw_of_tables_that_draw_by_position():
+    degrade = (
+        '{ at_s = %d, kind = "degrade", between = ["cam%d", "hub"], changes.loss_ratio = 0.3, for_s = 3 }'
+    )
+    crash = '{ devices = "cam3", mtbf_s = 5, mttr_s = 0.5 }'
+    faults = f"fault = [{degrade % (1, 1)}, {degrade % (6, 2)}]\nrandom_fault = [{crash}, {crash}]\n"
+    result = campaign(CALM + faults + "expect.lost = 1", seeds=1, shrink=0)
+    spec, schedule = result.grid.trial(0).spec, result.worst[0].schedule
+
+    def on_link(spec):
+        return of(simulate(spec), "link-usage", source="cam2")
+
+    alone = tuple(fault for fault in schedule if "cam2" in fault.get("between", ()))
+    assert on_link(probing._scheduled(spec, alone)) == on_link(spec)
+    assert on_link(replace(spec, fault=spec.fault[1:])) != on_link(spec)
+    for n in range(len(schedule)):
+        rest = schedule[:n] + schedule[n + 1 :]
+        assert trial.planned_schedule(probing._scheduled(spec, rest)) == rest

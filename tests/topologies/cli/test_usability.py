@@ -102,6 +102,9 @@ def test_the_wheel_has_every_file_and_its_examples_work(checkout, tmp_path):
     commands = [shlex.split(line) for line in birdhouse_in(site, "list", "examples").splitlines()[1::2]]
     valley = str(site / "topologies/examples/valley.toml")
     assert ["birdhouse", "compare", valley] in commands
+    assert {("campaign", "chaos"), ("lifetime", "decade")} == {
+        (verb, Path(file).stem) for _, verb, file in commands if verb != "compare"
+    }
     assert json.loads(birdhouse_in(site, "check", valley, "--json"))["name"] == "valley"
 
 
@@ -115,6 +118,7 @@ def test_sudo_leaves_no_file_of_root_in_a_checkout(checkout, sudo):
         "new garden",
         "run garden.toml --fabric simulation --no-report",
         "report runs/garden-1",
+        "timeline runs/garden-1 --out again.toml",
         "job run hourly --input readings.csv --out hourly.csv --plot hourly.svg",
     ):
         birdhouse_in(checkout, *command.split())

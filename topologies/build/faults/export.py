@@ -16,6 +16,7 @@ from topologies.spec.faults import FaultSettings
 from topologies.spec.model import Spec
 from topologies.spec.reader import load_spec, to_toml
 from topologies.spec.shapes import NetworkFile
+from topologies.studies import refuse_study
 from underlay.errors import InputError
 from underlay.trace import read_trace
 
@@ -23,6 +24,7 @@ from underlay.trace import read_trace
 def export_timeline(run: Path | str) -> str:
     """The TOML of a spec that repeats the run in this folder. Raises InputError."""
     folder = Path(run)
+    refuse_study(folder)
     manifest = Manifest.read(folder)
     spec = load_spec(folder / "spec.toml")
     trace = folder / "trace.jsonl"

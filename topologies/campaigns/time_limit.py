@@ -1,0 +1,45 @@
+"""Interrupts a call that takes too long, in the main thread or in a thread of a Dask worker."""
+
+from __future__ import annotations
+
+import ctypes
+import signal
+import threading
+from collections.abc import Callable
+from contextlib import ExitStack
+from math import ceil
+from typing import TypeVar
+
+Result = TypeVar("Result")
+
+
+class TimedOut(BaseException):
+    """Not an `Exception`, because the simulation catches those of a job's code."""
+
+
+def call_within(limit_s: float, call: Callable[[], Result]) -> Result:
+    """Raises TimedOut at the line that the call has reached. Native code must return to Python first."""
+    caller, done = threading.get_ident(), threading.Event()
+    in_main = threading.current_thread() is threading.main_thread()
+
+    def watch() -> None:
+        steps = ceil(limit_s)  # so that a process that was suspended loses only a second
+        if any(done.wait(limit_s / steps) for _ in range(steps)):
+            return
+        if in_main:  # a signal also ends a blocking system call
+            signal.pthread_kill(caller, signal.SIGVTALRM)
+        else:
+            ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(caller), ctypes.py_object(TimedOut))
+
+    def interrupt(*_: object) -> None:
+        if not done.is_set():
+            raise TimedOut
+
+    with ExitStack() as stack:
+        if in_main:
+            stack.callback(signal.signal, signal.SIGVTALRM, signal.signal(signal.SIGVTALRM, interrupt))
+        watchdog = threading.Thread(target=watch, daemon=True)
+        watchdog.start()
+        stack.callback(watchdog.join)
+        stack.callback(done.set)
+        return call()
