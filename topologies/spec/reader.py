@@ -29,6 +29,8 @@ from topologies.spec.text_files import decode
 from underlay.errors import InputError, nearest
 
 TIER_HINT = 'set storage.kind to "primary-backup", "paxos" or "sharded"'
+_RESERVED_VARIANTS = ("star", "star-standby", "caching", "caching-relays", "gossip")
+"""A spec's variant hides any other built-in one, so that adding one breaks no spec."""
 
 Override = tuple[str, Any]
 """A dotted key and its value."""
@@ -347,7 +349,7 @@ def _check_rules(spec: Spec) -> None:
     if spec.job and spec.storage.kind == "sink":
         raise InputError("a job requires a storage tier", key="job[0]", hint=TIER_HINT)
     for name in spec.variant:
-        if name in VARIANTS:
+        if name in _RESERVED_VARIANTS:
             raise InputError("this variant is built in", key=f"variant.{name}", hint="choose another name")
     for n, name in enumerate(spec.architectures):
         if name not in VARIANTS and name not in spec.variant:

@@ -179,3 +179,8 @@ def test_default_timers_suit_the_duty_cycle_of_the_lora_example(tmp_path, archit
         spec, architectures=[architecture], fabric="simulation", out=tmp_path / "r"
     )
     assert comparison.table()[0]["delivery_ratio"] == 1.0
+
+
+def test_a_variant_of_the_spec_hides_a_newer_built_in_one():
+    spec = parse_spec('[variant.unconfirmed]\nof = "gossip"')
+    assert build_experiment(spec, "unconfirmed").architecture == "gossip"
