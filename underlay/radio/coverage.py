@@ -28,23 +28,8 @@ class Coverage:
         distance_m = dist(self.tracks[sender].position_m(time_s), self.tracks[hearer].position_m(time_s))
         return self.model.mean_dbm(distance_m) + self._gain_db(sender, hearer)
 
-    def contacts(self, a: str, b: str, until_s: float) -> list[Interval]:
-        """The periods from time 0 on in which two devices are in range."""
-        found: list[Interval] = []
-        for from_s, to_s in self._legs_in_range(a, b, until_s):
-            if found and from_s <= found[-1][1]:
-                from_s = found.pop()[0]
-            found.append((from_s, to_s))
-        return found
-
-    def ever_in_range(self, a: str, b: str, until_s: float) -> bool:
-        return any(self._legs_in_range(a, b, until_s))
-
-    def _gain_db(self, a: str, b: str) -> float:
-        deviation_db = self.model.shadowing_db
-        return deviation_db and deviation_db * _normal(self._seed, min(a, b), max(a, b))
-
-    def _legs_in_range(self, a: str, b: str, until_s: float) -> Iterator[Interval]:
+    def contacts(self, a: str, b: str, until_s: float) -> Iterator[Interval]:
+        """The periods from time 0 on in which two devices are in range, split at their way-points."""
         range_m = self.model.range_m * 10.0 ** (self._gain_db(a, b) / (10.0 * self.model.exponent))
         one, other = self.tracks[a], self.tracks[b]
         if not one.moves and not other.moves:
@@ -60,6 +45,10 @@ class Coverage:
         for (from_s, start), (to_s, end) in pairwise(turns):
             if from_s < to_s and (shares := _inside_circle(start, end, range_m)):
                 yield from_s + shares[0] * (to_s - from_s), to_s - (1.0 - shares[1]) * (to_s - from_s)
+
+    def _gain_db(self, a: str, b: str) -> float:
+        deviation_db = self.model.shadowing_db
+        return deviation_db and deviation_db * _normal(self._seed, min(a, b), max(a, b))
 
 
 def coverage_of(network: Network, channel: Channel, seed: int) -> Coverage | None:

@@ -39,7 +39,7 @@ def test_a_position_is_a_function_of_time(time_s, once, repeated):
 def test_a_pass_at_60_m_is_in_range_for_160_m_on_every_lap():
     track = Track.through([(0, -200, 60), (20, 0, 60), (40, 200, 60), (80, -200, 60)], repeat=True)
     contacts = Coverage(MODEL, {"a": ORIGIN, "b": track}, 1).contacts("a", "b", 100)
-    assert contacts == [pytest.approx(each) for each in ((12, 28), (52, 68), (92, 100))]
+    assert list(contacts) == [pytest.approx(each) for each in ((12, 20), (20, 28), (52, 68), (92, 100))]
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -47,7 +47,7 @@ def test_contacts_are_the_times_at_which_the_signal_is_audible(seed):
     ways = {name: random_waypoints((300, 300), (1, 9), 2, seeded(seed, name)) for name in "ab"}
     tracks = {name: Track.through(islice(way, 60)) for name, way in ways.items()}
     coverage = Coverage(SignalModel(**FIGURES, shadowing_db=2), tracks, seed)
-    contacts = coverage.contacts("a", "b", 900)
+    contacts = list(coverage.contacts("a", "b", 900))
     assert len(contacts) > 1
     for time_s in range(900):
         heard = MODEL.audible(coverage.signal_dbm("b", "a", time_s))

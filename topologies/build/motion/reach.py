@@ -67,7 +67,7 @@ def within_range(channel: Channel, tracks: Mapping[str, Track], spec: Spec) -> C
             hint="list `pairs`, or use fewer members or way-points",
         )
     coverage = Coverage(channel.signal, tracks, spec.seed)
-    pairs = tuple(pair for pair in channel.pairs if coverage.ever_in_range(*pair, spec.duration_s))
+    pairs = tuple(pair for pair in channel.pairs if any(coverage.contacts(*pair, spec.duration_s)))
     if not pairs:
         raise InputError(
             f"no two members come within its range of {channel.signal.range_m:,.0f} m during the run",
