@@ -9,13 +9,14 @@ from random import Random
 
 import msgspec
 
-from underlay.access_rules import Access
 from underlay.clock import DeviceClock
 from underlay.device_usage import Drive
 from underlay.energy import Radio
 from underlay.link import LinkSpec
-from underlay.motion import Track
-from underlay.path_loss import SignalModel
+from underlay.radio.access_rules import Access
+from underlay.radio.coverage import Coverage
+from underlay.radio.motion import Track
+from underlay.radio.path_loss import SignalModel
 
 
 class Device(msgspec.Struct, frozen=True):
@@ -119,6 +120,12 @@ class Network(msgspec.Struct, frozen=True):
             if {link.a, link.b} == {a, b}:
                 return link
         return None
+
+    def coverage(self, channel: Channel, seed: int) -> Coverage | None:
+        """The signal between a channel's members; None if distance does not matter on it."""
+        if channel.signal is None:
+            return None
+        return Coverage(channel.signal, {d.name: d.track for d in self.devices if d.track}, seed)
 
     def edges(self) -> Iterator[tuple[str, str]]:
         """All pairs of neighbours in a stable order, links before channels."""

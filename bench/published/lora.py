@@ -9,11 +9,11 @@ from __future__ import annotations
 from math import log, sqrt
 
 from bench.published.cell import HUB, Cell
-from underlay.access_rules import Access
 from underlay.link import LinkSpec
-from underlay.motion import Track
-from underlay.path_loss import SignalModel
+from underlay.radio.access_rules import Access
 from underlay.radio.coverage import Coverage
+from underlay.radio.motion import Track
+from underlay.radio.path_loss import SignalModel
 
 FRAME_BYTES = 20
 AIRTIME_S = 1.712

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from bench.published.cell import Cell
-from underlay.access_rules import Access, Csma
 from underlay.link import LinkSpec
+from underlay.radio.access_rules import Access, Csma
 
 # His set-up, at 1 Mbit/s.
 PAYLOAD_BYTES, HEADER_BYTES, BYTE_S = 1023, 34, 8e-6

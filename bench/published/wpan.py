@@ -14,8 +14,8 @@ from statistics import median
 from msgspec.structs import replace
 
 from bench.published.cell import Cell
-from underlay.access_rules import STANDARDS, Access
 from underlay.link import LinkSpec
+from underlay.radio.access_rules import STANDARDS, Access
 
 BYTE_S = 32e-6
 PAYLOAD_BYTES, HEADER_BYTES = 122, 11

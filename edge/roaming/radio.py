@@ -9,7 +9,7 @@ import msgspec
 
 from underlay.node import Context
 from underlay.radio.coverage import Coverage
-from underlay.radio.routing import RadioContext
+from underlay.routing import RadioContext
 
 TICK = "tick"
 _Key = TypeVar("_Key")

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from topologies.build.roles import Roles
 from topologies.spec.model import ChannelSettings
 from topologies.spec.profiles import LinkProfile, link_profile
-from underlay.access_rules import STANDARDS, Access, Spreading
 from underlay.errors import InputError
 from underlay.network import Channel
+from underlay.radio.access_rules import STANDARDS, Access, Spreading
 
 _APPLIES_TO = {"capture_db": ("aloha", "csma"), "retries": ("csma",), "spreading_factors": ("aloha",)}
 

@@ -21,8 +21,8 @@ from topologies.spec.profiles import device_profile, disk_profile, link_profile,
 from underlay.clock import DeviceClock
 from underlay.device_usage import Drive
 from underlay.energy import Radio
-from underlay.motion import Track
 from underlay.network import Channel, Device, Link
+from underlay.radio.motion import Track
 
 PROFILE_OF_ROLE: dict[Role, str] = {
     "birdhouse": "esp32-cam",

@@ -19,7 +19,7 @@ from underlay.errors import InputError
 from underlay.network import Network
 from underlay.node import Node
 from underlay.plan import DevicePlan, NodePlan, Plan, merge_plans
-from underlay.radio.coverage import Coverage, coverage_of
+from underlay.radio.coverage import Coverage
 
 
 def with_roaming(plan: Plan, spec: Spec, topology: Topology) -> Plan:
@@ -84,7 +84,7 @@ def _coverages(
             )
     found = {}
     for channel in network.channels:
-        coverage = coverage_of(network, channel, seed)
+        coverage = network.coverage(channel, seed)
         for pair in channel.pairs:
             station, other = pair if pair[0] in stations else pair[::-1]
             if station not in stations:

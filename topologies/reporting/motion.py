@@ -9,7 +9,7 @@ from topologies.manifest import Manifest, Way
 from topologies.metrics.comparison import seconds
 from topologies.reporting.canvas import LETTER_PX, SMALL_PX, TEXT_PX, Canvas
 from topologies.reporting.palette import GRID, INK, MUTED, PAPER, Palette
-from underlay.motion import Point, Track
+from underlay.radio.motion import Point, Track
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

@@ -11,13 +11,13 @@ from typing import Literal, TypeVar
 
 import msgspec
 
-from underlay.access_rules import AccessKind
 from underlay.device_usage import MESSAGE_CPU_MS
 from underlay.energy import Radio
 from underlay.errors import InputError, nearest
 from underlay.lifetimes import Lifetime, bathtub
 from underlay.link import LinkSpec
 from underlay.network import Device
+from underlay.radio.access_rules import AccessKind
 
 AUTO = "auto"
 """In place of a class's profile: `ideal` for links that a network file describes, else the default."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from underlay.access_rules import Access
+from underlay.radio.access_rules import Access
 from underlay.radio.coverage import Coverage
 
 REJECTION_DB = {

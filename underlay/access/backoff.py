@@ -10,7 +10,7 @@ from collections.abc import Callable, Generator
 from dataclasses import dataclass
 
 from underlay.access.air import Air, Transmission
-from underlay.access_rules import Csma
+from underlay.radio.access_rules import Csma
 
 Wait = Generator[float, None, bool]
 Draws = Callable[[int], float]

@@ -19,10 +19,10 @@ from typing import Any, Protocol
 from underlay.access.air import Air, Transmission
 from underlay.access.backoff import backoff_of
 from underlay.access.usage import AccessUsage
-from underlay.access_rules import Csma
 from underlay.channel import ChannelBase, ChannelModel
 from underlay.link import COLLIDED, CUT, LOST, QUEUE_FULL, LinkSpec
 from underlay.network import Channel
+from underlay.radio.access_rules import Csma
 from underlay.radio.coverage import Coverage
 from underlay.radio.draws import draw
 

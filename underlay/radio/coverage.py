@@ -6,11 +6,11 @@ from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from heapq import merge
 from itertools import pairwise
-from math import dist, sqrt
+from math import cos, dist, log, sqrt, tau
 
-from underlay.motion import Point, Track
-from underlay.network import Channel, Network, seeded
-from underlay.path_loss import SignalModel
+from underlay.radio.draws import draw
+from underlay.radio.motion import Point, Track
+from underlay.radio.path_loss import SignalModel
 
 Interval = tuple[float, float]
 
@@ -51,16 +51,11 @@ class Coverage:
         return deviation_db and deviation_db * _normal(self._seed, min(a, b), max(a, b))
 
 
-def coverage_of(network: Network, channel: Channel, seed: int) -> Coverage | None:
-    """None for a channel on which distance does not matter."""
-    if channel.signal is None:
-        return None
-    return Coverage(channel.signal, {d.name: d.track for d in network.devices if d.track}, seed)
-
-
 @lru_cache(maxsize=1 << 16)
 def _normal(seed: int, a: str, b: str) -> float:
-    return seeded(seed, "shadowing", a, b).gauss()
+    """A standard normal number, by the Box-Muller transform."""
+    radius, angle = (draw(seed, "shadowing", a, b, part) for part in range(2))
+    return sqrt(-2.0 * log(1.0 - radius)) * cos(tau * angle)
 
 
 def _inside_circle(start: Point, end: Point, radius: float) -> Interval | None:

@@ -16,7 +16,6 @@ from underlay.channel import ChannelModel
 from underlay.link import DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter
 from underlay.network import Channel, Link, Network, hearer_rng, link_rng
-from underlay.radio.coverage import coverage_of
 from underlay.simulation.event_queue import EventQueue
 from underlay.trace import LinkUsage
 
@@ -184,7 +183,7 @@ class Media:
         ]
 
     def _add_channel(self, network: Network, channel: Channel, seed: int) -> None:
-        model = model_of(channel, self._events, coverage_of(network, channel, seed), seed)
+        model = model_of(channel, self._events, network.coverage(channel, seed), seed)
         if isinstance(model, ContendedChannel):
             self.contended.append(model)
         heard_by: dict[str, list[ChannelHop]] = {member: [] for member in channel.members}

@@ -18,7 +18,7 @@ from underlay.network import seeded
 from underlay.network_state import Change, NetworkState
 from underlay.node import Address, Node
 from underlay.plan import Plan
-from underlay.radio.routing import RoutedRun, Routing
+from underlay.routing import RoutedRun, Routing
 from underlay.services import absence
 from underlay.simulation.collector import rare_collections
 from underlay.simulation.event_queue import EventQueue

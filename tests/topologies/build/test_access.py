@@ -5,8 +5,8 @@ import pytest
 import birdhouse
 from topologies.build.topology import build_topology
 from topologies.spec.reader import parse_spec
-from underlay.access_rules import STANDARDS, Access
 from underlay.errors import InputError
+from underlay.radio.access_rules import STANDARDS, Access
 
 LORA = 'shared = true, profile = "lora-sf9", loss_ratio = 0'
 

@@ -8,11 +8,11 @@ from msgspec.structs import replace
 from bench.published.cell import HUB, Cell
 from underlay.access.air import Air, Transmission
 from underlay.access.backoff import backoff_of
-from underlay.access_rules import STANDARDS, Access, Spreading
 from underlay.link import COLLIDED, CUT, LOST, QUEUE_FULL, LinkSpec
-from underlay.motion import Track
-from underlay.path_loss import SignalModel
+from underlay.radio.access_rules import STANDARDS, Access, Spreading
 from underlay.radio.coverage import Coverage
+from underlay.radio.motion import Track
+from underlay.radio.path_loss import SignalModel
 
 SLOW = LinkSpec(rate_kbps=0.8)
 """100 bytes take a second."""

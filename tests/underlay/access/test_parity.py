@@ -6,10 +6,10 @@ from collections import Counter
 import pytest
 
 from tests.underlay.emulation.ether.test_ether import SEED, running, wait_until
-from underlay.access_rules import STANDARDS, Access
 from underlay.faults import Crash
 from underlay.link import LinkSpec
 from underlay.network import Channel
+from underlay.radio.access_rules import STANDARDS, Access
 from underlay.simulation import World, plan_of
 
 SPEC = LinkSpec(rate_kbps=161, delay_ms=2, jitter_ms=1, loss_ratio=0.1, mtu_bytes=96, overhead_bytes=36)

@@ -9,10 +9,10 @@ import pytest
 from tests.underlay.emulation.lab import EVERYBODY, Caller, plan
 from tests.underlay.emulation.run.test_failures import both_fabrics
 from underlay.link import LinkSpec
-from underlay.motion import Track, random_waypoints
 from underlay.network import Channel, Device, Network, seeded
-from underlay.path_loss import SignalModel
 from underlay.radio.coverage import Coverage
+from underlay.radio.motion import Track, random_waypoints
+from underlay.radio.path_loss import SignalModel
 from underlay.simulation import World
 
 FIGURES = {"tx_power_dbm": 0, "reference_loss_db": 40, "exponent": 2, "sensitivity_dbm": -80}

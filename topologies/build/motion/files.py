@@ -19,7 +19,7 @@ from topologies.build.motion.tables import read_table
 from topologies.spec.limits import TRACK_BYTES_MAX
 from topologies.spec.text_files import parse_xml
 from underlay.errors import InputError
-from underlay.motion import Point, Track, Waypoint
+from underlay.radio.motion import Point, Track, Waypoint
 
 _NUMBER = r"\s+([-+]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][-+]?\d{1,2})?)"
 _NODE = r"\\?\$[A-Za-z_]+\(?(\d{1,9})\)?\s+"

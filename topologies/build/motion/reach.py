@@ -18,10 +18,10 @@ from topologies.spec.limits import PAIR_LEGS_MAX
 from topologies.spec.model import Spec
 from topologies.spec.motion import SignalSettings
 from underlay.errors import InputError
-from underlay.motion import Track
 from underlay.network import Channel, Network
-from underlay.path_loss import SignalModel
-from underlay.radio.coverage import Coverage, coverage_of
+from underlay.radio.coverage import Coverage
+from underlay.radio.motion import Track
+from underlay.radio.path_loss import SignalModel
 
 _SAMPLES = 200
 _SAMPLED_PAIRS_MAX = 200_000
@@ -112,7 +112,7 @@ def motion_warnings(network: Network, names: Roles, spec: Spec) -> Iterator[str]
 def _cut_off_shares(network: Network, names: Roles, spec: Spec) -> list[tuple[str, float]]:
     """The share of evenly spaced instants at which a birdhouse has no path; the worst first."""
     samples = max(5, min(_SAMPLES, _SAMPLED_PAIRS_MAX // sum(1 for _ in network.edges())))
-    channels = [(channel, coverage_of(network, channel, spec.seed)) for channel in network.channels]
+    channels = [(channel, network.coverage(channel, spec.seed)) for channel in network.channels]
     cut_off = Counter[str]()
     for time_s in ((n + 0.5) * spec.duration_s / samples for n in range(samples)):
         edges = [(link.a, link.b) for link in network.links]

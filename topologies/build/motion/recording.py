@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 from topologies.spec.limits import check_waypoints
 from topologies.spec.motion import COORDINATE_MAX_M
-from underlay.motion import Waypoint
+from underlay.radio.motion import Waypoint
 
 
 @dataclass

@@ -21,8 +21,8 @@ from topologies.spec.motion import TrackSettings
 from topologies.spec.profiles import unknown
 from topologies.spec.shapes import Geometric
 from underlay.errors import InputError
-from underlay.motion import Point, Track, Waypoint, random_waypoints
 from underlay.network import seeded
+from underlay.radio.motion import Point, Track, Waypoint, random_waypoints
 
 WALKING_MPS = 1.34
 _SAME_PLACE_M = 50.0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from topologies.manifest import Way
 from underlay.network import Network
-from underlay.radio.coverage import Coverage, coverage_of
+from underlay.radio.coverage import Coverage
 
 FOLLOWED_MAX = 4
 """The moving devices whose signal is kept."""
@@ -20,7 +20,7 @@ def ways_of(network: Network, duration_s: float, seed: int) -> tuple[Way, ...]:
         return ()
     peers: dict[str, list[tuple[str, Coverage]]] = {name: [] for name in tracks}
     for channel in network.channels:
-        if coverage := coverage_of(network, channel, seed):
+        if coverage := network.coverage(channel, seed):
             for a, b in channel.pairs:
                 peers[a].append((b, coverage))
                 peers[b].append((a, coverage))

@@ -18,7 +18,6 @@ from underlay.frame_faults import FaultyHops, FrameFaults
 from underlay.link import CUT, DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter
 from underlay.network import Channel, Link, Network, hearer_rng, link_rng
-from underlay.radio.coverage import coverage_of
 from underlay.trace import LinkUsage
 
 ETHERNET_BYTES = 14
@@ -136,7 +135,7 @@ class SharedChannel:
         self, seed: int, network: Network, channel: Channel, taps: Sequence[Tap], agenda: EtherAgenda
     ) -> None:
         self._agenda = agenda
-        self._coverage = coverage_of(network, channel, seed)
+        self._coverage = network.coverage(channel, seed)
         self._seed = seed
         self.channel = channel
         tap_of = {tap.port.device: tap for tap in taps}

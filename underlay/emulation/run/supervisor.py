@@ -45,8 +45,8 @@ from underlay.emulation.verify.verification import LinkVerification
 from underlay.errors import InputError, RunFailed
 from underlay.network_state import NetworkState
 from underlay.plan import Plan
-from underlay.radio.routing import RoutedRun, Routing
 from underlay.routes import Routes, shortest_paths
+from underlay.routing import RoutedRun, Routing
 from underlay.trace import (
     NODES,
     Event,

@@ -6,9 +6,12 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from itertools import count, pairwise
 from math import dist
-from random import Random
+from typing import TYPE_CHECKING
 
 import msgspec
+
+if TYPE_CHECKING:
+    from random import Random
 
 Point = tuple[float, float]
 Waypoint = tuple[float, float, float]

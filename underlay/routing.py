@@ -14,12 +14,12 @@ from itertools import pairwise
 from math import ceil, dist
 from typing import NamedTuple, Protocol
 
-from underlay.motion import Track
 from underlay.network_state import NetworkState, Pair
 from underlay.node import Context
-from underlay.path_loss import NEAREST_M
 from underlay.plan import Plan
-from underlay.radio.coverage import Coverage, coverage_of
+from underlay.radio.coverage import Coverage
+from underlay.radio.motion import Track
+from underlay.radio.path_loss import NEAREST_M
 from underlay.trace import Event, RoutesChanged
 
 
@@ -129,7 +129,7 @@ class _Ranges:
             free = {name for name, peers in network.neighbours().items() if len(peers) > 1} - {*plan.stations}
             always = [(link.a, link.b) for link in network.links]
             for channel in network.channels:
-                coverage = coverage_of(network, channel, plan.seed)
+                coverage = network.coverage(channel, plan.seed)
                 for a, b in channel.pairs:
                     if coverage is None:
                         always.append((a, b))
