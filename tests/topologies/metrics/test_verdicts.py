@@ -246,6 +246,13 @@ def test_harmless_faults_of_a_source_are_not_blamed_for_the_hubs_crash(run, hub_
     assert verdict.checks["missed_deadline"].evidence[0].blame[0] == "crash hub at 5.0 s"
 
 
+def test_a_dead_letter_is_named_and_blamed_on_the_clock(run):
+    text = fault("pause", 6, 0.1, "hub") + fault("skew-clock", 5, 5, "cam1") + "offset_s = 4e6"
+    first = run(PAXOS + text).verdict.checks["missed_deadline"].evidence[0]
+    assert first.detail.startswith("the gateway refused it")
+    assert first.blame == ("skew-clock cam1 at 5.0 s",)
+
+
 def test_a_long_outage_is_measured_and_blamed(run):
     verdict = run(PAXOS + fault("crash", 5, 12, "store2", "store3") + fault("crash", 7, 2, "cam2")).verdict
     assert (verdict.state, verdict.causes, verdict.promises_kept) == ("degraded", ("unavailable",), True)

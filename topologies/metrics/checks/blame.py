@@ -50,6 +50,17 @@ class Blame:
             made_s, due_s, self.edge, source, lambda from_s, _: 1 / (1 + max(0, from_s - made_s))
         )
 
+    def wrong_clocks(self, t_s: float, source: str) -> tuple[str, ...]:
+        """The clock faults of a source and the gateways. No other fault makes an observation invalid."""
+        manifest = self._trace.manifest
+        return tuple(
+            _outage_text(outage)
+            for outage in self._outages
+            if outage.kind == "skew-clock"
+            and (outage.subject == source or outage.subject in manifest.sinks)
+            and outage.start_s <= t_s <= outage.until(manifest.duration_s)
+        )[:BLAMED_MAX]
+
     def in_storage(self, start_s: float, end_s: float) -> tuple[str, ...]:
         """Lost disks and outages of gateways and storage hosts in an interval."""
         disks = (

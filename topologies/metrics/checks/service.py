@@ -121,6 +121,9 @@ def missed_deadline(trace: TraceData, pairs: Pairs, blame: Blame) -> Check:
         if arrived_s < inf:
             detail = f"reached {receiver} after {arrived_s - made.t_s:.1f} s"
             blamed = blame.during(made.t_s, due_s, blame.edge, made.source)
+        elif receiver == trace.manifest.sink and ids[made] in trace.dead_letters:
+            detail = f"the gateway refused it: {trace.dead_letters[ids[made]]}"
+            blamed = blame.wrong_clocks(made.t_s, made.source)
         else:
             detail, blamed = f"never reached {receiver}", blame.on_the_way(made.t_s, due_s, made.source)
         shown.append(Evidence(ids[made], made.t_s, due_s, detail, blamed))
