@@ -29,7 +29,7 @@ from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file, load_spec
-from topologies.studies import is_study, write_study_report
+from topologies.studies import is_campaign, is_study
 from underlay.errors import InputError
 
 if TYPE_CHECKING:
@@ -222,7 +222,7 @@ def report(folders: Iterable[Path | str], target: Path | str) -> Path:
     """
     folders = list(folders)
     if len(folders) == 1 and is_study(Path(folders[0])):
-        return write_study_report(Path(folders[0]), Path(target))
+        return _write_study_report(Path(folders[0]), Path(target))
     runs: list[Path] = []
     names: list[str] = []
     for folder in folders:
@@ -261,6 +261,25 @@ def new(path: Path | str) -> Path:
         raise InputError("already exists", file=target, hint="choose another name") from error
     except OSError as error:
         target.unlink(missing_ok=True)
+        raise InputError(f"cannot be written: {error.strerror}", file=target) from error
+    return target
+
+
+def _write_study_report(folder: Path, target: Path) -> Path:
+    from topologies.campaigns import report as campaign_report  # imports matplotlib
+    from topologies.longterm import report as lifetime_report
+    from topologies.longterm.results import LifetimeStudy
+
+    if is_campaign(folder):
+        campaign = Campaign(folder)
+        if next(campaign.missing(), None) is not None:
+            raise InputError("is unfinished", file=folder, hint=f"`birdhouse campaign {folder}` goes on")
+        page = campaign_report.render(campaign)
+    else:
+        page = lifetime_report.render(LifetimeStudy.read(folder))
+    try:
+        target.write_text(page, encoding="utf-8")
+    except OSError as error:
         raise InputError(f"cannot be written: {error.strerror}", file=target) from error
     return target
 
