@@ -5,6 +5,7 @@ The pre-vote keeps a replica that alone cannot hear the leader from deposing it.
 
 from __future__ import annotations
 
+from math import inf
 from typing import Protocol
 
 from kv.paxos.acceptor import Acceptor
@@ -29,6 +30,8 @@ from underlay.store import Store
 
 ELECTION: Timer = ("replication", "election")
 _TRIES_MAX = 64
+_LATE_RATIO = 0.02
+"""A timer that is late by this share of the election timeout reveals that the replica was stalled."""
 
 
 class Candidate(Protocol):
@@ -73,6 +76,10 @@ class Election:
         self._message_bytes_max = settings.message_bytes_max
         self._vote_lease = VoteLease()
         self._due_s = 0.0
+        self._timer_s = inf
+        """When the timer should fire, while the replica waits for a leader."""
+        self._extended = False
+        """Whether the wait was extended since the last contact with a leader."""
         self._highest_round = 0
         """The highest round seen in a refusal."""
         self._tries = 0
@@ -88,25 +95,31 @@ class Election:
     def await_leader(self, ctx: Context) -> None:
         """Campaign if no leader is heard for 1 to 1.5 election timeouts."""
         self._postpone(ctx)
-        ctx.set_timer(ELECTION, self._due_s - ctx.now)
+        self._wait_until_due(ctx)
 
     def campaign_after(self, ctx: Context, delay_s: float) -> None:
         """Campaign after `delay_s`, without waiting for a leader."""
-        self._due_s = ctx.now + delay_s
+        self._due_s, self._timer_s = ctx.now + delay_s, inf
         ctx.set_timer(ELECTION, delay_s)
 
     def heard(self, ctx: Context, leader: Address) -> None:
         """Renew the leader's lease and postpone the election."""
         self.candidacy = self._asked_by = None
-        self._tries = 0
+        self._tries, self._extended = 0, False
         self._vote_lease.heard(leader, ctx.now, self._timeout_s)
         self._postpone(ctx)
 
     def on_timer(self, ctx: Context) -> None:
-        """Campaign, unless the leader was heard since the timer was set."""
+        """Campaign, unless the leader was heard since the timer was set.
+
+        After a stall it waits once more, because a shared disk or processor stalls the leader too.
+        """
         if self._replica.leads is None:
+            if ctx.now - self._timer_s > _LATE_RATIO * self._timeout_s and not self._extended:
+                self._extended = True
+                self._due_s = max(self._due_s, ctx.now + self._timeout_s / 2)
             if self.candidacy is None and ctx.now < self._due_s:
-                ctx.set_timer(ELECTION, self._due_s - ctx.now)
+                self._wait_until_due(ctx)
             else:
                 self.campaign(ctx)
 
@@ -222,8 +235,13 @@ class Election:
     def _postpone(self, ctx: Context) -> None:
         self._due_s = ctx.now + self._timeout_s * (1.0 + 0.5 * ctx.rng.random())
 
+    def _wait_until_due(self, ctx: Context) -> None:
+        self._timer_s = self._due_s
+        ctx.set_timer(ELECTION, self._due_s - ctx.now)
+
     def _wait_for_votes(self, ctx: Context) -> None:
         """Retry soon in case of loss, then back off, because large promises take time."""
         self._tries += 1
+        self._timer_s = inf
         wait_s = self._timeout_s * (0.25 + 0.25 * ctx.rng.random())
         ctx.set_timer(ELECTION, wait_s * (1 + min(self._tries, _TRIES_MAX) // 4))

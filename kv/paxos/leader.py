@@ -143,8 +143,15 @@ class Leader:
             ctx.send(address, heartbeat)
 
     def has_majority(self, now_s: float) -> bool:
-        """Whether a majority confirmed a heartbeat sent within the election timeout."""
-        return now_s - self.lease.confirmed_at_s <= self._settings.election_timeout_s
+        """Whether a majority confirmed a heartbeat sent within the election timeout, or one of the last few.
+
+        A stalled leader sends none, so its own stall does not depose it. Reads depend on the lease instead.
+        """
+        lease, settings = self.lease, self._settings
+        return (
+            now_s - lease.confirmed_at_s <= settings.election_timeout_s
+            or lease.round - lease.confirmed < settings.heartbeats - 1
+        )
 
     def synced(self, through: int) -> None:
         """Record that the leader's log is durable up to `through`."""

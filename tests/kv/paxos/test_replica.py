@@ -1,5 +1,7 @@
 """Failure and recovery scenarios for multi-Paxos."""
 
+import pytest
+
 from kv.messages import NotHere
 from kv.operations import OK, Outcome
 from kv.paxos import Settings
@@ -72,6 +74,23 @@ def test_a_leader_that_reaches_no_majority_answers_nothing_and_leaves_office() -
     group.apply(Heal())
     group.run(3.0)
     assert group.leaders() == [new]
+
+
+@pytest.mark.parametrize("leader_first", [True, False])
+def test_a_stall_of_all_replicas_keeps_the_leader(leader_first) -> None:
+    group = Group()
+    group.run(2.0)
+    leader, followers = group.leader(), group.followers()
+    ballot = group.replica(leader).acceptor.promised
+    group.apply(*map(Pause, group.names))
+    write = group.send(leader, (b"SET", b"a", b"1"))
+    group.run(3.0)
+    for name in [leader, *followers] if leader_first else [*followers, leader]:
+        group.apply(Resume(name))
+        group.run(0.1)
+    group.run(2.0)
+    assert group.replica(leader).acceptor.promised == ballot
+    assert group.outcomes(write) == (OK,)
 
 
 def test_a_flapping_follower_deposes_nobody() -> None:
