@@ -5,7 +5,8 @@ filled to `--keys` and measured again. One generator (`bench.kv_load`) drives al
 100 random bytes a value. Figures are medians of the rounds; memory and disk are those of the largest server.
 
 Birdhouse and etcd acknowledge a write when a majority has it on disk, and their reads are linearizable. Redis
-is there for scale: its three masters sync every write, but each key has only one copy.
+is there for scale: its three masters sync every write, but each key has only one copy. A change of
+leader is counted and printed; the fill then goes on, and an interrupted round is repeated.
 
     python -m bench.kv                                  # about 5 minutes
     python -m bench.kv --keys 10000000
@@ -25,6 +26,7 @@ from functools import partial
 from pathlib import Path
 from statistics import median
 from time import perf_counter, process_time
+from typing import TypeVar
 
 import msgspec
 
@@ -40,7 +42,7 @@ from bench.kv_clusters import (
     redis_cluster,
     running,
 )
-from bench.kv_load import BLOCK_KEYS, ClientFailed, Connection, drive, key_of
+from bench.kv_load import BLOCK_KEYS, ClientFailed, Connection, Refused, drive, key_of
 from bench.programs import require
 from kv.tiers import tier
 
@@ -53,6 +55,9 @@ FEW_KEYS = 1000
 FILLING_CLIENTS = 9
 RESTART_S_MAX = 10.0
 MEMORY_MB_MAX = 512
+LEADER_CHANGES_MAX = 20
+
+T = TypeVar("T")
 
 
 class Load(msgspec.Struct, frozen=True):
@@ -84,6 +89,33 @@ class Measured(msgspec.Struct, frozen=True):
 
 Results = dict[tuple[int, Load], Measured]
 """By number of keys and load."""
+
+
+class Failovers:
+    """Counts a cluster's leader changes, and repeats the loads that they interrupt."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.count = 0
+        self._cluster = cluster
+        self._term = cluster.term()
+
+    def run(self, load: Callable[[], T]) -> T:
+        while True:
+            try:
+                result = load()
+            except Refused as error:
+                if not self._changed(str(error)) or self.count > LEADER_CHANGES_MAX:
+                    raise
+            else:
+                self._changed("no request was refused")
+                return result
+
+    def _changed(self, symptom: str) -> bool:
+        before, self._term = self._term, self._cluster.term()
+        if self._term != before:
+            self.count += 1
+            print(f"    leader change: {symptom}", flush=True)
+        return self._term != before
 
 
 def main() -> int:
@@ -127,10 +159,11 @@ def main() -> int:
 def examine(cluster: Cluster, folder: Path, keys: int, rounds: int, duration_s: float) -> Results:
     """Fill and measure one store at both sizes."""
     results: Results = {}
+    failovers = Failovers(cluster)
     empty_bytes = memory_bytes(cluster, "VmRSS")
     for before, size in ((0, FEW_KEYS), (FEW_KEYS, keys)):
         began_s = perf_counter()
-        slowest_s = fill(cluster, before, size)
+        slowest_s = fill(cluster, before, size, failovers)
         print(
             f"  {size:,} keys: filled in {perf_counter() - began_s:.1f} s, slowest request {slowest_s:.2f} s"
         )
@@ -140,13 +173,15 @@ def examine(cluster: Cluster, folder: Path, keys: int, rounds: int, duration_s: 
             disk = max(disk_bytes(folder / host) for host in HOSTS) / held
             print(f"    bytes a key on one server: memory {memory:.0f}, disk {disk:.0f}")
         for load in LOADS:
-            runs = [msgspec.structs.astuple(measure(cluster, size, load, duration_s)) for _ in range(rounds)]
+            one_round = partial(measure, cluster, size, load, duration_s)
+            runs = [msgspec.structs.astuple(failovers.run(one_round)) for _ in range(rounds)]
             one = results[size, load] = Measured(*map(median, zip(*runs, strict=True)))
             print(
                 f"    {load.name:19}{one.per_s:7,.0f}/s, p50 {one.p50_ms:5.2f} ms, p99 {one.p99_ms:6.2f} ms; "
                 f"CPU a request: client {one.client_us:.0f} us, servers {one.servers_us:.0f} us",
                 flush=True,
             )
+    print(f"  leader changes: {failovers.count}")
     peak_mb = memory_bytes(cluster, "VmHWM") / 1e6
     if isinstance(cluster, Ours):
         print(f"  peak memory {peak_mb:.0f} MB (under {MEMORY_MB_MAX}: {_met(peak_mb < MEMORY_MB_MAX)})")
@@ -156,18 +191,31 @@ def examine(cluster: Cluster, folder: Path, keys: int, rounds: int, duration_s: 
     return results
 
 
-def fill(cluster: Cluster, before: int, keys: int) -> float:
-    """Add keys, a block in each request. Return the longest latency in seconds."""
-    connections = cluster.connect(FILLING_CLIENTS, range(before // BLOCK_KEYS, keys // BLOCK_KEYS))
-    left = {each.socket.getpeername(): iter(each.blocks) for each in connections}
+def fill(cluster: Cluster, before: int, keys: int, failovers: Failovers) -> float:
+    """Add keys, a block in each request. Return the longest latency of a successful request in seconds."""
+    blocks = range(before // BLOCK_KEYS, keys // BLOCK_KEYS)
+    latencies_s: dict[int, float] = {}
 
-    def send(connection: Connection) -> bool:
-        block = next(left[connection.socket.getpeername()], None)
-        if block is not None:
-            connection.write(*(key_of(block, number) for number in range(BLOCK_KEYS)))
-        return block is not None
+    def write_missing() -> None:
+        connections = cluster.connect(FILLING_CLIENTS, blocks)
+        left = {each.socket.getpeername(): iter(each.blocks) for each in connections}
+        in_flight: dict[Connection, tuple[int, float]] = {}
 
-    return max(drive(connections, send))
+        def send(connection: Connection) -> bool:
+            if connection in in_flight:
+                written, sent_s = in_flight[connection]
+                latencies_s[written] = connection.sent_s - sent_s
+            for block in left[connection.socket.getpeername()]:
+                if block not in latencies_s:
+                    in_flight[connection] = block, connection.sent_s
+                    connection.write(*(key_of(block, number) for number in range(BLOCK_KEYS)))
+                    return True
+            return False
+
+        drive(connections, send)
+
+    failovers.run(write_missing)
+    return max(latencies_s.values())
 
 
 def measure(cluster: Cluster, keys: int, load: Load, duration_s: float) -> Measured:
@@ -193,14 +241,14 @@ def restart(ours: Ours, keys: int) -> None:
     """Kill hosts right after writes, and time their start up to a write that needs them."""
     followers = sorted(set(HOSTS) - {ours.leader()})
     for name, started in (("one killed host serves", followers[:1]), ("three killed hosts serve", HOSTS)):
-        measure(ours, keys, WRITES, 1.0)
+        Failovers(ours).run(partial(measure, ours, keys, WRITES, 1.0))
         for host in ours.hosts.running if started == HOSTS else followers:
             ours.hosts.kill(host)
         began_s = perf_counter()
         ours.hosts.start(*started)
         ours.leader()
         took_s = perf_counter() - began_s
-        measure(ours, keys, READS, 0.5)
+        Failovers(ours).run(partial(measure, ours, keys, READS, 0.5))
         print(
             f"  {name} again after {took_s:.1f} s (within {RESTART_S_MAX:g}: {_met(took_s <= RESTART_S_MAX)})"
         )

@@ -56,6 +56,9 @@ class Cluster(Protocol):
     def connect(self, clients: int, blocks: range) -> Sequence[Connection]:
         """Connect to the servers that execute requests for these blocks of keys."""
 
+    def term(self) -> str:
+        """Wait for a leader, and return a name that changes with every election."""
+
 
 # ---------------------------------------------------------------------------------------------------- our own
 
@@ -107,6 +110,12 @@ class Ours:
         leader = self.addresses[self.leader()], PORT
         return [Resp(leader, blocks) for _ in range(clients)]
 
+    def term(self) -> str:
+        with self.client(self.leader()) as client:
+            info: Any = client.info("everything")
+        (ballot,) = (each["ballot"] for each in info.values() if isinstance(each, dict) and "ballot" in each)
+        return str(ballot)
+
     def overwrite(self, keys: int, writes: int) -> None:
         """Let redis-benchmark write to that many keys, in pipelines."""
         for attempt in range(1, TRIES + 1):
@@ -150,11 +159,14 @@ class Etcd(msgspec.Struct):
     copies: int = len(HOSTS)
 
     def connect(self, clients: int, blocks: range) -> list[Grpc]:
-        leader = "127.0.0.1", self.leader_port()
+        leader = "127.0.0.1", int(self._leader()["Endpoint"].rpartition(":")[2])
         return [Grpc(leader, blocks) for _ in range(clients)]
 
-    def leader_port(self) -> int:
-        """Wait for a leader, and return its port."""
+    def term(self) -> str:
+        return str(self._leader()["Status"]["raftTerm"])
+
+    def _leader(self) -> Any:
+        """Wait for a leader, and return its status."""
         endpoints = ",".join(f"127.0.0.1:{_ETCD_CLIENT_PORT + n}" for n in range(len(HOSTS)))
         command = ["etcdctl", "--endpoints", endpoints, "endpoint", "status", "--write-out", "json"]
         deadline_s = time.monotonic() + READY_TIMEOUT_S
@@ -162,7 +174,7 @@ class Etcd(msgspec.Struct):
             asked = subprocess.run(command, capture_output=True, check=False)
             for each in json.loads(asked.stdout.strip() or "[]") or ():
                 if each["Status"].get("leader") == each["Status"]["header"]["member_id"]:
-                    return int(each["Endpoint"].rpartition(":")[2])
+                    return each
             time.sleep(0.1)
         raise TimeoutError("etcd has no leader")
 
@@ -181,7 +193,7 @@ def etcd(folder: Path) -> Iterator[Etcd]:
         )
     with _servers(folder, commands) as pids:
         cluster = Etcd(pids)
-        cluster.leader_port()
+        cluster.term()
         yield cluster
 
 
@@ -199,6 +211,9 @@ class RedisCluster(msgspec.Struct):
         for block in blocks:
             owned.setdefault(_REDIS_PORT + slot_of(key_of(block, 0)) % len(HOSTS), []).append(block)
         return [Resp(("127.0.0.1", port), owned[port]) for port in islice(cycle(owned), clients)]
+
+    def term(self) -> str:
+        return ""
 
 
 @contextmanager

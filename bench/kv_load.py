@@ -13,6 +13,7 @@ import socket
 import struct
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
+from contextlib import ExitStack
 from random import Random
 from time import perf_counter
 
@@ -31,6 +32,10 @@ _random = Random(0)
 
 class ClientFailed(Exception):
     """A request was refused or not answered."""
+
+
+class Refused(ClientFailed):
+    """The server replied with an error, as it does during a change of leader."""
 
 
 def key_of(block: int, number: int) -> bytes:
@@ -79,7 +84,7 @@ class Resp(Connection):
     def receive(self, data: bytes) -> bool:
         data = self._received + data
         if data.startswith((b"-", b"$-")):
-            raise ClientFailed(data.decode().strip())
+            raise Refused(data.decode().strip()) if data[:1] == b"-" else ClientFailed("a key is missing")
         complete = data == b"+OK\r\n" or len(data) == data.find(b"\n") + VALUE_BYTES + 3
         self._received = b"" if complete else data
         return complete
@@ -121,7 +126,7 @@ class Grpc(Connection):
             elif kind in (_RESET, _GO_AWAY):
                 raise ClientFailed("etcd ended the stream")
         if complete and self._missing_bytes > 0:  # A gRPC error has no message.
-            raise ClientFailed("etcd refused a request or lacks a key")
+            raise Refused("etcd refused a request or lacks a key")
         self._received = data
         return complete
 
@@ -149,8 +154,9 @@ def drive(connections: Sequence[Connection], send: Callable[[Connection], bool])
         if not send(connection):
             waiting.pop(fd).socket.close()
 
-    with select.epoll() as poll:
+    with select.epoll() as poll, ExitStack() as sockets:
         for fd, connection in list(waiting.items()):
+            sockets.enter_context(connection.socket)
             poll.register(fd, select.EPOLLIN)
             proceed(fd, connection)
         while waiting:
