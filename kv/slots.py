@@ -7,6 +7,7 @@ or of the text between its first `{` and the next `}` if that is not empty, modu
 from __future__ import annotations
 
 from binascii import crc_hqx
+from collections.abc import Sequence
 
 SLOTS = 16_384
 
@@ -23,3 +24,17 @@ def slot_of(key: bytes) -> int:
         if end > start + 1:
             key = key[start + 1 : end]
     return crc_hqx(key, 0) & (SLOTS - 1)
+
+
+def slot_if_common(keys: Sequence[bytes]) -> int | None:
+    """The slot of all these keys, None if they are in several.
+
+    >>> slot_if_common([b"{a}1", b"{a}2"]), slot_if_common([b"{a}1", b"a"]), slot_if_common([b"{}1", b"{}2"])
+    (15495, 15495, None)
+    """
+    lowest = min(keys)
+    slot, start = slot_of(lowest), lowest.find(b"{")
+    end = lowest.find(b"}", start + 1)
+    if 0 <= start < end - 1 and max(keys).startswith(lowest[: end + 1]):
+        return slot  # All keys are alike up to the end of their hash tag.
+    return slot if all(slot_of(key) == slot for key in keys) else None

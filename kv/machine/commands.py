@@ -21,7 +21,7 @@ from kv.limits import (
 from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Slot
 from kv.operations import Command, Outcome
-from kv.slots import slot_of
+from kv.slots import slot_if_common, slot_of
 from kv.transactions import Transaction
 
 Execute = Callable[[Keyspace, Slot, Command], Outcome]
@@ -125,10 +125,11 @@ def slot_of_keys(command: Command) -> int | None:
     """The slot of a well-formed command's keys, or None. Raises `Refused` if they span several slots."""
     if COMMANDS[command[0]].last_key == 1:
         return slot_of(command[1])
-    slots = [slot_of(key) for key in keys_of(command)]
-    if any(slot != slots[0] for slot in slots):
+    if not (keys := keys_of(command)):
+        return None
+    if (slot := slot_if_common(keys)) is None:
         raise Refused(CROSSSLOT)
-    return slots[0] if slots else None
+    return slot
 
 
 def integer(argument: bytes, error: str = NOT_AN_INTEGER) -> int:

@@ -224,7 +224,7 @@ class Connection(asyncio.BufferedProtocol):
         if self._ended:
             return
         beginning = not self._requests.buffered
-        commands = self._requests.feed(bytes(self._buffer[:nbytes]))
+        commands = self._requests.feed(self._buffer[:nbytes].tobytes())
         if commands or beginning:
             self._since_s = self._binding.now()
         self._waiting.extend(commands)
@@ -265,7 +265,8 @@ class Connection(asyncio.BufferedProtocol):
         left_bytes = self._held_bytes - size_bytes if waiting else self._requests.buffered
         self._hold(left_bytes - self._held_bytes)
         self._with_router = len(batch)
-        self.update_reading()
+        if waiting or not self._reading:
+            self.update_reading()
         return batch, size_bytes
 
     def answer(self, replies: bytes) -> None:

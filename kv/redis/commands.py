@@ -9,7 +9,7 @@ import msgspec
 from kv.machine import COMMANDS
 from kv.machine.commands import CROSSSLOT, Refused
 from kv.operations import Command, Operation
-from kv.slots import slot_of
+from kv.slots import slot_if_common, slot_of
 
 
 class CommandInfo(msgspec.Struct, frozen=True):
@@ -142,12 +142,6 @@ KEYED: Mapping[bytes, CommandInfo] = {
 """Commands that are routed by the slot of their keys."""
 
 COMMAND_INFO: Mapping[bytes, CommandInfo] = {**LOCAL, **KEYED}
-
-
-def slot_if_common(keys: Command) -> int | None:
-    """The slot of all these keys, None if they are in several."""
-    slot = slot_of(keys[0])
-    return slot if all(slot_of(key) == slot for key in keys) else None
 
 
 def common_slot(keys: Command) -> int:

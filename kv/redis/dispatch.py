@@ -57,7 +57,7 @@ class Dispatch:
 
     def __init__(self, directory: Directory, settled: Callable[[Context, Batch], None]) -> None:
         self._directory = directory
-        self._on_settled = settled
+        self._settled = settled
         self._number = 0
         self._collecting: dict[tuple[str, Mode], GroupRequest] = {}
         self._in_flight: dict[int, GroupRequest] = {}
@@ -90,7 +90,8 @@ class Dispatch:
         if request is None:
             request = self._collecting[group, mode] = GroupRequest(group, mode, deadline_s)
         request.put(sub_batch)
-        request.deadline_s = min(request.deadline_s, deadline_s)
+        if deadline_s < request.deadline_s:
+            request.deadline_s = deadline_s
 
     def flush(self, ctx: Context) -> None:
         """Send the queued requests."""
@@ -108,12 +109,12 @@ class Dispatch:
                     self.send(ctx, group, sub_batch, deadline_s)
                 else:
                     _fail(sub_batch, NOT_SERVED)
-                self._settled(ctx, sub_batch)
+                self._settled(ctx, sub_batch.batch)
         elif self._check.fired(timer):
             for number in [n for n, request in self._in_flight.items() if request.deadline_s <= ctx.now]:
                 for sub_batch in self._in_flight.pop(number).sub_batches:
                     _fail(sub_batch, NOT_SERVED if sub_batch.reads else IN_DOUBT)
-                    self._settled(ctx, sub_batch)
+                    self._settled(ctx, sub_batch.batch)
             if self._in_flight:
                 self._check.set(ctx)
 
@@ -124,16 +125,16 @@ class Dispatch:
             return
         outcomes = iter(answered.outcomes)
         for sub_batch in request.sub_batches:
-            settle, is_simple = sub_batch.owner.settle, type(sub_batch.owner) is not FanOut
-            for place, operation in zip(sub_batch.places, sub_batch.operations, strict=True):
-                outcome = next(outcomes)
+            owner, is_simple = sub_batch.owner, type(sub_batch.owner) is not FanOut
+            for at, place in enumerate(sub_batch.places):
+                operation, outcome = sub_batch.operations[at], next(outcomes)
                 if outcome.failure and is_simple and outcome.failure.startswith(("MOVED ", "ASK ")):
                     self._moved(ctx, request, sub_batch.part(place, operation), outcome.failure)
                 else:
-                    settle(place, outcome)
+                    owner.settle(place, outcome)
                     if is_simple and sub_batch.apart and outcome.executed:
                         self._directory.served(slot_of_operation(operation))
-            self._settled(ctx, sub_batch)
+            self._settled(ctx, sub_batch.batch)
 
     def on_not_here(self, ctx: Context, answer: NotHere) -> None:
         """Retry, redirect or fail the commands of a rejected request."""
@@ -160,7 +161,7 @@ class Dispatch:
                 self._later(ctx, request.group, sub_batch, request.deadline_s)
             else:
                 self._redirect(sub_batch, "MOVED", request.group)
-            self._settled(ctx, sub_batch)
+            self._settled(ctx, sub_batch.batch)
 
     def _submit(self, ctx: Context, request: GroupRequest) -> None:
         self._number += 1
@@ -202,9 +203,6 @@ class Dispatch:
         for place, operation in zip(sub_batch.places, sub_batch.operations, strict=True):
             failure = f"{code} {slot_of_operation(operation)} {host}:{port}"
             sub_batch.owner.settle(place, Outcome(failure=failure))
-
-    def _settled(self, ctx: Context, sub_batch: SubBatch) -> None:
-        self._on_settled(ctx, sub_batch.batch)
 
 
 def _fail(sub_batch: SubBatch, failure: str) -> None:

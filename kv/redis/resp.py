@@ -42,12 +42,24 @@ class RequestParser:
     ([(b'GET', b'k')], [(b'PING',)])
     """
 
-    __slots__ = ("_arguments", "_chunks", "_expected", "_held", "_limits", "_size", "_wanted", "failure")
+    __slots__ = (
+        "_arguments",
+        "_chunks",
+        "_expected",
+        "_held",
+        "_limits",
+        "_short_bytes",
+        "_size",
+        "_wanted",
+        "failure",
+    )
 
     def __init__(self, limits: Limits | None = None) -> None:
         self.failure = ""
         """The protocol error that stopped the parser, if any."""
-        self._limits = limits or Limits()
+        self._limits = limits = limits or Limits()
+        self._short_bytes = min(len(_HEADERS), limits.bulk_bytes, limits.request_bytes, limits.arguments)
+        """A request of this size exceeds no limit."""
         self._chunks: list[bytes] = []
         self._held = 0
         self._wanted = 0
@@ -70,6 +82,19 @@ class RequestParser:
             if self._held < self._wanted:
                 return []
             data = b"".join(self._chunks)
+        elif not self._expected and len(data) <= self._short_bytes:
+            # Usually one whole, short request arrives. It is valid if its headers fit its lines.
+            match data.split(b"\r\n", 7):
+                case b"*2", first, name, second, key, b"":
+                    if first == _HEADERS[len(name)] and second == _HEADERS[len(key)]:
+                        return [(name, key)]
+                case b"*3", first, name, second, key, third, value, b"":
+                    if (first, second, third) == (
+                        _HEADERS[len(name)],
+                        _HEADERS[len(key)],
+                        _HEADERS[len(value)],
+                    ):
+                        return [(name, key, value)]
         commands: list[Command] = []
         try:
             taken = self._parse(data, commands)
@@ -171,7 +196,8 @@ class _ProtocolError(Exception):
 
 
 _COUNTS = {b"%d" % count: count for count in range(1, 64)}
-_LENGTHS = {b"$%d" % length: length for length in range(1024)}
+_HEADERS = [b"$%d" % length for length in range(1024)]
+_LENGTHS = {header: length for length, header in enumerate(_HEADERS)}
 """Common headers. A lookup is faster than parsing."""
 
 

@@ -5,7 +5,7 @@ Source: the Redis Cluster specification, "Redirection and resharding".
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
@@ -17,7 +17,7 @@ from kv.operations import Command, Operation, Outcome
 from kv.redis import resp, topology
 from kv.redis.batches import BYTES_MAX, Batch, Continuation, SubBatch
 from kv.redis.client import Client
-from kv.redis.commands import COMMAND_INFO, KEYED, CommandInfo, common_slot, slot_if_common
+from kv.redis.commands import COMMAND_INFO, KEYED, CommandInfo, common_slot
 from kv.redis.connection import (
     HANDLERS,
     Host,
@@ -34,7 +34,7 @@ from kv.redis.messages import Asked, Closed, Opened, Replied
 from kv.redis.scripts import Scripts
 from kv.redis.transactions import PendingTransaction
 from kv.redis.waits import Waits
-from kv.slots import slot_of
+from kv.slots import slot_if_common, slot_of
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 
@@ -90,9 +90,9 @@ class Router(Node):
         self._timeout_s = timeout_s
         self._started_s = 0.0
         self._opened = self._processed = 0
-        self._dispatch = Dispatch(directory, self._settled)
+        self._dispatch = Dispatch(directory, self._advance)
         self._groups = Groups(directory, self._dispatch, timeout_s)
-        self._waits = Waits(directory, self._settled)
+        self._waits = Waits(directory, self._advance)
         self._scripts = Scripts()
         self._queries: dict[int, StatusQuery] = {}
         self._query_number = 0
@@ -106,13 +106,7 @@ class Router(Node):
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
             case Asked(batches):
-                for number, commands, size_bytes in batches:
-                    client = self.clients.get(number)
-                    if client is not None:
-                        self._processed += len(commands)
-                        if client.transaction.size_bytes > BYTES_MAX:
-                            self._limit_queued(client)
-                        self._advance(ctx, Batch(client, commands, size_bytes))
+                self._on_asked(ctx, batches)
             case Answered(number=0):
                 self.directory.answered(message)
             case Answered():
@@ -148,6 +142,32 @@ class Router(Node):
             self._dispatch.on_timer(ctx, timer)
             self._waits.on_timer(ctx, timer)
         self._flush(ctx)
+
+    def _on_asked(self, ctx: Context, batches: Iterable[tuple[int, list[Command], int]]) -> None:
+        """Most clients send one command on one key. Such a batch needs no splitting."""
+        directory, only, deadline_s = self.directory, self.directory.only, ctx.now + self._timeout_s
+        for number, commands, size_bytes in batches:
+            client = self.clients.get(number)
+            if client is None:
+                continue
+            self._processed += len(commands)
+            if client.transaction.size_bytes > BYTES_MAX:
+                self._limit_queued(client)
+            batch = Batch(client, commands, size_bytes)
+            if len(commands) == 1 and not (client.transaction.begun or client.asking or client.ending):
+                command = commands[0]
+                route = _ROUTES.get(command[0])
+                if route and route.keyed and route.one_key and route.info.accepts(len(command)):
+                    slot = 0 if only else slot_of(command[1])
+                    if group := only or directory.group_of(slot):
+                        sub_batch = SubBatch(batch)
+                        sub_batch.apart = not only and directory.is_migrating(slot)
+                        sub_batch.operations.append(Operation(command))
+                        sub_batch.places.append(batch.reserve())
+                        sub_batch.reads, batch.position = route.reads, 1
+                        self._dispatch.send(ctx, group, sub_batch, deadline_s)
+            if not batch.missing:
+                self._advance(ctx, batch)
 
     def _advance(self, ctx: Context, batch: Batch) -> None:
         """Process a batch as far as possible, and queue its replies once all are known."""
@@ -339,7 +359,7 @@ class Router(Node):
 
     def _finish_query(self, ctx: Context, query: StatusQuery) -> None:
         query.batch.settle(query.place, Outcome(query.answer(query.statuses)))
-        self._settled(ctx, query.batch)
+        self._advance(ctx, query.batch)
 
     def _information(self, ctx: Context, statuses: Mapping[str, Status], sections: Command) -> Any:
         groups = {name: _group_fields(status) for name, status in sorted(statuses.items())}
@@ -358,10 +378,6 @@ class Router(Node):
 
     def _groups_here(self, ctx: Context) -> Mapping[str, Address]:
         return self.directory.here(ctx.device)
-
-    def _settled(self, ctx: Context, batch: Batch) -> None:
-        if not batch.missing:
-            self._advance(ctx, batch)
 
     def _host(self, ctx: Context) -> Host:
         return Host(

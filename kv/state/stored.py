@@ -61,7 +61,7 @@ class StoredMachine(ABC):
     @property
     def worth_writing(self) -> bool:
         """Whether a handler that writes the log should add a checkpoint, which then shares its sync."""
-        return len(self.records.changes) >= CHECKPOINT_RECORDS // 4 and not self.full
+        return len(self.records.changes) >= CHECKPOINT_RECORDS // 8 and not self.full
 
     def open(self, store: Store, generation: int) -> None:
         """Run the machine on the records of that generation, and delete all other generations."""

@@ -124,6 +124,24 @@ def test_pieces_make_no_difference(commands: list[Command], sizes: list[int]) ->
     assert (found, requests.failure, requests.buffered) == (commands, "", 0)
 
 
+@pytest.mark.parametrize(
+    "data",
+    [
+        request(b"GET", b""),
+        request(b"GET", b"a\r\n$1\r\nb"),
+        request(b"SET", b"a\r", b"\nb"),
+        request(b"SET", b"a", b"b") + b"PING\r\n",
+        request(b"SET", b"a", bytes(101)),
+        b"*3\r\n$3\r\nSET\r\n$8\r\na\r\n$1\r\nb\r\n",
+        b"*2\r\n$3\r\nGET\r\n$1\r\nab\r\n",
+    ],
+)
+def test_a_whole_short_request_is_parsed_like_a_split_one(data: bytes) -> None:
+    whole, split = (RequestParser(Limits(bulk_bytes=100)) for _ in range(2))
+    assert whole.feed(data) == split.feed(data[:1]) + split.feed(data[1:])
+    assert (whole.failure, whole.buffered) == (split.failure, split.buffered)
+
+
 def test_a_request_split_at_every_byte() -> None:
     data = b"PING x\r\n" + request(b"SET", b"k", b"a\r\nb") + b"*0\r\n" + request(b"GET", b"k")
     whole = [(b"PING", b"x"), (b"SET", b"k", b"a\r\nb"), (b"GET", b"k")]
