@@ -8,6 +8,8 @@ COMMAND_BYTES_MAX = 2 * 1024 * 1024
 """Limit of all arguments of a command or a transaction, names included."""
 ARGUMENTS_MAX = 5000
 """Limit of their number: a transaction may hold 1000 times `SET key value EX seconds`."""
+MGET_BYTES_MAX = 64 * 1024 * 1024
+"""Limit of the values in one reply, which a host builds in memory."""
 
 INLINE_BYTES_MAX = 32 * 1024
 """SET stores a larger value as an object, outside the log. Clients see no difference."""

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 import msgspec
 
 from kv.limits import INLINE_BYTES_MAX
-from kv.machine.commands import COMMANDS, SYNTAX, Refused, command, malformed
+from kv.machine.commands import COMMANDS, SYNTAX, Refused, command, malformed, slot_of_keys
 from kv.machine.draft import Draft
 from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Slot
@@ -68,6 +68,7 @@ def attached(command: Command, contents: Mapping[bytes, bytes]) -> Command:
 def execute_attached(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     if command[3] not in WRAPPABLE:
         raise Refused(SYNTAX)
+    slot_of_keys(command[3:])  # the wrapper names only the first key
     draft = Draft(space, slot, _CONTENTS.decode(command[2]))
     outcome = draft.execute(command[3:])
     draft.commit()

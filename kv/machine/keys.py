@@ -133,7 +133,7 @@ def _conditions(arguments: Command) -> list[bytes]:
     conditions = [argument.upper() for argument in arguments]
     for argument, condition in zip(arguments, conditions, strict=True):
         if condition not in (b"NX", b"XX", b"GT", b"LT"):
-            raise Refused(f"ERR Unsupported option {argument.decode('utf-8', 'replace')}")
+            raise Refused(f"ERR Unsupported option {argument[:128].decode('utf-8', 'replace')}")
     if b"NX" in conditions and any(other in conditions for other in (b"XX", b"GT", b"LT")):
         raise Refused("ERR NX and XX, GT or LT options at the same time are not compatible")
     if b"GT" in conditions and b"LT" in conditions:

@@ -5,6 +5,7 @@ A lock is a key whose value is its holder's token. `kv.redis.scripts` maps each 
 
 from __future__ import annotations
 
+from kv.limits import COMMAND_BYTES_MAX, too_large
 from kv.machine.commands import SYNTAX, Refused, command, integer
 from kv.machine.keys import pexpire
 from kv.machine.keyspace import Keyspace
@@ -29,6 +30,8 @@ def lock(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     """
     action, token, milliseconds = command[1:4]
     keys = dict.fromkeys(command[4:])
+    if (size_bytes := len(token) * len(keys)) > COMMAND_BYTES_MAX:
+        raise Refused(too_large("lock", size_bytes, COMMAND_BYTES_MAX))
     present = {key: version for key in keys if (version := slot.get(key)) is not None}
     held = {key: version for key, version in present.items() if equals(version, token)}
     match action:

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from kv.limits import INLINE_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX, too_large
+from kv.limits import INLINE_BYTES_MAX, KEY_BYTES_MAX, MGET_BYTES_MAX, VALUE_BYTES_MAX, too_large
 from kv.machine import floats
 from kv.machine.commands import NOT_AN_INTEGER, SYNTAX, Refused, command, integer
 from kv.machine.draft import Draft
 from kv.machine.keyspace import Keyspace
 from kv.machine.slot import REFERENCE_BYTES, Reference, Slot, Value, Version
-from kv.machine.values import COMPARISONS, content_of, satisfies, value_of
+from kv.machine.values import COMPARISONS, content_of, satisfies, size_of, value_of
 from kv.operations import OK, Command, Outcome
 
 OUT_OF_RANGE = "ERR increment or decrement would overflow"
@@ -22,14 +22,20 @@ def get(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 @command("MGET", -2, keys=(1, -1, 1))
 def mget(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    values = {key: value_of(slot.get(key)) for key in dict.fromkeys(command[1:])}
+    values: dict[bytes, Value | None] = {}
+    size_bytes = 0
+    for key in command[1:]:
+        if key not in values:
+            values[key] = value_of(slot.get(key))
+        size_bytes += size_of(values[key])
+        if size_bytes > MGET_BYTES_MAX:
+            raise Refused(too_large("reply", size_bytes, MGET_BYTES_MAX))
     return Outcome([values[key] for key in command[1:]])
 
 
 @command("STRLEN", 2)
 def strlen(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    value = value_of(slot.get(command[1]))
-    return Outcome(value.size_bytes if isinstance(value, Reference) else len(value or b""))
+    return Outcome(size_of(value_of(slot.get(command[1]))))
 
 
 @command("GETRANGE", 4)

@@ -45,7 +45,7 @@ def exec_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
             if not outcome.executed:
                 raise
         outcomes.append(outcome)
-        read_bytes += _size_bytes(outcome.value) + len(outcome.failure)
+        read_bytes += _size_bytes(outcome.value) + len(outcome.failure.encode())
         if (size_bytes := max(read_bytes, draft.size_bytes)) > COMMAND_BYTES_MAX:
             raise Refused(too_large("transaction", size_bytes, COMMAND_BYTES_MAX))
     draft.commit()

@@ -17,6 +17,10 @@ def value_of(version: Version | None) -> Value | None:
     return None if version is None else version.value
 
 
+def size_of(value: Value | None) -> int:
+    return value.size_bytes if isinstance(value, Reference) else len(value or b"")
+
+
 def content_of(version: Version | None) -> bytes:
     """The value's bytes. Those of a large object are here only if `kv.machine.attachments` brought them."""
     value = value_of(version)
