@@ -21,6 +21,8 @@ class Backup:
         self.chosen = 0
         self.withholding = False
         """Whether the last acknowledgement was lower than the log."""
+        self.complete = False
+        """Whether it has fetched the large objects that the transferred state refers to."""
         self._lag_max = lag_max
         self._view = view
         self.primary = primary.address
@@ -66,4 +68,4 @@ class Backup:
         journal = self._journal
         limit = journal.applied + self._lag_max
         self.withholding = journal.applied < self.chosen and limit < journal.last
-        return Forwarded(self._view, limit if self.withholding else journal.last, gap)
+        return Forwarded(self._view, limit if self.withholding else journal.last, gap, self.complete)

@@ -105,6 +105,8 @@ class Forwarded(Message, frozen=True, array_like=True, tag=55):
     through: int
     gap: bool = False
     """The entries were discarded because earlier ones are missing."""
+    complete: bool = False
+    """The backup also has the large objects of the transferred state."""
 
 
 class Chunk(Message, frozen=True, array_like=True, tag=56):
@@ -124,6 +126,8 @@ class ChunkStored(Message, frozen=True, array_like=True, tag=57):
     transport = "stream"
     view: int
     next: int
+    complete: bool = False
+    """As in `Forwarded`."""
 
 
 class Confirm(Message, frozen=True, array_like=True, tag=58):

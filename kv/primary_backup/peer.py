@@ -35,6 +35,8 @@ class Peer:
         self, ctx: Context, address: Address, view: int, journal: Journal, settings: Settings
     ) -> None:
         self.stage = Stage.TRANSFER
+        self.complete = False
+        """Whether the backup has the large objects, which the transfer leaves out."""
         self.lease = Lease(settings.lease_s)
         self.through = journal.applied
         """The last position that the backup has logged. It has no meaning during the transfer."""
@@ -106,7 +108,8 @@ class Peer:
             else:
                 self._rewind()
         self.send_entries(ctx)
-        if self._sent == self.through and self._announced < self._journal.applied:
+        fetching = self.stage is Stage.CATCHING_UP and not self.complete
+        if self._sent == self.through and (fetching or self._announced < self._journal.applied):
             self._forward(ctx, ())
 
     def lost(self) -> None:

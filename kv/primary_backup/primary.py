@@ -113,7 +113,7 @@ class Primary:
             self.chosen = max(self.chosen, self._logged)
             return
         self.chosen = max(self.chosen, min(self._logged, peer.through))
-        if peer.through >= self.chosen:
+        if peer.through >= self.chosen and peer.complete:
             peer.stage = Stage.SYNCED
 
     def execute(self) -> Iterator[tuple[Token, list[Outcome]]]:

@@ -72,6 +72,10 @@ class PrimaryBackup:
     def leader(self) -> Address | None:
         return self.view.primary.address if self.view.primary is not None else None
 
+    @property
+    def logged(self) -> int:
+        return self.journal.last
+
     def on_start(self, ctx: Context) -> None:
         identity = self._recover(_store(ctx))
         if identity is None:
@@ -197,11 +201,14 @@ class PrimaryBackup:
         backup = self._serving(ctx, sender, chunk.view)
         if backup is None:
             return
-        ctx.send(sender, m.ChunkStored(chunk.view, backup.store_chunk(chunk)))
+        next_ = backup.store_chunk(chunk)
+        backup.complete = backup.installed and self._owner.complete
+        ctx.send(sender, m.ChunkStored(chunk.view, next_, backup.complete))
 
     def _on_forward(self, ctx: Context, sender: Address, forward: m.Forward) -> None:
         backup = self._serving(ctx, sender, forward.view)
         if backup is not None and backup.installed:
+            backup.complete = backup.complete or self._owner.complete
             ctx.send(sender, backup.log(_store(ctx), forward))
             if self.journal.worth_writing:
                 self.journal.checkpoint()
@@ -248,12 +255,14 @@ class PrimaryBackup:
     def _on_forwarded(self, ctx: Context, sender: Address, forwarded: m.Forwarded) -> None:
         backup = self._primary and self._primary.backup(sender, forwarded.view)
         if backup:
+            backup.complete |= forwarded.complete
             backup.forwarded(ctx, forwarded.through, forwarded.gap)
             self._advance(ctx)
 
     def _on_chunk_stored(self, ctx: Context, sender: Address, stored: m.ChunkStored) -> None:
         backup = self._primary and self._primary.backup(sender, stored.view)
         if backup:
+            backup.complete |= stored.complete
             backup.stored(ctx, stored.next)
             self._advance(ctx)
 
