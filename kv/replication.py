@@ -61,6 +61,10 @@ class Replication(Protocol):
     def leader(self) -> Address | None:
         """The leader, if known."""
 
+    @property
+    def logged(self) -> int:
+        """The last position in this replica's log, whether it is chosen or not."""
+
     def on_start(self, ctx: Context) -> None:
         """Recover from the disk and start."""
 

@@ -19,7 +19,7 @@ from kv.machine.attachments import WRAPPABLE
 from kv.machine.commands import beyond_limits
 from kv.machine.strings import VALUE_POSITIONS
 from kv.maintenance.disk_space import DiskSpace, Space, SpaceReport
-from kv.maintenance.snapshots import Snapshots
+from kv.maintenance.snapshots import Extent, Snapshots
 from kv.messages import CLIENT_MESSAGES, Answered, AskStatus, NotHere, Status, Submit
 from kv.objects import OBJECT_MESSAGES, Objects
 from kv.operations import Command, Operation, Outcome
@@ -37,6 +37,7 @@ WAITING_MAX = 4096
 Replicate = Callable[[Owner, Machine], Replication]
 Then = Callable[[Context, Sequence[Outcome]], None]
 
+_COMPACT = (b"@COMPACT",)
 _TICK: Timer = ("server", "tick")
 _TICK_S_MIN = 0.001
 """Prevents a busy loop when the clock rounds."""
@@ -75,8 +76,8 @@ class Server(Node):
         self.damages: list[str] = []
         """The problems for which this incarnation wiped its store."""
         self.replication = replicate(self, machine)
-        self.objects = Objects(machine, self._members, self.holders)
-        self.disk = DiskSpace(self.replication)
+        self.objects = Objects(machine, self.replication, self._members, self.holders)
+        self.disk = DiskSpace(self.replication, self._discard_history)
         self._snapshots = Snapshots(self)
         self._replication_types = frozenset(self.replication.protocol)
         types = (*CLIENT_MESSAGES, *OBJECT_MESSAGES, SpaceReport, *self.messages, *self.replication.protocol)
@@ -85,13 +86,15 @@ class Server(Node):
         self._large = LargeProposals()
         self._tokens = 0
         self._tick_at_s: float | None = None
+        self._compacted = 0
+        """The revision at which this leader last discarded the history."""
         self._unresolved: list[PendingReply] = []
 
     def on_start(self, ctx: Context) -> None:
         try:
             self._start(ctx)
         except Damaged as damage:
-            self._heal(ctx, damage)
+            self.heal(ctx, damage)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         try:
@@ -102,7 +105,7 @@ class Server(Node):
             else:
                 self.handle_message(ctx, sender, message)
         except Damaged as damage:
-            self._heal(ctx, damage)
+            self.heal(ctx, damage)
             if isinstance(message, Submit):
                 reason = "not leading" if self._only_reads(message) else "left office"
                 ctx.send(sender, NotHere(message.number, "", reason))
@@ -112,13 +115,13 @@ class Server(Node):
             if not (self._snapshots.on_timer(ctx, timer) or self.disk.on_timer(ctx, timer)):
                 self.handle_timer(ctx, timer)
         except Damaged as damage:
-            self._heal(ctx, damage)
+            self.heal(ctx, damage)
 
     def _start(self, ctx: Context) -> None:
         self.objects.on_start(ctx)
         self.replication.on_start(ctx)
 
-    def _heal(self, ctx: Context, damage: Damaged) -> None:
+    def heal(self, ctx: Context, damage: Damaged) -> None:
         """Start again on an empty disk. The group then sends its state."""
         self.damages.append(str(damage))
         ctx.emit(DamageFound(str(damage)))
@@ -223,6 +226,9 @@ class Server(Node):
         """Inclusive ranges of the served slots."""
         return ((0, SLOTS - 1),)
 
+    def backup_source(self) -> tuple[Extent, Machine]:
+        return Extent(self.machine.revision, self.slots()), self.machine
+
     def holders(self) -> Sequence[Address]:
         """Replicas that may have a large object that is missing here."""
         return self._members()
@@ -256,7 +262,7 @@ class Server(Node):
         ctx.emit(LeftOffice(self.group, len(self._waiting)))
         left, self._waiting = self._waiting, {}
         self.objects.stepped_down()
-        self._large = LargeProposals()
+        self._large, self._compacted = LargeProposals(), 0
         self._tick_at_s = None
         for waiting in left.values():
             if isinstance(waiting, PendingRequest):
@@ -361,6 +367,16 @@ class Server(Node):
             outcomes = _fit_to_message(outcomes)
         ctx.send(waiting.sender, Answered(waiting.submit.number, tuple(outcomes), self.machine.revision))
 
+    def _discard_history(self, ctx: Context) -> None:
+        """Deleted values stay until later writes push them out of the history, and a full disk takes none."""
+        if self._compacted != self.machine.revision:
+            self._compacted = self.machine.revision
+            self.order(ctx, _COMPACT, then=self._compact_more)
+
+    def _compact_more(self, ctx: Context, outcomes: Sequence[Outcome]) -> None:
+        if outcomes[0].value:
+            self.order(ctx, _COMPACT, then=self._compact_more)
+
     def _tick_if_due(self, ctx: Context) -> None:
         """Propose or schedule the next tick, so that keys expire in an idle group too."""
         due_s = self.machine.wakes_at_s
@@ -397,7 +413,7 @@ def _fit_to_message(outcomes: Sequence[Outcome]) -> Sequence[Outcome]:
     left = ENCODED_BYTES_MAX
     fitting = []
     for outcome in outcomes:
-        size_bytes = _size_bytes(outcome.value) + len(outcome.failure) + 8
+        size_bytes = _size_bytes(outcome.value) + len(outcome.failure.encode()) + 8
         if size_bytes > left:
             outcome = Outcome(failure=too_large("reply", size_bytes, COMMAND_BYTES_MAX))
             size_bytes = 80

@@ -4,12 +4,19 @@ from __future__ import annotations
 
 import asyncio  # noqa: TID251 - for programs outside the network, like `sync_client`
 from secrets import token_hex  # noqa: TID251
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from kv.client.sync_client import Store
+from typing import Protocol
 
 _FREE = b""
+
+
+class Versioned(Protocol):
+    """What a lock needs from its client."""
+
+    async def get_versioned(self, key: bytes) -> tuple[bytes | None, int]:
+        """The value and its version."""
+
+    async def put(self, key: bytes, value: bytes, version: int) -> int | None:
+        """The new version, or None if the key has another one."""
 
 
 class Lock:
@@ -22,7 +29,7 @@ class Lock:
     raises or is cancelled, its write may still take effect. Either method can then be called again.
     """
 
-    def __init__(self, store: Store, key: bytes, *, poll_s: float = 0.02) -> None:
+    def __init__(self, store: Versioned, key: bytes, *, poll_s: float = 0.02) -> None:
         self._store = store
         self._key = key
         self._poll_s = poll_s

@@ -28,6 +28,7 @@ from kv.machine.slot import Reference, Slot, Value, Version
 from kv.operations import Operation, Outcome
 from kv.slots import SLOTS
 from kv.state.records import Record, Records
+from kv.state.stored import CHECKPOINT_BYTES
 
 HISTORY = 1_000
 """Number of past revisions that stay readable. It bounds the disk space used by old versions."""
@@ -53,6 +54,8 @@ class Keyspace:
         self.history = history
         self.serves: Callable[[int], bool] = lambda slot: True
         """Whether keyless commands such as SCAN include a slot."""
+        self.drops: Callable[[int], bool] = lambda slot: False
+        """Whether a slot is being deleted. After an upgrade, replicas differ in how much of it is left."""
         self.cursors: dict[int, bytes] = {}
         """The next key of recent SCAN cursors. It is local to this replica."""
         self.dropped_through = (0, b"")
@@ -63,7 +66,7 @@ class Keyspace:
         self.now_ms = header.now_ms
         """Log time. It is an integer so that expiry does not depend on rounding."""
         self.flushed = header.flushed
-        """Revision of the last flush."""
+        """The last revision at which all history was discarded."""
         self.arrived = header.arrived
         """The highest revision at which another group gave a slot to this one."""
         self.upgrade_from = header.upgrade_from
@@ -226,8 +229,15 @@ class Keyspace:
 
     def skip_to(self, revision: int) -> None:
         """Continue at a later revision and drop all history, in one long step."""
-        self.revision = self.flushed = revision
-        self._compact(sys.maxsize)
+        self.revision = revision
+        self.discard_history(sys.maxsize)
+
+    def discard_history(self, count: int) -> bool:
+        """Make past revisions unreadable and delete `count` of their versions. True if more may be left."""
+        self.flushed = self.revision
+        self._compact(count)
+        self.records.changed_bytes += CHECKPOINT_BYTES  # only a checkpoint frees the space
+        return self.obsolete.due <= self.revision
 
     def flush(self) -> None:
         """Delete all keys with their history. Sessions stay, so that a retried write is not repeated."""
@@ -309,7 +319,10 @@ class Keyspace:
         number, key = int.from_bytes(name[:2]), name[2:]
         version = self.present(number, key)
         assert version is not None, "every deadline has its key"
-        self.put(Slot(number, self), key, None)
+        if self.drops(number):  # a revision here would let the replicas' versions diverge
+            self._deadlines.remove(version.expires_ms, name)
+        else:
+            self.put(Slot(number, self), key, None)
         return len(key) + (len(version.value) if type(version.value) is bytes else 0)
 
     def _expire_session(self, name: bytes) -> int:
@@ -319,7 +332,7 @@ class Keyspace:
 
     def _compact(self, count: int) -> None:
         """Delete up to `count` versions that no readable revision needs."""
-        horizon = self.revision - self.history
+        horizon = self.oldest
         while count and self.obsolete.due <= horizon and (item := self.obsolete.pop(horizon)) is not None:
             count -= 1
             _, record, must_read = item

@@ -34,9 +34,9 @@ class KeyValueMachine:
         self._space = Keyspace(Records(), history)
 
     def open(self, records: Records) -> None:
-        serves = self._space.serves
+        serves, drops = self._space.serves, self._space.drops
         self._space = Keyspace(records, self._space.history)
-        self._space.serves = serves
+        self._space.serves, self._space.drops = serves, drops
 
     def save(self) -> None:
         self._space.save()
@@ -132,6 +132,9 @@ class KeyValueMachine:
     def set_slot_filter(self, serves: Callable[[int], bool]) -> None:
         """Restrict SCAN, KEYS and DBSIZE to these slots. `serves` must depend only on replicated state."""
         self._space.serves = serves
+
+    def set_drop_filter(self, drops: Callable[[int], bool]) -> None:
+        self._space.drops = drops
 
     def slot_records(self, slot: int, after: bytes = b"") -> Iterator[tuple[bytes, bytes]]:
         """The iterator is valid only until the next operation."""

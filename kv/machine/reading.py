@@ -14,6 +14,7 @@ from kv.machine.commands import SYNTAX, Refused, command, integer
 from kv.machine.keyspace import Keyspace
 from kv.machine.patterns import Pattern
 from kv.machine.slot import Reference, Slot, Value, Version
+from kv.machine.values import size_of
 from kv.operations import OK, Command, Outcome
 from kv.slots import SLOTS, slot_of
 
@@ -25,6 +26,9 @@ RANGE_OBJECT_BYTES_MAX = 1024 * 1024
 
 PAGE_WORK = 1200
 """Limit of the `Records.work` for one page, which keeps handlers short. A small key costs 1."""
+
+COMPACTED_RECORDS_MAX = 400
+"""Limit of the old versions that one `@COMPACT` deletes."""
 
 CURSORS_MAX = 1024
 """Number of SCAN cursors that a replica remembers."""
@@ -52,6 +56,12 @@ def flush(space: Keyspace, slot: Slot, command: Command) -> Outcome:
         raise Refused(SYNTAX)
     space.flush()
     return OK
+
+
+@command("@COMPACT", 1, writes=True, keys=(0, 0, 0))
+def compact(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+    """Give up past revisions to make room on a full disk. Returns 1 if it should be repeated."""
+    return Outcome(int(space.discard_history(COMPACTED_RECORDS_MAX)))
 
 
 @command("KEYS", 2, keys=(0, 0, 0))
@@ -269,17 +279,13 @@ def read(space: Keyspace, slot: Slot, command: Command) -> Outcome:
             return Outcome([revision, keys, values, 1, reached])
         version = space.as_of(number, key, newest, revision) if pattern.matches(key) else None
         if version is not None and version.value is not None:
-            size_bytes += len(key) + _size_bytes(version.value)
+            size_bytes += len(key) + size_of(version.value)
             if len(keys) == limit_keys or (keys and size_bytes > RANGE_BYTES_MAX):
                 return Outcome([revision, keys, values, 1, reached])
             keys.append(key)
             values.append(version.value)
         reached = key
     return Outcome([revision, keys, values, 0, reached])
-
-
-def _size_bytes(value: Value) -> int:
-    return value.size_bytes if isinstance(value, Reference) else len(value)
 
 
 def _slot_range(first: bytes, last: bytes) -> tuple[int, int]:

@@ -8,6 +8,7 @@ disks have room.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from enum import IntEnum
 from math import inf
 from typing import Any
@@ -20,7 +21,6 @@ from kv.operations import Command, Outcome
 from kv.paxos import messages as paxos
 from kv.primary_backup import messages as primary_backup
 from kv.replication import Replication
-from kv.sharding import messages as sharding
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, device_of
 
@@ -38,7 +38,7 @@ RETRY_S = 60.0
 
 _CHECK: Timer = ("space", "check")
 _DELETIONS = (b"DEL", b"UNLINK", b"DELEX", b"DELIFEQ", b"FLUSHDB", b"FLUSHALL")
-_BULK = (paxos.Chunk, primary_backup.Chunk, sharding.Chunk, Keep)
+_BULK = (paxos.Chunk, primary_backup.Chunk, Keep)
 """Transfers that the length of the log does not bound."""
 
 
@@ -59,13 +59,17 @@ class SpaceReport(Message, frozen=True, array_like=True, tag=120):
 
 
 class DiskSpace:
-    """Watches one replica's free space, and filters its messages and timers during a shortage."""
+    """Watches one replica's free space, and filters its messages and timers during a shortage.
 
-    def __init__(self, replication: Replication) -> None:
+    A leader calls `reclaim` regularly while it refuses writes.
+    """
+
+    def __init__(self, replication: Replication, reclaim: Callable[[Context], None]) -> None:
         self.space = Space.ENOUGH
         self.leader: Address = ""
         """During a shortage, another replica that the peers know as leader."""
         self._replication = replication
+        self._reclaim = reclaim
         self._reports: dict[Address, tuple[SpaceReport, float]] = {}
         self._since_s = 0.0
         """Start of the present state, or the last time at which a suspended replica knew a leader."""
@@ -78,6 +82,8 @@ class DiskSpace:
             self._reports[sender] = message, ctx.now
             if message.space and not self.space and self._describe()["role"] != "joining":
                 ctx.send(sender, SpaceReport(Space.ENOUGH, self._replication.leader or ""))
+            if message.space is Space.NEEDED and self._replication.leading and not self.space:
+                self._reclaim(ctx)
             return True
         if not self.space or message.transport == "local" or isinstance(message, Submit | AskStatus):
             return False
@@ -125,6 +131,8 @@ class DiskSpace:
         for member in self._describe()["members"]:
             if member != ctx.address:
                 ctx.send(member, SpaceReport(space, self._replication.leader or ""))
+        if space is Space.NEEDED and self._replication.leading:
+            self._reclaim(ctx)
         if space:
             ctx.set_timer(_CHECK, CHECK_S)
 

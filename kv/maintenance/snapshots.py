@@ -13,21 +13,18 @@ acknowledged before that instant, and none that was sent after it. No step write
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 import msgspec
 
 from kv.machine import KeyValueMachine, Reference
 from kv.messages import Answered, NotHere, Submit
+from kv.objects import Objects
 from kv.operations import OK, Outcome
-from kv.sharding.config import Range, compact
-from kv.sharding.machine import ShardMachine, SlotState
+from kv.replication import Machine, Replication
 from underlay.node import Address, Context, Timer
-
-if TYPE_CHECKING:
-    from kv.server import Server
 
 SNAPSHOT = b"BH.SNAPSHOT"
 LENGTH_BYTES = 4
@@ -42,6 +39,7 @@ PAGE_KEYS = 500
 
 Item = tuple[int, bytes, bytes, int]
 """Slot, key, value, and expiry in Unix milliseconds or 0."""
+_Ranges = tuple[tuple[int, int], ...]
 _Stored = tuple[int, bytes, bytes | Reference, int]
 
 _GONE = Outcome(failure="GONE the snapshot has timed out, or its replica has restarted or lost the lead")
@@ -51,10 +49,27 @@ class Extent(msgspec.Struct, frozen=True):
     """The slots of a group's snapshot."""
 
     revision: int
-    served: tuple[Range, ...]
-    frozen: tuple[Range, ...] = ()
-    arriving: tuple[Range, ...] = ()
+    served: _Ranges
+    frozen: _Ranges = ()
+    arriving: _Ranges = ()
     configuration: int = 0
+
+
+class Server(Protocol):
+    """What snapshots need from `kv.server.Server`."""
+
+    replication: Replication
+    objects: Objects
+    damages: list[str]
+
+    def on_submit(self, ctx: Context, sender: Address, submit: Submit) -> None:
+        """Admit or reject a client request."""
+
+    def when_readable(self, ctx: Context, then: Callable[[Context, object], None]) -> None:
+        """Call `then` once the machine has all acknowledged writes."""
+
+    def backup_source(self) -> tuple[Extent, Machine]:
+        """The present state of the slots, and the machine that has their keys."""
 
 
 class Snapshots:
@@ -144,16 +159,7 @@ class _Snapshot:
     """Reads a machine's keys as of its creation, page by page."""
 
     def __init__(self, server: Server) -> None:
-        machine = server.machine
-        self.extent = Extent(machine.revision, server.slots())
-        if isinstance(machine, ShardMachine):
-            self.extent = msgspec.structs.replace(
-                self.extent,
-                frozen=compact(machine.slots_in(SlotState.FROZEN)),
-                arriving=compact(machine.slots_in(SlotState.ARRIVING)),
-                configuration=machine.configuration.number,
-            )
-            machine = machine.inner
+        self.extent, machine = server.backup_source()
         self._server = server
         self._damages = len(server.damages)
         self._items: Iterator[_Stored] = (

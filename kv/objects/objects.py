@@ -3,6 +3,7 @@
 The leader sends a new object to all members and proposes its reference once a majority has stored it. A
 replica that lacks a referenced object asks the others in turn. Unreferenced objects are deleted after
 `UNREFERENCED_S`. This exceeds `REPLICATE_TIMEOUT_S`, so none vanishes before its reference is proposed.
+Time counts only as far as the log is executed, because an entry may wait there throughout an outage.
 
 A migrating slot refers to objects in its source group. The source deletes nothing until a majority of the
 destination group has them (`when_replicated`).
@@ -13,7 +14,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
 from itertools import islice
-from typing import Any
+from math import inf
+from typing import Any, cast
 
 from kv.machine import Reference
 from kv.objects.backlog import Backlog
@@ -21,7 +23,7 @@ from kv.objects.blob_store import BlobStore, cut
 from kv.objects.messages import AskKept, Fetch, Keep, Kept, KeptHere, KeptOf, Lacking
 from kv.operations import Outcome
 from kv.records import ChecksummedStore
-from kv.replication import Machine
+from kv.replication import Machine, Replication
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 
@@ -29,6 +31,8 @@ REPLICATE_TIMEOUT_S = 30.0
 """How long a leader tries to store an object on a majority."""
 UNREFERENCED_S = 600.0
 """How long an unreferenced object is retained after its last use."""
+SHORT_BYTES = 16 << 20
+"""With less room on the disk, it is retained only for twice `REPLICATE_TIMEOUT_S`."""
 CHECK_S = 0.5
 """Interval between checks for missing objects."""
 FETCHES_MAX = 4
@@ -73,16 +77,22 @@ class Objects:
     def __init__(
         self,
         machine: Machine,
+        replication: Replication,
         members: Callable[[], Sequence[Address]],
         holders: Callable[[], Sequence[Address]],
     ) -> None:
         self._machine = machine
+        self._replication = replication
         self._members = members
         self._holders = holders
         self.pinned = False
         """While this is set, no object is deleted."""
         self._unused_since_s: dict[bytes, float] = {}
         self._swept_to = b""
+        self._executed_s = -inf
+        """All entries that were in the log at this time are executed."""
+        self._log_end = (0, -inf)
+        """A position that was the last of the log, and when."""
         self._unchecked = Backlog()
         """Referenced objects that may be missing here."""
         self._unconfirmed = Backlog()
@@ -208,7 +218,9 @@ class Objects:
         if type(value) is Reference:
             if value.digest in self._blobs:
                 return self._blobs.read(value.digest)
-            self._fetch(ctx, value.digest)
+            # Every reply retries all waiting reads, so a fetch for each would multiply the messages.
+            if ctx.now - self._fetching.get(value.digest, -inf) > CHECK_S / 2:
+                self._fetch(ctx, value.digest)
             return _ABSENT
         if type(value) in (list, tuple):
             contents = [self._content(ctx, each) for each in value]
@@ -347,6 +359,8 @@ class Objects:
         """Visit the next stored objects, and delete those unreferenced and unused for `UNREFERENCED_S`."""
         if self.pinned or self._machine.upgrading:
             return
+        self._note_execution(ctx)
+        retained_s = UNREFERENCED_S if ctx.room_bytes > SHORT_BYTES else 2 * REPLICATE_TIMEOUT_S
         referenced, unused = self._machine.references, self._unused_since_s
         digests = list(islice(self._blobs.after(self._swept_to), DIGESTS_MAX))
         self._swept_to = digests[-1] if len(digests) == DIGESTS_MAX else b""
@@ -356,9 +370,15 @@ class Objects:
             elif digest not in unused:
                 if len(unused) < REMEMBERED_MAX:
                     unused[digest] = ctx.now
-            elif ctx.now - unused[digest] > UNREFERENCED_S:
+            elif self._executed_s - unused[digest] > retained_s:
                 self._blobs.delete(digest)
                 del unused[digest]
+
+    def _note_execution(self, ctx: Context) -> None:
+        applied, logged = cast("int", self._replication.describe()["applied"]), self._replication.logged
+        position, at_s = (logged, ctx.now) if applied >= logged else self._log_end
+        if applied >= position:
+            self._executed_s, self._log_end = at_s, (logged, ctx.now)
 
     def _touch(self, *digests: bytes) -> None:
         for digest in digests:

@@ -1,4 +1,4 @@
-"""What `birdhouse kv serve` adds to a replica: a record of damage, and a fence against data of an old group.
+"""What `birdhouse kv serve` adds to a replica: scrubbing, a record of damage, and a fence against old data.
 
 Damage is recorded beside the store, because the store itself is discarded. Each refounding raises the group's
 *epoch* in `service.json`. A replica with data of another epoch is *fenced*: it only reports its status.
@@ -16,6 +16,7 @@ import msgspec
 from kv.messages import AskStatus, NotHere, Status, Submit
 from kv.records import ChecksummedStore
 from kv.server import Server
+from kv.service.scrubbing import SCRUB, Scrubber
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer
 from underlay.store import Damaged, Store
@@ -75,6 +76,7 @@ class _HostedReplica(Node):
         self._epoch = epoch
         self._fenced = False
         self._recorded = 0
+        self._scrubber = Scrubber(server)
 
     def on_start(self, ctx: Context) -> None:
         try:
@@ -86,6 +88,7 @@ class _HostedReplica(Node):
         self._fenced = stored not in (None, self._epoch)
         if not self._fenced:
             self._server.on_start(ctx)
+            self._scrubber.schedule(ctx)
             set_epoch(ChecksummedStore(ctx.store), self._epoch)
             self._note_damage(ctx)
 
@@ -101,7 +104,10 @@ class _HostedReplica(Node):
             )
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
-        self._server.on_timer(ctx, timer)
+        if timer == SCRUB:
+            self._scrubber.step(ctx)
+        else:
+            self._server.on_timer(ctx, timer)
         self._note_damage(ctx)
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:

@@ -87,6 +87,9 @@ class Slotted(Machine, Protocol):
     def set_slot_filter(self, serves: Callable[[int], bool]) -> None:
         """Restrict key counts and scans to the served slots."""
 
+    def set_drop_filter(self, drops: Callable[[int], bool]) -> None:
+        """Name the slots that are being deleted. Their remaining keys must not affect the revision."""
+
 
 class ShardMachine:
     """Implements `Machine` for `group`. `inner` executes the operations on served slots."""
@@ -105,6 +108,7 @@ class ShardMachine:
         self._unsettled = 0
         self._states_changed = False
         inner.set_slot_filter(lambda slot: self._states[slot] in SERVED)
+        inner.set_drop_filter(lambda slot: self._states[slot] == SlotState.DROPPING)
 
     @property
     def revision(self) -> int:
@@ -115,7 +119,7 @@ class ShardMachine:
         moving = _COMMANDS.get(command[0]) if command else None
         if moving is not None:
             return moving(self, *command[1:])
-        if self._unsettled and command and command[0] in (b"FLUSHDB", b"FLUSHALL"):
+        if self._unsettled and command and command[0] in (b"FLUSHDB", b"FLUSHALL") and self._in_transit():
             return Outcome(failure="TRYAGAIN slots are moving")  # keys in transit would survive
         return self.redirect_for(command) or self.inner.execute(operation, time_s)
 
@@ -210,12 +214,11 @@ class ShardMachine:
 
     def _configure(self, data: bytes) -> Outcome:
         following = Configuration.decode(data)
-        dropping = self.slots_in(SlotState.DROPPING) if self._unsettled else []
-        if self._unsettled > len(dropping) or not self._follows(following):
+        if self._in_transit() or not self._follows(following):
             return Outcome(self.configuration.number)
         # The leader has finished dropping. A replica may have a few more records, because each
         # upgrades an earlier layout at its own checkpoint and then discards old versions at other times.
-        for slot in dropping:
+        for slot in self.slots_in(SlotState.DROPPING) if self._unsettled else ():
             while self.inner.drop(slot, DROPPED_RECORDS_MAX):
                 pass
             self._states[slot] = SlotState.ABSENT
@@ -233,6 +236,10 @@ class ShardMachine:
 
     def _set_states(self, slots: range, state: SlotState) -> None:
         self._states[slots.start : slots.stop] = bytes([state]) * len(slots)
+
+    def _in_transit(self) -> bool:
+        """Whether a slot has yet to reach its new owner. Unlike `settled`, all replicas agree on this."""
+        return self._unsettled > self._states.count(SlotState.DROPPING)
 
     def _follows(self, following: Configuration) -> bool:
         """Whether it is the next configuration. A group that is in neither of the two may skip ahead."""
@@ -310,7 +317,7 @@ class ShardMachine:
 
 
 _encode: Callable[[Any], bytes] = msgspec.msgpack.Encoder().encode
-_RUN = re.compile(rb"(.)\1*", re.DOTALL)
+_RUN = re.compile(b"|".join(b"%c+" % state for state in SlotState))
 _RANGES = msgspec.msgpack.Decoder(tuple[Range, ...])
 _PARTS = msgspec.msgpack.Decoder(tuple[Part, ...])
 

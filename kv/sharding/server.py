@@ -12,8 +12,10 @@ from typing import ClassVar
 
 import msgspec
 
+from kv.maintenance.snapshots import Extent
 from kv.messages import Answered, NotHere, Status, Submit
 from kv.operations import Operation, Outcome
+from kv.replication import Machine
 from kv.server import WAITING_MAX, Replicate, Server
 from kv.sharding.config import Configuration, compact
 from kv.sharding.controller import ControllerMachine
@@ -92,6 +94,8 @@ class ShardServer(Server):
         match message:
             case Pull():
                 self._on_pull(ctx, sender, message)
+            case Chunk() if self.disk.space:
+                pass  # it is pulled again when there is room
             case Chunk():
                 for receiver in self._receivers.values():
                     receiver.on_chunk(ctx, sender, message)
@@ -128,6 +132,12 @@ class ShardServer(Server):
 
     def slots(self) -> tuple[tuple[int, int], ...]:
         return compact(self.shards.slots_in(*SERVED))
+
+    def backup_source(self) -> tuple[Extent, Machine]:
+        shards = self.shards
+        frozen, arriving = (compact(shards.slots_in(each)) for each in (SlotState.FROZEN, SlotState.ARRIVING))
+        extent = Extent(shards.revision, self.slots(), frozen, arriving, shards.configuration.number)
+        return extent, shards.inner
 
     def holders(self) -> Sequence[Address]:
         """Include other groups, because a migrated slot's objects may still be at its source."""

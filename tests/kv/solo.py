@@ -65,6 +65,8 @@ class Solo:
     def read(self, ctx: Context, token: Token) -> None:
         self._owner.readable(ctx, token)
 
+    logged = 0
+
     def describe(self) -> dict[str, object]:
         return {
             "role": "leader" if self.leading else "idle",

@@ -329,9 +329,11 @@ def _where(folder: Path, at: list[str] | None) -> Where:
     hosts = {}
     for text in at:
         host, _, ip = text.partition("=")
+        if not host.strip("0123456789."):
+            raise InputError(f"{text!r} lacks the host's name", key="--at", hint="use HOST=IP")
         try:
             hosts[host] = socket.gethostbyname(ip or host)
-        except OSError as error:
+        except (OSError, UnicodeError) as error:
             raise InputError(f"cannot resolve {text!r}", key="--at", hint="use HOST=IP") from error
     return hosts
 

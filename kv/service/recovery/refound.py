@@ -135,6 +135,9 @@ class _Survey:
     def plan(self, host: str) -> Refounding:
         group = self._group
         copies = tuple(copy for replica, copy in self._copies.items() if replica.endswith(f"/{group}"))
+        hosts = [copy.host for copy in copies]
+        if host and host not in hosts:
+            raise InputError(f"{host!r} is not a host of {group}", key="--from", hint=", ".join(hosts))
         usable = [copy for copy in copies if not copy.problem and host in ("", copy.host)]
         if not usable:
             raise InputError(

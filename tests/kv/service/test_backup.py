@@ -7,6 +7,7 @@ from threading import Event
 from time import sleep
 
 import pytest
+from typer.testing import CliRunner
 
 from kv import service
 from kv.limits import VALUE_BYTES_MAX
@@ -14,7 +15,8 @@ from kv.maintenance.snapshots import Extent
 from kv.service.connection import use
 from kv.service.recovery.backup import sources
 from kv.service.recovery.offline import OfflineReplica
-from tests.kv.service.running import PATIENCE_S, contents, do, running, write_backup
+from tests.kv.service.running import PATIENCE_S, contents, do, running, until, write_backup
+from topologies.cli import app
 from underlay.errors import InputError, RunFailed
 
 pytestmark = pytest.mark.timeout(180)
@@ -75,6 +77,23 @@ def test_a_backup_under_writes_and_moves_shows_one_instant_of_all_groups(tmp_pat
         finally:
             stop.set()
         writer.result()
+
+
+def test_a_backup_is_taken_by_address_and_checked(tmp_path):
+    def kv(*arguments):
+        return CliRunner().invoke(app, ["kv", *arguments, str(tmp_path / "taken")])
+
+    for at in ("127.0.0.1", "store1=127..1"):
+        refused = kv("backup", "--at", at)
+        assert (refused.exit_code, "use HOST=IP" in refused.output) == (2, True)
+    folder = tmp_path / "store"
+    service.restore(write_backup(tmp_path / "file", ITEMS[:3]), folder)
+    with running(folder) as hosts:
+        until(folder, lambda now: now.slots)
+        addresses = [f"--at={host}={hosts.site.addresses[host]}" for host in hosts.running]
+        while (taken := kv("backup", *addresses)).exit_code:  # a stalled host misses the discovery
+            assert "answer" in taken.output, taken.output
+    assert "is intact: 3 keys" in kv("restore", "--check").output
 
 
 def test_a_slot_in_transit_is_read_at_its_source_only_while_its_receiver_waits():

@@ -42,6 +42,8 @@ def test_one_disk_founds_the_group_and_the_old_majority_is_fenced_when_it_return
         shutil.copytree(folder / host, tmp_path / host)
     rot(folder / "store1" / "store", 1)
     lose(folder / "store2" / "store")
+    with pytest.raises(InputError, match="'nope' is not a host of g1"):
+        refound(folder, "g1", source="nope")
     with pytest.raises(InputError, match="no intact copy of g1 on store1"):
         refound(folder, "g1", source="store1")
 

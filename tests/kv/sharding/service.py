@@ -143,6 +143,8 @@ class Service:
             assert self.world.now < until_s, f"not settled within {wait_s} s: {self.describe()}"
             self.run(0.05)
 
+    logged = 0
+
     def describe(self) -> dict[str, object]:
         """For messages of failed tests."""
         return {

@@ -230,3 +230,17 @@ def test_its_records_are_its_state(commands: list[Command], cut: int, group: str
     assert keys == sorted(keys)
     fresh = dict(records_of(machine(group)))
     assert fresh | dict(records_of(copy)) == fresh | dict(records_of(made))
+
+
+def test_replicas_agree_although_one_has_more_left_to_drop() -> None:
+    """That happens when they upgrade from layout 1 at different checkpoints."""
+    done, behind = machine("g1", ONE, TWO, GIVEN), machine("g1", ONE, TWO, GIVEN)
+    for each in (done, behind):
+        for number in range(DROPPED_RECORDS_MAX + 50):
+            told(each, b"SET", b"{a}%d" % number, b"v", b"EX", b"5")
+        told(each, *release_command(3, [SLOT]))
+        told(each, *drop_command(3, [SLOT]))
+    told(done, *drop_command(3, [SLOT]))
+    assert (done.settled, behind.settled) == (True, False)
+    for command in [(b"BH.PUT", b"b", b"v", b"0"), (b"FLUSHALL",), (b"GET", b"b")]:
+        assert done.execute(Operation(command), 9.0) == behind.execute(Operation(command), 9.0)

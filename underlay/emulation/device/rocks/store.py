@@ -66,6 +66,10 @@ class RocksStore:
     def snapshot(self) -> Readable:
         return self._view(None)
 
+    def scan_disk(self, start: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Scan without filling the cache, so that the next such scan verifies the blocks again."""
+        return self._view(None, fill_cache=False).scan(start)
+
     def put(self, key: bytes, value: bytes | None) -> None:
         if self.damage:
             raise Damaged(self.damage)
@@ -102,10 +106,11 @@ class RocksStore:
         self._version += 1
         self.dirty = True
 
-    def _view(self, end: bytes | None) -> _View:
+    def _view(self, end: bytes | None, *, fill_cache: bool = True) -> _View:
         if self.damage:
             raise Damaged(self.damage)
-        cursor = None if self.tables is None else self.tables.cursor(_bound(self._prefix, end))
+        bound = _bound(self._prefix, end)
+        cursor = None if self.tables is None else self.tables.cursor(bound, fill_cache=fill_cache)
         return _View(cursor, (sorted(self._ranges), self._prefix, self._batch.copy()), self._sorted_keys())
 
     def _sorted_keys(self) -> list[bytes]:

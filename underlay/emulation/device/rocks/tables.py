@@ -64,9 +64,10 @@ class Tables:
             raise self._failure(error) from None
         return value
 
-    def cursor(self, end: bytes) -> Cursor:
+    def cursor(self, end: bytes, *, fill_cache: bool = True) -> Cursor:
         """Return the present state of all keys before `end`."""
-        options = rocksdict.ReadOptions()
+        options: Any = rocksdict.ReadOptions()
+        options.fill_cache(fill_cache)
         options.set_iterate_upper_bound(end)
         options.set_background_purge_on_iterator_cleanup(True)
         cursor = Cursor(self._db.iter(options), end, self._gaps, self._failure)

@@ -1,0 +1,51 @@
+"""Reads a replica's data slowly, so that a rotten block is found while the other copies are still good."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from kv.server import Server
+from underlay.node import Context, Timer
+from underlay.store import Damaged
+
+SCRUB: Timer = ("host", "scrub")
+PAUSE_S = 600.0
+"""Time before each pass."""
+STEP_S = 0.1
+STEP_RECORDS = 256
+STEP_BYTES = 256 << 10
+
+
+class Scrubber:
+    """Walks one replica's store, a step for each `SCRUB` timer."""
+
+    def __init__(self, server: Server) -> None:
+        self._server = server
+        self._next = b""
+
+    def schedule(self, ctx: Context) -> None:
+        ctx.set_timer(SCRUB, STEP_S if self._next else PAUSE_S)
+
+    def step(self, ctx: Context) -> None:
+        try:
+            if self._can_heal():
+                self._next = self._read(ctx)
+        except Damaged as damage:
+            self._next = b""
+            self._server.heal(ctx, damage)
+        self.schedule(ctx)
+
+    def _can_heal(self) -> bool:
+        """Damage costs a replica all its data, so one that its group cannot spare does not look for any."""
+        status: dict[str, Any] = self._server.replication.describe()
+        members_min = 2 if status["role"] in ("primary", "backup") else 3
+        return bool(status["leader"]) and len(status["members"]) >= members_min
+
+    def _read(self, ctx: Context) -> bytes:
+        """Return the key to continue from, which is empty at the end."""
+        size_bytes, scan = 0, getattr(ctx.store, "scan_disk", ctx.store.scan)
+        for count, (key, value) in enumerate(scan(self._next), 1):
+            size_bytes += len(key) + len(value)
+            if count == STEP_RECORDS or size_bytes >= STEP_BYTES:
+                return bytes(key) + b"\0"
+        return b""

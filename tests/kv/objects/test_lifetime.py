@@ -1,0 +1,63 @@
+"""Large values stay as long as a write may need them, and go when their space is needed."""
+
+import pytest
+
+from kv.objects import objects
+from tests.kv.state.group import PROTOCOLS, Group
+from underlay.faults import Crash, LoseDisk, Restart
+
+
+def test_a_new_backup_is_synced_only_when_it_has_the_large_values():
+    group = Group("primary-backup")
+    values = {b"%d" % number: bytes([number]) * 40_000 for number in range(20)}
+    group.do(*((b"SET", *item) for item in values.items()))
+    primary = group.leader()
+    (backup,) = set(group.names) - {primary}
+    group.world.apply(Crash(backup))
+    group.world.apply(LoseDisk(backup))
+    group.run(3.0)
+    group.world.apply(Restart(backup))
+    while not group.server(primary).replication._primary.synced:
+        assert group.world.now < 30.0
+        group.run(0.005)
+    group.run(0.01)
+    group.world.apply(Crash(primary))
+    assert group.do(*((b"GET", key) for key in values)) == list(values.values())
+
+
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+def test_the_last_acknowledged_value_outlasts_a_long_outage(protocol, monkeypatch):
+    """Each host runs alone for a while, with the write in its log but not executed."""
+    monkeypatch.setattr(objects, "UNREFERENCED_S", 5.0)
+    group = Group(protocol)
+    hosts = [host for host in group.world.hosts if host != "c"]
+    group.do((b"SET", b"k", bytes(40_000)))
+    for host in hosts:
+        group.world.apply(Crash(host))
+    for host in group.names:
+        group.world.apply(Restart(host))
+        group.run(35.0)
+        group.world.apply(Crash(host))
+    for host in hosts:
+        group.world.apply(Restart(host))
+    assert group.do((b"GET", b"k")) == [bytes(40_000)]
+
+
+@pytest.mark.parametrize("protocol", PROTOCOLS)
+@pytest.mark.parametrize("value_bytes", [30_000, 500_000])
+def test_deleting_keys_makes_room_on_full_disks(protocol, value_bytes):
+    group = Group(protocol)
+    keys = [b"{k}%d" % number for number in range(6_000_000 // value_bytes)]
+    for key in keys:
+        group.do((b"SET", key, key.ljust(value_bytes)))
+    group.settle()
+    for name in group.names:
+        disk = group.world.hosts[name].disk
+        disk.size_bytes = 1 << 30
+        disk.size_bytes -= disk.room_bytes - 900_000
+    group.run(4.0)
+    with pytest.raises(AssertionError, match="NOSPACE"):
+        group.do((b"SET", b"k", b"v"))
+    assert group.do((b"DEL", *keys)) == [len(keys)]
+    group.run(90.0)
+    assert group.do((b"SET", b"k", b"v")) == ["OK"]
