@@ -47,7 +47,7 @@ def build_topology(spec: Spec, folder: Path = Path()) -> Topology:
 
     tracks = tracks_of(spec, layout, names, folder)
     links, channels = build_links(spec, layout, names, folder)
-    channels = [within_range(channel, tracks, spec) for channel in channels]
+    channels = within_range(channels, links, tracks, spec)
     devices = build_devices(spec, layout, names, radios_of(links, channels))
     network = Network(placed(devices, tracks, spec), tuple(links), tuple(channels))
     classes = ((edge, class_of(edge, names)) for edge in layout.edges)

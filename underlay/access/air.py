@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from underlay.radio.access_rules import Access
+from underlay.radio.access_rules import DB_PER_FACTOR, Access
 from underlay.radio.coverage import Coverage
 
 REJECTION_DB = {
@@ -22,8 +22,6 @@ REJECTION_DB = {
 }
 """The least signal over an interferer, by the spreading factors of the frame and of the interferer.
 These are the thresholds of the FLoRa simulator, after the measurements of Croce et al., 2018."""
-_DB_PER_FACTOR = 2.5
-"""Each step of the spreading factor lowers the least signal-to-noise ratio by this much."""
 _SPARE_SYMBOLS = 3
 """A LoRa receiver needs only the last 5 of the preamble's 8 symbols."""
 _BANDWIDTH_HZ = 125e3
@@ -116,4 +114,4 @@ class Air:
     def _despread_dbm(self, frame: Transmission, hearer: str) -> float:
         """The signal that would be as easy to receive at the channel's own spreading factor."""
         steps = (frame.factor or 0) - (self._access.spreading_factor or 0)
-        return self._signal_dbm(frame, hearer) + steps * _DB_PER_FACTOR
+        return self._signal_dbm(frame, hearer) + steps * DB_PER_FACTOR

@@ -12,6 +12,8 @@ AccessKind = Literal["queue", "aloha", "csma"]
 
 _DATA_SHARE_MIN = 0.1
 """The part of a frame exchange that its bytes take at least. It bounds the net rate of a `Csma`."""
+DB_PER_FACTOR = 2.5
+"""Each step of the spreading factor lowers the least signal-to-noise ratio by this much."""
 
 
 class Csma(msgspec.Struct, frozen=True, kw_only=True):

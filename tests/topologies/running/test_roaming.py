@@ -95,6 +95,12 @@ def test_the_controller_hands_over_before_the_link_breaks(run, architecture):
     assert steered.disconnects == alone.disconnects == 0
 
 
+@pytest.mark.parametrize(("from_m", "delivered"), [(0, 1), (-500, 0)])
+def test_a_station_need_not_visit_every_cell(run, from_m, delivered):
+    row = run({TRACK: [[0, from_m, 0], [20, from_m - 10, 0]]}).row
+    assert (row["handovers"], row["delivery_ratio_ever"]) == (0, delivered)
+
+
 def test_a_switching_radio_passes_nothing(run):
     summary = run({"roaming.switch_ms": 1000})
     assert moves(summary) == [STEERED]

@@ -56,6 +56,28 @@ def test_check_tells_the_range_the_way_and_the_time_out_of_range(spec):
     assert "cam1 changes no link" in topologies.check(spec, settings={"channel": []}).warnings[0]
 
 
+def test_a_walker_who_meets_nobody_is_a_warning_and_delivers_nothing(spec, tmp_path):
+    settings = {"device.2.track": {"area_m": [1e5, 1e5]}}
+    assert topologies.check(spec, settings=settings).warnings[0].endswith("cam1 (about 100 %)")
+    run = topologies.run(spec, fabric="simulation", settings=settings, out=tmp_path / "out", report=False)
+    assert run.summary.row["delivery_ratio_ever"] == pytest.approx(0.5, abs=0.05)
+
+
+def test_check_warns_of_a_walker_with_a_link(spec):
+    warnings = topologies.check(spec, settings={"network.sink_at": ["hub", "cam1"]}).warnings
+    assert "at any distance by the link cam1-sink" in warnings[0]
+
+
+@pytest.mark.parametrize(("factor", "warned"), [(7, True), (11, False)])
+def test_check_knows_the_range_of_a_lower_spreading_factor(spec, factor, warned):
+    settings = {
+        "device.2.track": [[0, 300, 0]],
+        "channel.0.profile": "lora-sf12",
+        "channel.0.spreading_factors": {"cam1": factor},
+    }
+    assert ("cam1 (about 100 %)" in str(topologies.check(spec, settings=settings).warnings)) == warned
+
+
 def test_a_run_is_silent_out_of_range_and_its_report_draws_the_way(spec, tmp_path):
     run = topologies.run(spec, fabric="simulation", out=tmp_path / "out")
     times_s = [r["t"] for r in run.trace() if r["event"] == "delivered" and "cam1:" in str(r)]
@@ -72,7 +94,11 @@ def test_a_run_is_silent_out_of_range_and_its_report_draws_the_way(spec, tmp_pat
     [
         ("device.0.devices", "cam2", "needs the position of hub"),
         ("device.2.track", [[0, 500, 0]], "no path from hub to cam1.*air reaches 100 m"),
-        ("channel.0.signal.tx_power_dbm", -40, "no two members"),
+        (
+            "channel.0",
+            {"name": "air", "profile": "ble", "members": ["hub", "cam2"], "signal": {}},
+            "no two members",
+        ),
         ("channel.0.profile", "lte", "give sensitivity_dbm, reference_loss_db, exponent"),
         ("channel.0.signal.rates", [[0, 1], [5, 0.5]], "rates must ascend"),
         ("links.radio.signal", {}, "shared = true"),
