@@ -61,10 +61,11 @@ def test_full_disks_cost_one_host_then_writes_and_nothing_once_there_is_room(tmp
         for host in HOSTS:
             fill(folder / host)
         until(folder, refused)
-        assert b"has a full disk" in kv("status", "--dir", folder).stdout
+        until(folder, lambda _: b"has a full disk" in kv("status", "--dir", folder).stdout)
         for host in HOSTS:
             if f"{host} has ended" not in running.said():
-                os.kill(running.pid_of(host), signal.SIGKILL)
+                with suppress(ProcessLookupError):  # The full disk has just ended it.
+                    os.kill(running.pid_of(host), signal.SIGKILL)
         assert do(folder, b"GET", b"k") == b"one is full"
         assert contents(folder) == [(b"k", b"one is full", 0)]
 

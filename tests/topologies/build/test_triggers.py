@@ -244,7 +244,7 @@ def test_a_link_that_was_restored_by_hand_is_exported_with_a_duration():
 def test_mininet_has_the_same_drawn_faults_and_reacts_to_the_same_conditions(tmp_path):
     spec = spec_of(
         PAXOS + DETOURS + 'subscribers = "all"',
-        duration_s=12,
+        duration_s=18,  # The last condition holds from about 8 s. The rest allows for stalls.
         fault=[
             'when={leader="*"}, kind="pause", for_s=1',
             'when={have_data_ratio=0.4, on="cam4"}, kind="lose-disk"',

@@ -75,7 +75,7 @@ def within_range(
     if spare:
         from networkx.utils import UnionFind
 
-        parts = UnionFind()
+        parts: UnionFind[str] = UnionFind()
         for edge in edges:
             parts.union(*edge)
         for _, number, a, b in sorted(spare):
