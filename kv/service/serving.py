@@ -161,6 +161,7 @@ class _Supervisor:
                 raise
             for host in self.hosts.running:  # they still wait for the common start
                 self.hosts.kill(host)
+            check_ports(self._service, self._own_hosts())  # another store may have started at the same time
             for host in self._own_hosts():
                 self._try_to_start(host)
             if not self.hosts.running:
