@@ -27,8 +27,8 @@ fault = [
     { at_s = 30, kind = "crash", device = "cam4" },
 ]
 """
-PLANTED = ("verdict", "expectations", "detail")
-"""Fields that `test_verdicts` checks instead, against planted violations and faults."""
+PLANTED = ("verdict", "expectations", "detail", "roaming", "access")
+"""Fields that `test_verdicts`, `test_roaming` and `test_access` check instead, against planted cases."""
 
 
 def leaves(value, path=""):
