@@ -60,7 +60,7 @@ class Protocol:
             raise TypeError(f"protocol {name}: every message needs a unique integer tag, got {tags}")
         self.name = name
         self.types = types
-        self._bytes_max = max((t.bytes_max for t in types), default=MESSAGE_BYTES_MAX)
+        self.bytes_max = max((t.bytes_max for t in types), default=MESSAGE_BYTES_MAX)
         self._encoder = msgspec.msgpack.Encoder()
         union = cast("Any", Union[types] if types else Message)  # noqa: UP007 - from a tuple
         self._decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(union)
@@ -71,16 +71,12 @@ class Protocol:
     def encode(self, message: Message) -> bytes:
         """Raises ValueError if the result exceeds the limit (`Message.bytes_max`)."""
         data = self._encoder.encode(message)
-        if len(data) > self._bytes_max:
-            raise ValueError(
-                f"{type(message).__name__} has {len(data)} bytes; the limit is {self._bytes_max}"
-            )
+        if len(data) > self.bytes_max:
+            raise ValueError(f"{type(message).__name__} has {len(data)} bytes; the limit is {self.bytes_max}")
         return data
 
     def decode(self, data: bytes | bytearray | memoryview) -> Message:
         """Raises MalformedMessage if `data` is not a message of this protocol."""
-        if len(data) > self._bytes_max:
-            raise MalformedMessage(f"{self.name}: {len(data)} bytes exceed the limit of {self._bytes_max}")
         try:
             return self._decoder.decode(data)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

@@ -185,8 +185,11 @@ class NodeContext:
             self._arrived(sender, data)
 
     def _arrived(self, sender: Address, data: memoryview) -> None:
+        protocol = self.node.protocol
         try:
-            message = self.node.protocol.decode(data)
+            if len(data) > protocol.bytes_max:
+                raise MalformedMessage(f"{len(data)} bytes exceed the limit of {protocol.bytes_max}")
+            message = protocol.decode(data)
         except MalformedMessage as error:
             self._device_loop.trace(Malformed(sender, str(error)), self.plan.name)
             return
