@@ -204,6 +204,7 @@ class DashboardState(msgspec.Struct):
     routes: list[RouteState]
     destinations: list[DestinationState]
     dead_letters: list[DashboardDeadLetter]
+    faults: list[ActiveFault]
     events: list[NetworkEvent]
     problems: list[str]
 
