@@ -29,6 +29,7 @@ from zlib import crc32
 import msgspec
 
 ALLOCATED_BYTES = 1 << 20
+ZEROED_BYTES = 256 << 10
 
 _MAGIC = b"birdhouse log 1\n"
 _HEADER = struct.Struct("!16sQI")
@@ -66,6 +67,7 @@ class LogFile:
         self._sequence = contents.sequence
         self._fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
         self._allocated = os.fstat(self._fd).st_size
+        self._zeroed = 0
         self._broken = False
         if contents.torn:
             os.ftruncate(self._fd, self.end)
@@ -90,6 +92,8 @@ class LogFile:
         end = self.end + len(record)
         if end > self._allocated:
             self._allocate(end)
+        if sync and end > self._zeroed:
+            self._zero_ahead(end)
         if os.pwrite(self._fd, record, self.end) != len(record):
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         if sync:
@@ -102,6 +106,12 @@ class LogFile:
         # On a nearly full disk, continue until a write fails.
         with suppress(OSError):
             os.posix_fallocate(self._fd, self.end, self._allocated - self.end)
+
+    def _zero_ahead(self, end: int) -> None:
+        """The first write to an allocated block changes metadata, which makes its sync slower."""
+        self._zeroed = min(2 * end, end + ZEROED_BYTES, self._allocated)
+        with suppress(OSError):
+            os.pwrite(self._fd, bytes(self._zeroed - end), end)
 
     def sync(self) -> None:
         """Make what was appended without a sync durable."""
