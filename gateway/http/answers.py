@@ -133,6 +133,8 @@ class ActiveFault(msgspec.Struct):
     number: int
     text: str
     fault: AnyFault
+    undo: AnyFault | None
+    """The verb that ends it."""
 
 
 class NetworkEvent(msgspec.Struct):
