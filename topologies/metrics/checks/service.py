@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Sequence
-from math import floor, inf
+from math import inf
 
 import numpy as np
 
@@ -110,7 +110,7 @@ def missed_deadline(trace: TraceData, pairs: Pairs, blame: Blame) -> Check:
         return Check("unknown", "No observation was made in the counted time.")
     rows, columns = np.nonzero(~pairs.on_time & ~np.isnan(pairs.arrived_s))
     ratio = (pairs.expected - len(rows)) / pairs.expected
-    sentence = f"{floor(ratio * 1000) / 10:g} % of {pairs.expected} deliveries were on time."
+    sentence = f"{pairs.expected - len(rows)} of {pairs.expected} deliveries were on time."
     if ratio >= ON_TIME_RATIO_MIN:
         return Check("passed", sentence, len(rows))
     ids = {made: id_ for id_, made in trace.made.items()}
