@@ -161,6 +161,8 @@ def test_the_kernel_throttles_a_slow_device(tmp_path):
         try:
             live.apply(SlowDevice("b", 0.01))
         except InputError as error:
+            if "cannot create a control group" not in str(error):
+                raise
             pytest.skip(str(error))
         groups = (Path(top, f"birdhouse-{live.run}/b") for top in ("/sys/fs/cgroup", "/sys/fs/cgroup/cpu"))
         group = next(filter(Path.exists, groups))
