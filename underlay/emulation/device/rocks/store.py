@@ -64,7 +64,7 @@ class RocksStore:
                 yield item[0], value
 
     def snapshot(self) -> Readable:
-        return self._view(None)
+        return self._view(None, lookups=True)
 
     def scan_disk(self, start: bytes) -> Iterator[tuple[bytes, bytes]]:
         """Scan without filling the cache, so that the next such scan verifies the blocks again."""
@@ -106,11 +106,11 @@ class RocksStore:
         self._version += 1
         self.dirty = True
 
-    def _view(self, end: bytes | None, *, fill_cache: bool = True) -> _View:
+    def _view(self, end: bytes | None, **options: bool) -> _View:
         if self.damage:
             raise Damaged(self.damage)
         bound = _bound(self._prefix, end)
-        cursor = None if self.tables is None else self.tables.cursor(bound, fill_cache=fill_cache)
+        cursor = None if self.tables is None else self.tables.cursor(bound, **options)
         return _View(cursor, (sorted(self._ranges), self._prefix, self._batch.copy()), self._sorted_keys())
 
     def _sorted_keys(self) -> list[bytes]:
@@ -129,7 +129,10 @@ class _View:
     def get(self, key: bytes) -> bytes | None:
         if key in self._batch:
             return self._batch[key]
-        return next((value for _, value in self._committed(key, key + b"\0")), None)
+        key = self._prefix + key
+        if self._cursor is None or any(start <= key < end for start, end in self._ranges):
+            return None
+        return self._cursor.get(key)
 
     def scan(self, start: bytes = b"", end: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
         batch, committed = self._batch, self._committed(start, end)

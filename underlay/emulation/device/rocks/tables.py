@@ -25,6 +25,7 @@ SLOW_SEEK_S = 100e-6
 """After a seek this slow, the range that it skipped is remembered as empty."""
 _GAPS_MAX = 16
 _BLOCK_BYTES = 4096
+_REPLACED = "the store was replaced while it was being read"
 
 Range = tuple[bytes, bytes]
 """Keys from the first bound up to, but without, the second."""
@@ -64,13 +65,14 @@ class Tables:
             raise self._failure(error) from None
         return value
 
-    def cursor(self, end: bytes, *, fill_cache: bool = True) -> Cursor:
-        """Return the present state of all keys before `end`."""
+    def cursor(self, end: bytes, *, fill_cache: bool = True, lookups: bool = False) -> Cursor:
+        """Return the present state of all keys before `end`. `Cursor.get` needs `lookups`."""
         options: Any = rocksdict.ReadOptions()
         options.fill_cache(fill_cache)
         options.set_iterate_upper_bound(end)
         options.set_background_purge_on_iterator_cleanup(True)
         cursor = Cursor(self._db.iter(options), end, self._gaps, self._failure)
+        cursor.snapshot = self._db.snapshot() if lookups else None
         self._cursors.add(cursor)
         return cursor
 
@@ -141,6 +143,19 @@ class Cursor:
     ) -> None:
         self._iterator, self._end, self._gaps, self._failure = iterator, end, gaps, failure
         self._at: bytes | None = None
+        self.snapshot: Any = None
+
+    def get(self, key: bytes) -> bytes | None:
+        """Unlike a seek, a lookup uses the Bloom filters and does not step over deletions."""
+        if self.snapshot is None:
+            raise Damaged(_REPLACED)
+        try:
+            value: bytes = self.snapshot[key]
+        except Exception as error:
+            if str(error) == "key not found":
+                return None
+            raise self._failure(error) from None
+        return value
 
     def scan(self, start: bytes, end: bytes, prefix_bytes: int) -> Iterator[tuple[bytes, bytes]]:
         """Yield the items of a range, without the first `prefix_bytes` of each key."""
@@ -154,11 +169,11 @@ class Cursor:
                 key = self._seek(key + b"\0")
 
     def close(self) -> None:
-        self._iterator = self._at = None
+        self._iterator = self._at = self.snapshot = None
 
     def _seek(self, start: bytes) -> bytes:
         if self._iterator is None:
-            raise Damaged("the store was replaced while it was being read")
+            raise Damaged(_REPLACED)
         gaps, target = self._gaps, start
         for low, high in gaps.items():
             if low <= target < high:
