@@ -12,6 +12,7 @@ from kv.paxos.acceptor import Acceptor
 from kv.paxos.batching import Batcher, Proposal, Shares
 from kv.paxos.execution import Execution
 from kv.paxos.follower import Follower
+from kv.paxos.group_commit import GroupCommit
 from kv.paxos.lease import Lease
 from kv.paxos.log import Slot, decode_entry, encode_entry
 from kv.paxos.messages import Ballot, Entry, Flush, Heartbeat, Member, Synced
@@ -55,6 +56,7 @@ class Leader:
         self._synced = acceptor.chosen
         self._serving_at: int | None = None
         self._batcher = Batcher(settings.entry_bytes_max)
+        self.group_commit = GroupCommit(settings.commit_delay_s)
         self._shares: dict[int, Shares] = {}
         self._flush_due = False
         self._reads: deque[tuple[int, Token]] = deque()
@@ -95,27 +97,34 @@ class Leader:
     def propose(self, ctx: Context, proposal: Proposal) -> None:
         """Queue a proposal for the flush at the end of this event loop turn."""
         self._batcher.add(proposal)
+        self.group_commit.proposed(len(proposal.operations))
         if not self._flush_due:
             self._flush_due = True
             ctx.send(ctx.address, Flush())
 
-    def flush(self, ctx: Context) -> None:
-        """Batch queued proposals into entries while the pipeline has room."""
+    def flush(self, ctx: Context) -> bool:
+        """Batch queued proposals into entries while the pipeline has room. Return whether it logged any."""
         self._flush_due = False
         if not self._batcher or any(each.delays_writes(ctx.now) for each in self._followers.values()):
-            return
+            return False
+        if self.group_commit.waits(ctx):
+            return False
         room = self._settings.in_flight_max - (self._last - self._execution.applied)
         entries: list[bytes] = []
         while self._batcher and len(entries) < room and not self._changing and not self._draining:
             operations, shares = self._batcher.take()
             entries.append(encode_entry(Entry(ctx.unix_now, operations)))
             self._shares[self._last + len(entries)] = shares
+            self.group_commit.logged(ctx, len(operations))
         if entries:
             self._append(ctx, entries)
+        return bool(entries)
 
     def shares(self, position: int) -> Shares:
         """Remove and return the proposals of an executed position."""
-        return self._shares.pop(position, [])
+        shares = self._shares.pop(position, [])
+        self.group_commit.executed(sum(count for _, count in shares))
+        return shares
 
     def read(self, ctx: Context, token: Token) -> bool:
         """Return True if the lease holds. Otherwise queue the read until a later heartbeat is confirmed."""

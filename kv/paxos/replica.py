@@ -22,6 +22,7 @@ from kv.paxos.batching import Proposal
 from kv.paxos.candidacy import Candidacy
 from kv.paxos.election import ELECTION, Election
 from kv.paxos.execution import Execution, decode_state
+from kv.paxos.group_commit import COMMIT
 from kv.paxos.joining import Joiner
 from kv.paxos.leader import Leader
 from kv.paxos.settings import Settings
@@ -37,6 +38,8 @@ _EXECUTE: Timer = ("replication", "execute")
 DISK = b"pd"
 _RETAINED_FACTOR_MAX = 8
 """For a follower that is catching up, the log may grow to this multiple of what is usually retained."""
+_BUSY_BYTES = 2048
+"""After a larger Accept, a follower syncs and answers before it executes the earlier entries."""
 _TRUNCATED_ENTRIES_MAX = 1500
 """Limit of the entries that one checkpoint deletes."""
 
@@ -125,6 +128,9 @@ class Paxos:
             self._on_heartbeat_due(ctx)
         elif timer == _EXECUTE:
             self._on_step_due(ctx)
+        elif timer == COMMIT and self.leads is not None:
+            self.leads.group_commit.time_out()
+            self._flush(ctx)
         elif timer == ELECTION:
             self.election.on_timer(ctx)
         elif timer == _GREET and not self.votes:
@@ -217,7 +223,10 @@ class Paxos:
             ctx.send(sender, m.Accepted(accept.ballot, self.me.disk, self._acknowledge(), not taken))
             if self.execution.worth_writing:
                 self._checkpoint(ctx)
-            self._execute(ctx)
+            if sum(map(len, accept.entries)) > _BUSY_BYTES:
+                self._plan_step(ctx)
+            else:
+                self._execute(ctx)
 
     def _acknowledge(self) -> int:
         """The position to report. It stays near the executed one, which bounds the log of a slow follower."""
@@ -292,10 +301,11 @@ class Paxos:
             self._advance(ctx, leader)
 
     def _on_flush(self, ctx: Context, sender: Address, flush: m.Flush) -> None:
-        if self.leads is not None:
-            self.leads.flush(ctx)
-            if self.execution.worth_writing:
-                self._checkpoint(ctx)
+        self._flush(ctx)
+
+    def _flush(self, ctx: Context) -> None:
+        if self.leads is not None and self.leads.flush(ctx) and self.execution.worth_writing:
+            self._checkpoint(ctx)
 
     def _advance(self, ctx: Context, leader: Leader) -> None:
         """Execute newly chosen entries and refill the pipeline."""

@@ -35,6 +35,8 @@ class Settings(msgspec.Struct, frozen=True):
     retained_entries: int = 1024
     """Entries kept after a checkpoint. A follower that lags further gets a snapshot."""
     retained_bytes: int = 4 * 1024 * 1024
+    commit_delay_s: float = 0.004
+    """How long a write may wait at a busy leader to share its entry with others; 0 turns this off."""
 
     @property
     def heartbeat_s(self) -> float:

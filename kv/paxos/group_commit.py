@@ -1,0 +1,59 @@
+"""Decides when a busy leader closes an entry.
+
+An entry costs three syncs and several messages, as much as executing twenty writes. Clients that were just
+answered usually write again at once, so the leader waits briefly for them. This is PostgreSQL's
+`commit_delay` with `commit_siblings`, except that the wait ends as soon as enough writes are there.
+"""
+
+from __future__ import annotations
+
+from underlay.node import Context, Timer
+
+COMMIT: Timer = ("replication", "commit")
+BUSY_OPERATIONS = 16
+"""With fewer concurrent operations, none waits."""
+WANTED_MAX = 64
+"""A larger entry saves little more."""
+SHARE = 0.95
+"""The part of the concurrent operations that an entry waits for."""
+
+
+class GroupCommit:
+    """Counts a leader's operations from their proposal to their execution."""
+
+    def __init__(self, delay_s: float) -> None:
+        self._delay_s = delay_s
+        self._queued = self._in_flight = 0
+        self._concurrent = 0
+        """The most operations that were unfinished at once since the last entry was closed."""
+        self._waiting = self._timed_out = False
+
+    def proposed(self, operations: int) -> None:
+        self._queued += operations
+        self._concurrent = max(self._concurrent, self._queued + self._in_flight)
+
+    def logged(self, ctx: Context, operations: int) -> None:
+        self._queued -= operations
+        self._in_flight += operations
+        self._concurrent = self._queued + self._in_flight
+        if not self._queued:
+            if self._waiting:
+                ctx.cancel_timer(COMMIT)
+            self._waiting = self._timed_out = False
+
+    def executed(self, operations: int) -> None:
+        self._in_flight -= operations
+
+    def waits(self, ctx: Context) -> bool:
+        """Whether the queued operations should wait for more. `time_out` must follow the `COMMIT` timer."""
+        if self._concurrent < BUSY_OPERATIONS or self._timed_out or not self._delay_s:
+            return False
+        if self._queued >= min(SHARE * self._concurrent, WANTED_MAX):
+            return False
+        if not self._waiting:
+            self._waiting = True
+            ctx.set_timer(COMMIT, self._delay_s)
+        return True
+
+    def time_out(self) -> None:
+        self._timed_out = self._waiting
