@@ -10,6 +10,8 @@ from kv.machine.attachments import WRAPPABLE, attached, keys_to_attach, must_be_
 from kv.machine.slot import Reference
 from kv.operations import Command, Operation
 from kv.replication import Machine, Token
+from kv.steps import WORK_BYTES, Steps
+from kv.transactions import EXEC
 from underlay.messages import MESSAGE_BYTES_MAX
 
 QUEUED_BYTES_MAX = 32 * 1024 * 1024
@@ -56,7 +58,7 @@ class LargeProposals:
             yield token, operations
 
 
-def prepared(machine: Machine, operations: list[Operation], read: Read) -> list[Operation]:
+def prepared(machine: Machine, operations: list[Operation], read: Read) -> Steps[list[Operation]]:
     """Apply `with_objects` to a proposal, in place. Commands whose objects no longer fit get TRYAGAIN.
 
     A series of APPENDs to one object always fits, because the first leaves the bytes with the key.
@@ -65,22 +67,34 @@ def prepared(machine: Machine, operations: list[Operation], read: Read) -> list[
     for place, operation in enumerate(operations):
         given = operation.command
         if given[0] in WRAPPABLE and (len(given) > 3 or given[0] != b"SET"):
-            command = with_objects(machine, given, read if room_bytes > 0 else lambda _: None)
+            command = yield from with_objects(machine, given, read if room_bytes > 0 else lambda _: None)
             if command is not given:
                 room_bytes -= len(command[2])
                 operations[place] = Operation(command, operation.session, operation.sequence)
     return operations
 
 
-def with_objects(machine: Machine, command: Command, read: Read) -> Command:
+def with_objects(machine: Machine, command: Command, read: Read) -> Steps[Command]:
     """The command with the large objects that it needs (`kv.machine.attachments`)."""
     keys = keys_to_attach(command)
+    yield parsing_work(command)
     if not keys:
         return attached(command, {}) if must_be_wrapped(command) else command
-    values = (machine.query((b"GET", key)).value for key in keys)
-    references = dict.fromkeys(value for value in values if isinstance(value, Reference))
+    references: dict[Reference, None] = {}
+    for key in keys:
+        if isinstance(value := (yield from machine.query_steps((b"GET", key))).value, Reference):
+            references[value] = None
     size_bytes = sum(map(len, command)) + sum(reference.size_bytes for reference in references)
     if size_bytes > ENCODED_BYTES_MAX and not machine.is_read(command):
         return b"@REFUSE", command[1], too_large("transaction", size_bytes, COMMAND_BYTES_MAX).encode()
-    found = {each.digest: content for each in references if (content := read(each)) is not None}
+    found = {}
+    for reference in references:
+        if (content := read(reference)) is not None:
+            found[reference.digest] = content
+        yield reference.size_bytes // WORK_BYTES
     return attached(command, found)
+
+
+def parsing_work(command: Command) -> int:
+    """The cost of looking at each argument. Those of a transaction are encoded in its last."""
+    return 1 + (len(command[-1]) // 16 if command and command[0] == EXEC else len(command) // 4)

@@ -42,3 +42,5 @@ ELSEWHERE = ("MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN", "LOADING", "NOSPACE")
 """Failure codes of operations that did not run. MOVED and ASK are followed by the slot number."""
 
 OK = Outcome("OK")
+DEFERRED = Outcome(failure="TRYAGAIN the reply is full")
+"""The outcome of all further reads of a request, once the earlier ones have returned a few megabytes."""

@@ -9,28 +9,25 @@ from collections.abc import Callable, Sequence
 from functools import cache, partial
 from typing import Any, ClassVar
 
-import msgspec
-
-from kv.admission import LargeProposals, prepared, with_objects
+from kv.admission import LargeProposals, parsing_work, prepared
 from kv.events import DamageFound, LeftOffice, TookOffice
-from kv.limits import COMMAND_BYTES_MAX, ENCODED_BYTES_MAX, INLINE_BYTES_MAX, too_large
+from kv.limits import INLINE_BYTES_MAX
 from kv.machine import Reference
-from kv.machine.attachments import WRAPPABLE
 from kv.machine.commands import beyond_limits
 from kv.machine.strings import VALUE_POSITIONS
 from kv.maintenance.disk_space import DiskSpace, Space, SpaceReport
 from kv.maintenance.snapshots import Extent, Snapshots
-from kv.messages import CLIENT_MESSAGES, Answered, AskStatus, NotHere, Status, Submit
+from kv.messages import CLIENT_MESSAGES, AskStatus, NotHere, Status, Submit
 from kv.objects import OBJECT_MESSAGES, Objects
 from kv.operations import Command, Operation, Outcome
 from kv.replication import Machine, Owner, Replication, Token
+from kv.replies import PendingRequest, Replies
 from kv.slots import SLOTS
+from kv.steps import WORK_BYTES, Steps, Tasks
 from underlay.messages import Message, Protocol
-from underlay.node import Address, Context, Node, Timer, device_of
+from underlay.node import Address, Context, Node, Timer
 from underlay.store import Damaged
 
-RESOLVE_S = 2.0
-"""How long an answer waits for a large object that is not on this host yet."""
 WAITING_MAX = 4096
 """Limit of pending requests. Further ones are rejected, which bounds the memory of a slow group."""
 
@@ -41,23 +38,6 @@ _COMPACT = (b"@COMPACT",)
 _TICK: Timer = ("server", "tick")
 _TICK_S_MIN = 0.001
 """Prevents a busy loop when the clock rounds."""
-
-
-class PendingRequest(msgspec.Struct, frozen=True):
-    """A pending client request."""
-
-    sender: Address
-    submit: Submit
-    refused: dict[int, Outcome]
-    """Outcomes of refused operations, by index in the request."""
-
-
-class PendingReply(msgspec.Struct, frozen=True):
-    """An answer that waits for a large object."""
-
-    until_s: float
-    waiting: PendingRequest
-    outcomes: Sequence[Outcome]
 
 
 class Server(Node):
@@ -88,7 +68,8 @@ class Server(Node):
         self._tick_at_s: float | None = None
         self._compacted = 0
         """The revision at which this leader last discarded the history."""
-        self._unresolved: list[PendingReply] = []
+        self._tasks = Tasks(("server", "tasks"))
+        self._replies = Replies(machine, self.objects, self._tasks)
 
     def on_start(self, ctx: Context) -> None:
         try:
@@ -97,6 +78,7 @@ class Server(Node):
             self.heal(ctx, damage)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        self._tasks.renew()
         try:
             if self.disk.on_message(ctx, sender, message):
                 return
@@ -111,6 +93,7 @@ class Server(Node):
                 ctx.send(sender, NotHere(message.number, "", reason))
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
+        self._tasks.renew()
         try:
             if not (self._snapshots.on_timer(ctx, timer) or self.disk.on_timer(ctx, timer)):
                 self.handle_timer(ctx, timer)
@@ -125,6 +108,7 @@ class Server(Node):
         """Start again on an empty disk. The group then sends its state."""
         self.damages.append(str(damage))
         ctx.emit(DamageFound(str(damage)))
+        self._tasks.cancel_all()
         ctx.store.wipe()
         self.replication.abandon(ctx)
         self._start(ctx)
@@ -136,7 +120,7 @@ class Server(Node):
         elif isinstance(message, AskStatus):
             ctx.send(sender, self.disk.annotate(self.status(message.number)))
         elif self.objects.on_message(ctx, sender, message):
-            self._answer_resolved(ctx)
+            self._replies.retry(ctx)
         elif not isinstance(message, CLIENT_MESSAGES):
             self.replication.on_message(ctx, sender, message)
 
@@ -145,8 +129,10 @@ class Server(Node):
             self._tick_at_s = None
             if self.replication.leading:
                 self._tick_if_due(ctx)
+        elif timer == self._tasks.timer:
+            self._tasks.resume(ctx)
         elif self.objects.on_timer(ctx, timer):
-            self._answer_resolved(ctx)
+            self._replies.retry(ctx)
         else:
             self.replication.on_timer(ctx, timer)
 
@@ -157,6 +143,9 @@ class Server(Node):
         """Admit or reject a client request."""
         replication = self.replication
         reads = self._only_reads(submit)
+        if len(self._tasks) >= WAITING_MAX:
+            ctx.send(sender, NotHere(submit.number, replication.leader or "", "busy"))
+            return
         if not (submit.stale and reads):
             if self.disk.space is Space.SUSPENDED:
                 ctx.send(sender, NotHere(submit.number, self.disk.leader))
@@ -172,24 +161,9 @@ class Server(Node):
             if self._snapshots.paused and not reads:
                 self._snapshots.hold(sender, submit)
                 return
-        refused = {
-            place: outcome
-            for place, operation in enumerate(submit.operations)
-            if (outcome := self.refuse(ctx, submit, operation)) is not None
-        }
-        waiting = PendingRequest(sender, submit, refused)
-        if (submit.stale and reads) or len(refused) == len(submit.operations):
-            self._answer_reads(ctx, waiting)
-        elif reads:
-            replication.read(ctx, self._remember(waiting))
-        else:
-            admitted = [
-                operation for place, operation in enumerate(submit.operations) if place not in refused
-            ]
-            if refused and all(self.machine.is_read(operation.command) for operation in admitted):
-                replication.read(ctx, self._remember(waiting))  # a full disk must not log them
-            else:
-                self._propose(ctx, admitted, self._remember(waiting))
+        request = PendingRequest(sender, submit, {})
+        token = None if submit.stale and reads else self._remember(request)
+        self._tasks.start(ctx, self._admit(ctx, request, token, reads))
 
     def refuse(self, ctx: Context, submit: Submit, operation: Operation) -> Outcome | None:
         """Return a failure to refuse the operation. Checks of replicated state belong in the machine."""
@@ -236,7 +210,7 @@ class Server(Node):
     def applied(self, ctx: Context, token: Token, outcomes: Sequence[Outcome]) -> None:
         waiting = self._waiting.pop(token, None)
         if isinstance(waiting, PendingRequest):
-            self._answer(ctx, waiting, outcomes)
+            self._replies.send(ctx, waiting, outcomes)
         elif waiting is not None:
             waiting(ctx, outcomes)
         if self._large.finish(token):
@@ -246,7 +220,7 @@ class Server(Node):
     def readable(self, ctx: Context, token: Token) -> None:
         waiting = self._waiting.pop(token, None)
         if isinstance(waiting, PendingRequest):
-            self._answer_reads(ctx, waiting)
+            self._replies.read(ctx, waiting)
         elif waiting is not None:
             waiting(ctx, ())
 
@@ -269,25 +243,40 @@ class Server(Node):
                 leader = self.replication.leader or ""
                 ctx.send(waiting.sender, NotHere(waiting.submit.number, leader, "left office"))
 
-    def _propose(self, ctx: Context, operations: list[Operation], token: Token) -> None:
-        operations = prepared(self.machine, operations, partial(self._read_object, ctx))
-        if self._large.hold(token, operations):
+    def _admit(self, ctx: Context, request: PendingRequest, token: Token, reads: bool) -> Steps[None]:
+        """Check each operation, and then read or propose. A stale read has no token."""
+        admitted = []
+        for place, operation in enumerate(request.submit.operations):
+            if (outcome := self.refuse(ctx, request.submit, operation)) is None:
+                admitted.append(operation)
+            else:
+                request.refused[place] = outcome
+            yield parsing_work(operation.command)
+        if request.refused:  # a full disk must not log the remaining reads
+            reads = all(self.machine.is_read(operation.command) for operation in admitted)
+        if not reads:
+            admitted = yield from prepared(self.machine, admitted, partial(self.objects.read, ctx))
+        if token is None:
+            self._replies.read(ctx, request)
+        elif token not in self._waiting:
+            pass  # the replica has stepped down meanwhile
+        elif not admitted:
+            self.readable(ctx, token)
+        elif reads:
+            self.replication.read(ctx, token)
+        elif self._large.hold(token, admitted):
             self._propose_large(ctx)
         else:
-            self._propose_now(ctx, operations, token)
+            yield from self._propose(ctx, admitted, token)
 
     def _propose_large(self, ctx: Context) -> None:
         for token, operations in self._large.ready():
-            self._propose_now(ctx, operations, token)
+            self._tasks.start(ctx, self._propose(ctx, operations, token))
 
-    def _read_object(self, ctx: Context, reference: Reference) -> bytes | None:
-        found = self.objects.resolved(ctx, [Outcome(reference)])
-        return found[0].value if found else None
-
-    def _propose_now(self, ctx: Context, operations: list[Operation], token: Token) -> None:
+    def _propose(self, ctx: Context, operations: list[Operation], token: Token) -> Steps[None]:
         """Propose operations. Large values are first stored on a majority and replaced by references."""
         large = [place for place, operation in enumerate(operations) if _is_large(operation)]
-        if not large:
+        if not large and token in self._waiting:
             self.replication.propose(ctx, operations, token)
             return
         left = len(large)
@@ -306,7 +295,10 @@ class Server(Node):
 
         for place in large:
             command = operations[place].command
-            self.objects.replicate(ctx, command[VALUE_POSITIONS[command[0]]], partial(kept, place))
+            content = command[VALUE_POSITIONS[command[0]]]
+            yield 2 * len(content) // WORK_BYTES
+            if token in self._waiting:
+                self.objects.replicate(ctx, content, partial(kept, place))
 
     def _propose_references(self, ctx: Context, operations: list[Operation], token: Token) -> None:
         if not any(_is_large(operation) for operation in operations):
@@ -314,16 +306,6 @@ class Server(Node):
         else:
             failed = Outcome(failure="TRYAGAIN no majority keeps the value")
             self.applied(ctx, token, [failed] * len(operations))
-
-    def _answer_resolved(self, ctx: Context) -> None:
-        """Send the replies whose large objects have arrived or timed out."""
-        unresolved, self._unresolved = self._unresolved, []
-        for each in unresolved:
-            if ctx.now < each.until_s:
-                self._answer(ctx, each.waiting, each.outcomes, each.until_s)
-            else:
-                number = each.waiting.submit.number  # any write has already executed
-                ctx.send(each.waiting.sender, NotHere(number, ctx.address, "a large value is not here yet"))
 
     def _only_reads(self, submit: Submit) -> bool:
         return all(self.machine.is_read(operation.command) for operation in submit.operations)
@@ -337,35 +319,6 @@ class Server(Node):
         self._tokens += 1
         self._waiting[self._tokens] = waiting
         return self._tokens
-
-    def _answer_reads(self, ctx: Context, waiting: PendingRequest) -> None:
-        query = self.machine.query
-        commands = [
-            op.command for at, op in enumerate(waiting.submit.operations) if at not in waiting.refused
-        ]
-        read = partial(self._read_object, ctx)
-        outcomes = [
-            query(with_objects(self.machine, command, read) if command[0] in WRAPPABLE else command)
-            for command in commands
-        ]
-        self._answer(ctx, waiting, outcomes)
-
-    def _answer(
-        self, ctx: Context, waiting: PendingRequest, outcomes: Sequence[Outcome], until_s: float | None = None
-    ) -> None:
-        resolved = self.objects.resolved(ctx, outcomes)
-        if resolved is None:
-            until_s = ctx.now + RESOLVE_S if until_s is None else until_s
-            self._unresolved.append(PendingReply(until_s, waiting, outcomes))
-            return
-        outcomes = resolved
-        if waiting.refused:
-            admitted = iter(outcomes)
-            places = range(len(waiting.submit.operations))
-            outcomes = [waiting.refused.get(place) or next(admitted) for place in places]
-        if device_of(waiting.sender) != ctx.device:
-            outcomes = _fit_to_message(outcomes)
-        ctx.send(waiting.sender, Answered(waiting.submit.number, tuple(outcomes), self.machine.revision))
 
     def _discard_history(self, ctx: Context) -> None:
         """Deleted values stay until later writes push them out of the history, and a full disk takes none."""
@@ -406,25 +359,3 @@ def _is_large(operation: Operation) -> bool:
     command = operation.command
     at = VALUE_POSITIONS.get(command[0], len(command))
     return at < len(command) and len(command[at]) > INLINE_BYTES_MAX
-
-
-def _fit_to_message(outcomes: Sequence[Outcome]) -> Sequence[Outcome]:
-    """Replace the outcomes that do not fit one message with failures."""
-    left = ENCODED_BYTES_MAX
-    fitting = []
-    for outcome in outcomes:
-        size_bytes = _size_bytes(outcome.value) + len(outcome.failure.encode()) + 8
-        if size_bytes > left:
-            outcome = Outcome(failure=too_large("reply", size_bytes, COMMAND_BYTES_MAX))
-            size_bytes = 80
-        left -= size_bytes
-        fitting.append(outcome)
-    return fitting
-
-
-def _size_bytes(value: Any) -> int:
-    if isinstance(value, bytes | str):
-        return len(value) + 5
-    if isinstance(value, list | tuple):
-        return 5 + sum(map(_size_bytes, value))
-    return 9

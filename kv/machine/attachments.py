@@ -20,6 +20,7 @@ from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Slot
 from kv.machine.values import COMPARISONS
 from kv.operations import Command, Outcome
+from kv.steps import Steps
 from kv.transactions import EXEC, Transaction
 
 _ALWAYS = frozenset({b"APPEND", b"SETRANGE", b"GETRANGE", b"DIGEST"})
@@ -65,13 +66,14 @@ def attached(command: Command, contents: Mapping[bytes, bytes]) -> Command:
 
 @command("@READ", -5)
 @command("@WRITE", -5, writes=True)
-def execute_attached(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+def execute_attached(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
     if command[3] not in WRAPPABLE:
         raise Refused(SYNTAX)
     slot_of_keys(command[3:])  # the wrapper names only the first key
     draft = Draft(space, slot, _CONTENTS.decode(command[2]))
-    outcome = draft.execute(command[3:])
-    draft.commit()
+    outcome = yield from draft.execute(command[3:])
+    if command[0] == b"@WRITE":
+        draft.commit()
     return outcome
 
 

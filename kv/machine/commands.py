@@ -7,7 +7,9 @@ are Birdhouse extensions. Those that start with `@` are internal.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple
+from inspect import isgeneratorfunction
+from itertools import chain
+from typing import NamedTuple, TypeVar
 
 from kv.limits import (
     ARGUMENTS_MAX,
@@ -22,10 +24,16 @@ from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Slot
 from kv.operations import Command, Outcome
 from kv.slots import slot_if_common, slot_of
+from kv.steps import Steps
 from kv.transactions import Transaction
 
-Execute = Callable[[Keyspace, Slot, Command], Outcome]
-"""Gets the slot of the command's keys, or an empty one. Raises `Refused` before it changes anything."""
+Execute = Callable[[Keyspace, Slot, Command], Outcome | Steps[Outcome]]
+"""Gets the slot of the command's keys, or an empty one. Raises `Refused` before it changes anything.
+
+A command that may take long is a generator. It yields the work that its records do not count. It writes only
+after its last yield, and keeps no scan open across one.
+"""
+_E = TypeVar("_E", bound=Execute)
 
 
 class CommandSpec(NamedTuple):
@@ -40,6 +48,7 @@ class CommandSpec(NamedTuple):
     last_key: int
     key_step: int
     execute: Execute
+    stepwise: bool
 
     @property
     def flags(self) -> tuple[str, ...]:
@@ -62,11 +71,13 @@ CROSSSLOT = "CROSSSLOT Keys in request don't hash to the same slot"
 
 def command(
     name: str, arity: int, *, writes: bool = False, keys: tuple[int, int, int] = (1, 1, 1)
-) -> Callable[[Execute], Execute]:
+) -> Callable[[_E], _E]:
     """Register a command. `keys` holds the first position, the last position and the step."""
 
-    def enter(execute: Execute) -> Execute:
-        COMMANDS[name.encode()] = CommandSpec(name, arity, writes, *keys, execute)
+    def enter(execute: _E) -> _E:
+        COMMANDS[name.encode()] = CommandSpec(
+            name, arity, writes, *keys, execute, isgeneratorfunction(execute)
+        )
         return execute
 
     return enter
@@ -95,10 +106,10 @@ def beyond_limits(command: Command) -> str:
     transaction = Transaction.of(command)
     parts = (command,) if transaction is None else transaction.commands
     watched = [] if transaction is None else [key for key, _ in transaction.watched]
-    keys = [key for part in (command, *parts) if _writes(part) for key in keys_of(part)] + watched
-    if (key_bytes := max(map(len, keys), default=0)) > KEY_BYTES_MAX:
+    sizes = list(map(len, chain(*parts, watched)))
+    long = [part for part in (command, *parts) if sum(map(len, part)) > KEY_BYTES_MAX and _writes(part)]
+    if (key_bytes := max(map(len, chain(*map(keys_of, long), watched)), default=0)) > KEY_BYTES_MAX:
         return too_large("key", key_bytes, KEY_BYTES_MAX)
-    sizes = [len(word) for part in (*parts, watched) for word in part]
     if (value_bytes := max(sizes, default=0)) > VALUE_BYTES_MAX:
         return too_large("value", value_bytes, VALUE_BYTES_MAX)
     if (encoded_bytes := sum(map(len, command))) > ENCODED_BYTES_MAX and sum(sizes) <= COMMAND_BYTES_MAX:

@@ -11,6 +11,9 @@ from fractions import Fraction
 
 from kv.machine.commands import Refused
 
+WORK = 250
+"""The cost of `add` for the longest numbers (`kv.steps`)."""
+
 NOT_A_FLOAT = "ERR value is not a valid float"
 _NOT_FINITE = "ERR increment would produce NaN or Infinity"
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterator
+from copy import copy
 from heapq import merge
 from itertools import groupby
 from operator import itemgetter
@@ -76,6 +77,12 @@ class OlderVersions:
         return (
             next(same) for _, same in groupby(merge(packed, self._records.scan(start, end)), itemgetter(0))
         )
+
+    def frozen(self, records: Records) -> OlderVersions:
+        """A read-only copy on these frozen records. It shares the pages: later versions do no harm."""
+        versions = copy(self)
+        versions._records, versions._pages = records, self._pages.copy()
+        return versions
 
     def save(self) -> None:
         if self._unsaved:

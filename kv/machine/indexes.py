@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Iterator
+from copy import copy
 from heapq import merge
 from itertools import compress, groupby, islice
 
@@ -33,16 +35,21 @@ class SlotTable:
     """A number for each slot, stored in pages so that a checkpoint writes few records."""
 
     def __init__(self, records: Records, prefix: bytes) -> None:
-        self.values = [0] * SLOTS
+        self.values = array("q", [0]) * SLOTS
         self._records = records
         self._prefix = prefix
         self._changed: dict[int, None] = {}
         for key, data in records.scan(prefix, prefix_end(prefix)):
-            self.values[key[1] * _PAGE_SLOTS : (key[1] + 1) * _PAGE_SLOTS] = _decode_numbers(data)
+            self.values[key[1] * _PAGE_SLOTS : (key[1] + 1) * _PAGE_SLOTS] = array("q", _decode_numbers(data))
 
     def set(self, slot: int, value: int) -> None:
         self.values[slot] = value
         self._changed[slot // _PAGE_SLOTS] = None
+
+    def frozen(self) -> SlotTable:
+        table = copy(self)
+        table.values = self.values[:]
+        return table
 
     def nonzero(self, first: int = 0, last: int = SLOTS - 1) -> Iterator[int]:
         return compress(range(first, last + 1), self.values[first : last + 1])
@@ -50,7 +57,7 @@ class SlotTable:
     def save(self) -> None:
         for page in self._changed:
             values = self.values[page * _PAGE_SLOTS : (page + 1) * _PAGE_SLOTS]
-            self._records.put(self._prefix + bytes([page]), _encode(values))
+            self._records.put(self._prefix + bytes([page]), _encode(values.tolist()))
         self._changed.clear()
 
 

@@ -7,18 +7,15 @@ from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Slot
 from kv.machine.strings import expire
 from kv.operations import OK, Command, Outcome
+from kv.steps import Steps
 
 _NO_KEY, _NO_DEADLINE = -2, -1
 
 
-@command("EXISTS", -2, keys=(1, -1, 1))
-def exists(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    return Outcome(sum(slot.get(key) is not None for key in command[1:]))
-
-
 @command("TOUCH", -2, keys=(1, -1, 1))
-def touch(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    return exists(space, slot, command)
+@command("EXISTS", -2, keys=(1, -1, 1))
+def exists(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
+    return Outcome(len((yield from _existing(slot, command[1:]))))
 
 
 @command("TYPE", 2)
@@ -26,14 +23,12 @@ def type_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     return Outcome("none" if slot.get(command[1]) is None else "string")
 
 
-@command("DEL", -2, writes=True, keys=(1, -1, 1))
-def del_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    return Outcome(sum(space.remove(slot, key) for key in command[1:]))
-
-
 @command("UNLINK", -2, writes=True, keys=(1, -1, 1))
-def unlink(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    return del_(space, slot, command)
+@command("DEL", -2, writes=True, keys=(1, -1, 1))
+def del_(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
+    keys = yield from _existing(slot, tuple(dict.fromkeys(command[1:])))
+    space.put_all(slot, [(key, None, 0) for key in keys])
+    return Outcome(len(keys))
 
 
 @command("RENAME", 3, writes=True, keys=(1, 2, 1))
@@ -43,8 +38,7 @@ def rename(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     if version is None:
         raise Refused("ERR no such key")
     if source != target:
-        space.put(slot, target, version.value, version.expires_ms)
-        space.remove(slot, source)
+        space.put_all(slot, [(target, version.value, version.expires_ms), (source, None, 0)])
     return OK
 
 
@@ -105,6 +99,15 @@ def expireat(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 @command("PEXPIREAT", -3, writes=True)
 def pexpireat(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     return _expire_at(space, slot, command, 1, 0)
+
+
+def _existing(slot: Slot, keys: Command) -> Steps[list[bytes]]:
+    found = []
+    for key in keys:
+        yield 1
+        if slot.get(key) is not None:
+            found.append(key)
+    return found
 
 
 def _expire_at(space: Keyspace, slot: Slot, command: Command, unit_ms: int, from_ms: int) -> Outcome:

@@ -1,19 +1,20 @@
 """The machine's state: keys, version history, expiry, sessions and reference counts of large objects.
 
-All of it is in records (`kv.machine.records`). Commands write only through `put`, `remove` and `flush`, which
-keep them consistent. Each operation first expires a bounded number of keys and sessions by log time. What it
-does depends only on the records, so it is the same after a restart.
+All of it is in records (`kv.machine.records`). Commands write only through `put`, `put_all`, `remove` and
+`flush`, which keep them consistent. Each operation first expires a bounded number of keys and sessions. What
+it does depends only on the records, so it is the same after a restart.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from heapq import merge
 
 from kv.machine import records as layout
 from kv.machine.history import OlderVersions
 from kv.machine.indexes import NEVER_MS, CompactionQueue, Deadlines, References, SlotTable
+from kv.machine.progress import Expired, Progress, Write
 from kv.machine.records import (
     Header,
     Session,
@@ -29,6 +30,7 @@ from kv.operations import Operation, Outcome
 from kv.slots import SLOTS
 from kv.state.records import Record, Records
 from kv.state.stored import CHECKPOINT_BYTES
+from kv.steps import Steps
 
 HISTORY = 1_000
 """Number of past revisions that stay readable. It bounds the disk space used by old versions."""
@@ -38,7 +40,7 @@ SESSION_TTL_MS = 86_400_000
 
 EXPIRE_BATCH_MAX = 500
 EXPIRE_BYTES_MAX = 1024 * 1024
-"""Limits of the keys, and of the sessions, that one operation expires. They keep handlers short."""
+"""Limits of the keys, and of the sessions, that one operation expires. They bound its delay."""
 
 _COMPACTED_PER_REVISION = 8
 """Obsolete records deleted at each revision, besides one for each record that becomes obsolete."""
@@ -76,7 +78,8 @@ class Keyspace:
         """1 for each slot that may have records."""
         self._session_deadlines = Deadlines(records, layout.SESSION_DEADLINE)
         self._open_key_indexes(header.queue)
-        self._changing = False
+        self.progress = Progress(records)
+        self._frozen = False
 
     def _open_key_indexes(self, queue: tuple[int, int, int]) -> None:
         self.counts = SlotTable(self.records, layout.COUNTS)
@@ -89,7 +92,7 @@ class Keyspace:
 
     def save(self) -> None:
         """Put the counters and the changed pages into the records."""
-        for index in (self.used, self.counts, self.deletions, self.older, self.obsolete):
+        for index in (self.used, self.counts, self.deletions, self.older, self.obsolete, self.progress):
             index.save()
         header = Header(
             self.revision, self.now_ms, self.flushed, self.arrived, self.obsolete.position, self.upgrade_from
@@ -97,6 +100,13 @@ class Keyspace:
         if header != self._saved:
             self._saved = header
             self.records.put(layout.HEADER, layout.encode_header(header))
+
+    def freeze(self) -> None:
+        """Make this shallow copy of a keyspace independent of later operations. It can only be read."""
+        if not self._frozen:
+            self._frozen = True
+            self.records = self.records.frozen()
+            self.counts, self.older = self.counts.frozen(), self.older.frozen(self.records)
 
     def slot(self, number: int) -> Slot:
         return Slot(number, self)
@@ -162,22 +172,28 @@ class Keyspace:
             return True
         return revision < min(self.oldest, self.deletions.values[slot.number])
 
-    def begin(self, time_s: float) -> None:
-        """Start an operation: advance the log time and expire keys and sessions."""
+    def begin(self, time_s: float) -> bool:
+        """Start an operation: advance the log time. Return whether `expire` must follow."""
         now_ms = int(time_s * 1000 + 0.5)
         if now_ms > self.now_ms:
             self.now_ms = now_ms
-        if self.now_ms >= self._deadlines.due_ms:
-            self._changing = False
-            self._expire(self._deadlines, self._expire_key)
-        if self.now_ms >= self._session_deadlines.due_ms:
-            self._expire(self._session_deadlines, self._expire_session)
-        self._changing = False
+        return self.now_ms >= self._deadlines.due_ms or self.now_ms >= self._session_deadlines.due_ms
+
+    def expire(self) -> Steps[None]:
+        """Delete the keys, at a revision of their own, and the sessions that are due."""
+        keys, sessions = self.progress.expired = self.progress.expired or (Expired(), Expired())
+        yield from self._expire(self._deadlines, self._expire_key, keys)
+        self.progress.changing = False
+        yield from self._expire(self._session_deadlines, self._expire_session, sessions)
+
+    def end(self) -> None:
+        """Note that the operation's command has executed."""
+        self.progress.changing, self.progress.expired = False, None
 
     def put(self, slot: Slot, key: bytes, value: Value | None, expires_ms: int = 0) -> None:
         """Write a key at the operation's revision; None deletes it."""
-        if not self._changing:
-            self._changing = True
+        if not self.progress.changing:
+            self.progress.changing = True
             self.revision += 1
             if self.obsolete.due <= self.revision - self.history:
                 self._compact(_COMPACTED_PER_REVISION)
@@ -211,6 +227,19 @@ class Keyspace:
             if type(value) is Reference:
                 self.references.count(value, 1)
 
+    def put_all(self, slot: Slot, writes: Sequence[Write]) -> None:
+        """Make these the operation's only writes. If there are several, they wait for `put_next`."""
+        if len(writes) == 1:
+            self.put(slot, *writes[0])
+        else:
+            self.progress.slot = slot.number
+            self.progress.writes += writes
+
+    def put_next(self) -> None:
+        progress = self.progress
+        self.put(Slot(progress.slot, self), *progress.take_write())
+        progress.changing = bool(progress.writes)
+
     def put_tombstone(self, slot: int, newest: bytes, tombstone: Version) -> None:
         """Replace the record of a newest version."""
         record = tombstone_key(newest)
@@ -230,6 +259,7 @@ class Keyspace:
     def skip_to(self, revision: int) -> None:
         """Continue at a later revision and drop all history, in one long step."""
         self.revision = revision
+        self.end()
         self.discard_history(sys.maxsize)
 
     def discard_history(self, count: int) -> bool:
@@ -306,13 +336,16 @@ class Keyspace:
             if len(record) == len(start):  # otherwise it belongs to a longer key
                 yield decode_version(data)
 
-    def _expire(self, deadlines: Deadlines, delete: Callable[[bytes], int]) -> None:
+    def _expire(self, deadlines: Deadlines, delete: Callable[[bytes], int], expired: Expired) -> Steps[None]:
         """`delete` what is due. It returns the size of what it deleted."""
-        size_bytes = 0
-        for name in deadlines.due(self.now_ms, EXPIRE_BATCH_MAX):
-            size_bytes += delete(name)
-            if size_bytes > EXPIRE_BYTES_MAX:
+        if self.now_ms < deadlines.due_ms:
+            return
+        for name in deadlines.due(self.now_ms, EXPIRE_BATCH_MAX - expired.count):
+            if expired.size_bytes > EXPIRE_BYTES_MAX:
                 break
+            yield 2
+            expired.size_bytes += delete(name)
+            expired.count += 1
         deadlines.find_first()
 
     def _expire_key(self, name: bytes) -> int:

@@ -7,16 +7,17 @@ from __future__ import annotations
 
 from kv.limits import COMMAND_BYTES_MAX, too_large
 from kv.machine.commands import SYNTAX, Refused, command, integer
-from kv.machine.keys import pexpire
+from kv.machine.draft import Draft
 from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Slot
 from kv.machine.strings import deadline_ms
 from kv.machine.values import equals
 from kv.operations import Command, Outcome
+from kv.steps import Steps
 
 
 @command("BH.LOCK", -5, writes=True, keys=(4, -1, 1))
-def lock(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+def lock(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
     """`BH.LOCK action token milliseconds key...`: the number of keys that it changed.
 
     | action | effect |
@@ -32,15 +33,19 @@ def lock(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     keys = dict.fromkeys(command[4:])
     if (size_bytes := len(token) * len(keys)) > COMMAND_BYTES_MAX:
         raise Refused(too_large("lock", size_bytes, COMMAND_BYTES_MAX))
-    present = {key: version for key in keys if (version := slot.get(key)) is not None}
-    held = {key: version for key, version in present.items() if equals(version, token)}
+    present, held = False, {}
+    for key in keys:
+        yield 2
+        if (version := slot.get(key)) is not None:
+            present = True
+            if equals(version, token):
+                held[key] = version
     match action:
         case b"ACQUIRE":
             if present:
                 return Outcome(0)
             expires_ms = deadline_ms(space, b"PX", milliseconds, "set")
-            for key in keys:
-                space.put(slot, key, token, expires_ms)
+            space.put_all(slot, [(key, token, expires_ms) for key in keys])
         case b"RENEW" | b"EXTEND" | b"ADD":
             expiring = all(version.expires_ms for version in held.values())
             if len(held) < len(keys) or not (expiring or action == b"RENEW"):
@@ -48,12 +53,15 @@ def lock(space: Keyspace, slot: Slot, command: Command) -> Outcome:
             if action == b"ADD":
                 left_ms = max(version.expires_ms for version in held.values()) - space.now_ms
                 milliseconds = b"%d" % (integer(milliseconds) + left_ms)
+            draft = Draft(space, slot)
             for key in keys:
-                pexpire(space, slot, (b"PEXPIRE", key, milliseconds))
+                yield from draft.execute((b"PEXPIRE", key, milliseconds))
+            draft.commit()
         case b"UNLOCK" if not present:
             return Outcome(-1)
         case b"RELEASE" | b"UNLOCK":
-            return Outcome(sum(space.remove(slot, key) for key in held))
+            space.put_all(slot, [(key, None, 0) for key in held])
+            return Outcome(len(held))
         case _:
             raise Refused(SYNTAX)
     return Outcome(len(command) - 4)

@@ -3,23 +3,31 @@
 A write with a session executes only if its sequence number is above the session's last in that slot. A retry
 of the last write gets the stored outcome, and an older one gets STALE. Sessions migrate with their slot.
 Reads are not deduplicated.
+
+While a revision is written in steps (`kv.machine.progress`), reads see a frozen copy of the state before it.
+A read that takes several steps freezes a copy of its own. So reads and writes never wait for each other.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from copy import copy
 
 from kv.machine import keys, moving, reading, strings
-from kv.machine.commands import COMMANDS, Refused, malformed, slot_of_keys
+from kv.machine.commands import COMMANDS, CommandSpec, Refused, malformed, slot_of_keys
 from kv.machine.indexes import References
 from kv.machine.keyspace import HISTORY, Keyspace
 from kv.machine.slot import Value
 from kv.operations import OK, Command, Operation, Outcome
 from kv.slots import SLOTS
 from kv.state.records import Records
+from kv.steps import Steps, finish
 
 IMPLEMENTED_IN = (strings, keys, reading)
 """Importing these modules registers their commands."""
+
+_UNFROZEN_WORK = 200
+"""A shorter read does not yield, which saves the frozen copy."""
 
 
 class KeyValueMachine:
@@ -32,11 +40,14 @@ class KeyValueMachine:
 
     def __init__(self, history: int = HISTORY) -> None:
         self._space = Keyspace(Records(), history)
+        self._visible: Keyspace | None = self._space
+        """The state that reads see. None if the records were opened in the middle of a change."""
 
     def open(self, records: Records) -> None:
         serves, drops = self._space.serves, self._space.drops
         self._space = Keyspace(records, self._space.history)
         self._space.serves, self._space.drops = serves, drops
+        self._publish()
 
     def save(self) -> None:
         self._space.save()
@@ -50,34 +61,66 @@ class KeyValueMachine:
         return self._space.references
 
     @property
-    def upgrading(self) -> bool:
-        return bool(self._space.upgrade_from)
+    def loading(self) -> bool:
+        return self._visible is None and (self.unfinished or bool(self._space.upgrade_from))
 
-    def upgrade(self) -> None:
-        moving.upgrade(self._space)
+    @property
+    def unfinished(self) -> bool:
+        return bool(self._space.progress.writes)
+
+    def proceed(self) -> None:
+        space = self._space
+        if space.upgrade_from:
+            moving.upgrade(space)
+        else:
+            space.put_next()
+        if not space.progress.writes:
+            self._publish()
 
     @property
     def revision(self) -> int:
+        return (self._visible or self._space).revision
+
+    @property
+    def newest_revision(self) -> int:
         return self._space.revision
 
     def execute(self, operation: Operation, time_s: float) -> Outcome:
-        space = self._space
-        space.begin(time_s)
-        command = operation.command
+        outcome = finish(self.execute_steps(operation, time_s))
+        while self.unfinished:
+            self.proceed()
+        return outcome
+
+    def execute_steps(self, operation: Operation, time_s: float) -> Steps[Outcome]:
+        space, command = self._space, operation.command
+        if space.begin(time_s):
+            self._visible = self._visible and _frozen(space)
+            yield from space.expire()
+            self._publish()
+            yield 1
         spec = COMMANDS.get(command[0]) if command else None
         if spec is None or not spec.writes:
-            return OK if command == TICK else self.query(command)
-        if (failed := malformed(command)) is not None:
-            return failed
+            outcome = OK if command == TICK else (yield from self.query_steps(command))
+        else:
+            outcome = malformed(command) or (yield from self._write(spec, operation))
+        space.end()
+        if space.progress.writes:
+            self._visible = _frozen(space)
+        return outcome
+
+    def _write(self, spec: CommandSpec, operation: Operation) -> Steps[Outcome]:
+        space, command = self._space, operation.command
         try:
             number = slot_of_keys(command)
-            slot = space.slot(NO_SLOT if number is None else number)
-            if operation.session and (known := space.repeated(slot, operation)) is not None:
-                return known
         except Refused as refused:
             return Outcome(failure=str(refused))
+        slot = space.slot(NO_SLOT if number is None else number)
+        if operation.session and (known := space.repeated(slot, operation)) is not None:
+            return known
+        space.records.work += len(command) // 4
         try:
-            outcome = spec.execute(space, slot, command)
+            result = spec.execute(space, slot, command)
+            outcome = result if isinstance(result, Outcome) else (yield from result)
         except Refused as refused:
             outcome = Outcome(failure=str(refused))
         if operation.session and outcome.executed:
@@ -90,19 +133,27 @@ class KeyValueMachine:
         return spec is None or not spec.writes or malformed(command) is not None
 
     def query(self, command: Command) -> Outcome:
+        return finish(self.query_steps(command))
+
+    def query_steps(self, command: Command) -> Steps[Outcome]:
         if (failed := malformed(command)) is not None:
             return failed
-        if self._space.upgrade_from:
-            return Outcome(failure="LOADING the stored records are being upgraded")
+        if self._visible is None:
+            return Outcome(failure="LOADING the stored records are being upgraded or recovered")
         spec = COMMANDS[command[0]]
         if spec.writes:
             return Outcome(failure=f"ERR '{spec.name.lower()}' is a write command but was sent as a read")
+        space = copy(self._visible) if spec.stepwise else self._visible
+        before = space.records.work
         try:
             number = slot_of_keys(command)
-            slot = self._space.slot(NO_SLOT if number is None else number)
-            return spec.execute(self._space, slot, command)
+            result = spec.execute(space, space.slot(NO_SLOT if number is None else number), command)
         except Refused as refused:
-            return Outcome(failure=str(refused))
+            result = Outcome(failure=str(refused))
+        if not isinstance(result, Outcome):
+            return (yield from _isolated(space, result))
+        yield 1 + space.records.work - before
+        return result
 
     @property
     def wakes_at_s(self) -> float | None:
@@ -110,8 +161,8 @@ class KeyValueMachine:
 
     def export(self) -> Iterator[tuple[int, bytes, Value, int]]:
         """Slot, key, value and deadline in ms of all keys as of this call, by slot. It reads lazily."""
-        self.save()
-        frozen = Keyspace(self.records.frozen())
+        assert self._visible is not None, "a leader has no interrupted operation"
+        frozen = _frozen(self._visible)
         return (
             (number, key, version.value, version.expires_ms)
             for number, key, version in frozen.walk(0, b"", SLOTS - 1)
@@ -121,6 +172,7 @@ class KeyValueMachine:
     def skip_to(self, revision: int) -> None:
         """In a stopped store, continue at a much later revision. Earlier ones become unreadable."""
         self._space.skip_to(revision)
+        self._publish()
 
     def slot_of(self, command: Command) -> int | None:
         """The command's slot; None if it has no keys or is invalid."""
@@ -145,6 +197,36 @@ class KeyValueMachine:
 
     def drop(self, slot: int, records_max: int) -> int:
         return moving.drop(self._space, slot, records_max)
+
+    def _publish(self) -> None:
+        """Let reads see the present state, if it is complete."""
+        space = self._space
+        incomplete = space.upgrade_from or space.progress.writes or space.progress.changing
+        self._visible = None if incomplete else space
+
+
+def _frozen(space: Keyspace) -> Keyspace:
+    view = copy(space)
+    view.freeze()
+    return view
+
+
+def _isolated(view: Keyspace, read: Steps[Outcome]) -> Steps[Outcome]:
+    """Run a read on a shallow copy of a keyspace, which is frozen before other handlers can run."""
+    outcome: Outcome | None = None
+    while outcome is None:
+        records, before = view.records, view.records.work
+        try:
+            while records.work < before + _UNFROZEN_WORK:
+                work = next(read)
+                records.work += work
+            view.freeze()
+        except StopIteration as stop:
+            outcome = stop.value
+        except Refused as refused:
+            outcome = Outcome(failure=str(refused))
+        yield 5 + records.work - before
+    return outcome
 
 
 TICK = (b"@tick",)

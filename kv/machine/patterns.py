@@ -1,94 +1,106 @@
 """Redis glob patterns for SCAN and KEYS: `?`, `*`, `[abc]`, `[^a]`, `[a-c]` and backslash escapes.
 
-Unlike in a shell, slashes and leading dots are not special.
+Unlike in a shell, slashes and leading dots are not special. A regular expression takes too long to compile
+and can backtrack, so this is the Shift-And automaton (Baeza-Yates and Gonnet, 1992). Bit n of its state means
+that the first n positions of the pattern match.
 """
 
 from __future__ import annotations
 
 import re
 
+from kv.limits import KEY_BYTES_MAX
+from kv.steps import Steps, finish
+
+_LITERAL = re.compile(rb"[^*?\[\\]{0,%d}" % KEY_BYTES_MAX)
+_STAR, _ANY, _CLASS, _ESCAPE = b"*?[\\"
+_WORK_BYTES = 8
+
 
 class Pattern:
-    """A compiled pattern. Matching takes O(key length * pattern length) in the worst case.
+    """A compiled pattern. Matching reads each byte of the key once.
 
     >>> Pattern(b"obs:{cam?}:t*").matches(b"obs:{cam3}:temperature")
     True
     """
 
-    def __init__(self, glob: bytes) -> None:
-        # The pieces between stars have fixed lengths, so the earliest match of each is enough. A single
-        # regular expression with many stars would backtrack exponentially.
-        pieces = [re.compile(piece, re.DOTALL) for piece in _pieces(glob)]
-        self._first, *self._others = pieces
+    def __init__(self, glob: bytes = b"") -> None:
+        self._prefix = b""
+        self._accepts = [0] * 256
+        """For each byte, the states that it advances."""
+        self._stars = 0
+        """The states that any byte keeps."""
+        self._final = 1
+        if glob:
+            finish(self._compile(glob))
 
-    def matches(self, key: bytes) -> bool:
-        """Whether the whole key matches."""
-        if not self._others:
-            return self._first.fullmatch(key) is not None
-        found = self._first.match(key)
-        for piece in self._others[:-1]:
-            if found is None:
-                return False
-            found = piece.search(key, found.end())
-        if found is None:
-            return False
-        last = self._others[-1]
-        tail = len(key) - _length(last)
-        return tail >= found.end() and last.fullmatch(key, tail) is not None
+    @classmethod
+    def compiled(cls, glob: bytes) -> Steps[Pattern]:
+        pattern = cls()
+        yield from pattern._compile(glob)
+        return pattern
 
     @classmethod
     def nothing(cls) -> Pattern:
         """Matches no key."""
-        pattern = cls(b"")
-        pattern._first = re.compile(b"(?!)")
-        return pattern
+        return cls(b"[]")
+
+    def matches(self, key: bytes) -> bool:
+        """Whether the whole key matches."""
+        if not key.startswith(self._prefix):
+            return False
+        accepts, stars, state = self._accepts, self._stars, 1
+        certain = stars & self._final
+        for byte in key[len(self._prefix) :]:
+            if state & certain or not state:
+                break
+            state = (state & accepts[byte]) << 1 | state & stars
+        return bool(state & self._final)
+
+    def work(self, key: bytes) -> int:
+        """The cost of `matches`."""
+        return len(key) // _WORK_BYTES if self._final > 1 else 0
+
+    def _compile(self, glob: bytes) -> Steps[None]:
+        self._prefix = next(_LITERAL.finditer(glob))[0]
+        at, inverted = len(self._prefix), 0
+        while at < len(glob) and not self._final >> KEY_BYTES_MAX + 1:  # a longer pattern matches no key
+            char, at = glob[at], at + 1
+            yield 1
+            if char == _STAR:
+                self._stars |= self._final
+                continue
+            members: set[int] = set()
+            if char == _ANY:
+                inverted |= self._final
+            elif char == _CLASS:
+                if glob[at : at + 1] == b"^":
+                    inverted, at = inverted | self._final, at + 1
+                at = yield from _read_class(glob, at, members)
+            elif char == _ESCAPE and at < len(glob):
+                members, at = {glob[at]}, at + 1
+            else:
+                members = {char}
+            for byte in members:
+                self._accepts[byte] |= self._final
+            self._final <<= 1
+        if inverted:
+            self._accepts = [states ^ inverted for states in self._accepts]
+            yield 256 // _WORK_BYTES
 
 
-def _length(piece: re.Pattern[bytes]) -> int:
-    """The number of bytes that a piece matches."""
-    return piece.groups
-
-
-def _pieces(glob: bytes) -> list[bytes]:
-    """Split at stars into regular expressions with one group for each matched byte."""
-    pieces = [b""]
-    i = 0
-    while i < len(glob):
-        char = glob[i : i + 1]
-        i += 1
-        if char == b"*":
-            pieces.append(b"")
-            continue
-        if char == b"[":
-            expression, i = _choice(glob, i)
-        elif char == b"?":
-            expression = b"."
+def _read_class(glob: bytes, at: int, members: set[int]) -> Steps[int]:
+    """Collect the character class that starts at `at`, and return the index after it. `]` may be missing."""
+    while at < len(glob) and glob[at : at + 1] != b"]":
+        if glob[at] == _ESCAPE and at + 1 < len(glob):
+            at += 1
+            low = high = glob[at]
+        elif glob[at + 1 : at + 2] == b"-" and at + 2 < len(glob):
+            low, high = sorted((glob[at], glob[at + 2]))
+            at += 2
         else:
-            if char == b"\\" and i < len(glob):
-                char = glob[i : i + 1]
-                i += 1
-            expression = re.escape(char)
-        pieces[-1] += b"(" + expression + b")"
-    return pieces
-
-
-def _choice(glob: bytes, i: int) -> tuple[bytes, int]:
-    """Translate the character class that starts at `i`, and return the index after it. `]` may be missing."""
-    negated = glob[i : i + 1] == b"^"
-    if negated:
-        i += 1
-    ranges: list[bytes] = []
-    while i < len(glob) and glob[i : i + 1] != b"]":
-        if glob[i : i + 1] == b"\\" and i + 1 < len(glob):
-            i += 1
-            low = high = glob[i : i + 1]
-        elif glob[i + 1 : i + 2] == b"-" and i + 2 < len(glob):
-            low, high = sorted((glob[i : i + 1], glob[i + 2 : i + 3]))
-            i += 2
-        else:
-            low = high = glob[i : i + 1]
-        ranges.append(re.escape(low) + b"-" + re.escape(high))
-        i += 1
-    if not ranges:
-        return (b"[\\x00-\\xff]" if negated else b"(?!)."), i + 1
-    return b"[" + (b"^" if negated else b"") + b"".join(ranges) + b"]", i + 1
+            low = high = glob[at]
+        members.update(range(low, high + 1))
+        at += 1
+        yield 1 + (high - low) // _WORK_BYTES
+    return at + 1

@@ -17,6 +17,7 @@ from kv.machine.slot import Reference, Slot, Value, Version
 from kv.machine.values import size_of
 from kv.operations import OK, Command, Outcome
 from kv.slots import SLOTS, slot_of
+from kv.steps import Steps
 
 RANGE_BYTES_MAX = 32 * 1024
 """Size limit of a page, so that it fits a message. The first item may exceed it."""
@@ -34,7 +35,12 @@ CURSORS_MAX = 1024
 """Number of SCAN cursors that a replica remembers."""
 
 KEYS_MAX = 10_000
-"""KEYS is refused above this many keys, because it would block other clients."""
+"""KEYS is refused above this many keys, which bounds its reply."""
+
+_Position = tuple[int, bytes]
+"""A slot and a key."""
+_WORK_SLOTS = 16
+"""Looking at this many slots is one unit of work."""
 
 
 @command("DBSIZE", 1, keys=(0, 0, 0))
@@ -65,12 +71,17 @@ def compact(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 
 @command("KEYS", 2, keys=(0, 0, 0))
-def keys(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+def keys(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
     if _size(space) > KEYS_MAX:
         raise Refused(f"ERR KEYS is for at most {KEYS_MAX} keys; use SCAN")
-    matches = Pattern(command[1]).matches
-    live = (key for _, key, version in _walk_served(space, 0, b"") if version.is_live(space.now_ms))
-    return Outcome([key for key in live if matches(key)])
+    pattern = yield from Pattern.compiled(command[1])
+    found: list[bytes] = []
+    position: _Position | None = 0, b""
+    while position is not None:
+        page, position = _matching(space, position, pattern, KEYS_MAX)
+        found += page
+        yield 1
+    return Outcome(found)
 
 
 @command("BH.KEYS", -3, keys=(0, 0, 0))
@@ -86,7 +97,7 @@ def keys_in_slot(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 @command("BH.RANDOMKEY", 2, keys=(0, 0, 0))
 def random_key(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     """`BH.RANDOMKEY seed`: one of the first thousand keys of a slot, both chosen by the seed; or None."""
-    seed, numbers = integer(command[1]), list(filter(space.serves, space.counts.nonzero()))
+    seed, numbers = integer(command[1]), _occupied(space)
     if not numbers:
         return Outcome()
     seed, at = divmod(seed, len(numbers))
@@ -107,20 +118,31 @@ def _first_keys(space: Keyspace, number: int, start: bytes, count: int) -> list[
 
 
 @command("SCAN", -2, keys=(0, 0, 0))
-def scan(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    cursor, pattern, count = _scan_arguments(command)
-    found: list[bytes] = []
+def scan(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
+    cursor, glob, count = _scan_arguments(command)
+    pattern = Pattern.nothing() if glob is None else (yield from Pattern.compiled(glob))
     start = _key_of_cursor(space, cursor)
+    yield len(command)
+    found, rest = _matching(space, (cursor >> 32, start), pattern, count)
+    return Outcome([b"0" if rest is None else b"%d" % _remember_cursor(space, *rest), found])
+
+
+def _matching(
+    space: Keyspace, start: _Position, pattern: Pattern, count: int
+) -> tuple[list[bytes], _Position | None]:
+    """The matches in a page of at most `count` keys, and the start of the next page."""
+    found: list[bytes] = []
     limit, size_bytes = space.records.work + PAGE_WORK, 0
-    for number, key, version in _walk_served(space, cursor >> 32, start):
-        if count == 0 or size_bytes > RANGE_BYTES_MAX or space.records.work > limit:
-            return Outcome([b"%d" % _remember_cursor(space, number, key), found])
+    for seen, (number, key, version) in enumerate(_walk_served(space, *start)):
+        if count == 0 or size_bytes > RANGE_BYTES_MAX or (seen and space.records.work > limit):
+            return found, (number, key)
         if version.is_live(space.now_ms):
             count -= 1
-            if pattern is None or pattern.matches(key):
+            space.records.work += pattern.work(key)
+            if pattern.matches(key):
                 found.append(key)
                 size_bytes += len(key)
-    return Outcome([b"0", found])
+    return found, None
 
 
 def _cursor(number: int, key: bytes) -> int:
@@ -150,17 +172,18 @@ def _key_of_cursor(space: Keyspace, cursor: int) -> bytes:
     return b""
 
 
-def _scan_arguments(command: Command) -> tuple[int, Pattern | None, int]:
+def _scan_arguments(command: Command) -> tuple[int, bytes | None, int]:
+    """The cursor, the pattern (None if no key can match) and the count."""
     if not command[1].isdigit() or len(command[1]) > 20:
         raise Refused("ERR invalid cursor")
-    pattern, count, known = None, 10, True
+    pattern, count, known = b"*", 10, True
     options = command[2:]
     if len(options) % 2:
         raise Refused(SYNTAX)
     for option, argument in zip(options[::2], options[1::2], strict=True):
         match option.upper():
             case b"MATCH":
-                pattern = Pattern(argument)
+                pattern = argument
             case b"COUNT":
                 count = integer(argument)
             case b"TYPE":
@@ -169,11 +192,17 @@ def _scan_arguments(command: Command) -> tuple[int, Pattern | None, int]:
                 raise Refused(SYNTAX)
     if count < 1:
         raise Refused(SYNTAX)
-    return int(command[1]), pattern if known else Pattern.nothing(), min(count, 1000)
+    return int(command[1]), pattern if known else None, min(count, 1000)
 
 
 def _size(space: Keyspace) -> int:
-    return sum(map(space.counts.values.__getitem__, filter(space.serves, space.counts.nonzero())))
+    return sum(map(space.counts.values.__getitem__, _occupied(space)))
+
+
+def _occupied(space: Keyspace, first: int = 0, last: int = SLOTS - 1) -> list[int]:
+    """The served slots that have keys."""
+    space.records.work += (last - first) // _WORK_SLOTS
+    return list(filter(space.serves, space.counts.nonzero(first, last)))
 
 
 def _walk_served(space: Keyspace, first: int, start: bytes) -> Iterator[tuple[int, bytes, Version]]:
@@ -189,7 +218,7 @@ def _walk_served(space: Keyspace, first: int, start: bytes) -> Iterator[tuple[in
 
 
 @command("BH.RANGE", -4)
-def range_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+def range_(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
     """`BH.RANGE start end limit [revision]`: [revision, keys, values, whether there is more (0 or 1)]."""
     if len(command) > 5:
         raise Refused(SYNTAX)
@@ -198,14 +227,26 @@ def range_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     if limit_keys < 1:
         raise Refused("ERR limit must be positive")
     revision = _readable(space, command[4]) if len(command) == 5 else space.revision
+    while True:  # a reply has no cursor, so its page cannot be empty unless it is the last
+        keys, values, rest = _range_page(space, (slot.number, start), end, limit_keys, revision)
+        if keys or rest is None:
+            return Outcome([revision, keys, values, int(rest is not None)])
+        start = rest
+        yield 1
+
+
+def _range_page(
+    space: Keyspace, start: _Position, end: bytes, limit_keys: int, revision: int
+) -> tuple[list[bytes], list[Value], bytes | None]:
+    """Keys, values, and the first key of the next page."""
     keys: list[bytes] = []
     values: list[Value] = []
     size_bytes = object_bytes = 0
     work_max = space.records.work + PAGE_WORK
-    for _, key, newest in space.walk(slot.number, start, slot.number, end, revision):
-        if keys and space.records.work > work_max:
-            return Outcome([revision, keys, values, 1])
-        version = space.as_of(slot.number, key, newest, revision)
+    for number, key, newest in space.walk(*start, start[0], end, revision):
+        if space.records.work > work_max and key > start[1]:
+            return keys, values, key
+        version = space.as_of(number, key, newest, revision)
         if version is None or version.value is None:
             continue
         size_bytes += len(key)
@@ -215,10 +256,10 @@ def range_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
             size_bytes += len(version.value)
         full = size_bytes > RANGE_BYTES_MAX or object_bytes > RANGE_OBJECT_BYTES_MAX
         if len(keys) == limit_keys or (keys and full):
-            return Outcome([revision, keys, values, 1])
+            return keys, values, key
         keys.append(key)
         values.append(version.value)
-    return Outcome([revision, keys, values, 0])
+    return keys, values, None
 
 
 @command("BH.GETAT", 3)
@@ -248,12 +289,12 @@ def slots(space: Keyspace, slot: Slot, command: Command) -> Outcome:
                 ends[-1] = number
             else:
                 ends += [number, number]
-    served = list(filter(space.serves, space.counts.nonzero(first, last)))
+    served = _occupied(space, first, last)
     return Outcome([space.revision, ends, served, [space.counts.values[number] for number in served]])
 
 
 @command("BH.READ", -6, keys=(0, 0, 0))
-def read(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+def read(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
     """`BH.READ first last pattern after limit [revision]`: [revision, keys, values, more (0 or 1), next
     after].
 
@@ -262,21 +303,24 @@ def read(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     if len(command) > 7:
         raise Refused(SYNTAX)
     first, last = _slot_range(command[1], command[2])
-    pattern, after, limit_keys = Pattern(command[3]), command[4], integer(command[5])
+    after, limit_keys = command[4], integer(command[5])
     if limit_keys < 1:
         raise Refused("ERR limit must be positive")
     gone = next((number for number in range(first, last + 1) if not space.serves(number)), None)
     if gone is not None:
         raise Refused(f"GONE slot {gone} is not served here")
     revision = _readable(space, command[6]) if len(command) == 7 else space.revision
+    yield (last - first) // _WORK_SLOTS
+    pattern = yield from Pattern.compiled(command[3])
     after_slot = slot_of(after) if after else -1
     keys: list[bytes] = []
     values: list[Value] = []
     size_bytes, reached, work_max = 0, after, space.records.work + PAGE_WORK
     start = after + b"\0" if after_slot >= first else b""
     for number, key, newest in space.walk(max(first, after_slot), start, last, revision=revision):
-        if space.records.work > work_max:
+        if space.records.work > work_max and reached != after:
             return Outcome([revision, keys, values, 1, reached])
+        space.records.work += pattern.work(key)
         version = space.as_of(number, key, newest, revision) if pattern.matches(key) else None
         if version is not None and version.value is not None:
             size_bytes += len(key) + size_of(version.value)

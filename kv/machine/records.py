@@ -2,6 +2,7 @@
 
 | record | key | value |
 |---|---|---|
+| an interrupted operation | `P`, `P` page | `kv.machine.progress` |
 | references of sessions | `R` digest | count |
 | session | `S` slot session | `Session` |
 | session deadline | `T` time slot session | empty |
@@ -31,7 +32,7 @@ import msgspec
 from kv.machine.slot import Reference, Version
 from kv.operations import Outcome
 
-SESSION_REFERENCES, SESSION, SESSION_DEADLINE, USED, HEADER = b"R", b"S", b"T", b"U", b"m"
+PROGRESS, SESSION_REFERENCES, SESSION, SESSION_DEADLINE, USED, HEADER = b"P", b"R", b"S", b"T", b"U", b"m"
 RECENT, QUEUE, REFERENCES, NEWEST, OLDER, TOMBSTONE = b"p", b"q", b"r", b"s", b"t", b"u"
 COUNTS, DELETIONS, DEADLINE = b"v", b"w", b"x"
 

@@ -7,9 +7,11 @@ from kv.machine import floats
 from kv.machine.commands import NOT_AN_INTEGER, SYNTAX, Refused, command, integer
 from kv.machine.draft import Draft
 from kv.machine.keyspace import Keyspace
+from kv.machine.progress import Write
 from kv.machine.slot import REFERENCE_BYTES, Reference, Slot, Value, Version
 from kv.machine.values import COMPARISONS, content_of, satisfies, size_of, value_of
 from kv.operations import OK, Command, Outcome
+from kv.steps import Steps
 
 OUT_OF_RANGE = "ERR increment or decrement would overflow"
 
@@ -21,10 +23,11 @@ def get(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 
 @command("MGET", -2, keys=(1, -1, 1))
-def mget(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+def mget(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
     values: dict[bytes, Value | None] = {}
     size_bytes = 0
     for key in command[1:]:
+        yield 1
         if key not in values:
             values[key] = value_of(slot.get(key))
         size_bytes += size_of(values[key])
@@ -93,18 +96,18 @@ def getset(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 @command("MSET", -3, writes=True, keys=(1, -1, 2))
 def mset(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    for key, value in _pairs(space, command).items():
-        _write(space, slot, key, value)
+    space.put_all(slot, _pairs(space, command))
     return OK
 
 
 @command("MSETNX", -3, writes=True, keys=(1, -1, 2))
-def msetnx(space: Keyspace, slot: Slot, command: Command) -> Outcome:
+def msetnx(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
     pairs = _pairs(space, command)
-    if any(slot.get(key) for key in pairs):
-        return Outcome(0)
-    for key, value in pairs.items():
-        _write(space, slot, key, value)
+    for key, _, _ in pairs:
+        yield 1
+        if slot.get(key) is not None:
+            return Outcome(0)
+    space.put_all(slot, pairs)
     return Outcome(1)
 
 
@@ -155,6 +158,7 @@ def setrange(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 @command("INCRBYFLOAT", 3, writes=True)
 def incrbyfloat(space: Keyspace, slot: Slot, command: Command) -> Outcome:
     version = slot.get(command[1])
+    space.records.work += floats.WORK
     value = floats.add(_numeral(version, floats.NOT_A_FLOAT), command[2])
     _write(space, slot, command[1], value, 0 if version is None else version.expires_ms)
     return Outcome(value)
@@ -289,7 +293,7 @@ def _write(space: Keyspace, slot: Slot, key: bytes, value: Value, expires_ms: in
     space.put(slot, key, value, expires_ms)
 
 
-def _pairs(space: Keyspace, command: Command) -> dict[bytes, bytes]:
+def _pairs(space: Keyspace, command: Command) -> list[Write]:
     """The validated pairs of MSET. The last value of a repeated key wins."""
     if len(command) % 2 == 0:
         raise Refused(f"ERR wrong number of arguments for '{_command_name(command)}' command")
@@ -297,7 +301,7 @@ def _pairs(space: Keyspace, command: Command) -> dict[bytes, bytes]:
     _check_size(space, max(command[2::2], key=len))
     if (key_bytes := max(map(len, pairs))) > KEY_BYTES_MAX:
         raise Refused(too_large("key", key_bytes, KEY_BYTES_MAX))
-    return pairs
+    return [(key, value, 0) for key, value in pairs.items()]
 
 
 def _decode_value(name: bytes, argument: bytes) -> Value:

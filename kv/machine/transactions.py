@@ -11,6 +11,7 @@ from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Reference, Slot
 from kv.operations import Command, Outcome
 from kv.slots import slot_of
+from kv.steps import WORK_BYTES, Steps
 from kv.transactions import EXEC, Transaction, joined
 
 NOT_ALLOWED = "ERR Command not allowed inside a transaction"
@@ -30,16 +31,19 @@ def revision(space: Keyspace, slot: Slot, command: Command) -> Outcome:
 
 
 @command("BH.EXEC", 3, writes=True)
-def exec_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
-    transaction = _validated(command)
-    if any(space.changed_since(slot, key, since) for key, since in transaction.watched):
-        return Outcome()
+def exec_(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
+    transaction = yield from _validated(command)
+    for key, since in transaction.watched:
+        yield 1
+        if space.changed_since(slot, key, since):
+            return Outcome()
     draft = Draft(space, slot)
     outcomes = []
     read_bytes = 0
     for queued in transaction.commands:
+        yield 2
         try:
-            outcome = draft.execute(queued)
+            outcome = yield from draft.execute(queued)
         except Refused as refused:
             outcome = Outcome(failure=str(refused))
             if not outcome.executed:
@@ -48,24 +52,28 @@ def exec_(space: Keyspace, slot: Slot, command: Command) -> Outcome:
         read_bytes += _size_bytes(outcome.value) + len(outcome.failure.encode())
         if (size_bytes := max(read_bytes, draft.size_bytes)) > COMMAND_BYTES_MAX:
             raise Refused(too_large("transaction", size_bytes, COMMAND_BYTES_MAX))
+    yield len(outcomes)  # the work of the last step
     draft.commit()
     return joined(outcomes)
 
 
-def _validated(command: Command) -> Transaction:
+def _validated(command: Command) -> Steps[Transaction]:
     transaction = Transaction.of(command)
     if transaction is None:
         raise Refused(SYNTAX)
     keys = [key for key, _ in transaction.watched]
     for queued in transaction.commands:
+        yield 2
         if (failed := malformed(queued)) is not None:
             raise Refused(failed.failure)
         if not is_allowed(queued[0]):
             raise Refused(NOT_ALLOWED)
         keys += keys_of(queued)
     number = slot_of(command[1])
-    if any(slot_of(key) != number for key in keys):
-        raise Refused(CROSSSLOT)
+    for key in keys:
+        yield 1 + len(key) // WORK_BYTES
+        if slot_of(key) != number:
+            raise Refused(CROSSSLOT)
     return transaction
 
 

@@ -192,10 +192,9 @@ class _Snapshot:
         while self._next is not None and len(items) < PAGE_KEYS and size_bytes < PAGE_BYTES * 3 // 4:
             slot, key, value, expires_ms = self._next
             if isinstance(value, Reference):
-                resolved = self._server.objects.resolved(ctx, [Outcome(value)])
-                if resolved is None:
+                if (content := self._server.objects.read(ctx, value)) is None:
                     break
-                value = bytes(resolved[0].value)
+                value = content
             items.append((slot, key, value, expires_ms))
             size_bytes += len(key) + len(value)
             self._next = next(self._items, None)

@@ -62,6 +62,13 @@ class BlobStore:
         if all(present) and sha256(self.read(digest)).digest() != digest:
             self.delete(digest)
 
+    def put_whole(self, digest: bytes, chunks: list[bytes]) -> None:
+        """Store an object whose digest was computed on this host."""
+        if digest not in self:
+            for number, data in enumerate(chunks):
+                self._store.put(_key(digest, number), len(chunks).to_bytes(2, "big") + data)
+            self._store.put(_INDEX + digest, b"\1" * len(chunks))
+
     def read(self, digest: bytes) -> bytes:
         """The content of a complete object."""
         return b"".join(data for _, data in self.chunks(digest))

@@ -15,13 +15,12 @@ from collections.abc import Callable, Iterable, Sequence
 from hashlib import sha256
 from itertools import islice
 from math import inf
-from typing import Any, cast
+from typing import cast
 
 from kv.machine import Reference
 from kv.objects.backlog import Backlog
 from kv.objects.blob_store import BlobStore, cut
 from kv.objects.messages import AskKept, Fetch, Keep, Kept, KeptHere, KeptOf, Lacking
-from kv.operations import Outcome
 from kv.records import ChecksummedStore
 from kv.replication import Machine, Replication
 from underlay.messages import Message
@@ -55,9 +54,9 @@ Then = Callable[[Context, Reference | None], None]
 class PendingObject:
     """An object being replicated, with its acknowledgements and callbacks."""
 
-    def __init__(self, content: bytes, until_s: float) -> None:
+    def __init__(self, digest: bytes, content: bytes, until_s: float) -> None:
         self.chunks = cut(content)
-        self.reference = Reference(sha256(content).digest(), len(content))
+        self.reference = Reference(digest, len(content))
         self.until_s = until_s
         self.resend_at_s = 0.0
         self.backoff_s = 2 * CHECK_S
@@ -171,18 +170,17 @@ class Objects:
         """Whether all referenced objects are known to be stored here."""
         self._take_added()
         self._check_more()
-        return not (self._unchecked or self._missing or self._machine.upgrading)
+        return not (self._unchecked or self._missing or self._machine.loading)
 
     def replicate(self, ctx: Context, content: bytes, then: Then) -> None:
         """Store an object on a majority. `then` gets its reference, or None after `REPLICATE_TIMEOUT_S`."""
         digest = sha256(content).digest()
         pending = self._pending.get(digest)
         if pending is None:
-            pending = self._pending[digest] = PendingObject(content, ctx.now + REPLICATE_TIMEOUT_S)
+            pending = self._pending[digest] = PendingObject(digest, content, ctx.now + REPLICATE_TIMEOUT_S)
             self._touch(digest)
             self._send(ctx, pending)
-            for number, data in enumerate(pending.chunks):
-                self._blobs.put(digest, number, len(pending.chunks), data)
+            self._blobs.put_whole(digest, pending.chunks)
             ctx.when_durable(KeptHere(digest))
         pending.waiting.append(then)
 
@@ -201,31 +199,14 @@ class Objects:
         self._under_replicated.clear()
         self._waiters.clear()
 
-    def resolved(self, ctx: Context, outcomes: Iterable[Outcome]) -> list[Outcome] | None:
-        """Replace references with their content. Return None if an object is still missing."""
-        found = []
-        for outcome in outcomes:
-            value = outcome.value
-            if type(value) is Reference or type(value) in (list, tuple):
-                value = self._content(ctx, value)
-                if value is _ABSENT:
-                    return None
-                outcome = Outcome(value, outcome.failure)
-            found.append(outcome)
-        return found
-
-    def _content(self, ctx: Context, value: Any) -> Any:
-        if type(value) is Reference:
-            if value.digest in self._blobs:
-                return self._blobs.read(value.digest)
-            # Every reply retries all waiting reads, so a fetch for each would multiply the messages.
-            if ctx.now - self._fetching.get(value.digest, -inf) > CHECK_S / 2:
-                self._fetch(ctx, value.digest)
-            return _ABSENT
-        if type(value) in (list, tuple):
-            contents = [self._content(ctx, each) for each in value]
-            return _ABSENT if any(each is _ABSENT for each in contents) else contents
-        return value
+    def read(self, ctx: Context, reference: Reference) -> bytes | None:
+        """An object's content. If it is missing here, fetch it and return None."""
+        if reference.digest in self._blobs:
+            return self._blobs.read(reference.digest)
+        # Every reply retries all waiting reads, so a fetch for each would multiply the messages.
+        if ctx.now - self._fetching.get(reference.digest, -inf) > CHECK_S / 2:
+            self._fetch(ctx, reference.digest)
+        return None
 
     def _kept(self, ctx: Context, digest: bytes, by: Address) -> None:
         pending = self._pending.get(digest)
@@ -357,7 +338,7 @@ class Objects:
 
     def _sweep(self, ctx: Context) -> None:
         """Visit the next stored objects, and delete those unreferenced and unused for `UNREFERENCED_S`."""
-        if self.pinned or self._machine.upgrading:
+        if self.pinned or self._machine.loading:
             return
         self._note_execution(ctx)
         retained_s = UNREFERENCED_S if ctx.room_bytes > SHORT_BYTES else 2 * REPLICATE_TIMEOUT_S
@@ -383,10 +364,3 @@ class Objects:
     def _touch(self, *digests: bytes) -> None:
         for digest in digests:
             self._unused_since_s.pop(digest, None)
-
-
-class _Absent:
-    """Marks a missing object."""
-
-
-_ABSENT = _Absent()

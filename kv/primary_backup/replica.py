@@ -228,7 +228,7 @@ class PrimaryBackup:
     def _plan_step(self, ctx: Context) -> None:
         """Leave the remaining entries and the checkpoint to handlers of their own."""
         role, journal = self._primary or self._backup, self.journal
-        if role and not self._step_due and (journal.applied < role.chosen or journal.checkpoint_is_due):
+        if role and not self._step_due and (journal.behind(role.chosen) or journal.checkpoint_is_due):
             self._step_due = True
             ctx.set_timer(_EXECUTE, 0.0)
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import Any, Literal
+from collections.abc import Callable, Iterator
+from itertools import chain
+from typing import Any, Literal, cast
 
 from kv.operations import Command, Operation, Outcome
 from kv.redis import resp
 from kv.redis.client import Client
+from kv.steps import Steps
 from underlay.node import Context
 
 Mode = Literal["read", "write", "stale", "asking", "apart"]
@@ -16,12 +18,25 @@ Mode = Literal["read", "write", "stale", "asking", "apart"]
 OPERATIONS_MAX = 256
 BYTES_MAX = 32 * 1024
 """Size limit of a request, so that it fits a log entry. A larger command is sent alone."""
+_SHORT_BYTES = 4096
+"""A longer value is encoded only when the connection sends it."""
 
 
 class Batch:
     """A batch of one client's commands."""
 
-    __slots__ = ("client", "commands", "missing", "position", "replies", "resume", "size_bytes")
+    __slots__ = (
+        "client",
+        "commands",
+        "deferred",
+        "lazy",
+        "missing",
+        "position",
+        "replies",
+        "resume",
+        "running",
+        "size_bytes",
+    )
 
     def __init__(self, client: Client, commands: list[Command], size_bytes: int) -> None:
         self.client = client
@@ -29,15 +44,30 @@ class Batch:
         self.size_bytes = size_bytes
         self.position = 0
         """Index of the first unprocessed command."""
-        self.replies: list[bytes] = []
+        self.replies: list[bytes | Iterator[bytes]] = []
+        self.lazy = False
+        """Whether some replies are iterators."""
         self.missing = 0
         """Number of outstanding replies."""
-        self.resume: Callable[[Context], None] | None = None
+        self.resume: Callable[[Context], Steps[None] | None] | None = None
         """The next step of a command that needs several."""
+        self.running = False
+        """Whether a task of the router is processing it."""
+        self.deferred: dict[int, tuple[str, SubBatch]] = {}
+        """Reads, with their group, that wait until the replies before their first place are sent."""
 
     def reply(self, encoded: bytes) -> None:
         """Append a reply that is already known."""
         self.replies.append(encoded)
+
+    def reply_in_steps(self, steps: Steps[Any]) -> None:
+        """Append the reply that these steps compute. Later commands wait for it."""
+
+        def compute(_: Context) -> Steps[None]:
+            value = yield from steps
+            self.settle(self.reserve(), Outcome(value))
+
+        self.resume = compute
 
     def reserve(self) -> int:
         """Reserve the next reply and return its index."""
@@ -48,16 +78,40 @@ class Batch:
     def settle(self, place: int, outcome: Outcome) -> None:
         """Fill a reserved reply."""
         value = outcome.value
+        reply: bytes | Iterator[bytes]
         if outcome.failure:
             reply = resp.error(outcome.failure)
-        elif type(value) is bytes:
+        elif type(value) is bytes and len(value) <= _SHORT_BYTES:
             reply = resp.bulk(value)
         elif value == "OK":
             reply = resp.OK
+        elif type(value) is bytes or type(value) is list:
+            reply, self.lazy = resp.pieces(value, self.client.version), True
         else:
             reply = resp.encode(value, self.client.version)
         self.replies[place] = reply
         self.missing -= 1
+
+    def defer(self, group: str, sub_batch: SubBatch, first: int) -> None:
+        """Set aside the commands of a sub-batch from index `first` on."""
+        del sub_batch.operations[:first], sub_batch.places[:first]
+        self.deferred[sub_batch.places[0]] = group, sub_batch
+        self.missing -= len(sub_batch.places)
+
+    def take_deferred(self) -> tuple[str, SubBatch]:
+        group, sub_batch = self.deferred.pop(min(self.deferred))
+        self.missing += len(sub_batch.places)
+        return group, sub_batch
+
+    def take_replies(self) -> bytes | Iterator[bytes]:
+        """The unsent replies before the first deferred command."""
+        replies = self.replies
+        if self.deferred:
+            end = min(self.deferred)
+            replies, self.replies[:end] = replies[:end], [b""] * end
+        if not self.lazy:
+            return b"".join(cast("list[bytes]", replies))
+        return chain.from_iterable((reply,) if isinstance(reply, bytes) else reply for reply in replies)
 
 
 class Continuation:

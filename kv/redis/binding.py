@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import cast
 
 import msgspec
@@ -19,7 +19,7 @@ import msgspec
 from kv.operations import Command
 from kv.redis import resp
 from kv.redis.batches import BYTES_MAX, OPERATIONS_MAX
-from kv.redis.messages import Advertised, Asked, Closed, Opened, Replied
+from kv.redis.messages import Advertised, Asked, Closed, Drained, Opened, Replied
 from kv.redis.resp import Limits, RequestParser
 from underlay.messages import Message
 from underlay.node import Node
@@ -31,6 +31,9 @@ ROUTER = "redis"
 
 READ_BYTES = 64 * 1024
 """Size of one socket read."""
+WRITE_BYTES = 256 * 1024
+WRITE_PIECES = 1000
+"""A long reply is encoded and written in parts of about this size, with other work in between."""
 
 COMMANDS_AT_ONCE = 512
 """Approximate limit of the commands in one message to the router, which keeps handlers short."""
@@ -112,7 +115,7 @@ class RedisBinding:
         for number, replies in message.batches:
             connection = self._connections.get(number)
             if connection is not None:
-                connection.answer(replies)
+                connection.answer(replies, message.partial)
         for number in message.ending:
             connection = self._connections.get(number)
             if connection is not None:
@@ -158,6 +161,10 @@ class RedisBinding:
             self._loop.call_soon(self._deliver_batches)
         self._ready[connection] = None
 
+    def drained(self, connection: Connection) -> None:
+        """Ask the router for the rest of the connection's batch."""
+        self._host.deliver(ROUTER, Drained(connection.number))
+
     def is_overloaded(self, connection: Connection) -> bool:
         """Whether the total command limit is reached. If so, the connection is resumed later."""
         if self.waiting < self.bounds.waiting_commands_in_all:
@@ -200,6 +207,9 @@ class Connection(asyncio.BufferedProtocol):
         self._held_bytes = 0
         """Size of the queued commands and the incomplete one."""
         self._with_router = 0
+        self._unsent: Iterator[bytes] | None = None
+        """The rest of a long reply."""
+        self._partial = False
         self._reading = self._writable = True
         self._ended = False
         self._since_s = binding.now()
@@ -237,6 +247,7 @@ class Connection(asyncio.BufferedProtocol):
         self._ended = True
         self._binding.waiting -= len(self._waiting) + self._with_router
         self._waiting.clear()
+        self._unsent = None
         self._hold(-self._held_bytes)
         self._binding.closed(self)
 
@@ -246,6 +257,8 @@ class Connection(asyncio.BufferedProtocol):
 
     def resume_writing(self) -> None:
         self._writable = True
+        if self._unsent is not None:
+            asyncio.get_running_loop().call_soon(self._write_more)
         self._advance()
 
     def take(self) -> tuple[list[Command], int]:
@@ -269,24 +282,27 @@ class Connection(asyncio.BufferedProtocol):
             self.update_reading()
         return batch, size_bytes
 
-    def answer(self, replies: bytes) -> None:
-        """Write the replies to the last batch."""
+    def answer(self, replies: bytes | Iterator[bytes], partial: bool) -> None:
+        """Write replies to the last batch."""
         if self._ended or self._transport is None:
             return
-        self._binding.waiting -= self._with_router
-        self._with_router = 0
-        self._transport.write(replies)
-        self._advance()
+        self._partial = partial
+        if isinstance(replies, bytes):
+            self._transport.write(replies)
+            self._sent()
+        else:
+            self._unsent = replies
+            asyncio.get_running_loop().call_soon(self._write_more)
 
     def end(self) -> None:
         """Close after flushing the output."""
         self._ended = True
-        if self._transport is not None:
+        if self._transport is not None and self._unsent is None:
             self._transport.close()
 
     def abort(self) -> None:
         """Close at once."""
-        self._ended = True
+        self._ended, self._unsent = True, None
         if self._transport is not None:
             self._transport.abort()
 
@@ -311,6 +327,34 @@ class Connection(asyncio.BufferedProtocol):
         busy = self._with_router > 0 or bool(self._waiting)
         if silent_s > (self._bounds.stuck_s if stuck else self._bounds.idle_s) and (stuck or not busy):
             self.abort()
+
+    def _write_more(self) -> None:
+        if self._unsent is None or self._transport is None or not self._writable:
+            return
+        if self._transport.is_closing():  # `connection_lost` follows
+            return
+        pieces, size_bytes = [], 0
+        for piece in self._unsent:
+            pieces.append(piece)
+            size_bytes += len(piece)
+            if size_bytes >= WRITE_BYTES or len(pieces) == WRITE_PIECES:
+                asyncio.get_running_loop().call_soon(self._write_more)
+                break
+        else:
+            self._unsent = None
+        self._transport.write(b"".join(pieces))
+        if self._unsent is None:
+            self._sent()
+
+    def _sent(self) -> None:
+        if self._ended:
+            self.end()
+        elif self._partial:
+            self._binding.drained(self)
+        else:
+            self._binding.waiting -= self._with_router
+            self._with_router = 0
+            self._advance()
 
     def _advance(self) -> None:
         if self._with_router or self._ended or not self._writable:

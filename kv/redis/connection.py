@@ -1,19 +1,21 @@
 """Connection and server commands, which need no replica (redis.io/docs/latest/commands, Redis 7).
 
-Each handler returns a value for `resp.encode`, or raises `Refused` with the Redis error text.
+Each handler returns a value for `resp.encode`, or raises `Refused` with the Redis error text. One that
+may take long is a generator (`kv.steps`).
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from fnmatch import translate
 from math import ceil
+from types import GeneratorType
 from typing import Any
 
 import msgspec
 
 from kv.machine.commands import Refused
+from kv.machine.patterns import Pattern
 from kv.operations import Command
 from kv.redis.client import Client
 from kv.redis.commands import CommandInfo
@@ -21,6 +23,7 @@ from kv.redis.resp import Encoded, Verbatim, encode, error
 from kv.redis.scripts import Scripts
 from kv.redis.topology import node_id
 from kv.redis.transactions import PendingTransaction
+from kv.steps import Steps
 
 REDIS_VERSION = "7.0.0"
 """The reported version, from which clients infer the available features."""
@@ -45,12 +48,18 @@ class Host(msgspec.Struct):
 Answer = Callable[[Host, Client, Command], Any]
 
 
-def answer_locally(host: Host, client: Client, command: Command) -> bytes:
-    """The encoded reply to one of `HANDLERS`."""
+def answer_locally(host: Host, client: Client, command: Command) -> Steps[Any]:
+    """The reply to one of `HANDLERS`, for `resp.pieces`."""
     try:
-        return encode(HANDLERS[command[0]](host, client, command), client.version)
+        reply = HANDLERS[command[0]](host, client, command)
+        if isinstance(reply, GeneratorType):
+            reply = yield from reply
     except Refused as refused:
-        return error(str(refused))
+        reply = Encoded(error(str(refused)))
+    if type(reply) is not list:
+        reply = Encoded(encode(reply, client.version))
+    yield 2 + len(reply) // 16
+    return reply
 
 
 def multi(_host: Host, client: Client, _command: Command) -> Any:
@@ -94,7 +103,7 @@ def echo(_host: Host, _client: Client, command: Command) -> Any:
 def select(_host: Host, _client: Client, command: Command) -> Any:
     if not command[1].isdigit():
         raise Refused("ERR invalid DB index")
-    if int(command[1]):
+    if command[1].strip(b"0"):
         raise Refused("ERR SELECT is not allowed in cluster mode")
     return "OK"
 
@@ -213,7 +222,7 @@ def _set_info(client: Client, attribute: bytes, value: bytes) -> Any:
 def _checked_name(
     name: bytes, problem: str = "Client names cannot contain spaces, newlines or special characters."
 ) -> bytes:
-    if len(name) > NAME_BYTES_MAX or any(not 33 <= byte <= 126 for byte in name):
+    if len(name) > NAME_BYTES_MAX or not re.fullmatch(rb"[!-~]*", name):
         raise Refused(f"ERR {problem}")
     return name
 
@@ -234,17 +243,17 @@ def _described(host: Host, client: Client) -> str:
     return " ".join(f"{name}={value}" for name, value in fields.items())
 
 
-def command_(host: Host, _client: Client, command: Command) -> Any:
+def command_(host: Host, _client: Client, command: Command) -> Steps[Any]:
     commands = host.commands
+    yield len(commands) + len(command)
     match tuple(word.upper() for word in command[1:]):
-        case ():
-            return [_command_info(name, info) for name, info in commands.items()]
         case (b"COUNT",):
             return len(commands)
-        case (b"INFO",):
+        case () | (b"INFO",):
             return [_command_info(name, info) for name, info in commands.items()]
         case (b"INFO", *names):
-            return [_command_info(name, commands[name]) if name in commands else None for name in names]
+            known = {name: _command_info(name, commands[name]) for name in commands.keys() & names}
+            return list(map(known.get, names))
         case (b"LIST",):
             return [name.lower() for name in commands]
         case (b"DOCS", *names):
@@ -284,25 +293,21 @@ CONFIGURATION: Mapping[bytes, bytes] = {
 """The store's guarantees as Redis settings: writes are durable before the reply, and nothing is evicted."""
 
 
-def config(_host: Host, client: Client, command: Command) -> Any:
+def config(_host: Host, client: Client, command: Command) -> Steps[Any]:
     match (command[1].upper(), *command[2:]):
         case (b"GET", pattern, *patterns):
-            wanted = [glob(one.lower()) for one in (pattern, *patterns)]
             settings = {**CONFIGURATION, b"timeout": b"%d" % ceil(client.idle_s)}
-            return {
-                name: value for name, value in settings.items() if any(matches(name) for matches in wanted)
-            }
+            wanted: set[bytes] = set()
+            for glob in (pattern, *patterns):
+                compiled = yield from Pattern.compiled(glob.lower())
+                wanted.update(filter(compiled.matches, settings))
+                yield len(settings)
+            return {name: value for name, value in settings.items() if name in wanted}
         case (b"SET", *_):
             raise Refused("ERR the configuration is fixed while the host runs")
         case (b"RESETSTAT",):
             return "OK"
     raise Refused(unknown_subcommand(command))
-
-
-def glob(pattern: bytes) -> Callable[[bytes], bool]:
-    """Compile a matcher for CONFIG GET."""
-    expression = re.compile(translate(pattern.decode("latin-1")))
-    return lambda name: expression.match(name.decode("latin-1")) is not None
 
 
 def information(

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from kv.messages import NOT_PROPOSED, Answered, NotHere, Submit
-from kv.operations import Outcome
+from kv.operations import DEFERRED, Outcome
 from kv.redis.batches import Batch, FanOut, GroupRequest, Mode, SubBatch
 from kv.redis.commands import slot_of_operation
 from kv.redis.directory import Directory
@@ -128,6 +128,9 @@ class Dispatch:
             owner, is_simple = sub_batch.owner, type(sub_batch.owner) is not FanOut
             for at, place in enumerate(sub_batch.places):
                 operation, outcome = sub_batch.operations[at], next(outcomes)
+                if outcome.failure == DEFERRED.failure:  # so are all that follow
+                    sub_batch.batch.defer(request.group, sub_batch, at)
+                    break
                 if outcome.failure and is_simple and outcome.failure.startswith(("MOVED ", "ASK ")):
                     self._moved(ctx, request, sub_batch.part(place, operation), outcome.failure)
                 else:

@@ -1,11 +1,11 @@
 """Local messages between the Redis binding and the router.
 
-Each connection has one batch in flight, which is answered as a whole. Replies therefore need no numbers.
+Each connection has one batch in flight, which is answered in order. Replies therefore need no numbers.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 from kv.operations import Command
 from underlay.messages import Message
@@ -44,9 +44,18 @@ class Asked(Message, frozen=True, array_like=True, tag=102):
 
 
 class Replied(Message, frozen=True, array_like=True, tag=103):
-    """The encoded replies to whole batches."""
+    """The encoded replies to batches. Long ones are iterators, which encode them while they are sent."""
 
     transport = "local"
-    batches: tuple[tuple[int, bytes], ...]
+    batches: tuple[tuple[int, bytes | Iterator[bytes]], ...]
     ending: tuple[int, ...] = ()
     """Connections to close after these replies."""
+    partial: bool = False
+    """The batches are not finished. The router goes on with each after `Drained`."""
+
+
+class Drained(Message, frozen=True, array_like=True, tag=104):
+    """A connection has sent its partial replies."""
+
+    transport = "local"
+    connection: int

@@ -9,7 +9,7 @@ limits, error texts and inline quoting.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping, Sequence, Set
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from typing import Any
 
 import msgspec
@@ -277,6 +277,19 @@ def encode(value: Any, version: int) -> bytes:
     (b'%1\\r\\n$5\\r\\nproto\\r\\n:3\\r\\n', b'*2\\r\\n$4\\r\\nrole\\r\\n$-1\\r\\n')
     """
     return _ENCODERS.get(type(value), _foreign)(value, version)
+
+
+def pieces(value: Any, version: int) -> Iterator[bytes]:
+    """`encode`, lazily and one item of a list at a time."""
+    if type(value) is not list:
+        yield encode(value, version)
+        return
+    yield b"*%d\r\n" % len(value)
+    for item in value:
+        if type(item) is bytes:
+            yield bulk(item)
+        else:
+            yield from pieces(item, version)
 
 
 def bulk(data: bytes) -> bytes:

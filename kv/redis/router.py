@@ -5,7 +5,7 @@ Source: the Redis Cluster specification, "Redirection and resharding".
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
@@ -30,11 +30,12 @@ from kv.redis.connection import (
 from kv.redis.directory import Directory
 from kv.redis.dispatch import Alarm, Dispatch
 from kv.redis.groups import Groups
-from kv.redis.messages import Asked, Closed, Opened, Replied
+from kv.redis.messages import Asked, Closed, Drained, Opened, Replied
 from kv.redis.scripts import Scripts
 from kv.redis.transactions import PendingTransaction
 from kv.redis.waits import Waits
 from kv.slots import slot_if_common, slot_of
+from kv.steps import Steps, Tasks
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 
@@ -96,7 +97,9 @@ class Router(Node):
         self._scripts = Scripts()
         self._queries: dict[int, StatusQuery] = {}
         self._query_number = 0
-        self._replied: list[tuple[int, bytes]] = []
+        self._replied: list[tuple[int, bytes | Iterator[bytes]]] = []
+        self._draining: dict[int, Batch] = {}
+        self._tasks = Tasks("tasks")
         self._refresh = Alarm("refresh", REFRESH_S)
         self._query_timeout = Alarm("look", STATUS_TIMEOUT_S)
 
@@ -104,6 +107,7 @@ class Router(Node):
         self._started_s = ctx.now
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        self._tasks.renew()
         match message:
             case Asked(batches):
                 self._on_asked(ctx, batches)
@@ -122,14 +126,22 @@ class Router(Node):
                 self.clients[message.connection] = Client(message, ctx.now)
                 if self._refresh.set(ctx):
                     self.directory.ask(ctx)
+            case Drained(number) if number in self._draining:
+                batch = self._draining.pop(number)
+                self._dispatch.send(ctx, *batch.take_deferred(), ctx.now + self._timeout_s)
+                self._advance(ctx, batch)
             case Closed(number):
+                self._draining.pop(number, None)
                 client = self.clients.pop(number, None)
                 if client is not None:
                     client.ending = True
         self._flush(ctx)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
-        if self._refresh.fired(timer):
+        self._tasks.renew()
+        if timer == self._tasks.timer:
+            self._tasks.resume(ctx)
+        elif self._refresh.fired(timer):
             if self.clients:
                 self.directory.ask(ctx)
                 self._refresh.set(ctx)
@@ -171,19 +183,35 @@ class Router(Node):
 
     def _advance(self, ctx: Context, batch: Batch) -> None:
         """Process a batch as far as possible, and queue its replies once all are known."""
+        if batch.missing or batch.running:
+            return
+        if batch.position == len(batch.commands) and not (batch.resume or batch.deferred):
+            self._replied.append((batch.client.number, batch.take_replies()))
+        else:
+            batch.running = True
+            self._tasks.start(ctx, self._process(ctx, batch))
+
+    def _process(self, ctx: Context, batch: Batch) -> Steps[None]:
         client = batch.client
         while not batch.missing:
+            if batch.deferred and not client.ending:
+                self._draining[client.number] = batch
+                ctx.send(BINDING, Replied(((client.number, batch.take_replies()),), partial=True))
+                break
             if batch.resume is not None:
                 resume, batch.resume = batch.resume, None
-                resume(ctx)
-                continue
-            if batch.position == len(batch.commands) or client.ending:
-                self._replied.append((client.number, b"".join(batch.replies)))
-                return
-            self._take(ctx, batch)
+                yield from resume(ctx) or ()
+            elif batch.position == len(batch.commands) or client.ending:
+                self._replied.append((client.number, batch.take_replies()))
+                break
+            else:
+                first = batch.position
+                self._take(ctx, batch)
+                yield 3 + sum(map(len, batch.commands[first : batch.position])) // 3
+        batch.running = False
 
     def _take(self, ctx: Context, batch: Batch) -> None:
-        """Process commands up to the first that must wait for earlier replies."""
+        """Process commands for the groups up to the next other one, or that one alone."""
         client, commands = batch.client, batch.commands
         directory, only = self.directory, self.directory.only
         sub_batches: dict[tuple[str, bool, bool], SubBatch] = {}
@@ -214,9 +242,8 @@ class Router(Node):
                 break  # this command may change the reply encoding
             else:
                 self._answer(ctx, batch, route, command)
-                if batch.missing > 0:
-                    batch.position += 1
-                    break  # later commands must not overtake this one
+                batch.position += 1
+                break  # later commands must not overtake this one
             batch.position += 1
         for (group, *_), sub_batch in sub_batches.items():
             self._dispatch.send(ctx, group, sub_batch, ctx.now + self._timeout_s)
@@ -250,7 +277,7 @@ class Router(Node):
         client = batch.client
         match command[0]:
             case name if name in HANDLERS:
-                batch.reply(answer_locally(self._host(ctx), client, command))
+                batch.reply_in_steps(answer_locally(self._host(ctx), client, command))
             case b"WATCH" if client.transaction.begun:
                 common_slot(command[1:])
                 batch.reply(resp.error("ERR WATCH inside MULTI is not allowed"))
@@ -276,7 +303,14 @@ class Router(Node):
         if not transaction.begun:
             raise Refused("ERR EXEC without MULTI")
         client.transaction = PendingTransaction()
-        reply = partial(transaction.reply, client.version, partial(answer_locally, self._host(ctx), client))
+        locally = partial(answer_locally, self._host(ctx), client)
+
+        def reply(outcome: Outcome) -> Outcome:
+            if outcome.value is None:
+                return Outcome(resp.Encoded(resp.NULL_ARRAY[client.version]))
+            batch.reply_in_steps(transaction.replies(locally, outcome))
+            return Outcome(resp.Encoded())
+
         if (command := transaction.command()) is None:
             batch.settle(batch.reserve(), reply(Outcome([])))
         else:

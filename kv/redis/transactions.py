@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from typing import Any
 
 from kv.limits import oversized
-from kv.machine.commands import Refused, keys_of
+from kv.machine.commands import CROSSSLOT, Refused, keys_of
 from kv.machine.transactions import NOT_ALLOWED, is_allowed
 from kv.operations import OK, Command, Outcome
 from kv.redis import resp
 from kv.redis.commands import KEYED, common_slot
+from kv.slots import slot_of
+from kv.steps import Steps
 from kv.transactions import Transaction, split
 
 ABORTED = "EXECABORT Transaction discarded because of previous errors."
@@ -28,53 +31,58 @@ class PendingTransaction:
     watched: dict[bytes, int] = field(default_factory=dict)
     """The revision from which each key is watched."""
     size_bytes: int = 0
+    _slots: dict[int, bytes] = field(default_factory=dict)
+    """A key of each slot that it uses."""
     _arguments: int = 0
     _dropped: str = ""
 
     def watch(self, keys: Command, revision: Outcome) -> Outcome:
-        """Keys that are already watched keep their revision."""
+        """The keys share a slot. Those already watched keep their revision."""
         new = {key: revision.value for key in keys if key not in self.watched}
         try:
             self._count(tuple(new))
         except Refused as refused:
             return Outcome(failure=str(refused))
         self.watched.update(new)
+        self._slots.setdefault(slot_of(keys[0]), keys[0])
         return OK
 
     def queue(self, command: Command, *, local: bool) -> None:
         """Add a well-formed command. A `local` one is answered by the router."""
-        if not local:
-            if not is_allowed(command[0]):
-                raise Refused(NOT_ALLOWED)
-            common_slot(keys_of(command))
+        if not (local or is_allowed(command[0])):
+            raise Refused(NOT_ALLOWED)
+        keys = () if local else keys_of(command)
+        slots = {common_slot(keys): keys[0]} if keys else {}
         self._count(command)
+        self._slots.update(slots)
         self.queued.append(command)
 
     def drop(self, failure: str) -> None:
         """Free the memory. Further commands and EXEC fail."""
-        self.queued, self.watched, self.size_bytes = [], {}, 0
+        self.queued, self.watched, self._slots, self.size_bytes = [], {}, {}, 0
         self.failed, self._dropped = True, failure
 
     def command(self) -> Command | None:
         """The command for the group; None if there are no keys. Raises `Refused` if it must not execute."""
-        commands = tuple(command for command in self.queued if command[0] in KEYED)
-        keys = (*(key for command in commands for key in keys_of(command)), *self.watched)
-        if keys:
-            common_slot(keys)
+        if len(self._slots) > 1:
+            raise Refused(CROSSSLOT)
         if self.failed:
             raise Refused(ABORTED)
-        return Transaction(commands, tuple(self.watched.items())).command(keys[0]) if keys else None
+        commands = tuple(command for command in self.queued if command[0] in KEYED)
+        key = next(iter(self._slots.values()), None)
+        return None if key is None else Transaction(commands, tuple(self.watched.items())).command(key)
 
-    def reply(self, version: int, answer_locally: Callable[[Command], bytes], outcome: Outcome) -> Outcome:
-        """The reply to EXEC, given the outcome of `command`."""
-        if outcome.value is None:
-            return Outcome(resp.Encoded(resp.NULL_ARRAY[version]))
-        keyed = (
-            resp.error(each.failure) if each.failure else resp.encode(each.value, version)
-            for each in split(outcome)
-        )
-        replies = (next(keyed) if each[0] in KEYED else answer_locally(each) for each in self.queued)
-        return Outcome(list(map(resp.Encoded, replies)))
+    def replies(self, answer_locally: Callable[[Command], Steps[Any]], outcome: Outcome) -> Steps[list[Any]]:
+        """The reply to EXEC, given the outcome of an executed `command`."""
+        keyed, replies = iter(split(outcome)), []
+        for command in self.queued:
+            yield 1
+            if command[0] in KEYED:
+                each = next(keyed)
+                replies.append(resp.Encoded(resp.error(each.failure)) if each.failure else each.value)
+            else:
+                replies.append((yield from answer_locally(command)))
+        return replies
 
     def _count(self, words: Command) -> None:
         arguments, size_bytes = self._arguments + len(words), self.size_bytes + sum(map(len, words))

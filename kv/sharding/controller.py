@@ -20,6 +20,7 @@ import msgspec
 from kv.machine.indexes import References
 from kv.operations import OK, Command, Operation, Outcome
 from kv.sharding.config import Configuration, join, leave, move, read_ranges
+from kv.state.machine import Machine
 from kv.state.records import Records
 from underlay.errors import InputError
 
@@ -37,10 +38,8 @@ class _Session(msgspec.Struct, frozen=True, array_like=True):
     used_s: float
 
 
-class ControllerMachine:
-    """Implements `kv.replication.Machine`. Its state is small, so it also keeps all of it in memory."""
-
-    upgrading = False
+class ControllerMachine(Machine):
+    """The state is small, so the machine also keeps all of it in memory."""
 
     def __init__(self) -> None:
         self._history: dict[int, Configuration] = {}
@@ -48,12 +47,16 @@ class ControllerMachine:
         """The last configuration that each group reported as settled."""
         self._sessions: dict[int, _Session] = {}
         self._revision = 0
-        self.references = References(Records())
+        self._references = References(Records())
         self.open(Records())
 
     @property
     def revision(self) -> int:
         return self._revision
+
+    @property
+    def references(self) -> References:
+        return self._references
 
     @property
     def latest(self) -> Configuration:
@@ -99,9 +102,6 @@ class ControllerMachine:
 
     def save(self) -> None:
         """Every change is already in the records."""
-
-    def upgrade(self) -> None:
-        """The records have only one layout."""
 
     def open(self, records: Records) -> None:
         self._history, self._settled, self._sessions, self._revision = {}, {}, {}, 0

@@ -33,6 +33,7 @@ from kv.sharding.config import UNASSIGNED, Configuration, Range, compact, expand
 from kv.sharding.messages import Part
 from kv.slots import SLOTS
 from kv.state.records import Records
+from kv.steps import Steps, finish
 from underlay.store import prefix_end
 
 DROPPED_RECORDS_MAX = 400
@@ -71,6 +72,10 @@ class Slotted(Machine, Protocol):
     @property
     def records(self) -> Records:
         """The records that it has open."""
+
+    @property
+    def newest_revision(self) -> int:
+        """The highest revision in the records, even if reads cannot see it yet."""
 
     def slot_of(self, command: Command) -> int | None:
         """The command's slot, or None if it has no keys."""
@@ -115,19 +120,31 @@ class ShardMachine:
         return self.inner.revision
 
     def execute(self, operation: Operation, time_s: float) -> Outcome:
+        outcome = finish(self.execute_steps(operation, time_s))
+        while self.unfinished:
+            self.proceed()
+        return outcome
+
+    def execute_steps(self, operation: Operation, time_s: float) -> Steps[Outcome]:
         command = operation.command
         moving = _COMMANDS.get(command[0]) if command else None
         if moving is not None:
             return moving(self, *command[1:])
         if self._unsettled and command and command[0] in (b"FLUSHDB", b"FLUSHALL") and self._in_transit():
             return Outcome(failure="TRYAGAIN slots are moving")  # keys in transit would survive
-        return self.redirect_for(command) or self.inner.execute(operation, time_s)
+        if (redirect := self.redirect_for(command)) is not None:
+            return redirect
+        yield len(command) // 4
+        return (yield from self.inner.execute_steps(operation, time_s))
 
     def is_read(self, command: Command) -> bool:
         return self.inner.is_read(command)
 
     def query(self, command: Command) -> Outcome:
-        return self.redirect_for(command) or self.inner.query(command)
+        return finish(self.query_steps(command))
+
+    def query_steps(self, command: Command) -> Steps[Outcome]:
+        return self.redirect_for(command) or (yield from self.inner.query_steps(command))
 
     @property
     def wakes_at_s(self) -> float | None:
@@ -142,11 +159,15 @@ class ShardMachine:
         return self.inner.records
 
     @property
-    def upgrading(self) -> bool:
-        return self.inner.upgrading
+    def loading(self) -> bool:
+        return self.inner.loading
 
-    def upgrade(self) -> None:
-        self.inner.upgrade()
+    @property
+    def unfinished(self) -> bool:
+        return self.inner.unfinished
+
+    def proceed(self) -> None:
+        self.inner.proceed()
 
     def save(self) -> None:
         if self._states_changed:

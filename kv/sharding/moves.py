@@ -264,7 +264,9 @@ class Source:
             left = [parts[-1].slot] if not parts[-1].last else []
             after = dict.fromkeys(left, parts[-1].through)
             more = bool(left) and place < self._host.timings.chunks_max
-            ctx.send(receiver, Chunk(pull.number, pull.configuration, shards.revision, parts, more))
+            ctx.send(
+                receiver, Chunk(pull.number, pull.configuration, shards.inner.newest_revision, parts, more)
+            )
 
     def _parts(self, slots: Iterable[int], after_keys: Mapping[int, bytes]) -> list[Part]:
         """Fill one chunk from these slots, with at least one record."""

@@ -7,6 +7,7 @@ from typing import Protocol
 
 from kv.operations import Command, Operation, Outcome
 from kv.state.records import Records
+from kv.steps import Steps
 
 
 class Referenced(Protocol):
@@ -26,7 +27,8 @@ class Machine(Protocol):
     """A deterministic state machine whose state is a map of byte records.
 
     The same operations at the same log times give the same state and outcomes in every process. Checkpoints,
-    snapshots and slot migrations all transfer records.
+    snapshots and slot migrations all transfer records. A machine whose commands are all short can inherit the
+    methods that work in steps.
     """
 
     @property
@@ -36,11 +38,33 @@ class Machine(Protocol):
     def execute(self, operation: Operation, time_s: float) -> Outcome:
         """Execute a logged operation at log time `time_s`, which never decreases. Bad input never raises."""
 
+    def execute_steps(self, operation: Operation, time_s: float) -> Steps[Outcome]:
+        """`execute`, up to the writes that it leaves `unfinished`.
+
+        The records may be saved at any yield. A machine that opens them must execute the operation again.
+        """
+        yield 1
+        return self.execute(operation, time_s)
+
+    @property
+    def unfinished(self) -> bool:
+        """Whether the last operation has writes left. Reads see the state before it, so its reply waits."""
+        return False
+
+    def proceed(self) -> None:
+        """Do a small part of what is `unfinished` or `loading`. The progress is part of the records."""
+        return
+
     def is_read(self, command: Command) -> bool:
         """Whether `query` can answer the command."""
 
     def query(self, command: Command) -> Outcome:
         """Answer a read from the present state."""
+
+    def query_steps(self, command: Command) -> Steps[Outcome]:
+        """`query`. Operations may execute at any yield, but the outcome is that of one state."""
+        yield 1
+        return self.query(command)
 
     @property
     def wakes_at_s(self) -> float | None:
@@ -57,8 +81,6 @@ class Machine(Protocol):
         """Put the state that is held in memory, such as counters, into the records."""
 
     @property
-    def upgrading(self) -> bool:
-        """Whether the records have an earlier layout. No operation may execute until it is converted."""
-
-    def upgrade(self) -> None:
-        """Convert some more records. The progress is part of the records."""
+    def loading(self) -> bool:
+        """Whether the records were opened `unfinished` or in an earlier layout. No operation may execute."""
+        return False

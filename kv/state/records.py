@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import cast
 
+from kv.steps import WORK_BYTES
 from underlay.store import Batch, OrderedMap, Readable, Store, delete_range, prefix_end, snapshot
 
 Record = tuple[bytes, bytes]
@@ -20,8 +21,8 @@ Change = tuple[bytes, bytes | None]
 TRUNCATE = b""
 """The key of a change that deletes all records from the change's value on. No record has this key."""
 
-_WORK_BYTES = 2048
-"""Reading this many bytes takes about as long as reading one more record."""
+_STORE_WORK = 4
+"""Extra work of a lookup in the store, which may have to read and decompress a block."""
 _SCAN_WORK = 8
 
 
@@ -40,7 +41,7 @@ class Records:
         self.store = OrderedMap() if store is None else store
         self._prefix = prefix
         self.work = 0
-        """Counts reads and writes, weighted by size. It measures handlers, which cannot read a CPU clock."""
+        """Counts reads and writes in the units of `kv.steps`."""
         self.changes: Batch = {}
         self.changed_bytes = 0
         self._order: list[bytes] = []
@@ -60,7 +61,8 @@ class Records:
         else:
             value = self._last_value = self.store.get(self._prefix + key)
             self._last_key = key
-        self.work += 1 if value is None else 1 + len(value) // _WORK_BYTES
+            self.work += _STORE_WORK
+        self.work += 1 + (len(key) + len(value or b"")) // WORK_BYTES
         return value
 
     def scan(self, start: bytes = b"\0", end: bytes | None = None) -> Iterator[Record]:
@@ -75,7 +77,7 @@ class Records:
         skipped = len(self._prefix)
         for key, stored in self._stored(start, end):
             key = key[skipped:]
-            self.work += 1 + len(stored) // _WORK_BYTES
+            self.work += 1 + (len(key) + len(stored)) // WORK_BYTES
             while at < stop and order[at] <= key:
                 if (value := changes[order[at]]) is not None:
                     self.work += 1
@@ -114,7 +116,7 @@ class Records:
     def frozen(self) -> Records:
         """A copy that later writes and checkpoints do not change. It cannot be frozen again."""
         copy = Records(snapshot(cast("Store", self.store)), self._prefix)
-        copy.changes = self.changes.copy()
+        copy.changes, copy.work = self.changes.copy(), self.work
         return copy
 
     def _stored(self, start: bytes, end: bytes | None) -> Iterable[Record]:

@@ -13,10 +13,9 @@ from itertools import islice
 from kv.operations import Operation, Outcome
 from kv.state.machine import Machine
 from kv.state.records import Change, Records, apply
+from kv.steps import STEP_WORK, WORK_BYTES, Steps
 from underlay.store import OrderedMap, Store, delete_range, prefix_end
 
-STEP_WORK = 1000
-"""No further operation starts in a handler after this much `Records.work`, which takes about 3 ms."""
 CHECKPOINT_RECORDS = 1000
 CHECKPOINT_BYTES = 1024 * 1024
 """Execution waits for a checkpoint when this many records or bytes have changed."""
@@ -44,7 +43,7 @@ class StoredMachine(ABC):
         """Number of operations since the last checkpoint."""
         self.observers: list[Callable[[Iterable[Change]], None]] = []
         """Called with the changes of each checkpoint."""
-        self._entry: Sequence[Operation] | None = None
+        self._entry: Steps[None] | None = None
         self._outcomes: list[Outcome] = []
 
     @property
@@ -75,27 +74,24 @@ class StoredMachine(ABC):
 
     def behind(self, position: int) -> bool:
         """Whether `step` has work left up to that position."""
-        return self.applied < position or self.machine.upgrading
+        return self.applied < position or self.machine.loading
 
     def step(self, last: int, entry_at: Callable[[int], bytes]) -> Iterator[list[Outcome]]:
         """Do one handler's share of the entries up to `last`. Yields the outcomes of each finished entry."""
-        if self.machine.upgrading:
-            self.machine.upgrade()
+        records = self.records
+        limit = records.work + STEP_WORK
+        if self.machine.loading:
+            while records.work < limit and self.machine.loading:
+                self.machine.proceed()
             self.checkpoint()
             return
-        records, execute = self.records, self.machine.execute
-        limit = records.work + STEP_WORK
         while self.applied < last:
             if self._entry is None:
-                time_s, self._entry = self._begin_entry(entry_at(self.applied + 1))
-                self.time_s = max(self.time_s, time_s)
-            for operation in islice(self._entry, self.offset, None):
+                self._entry = self._execute(entry_at(self.applied + 1))
+            for work in self._entry:
+                records.work += work
                 if records.work >= limit or self.full:
                     return
-                self._outcomes.append(execute(operation, self.time_s))
-                records.work += _OPERATION_WORK
-                self.offset += 1
-                self.operations += 1
             outcomes, self._outcomes = self._outcomes, []
             self.applied, self.offset, self._entry = self.applied + 1, 0, None
             yield outcomes
@@ -124,6 +120,20 @@ class StoredMachine(ABC):
     @abstractmethod
     def _begin_entry(self, data: bytes) -> tuple[float, Sequence[Operation]]:
         """Decode the next entry into its log time and operations."""
+
+    def _execute(self, entry: bytes) -> Steps[None]:
+        machine = self.machine
+        time_s, operations = self._begin_entry(entry)
+        self.time_s = max(self.time_s, time_s)
+        self.records.work += len(entry) // WORK_BYTES
+        for operation in islice(operations, self.offset, None):
+            yield _OPERATION_WORK + len(operation.command) // 4
+            self._outcomes.append((yield from machine.execute_steps(operation, self.time_s)))
+            self.offset += 1
+            self.operations += 1
+            while machine.unfinished:
+                yield 1
+                machine.proceed()
 
     def _delete(self, start: bytes, end: bytes | None) -> None:
         if next(self.store.scan(start, end), None) is not None:

@@ -7,6 +7,7 @@ import msgspec
 from kv.machine.indexes import References
 from kv.messages import CLIENT_MESSAGES, Answered, AskStatus, NotHere, Status, Submit
 from kv.operations import OK, Command, Operation, Outcome
+from kv.state.machine import Machine
 from kv.state.records import Records
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node
@@ -16,14 +17,13 @@ _KEYS = b"k"
 _DUE = b"d"
 
 
-class SmallMachine:
+class SmallMachine(Machine):
     """SET, GET, APPEND, DBSIZE, and `WAKE t`: at log time `t` a `@tick` writes the time to the key `woke`."""
+
+    revision, wakes_at_s, references = 0, None, None  # attributes in place of the properties
 
     def __init__(self) -> None:
         self.records: dict[bytes, bytes] = {}
-        self.revision = 0
-        self.wakes_at_s: float | None = None
-        self.upgrading = False
         self.references = References(Records())
         self._stored = Records()
 
@@ -50,9 +50,6 @@ class SmallMachine:
 
     def save(self) -> None:
         """Every change is already in the records."""
-
-    def upgrade(self) -> None:
-        """It has one layout."""
 
     def open(self, records: Records) -> None:
         self._stored, self.records = records, dict(records.scan())

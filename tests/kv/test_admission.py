@@ -7,6 +7,7 @@ import pytest
 from kv.admission import LargeProposals, prepared
 from kv.machine import KeyValueMachine
 from kv.operations import Operation
+from kv.steps import finish
 
 
 def test_large_proposals_take_turns_and_small_ones_pass():
@@ -22,6 +23,8 @@ def test_large_proposals_take_turns_and_small_ones_pass():
 @pytest.mark.parametrize("name", [b"MSET", b"MSETNX"])
 def test_large_values_for_keys_of_different_slots_are_refused(name):
     machine = KeyValueMachine()
-    (operation,) = prepared(machine, [Operation((name, b"a", bytes(40_000), b"b", b"v"))], lambda _: None)
+    (operation,) = finish(
+        prepared(machine, [Operation((name, b"a", bytes(40_000), b"b", b"v"))], lambda _: None)
+    )
     assert machine.execute(operation, 1.0).failure.startswith("CROSSSLOT")
     assert machine.revision == 0

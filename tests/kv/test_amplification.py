@@ -6,6 +6,7 @@ from kv.admission import prepared
 from kv.limits import VALUE_BYTES_MAX
 from kv.machine import KeyValueMachine, Reference
 from kv.operations import Operation
+from kv.steps import finish
 from kv.transactions import Transaction
 from tests.kv.state.group import Group
 from tests.kv.stored import records_of
@@ -15,7 +16,7 @@ LARGEST = b"\xff" * VALUE_BYTES_MAX
 
 
 def run(machine, *command):
-    (operation,) = prepared(machine, [Operation(command, 1, machine.revision + 1)], lambda _: None)
+    (operation,) = finish(prepared(machine, [Operation(command, 1, machine.revision + 1)], lambda _: None))
     return machine.execute(operation, 1.0)
 
 

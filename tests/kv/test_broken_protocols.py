@@ -31,12 +31,12 @@ def serves_reads_after_the_lease(patch: Patch) -> None:
 
 def forgets_sessions(patch: Patch) -> None:
     """The machine executes a repetition again."""
-    execute = KeyValueMachine.execute
+    execute = KeyValueMachine.execute_steps
 
     def forgetful(self: KeyValueMachine, operation: Operation, time_s: float) -> Any:
         return execute(self, Operation(operation.command), time_s)
 
-    patch.setattr(KeyValueMachine, "execute", forgetful)
+    patch.setattr(KeyValueMachine, "execute_steps", forgetful)
 
 
 def leaves_sessions_behind(patch: Patch) -> None:

@@ -53,6 +53,13 @@ def test_shards_that_move_are_linearizable_though_requests_and_replies_are_lost(
     Cluster("sharded", seed, hosts=5, lossy=True).check()
 
 
+@pytest.mark.sweep(3)
+@pytest.mark.parametrize("kind", ["paxos", "primary-backup", "sharded"])
+def test_commands_that_take_several_handlers_are_linearizable(kind, seed, slow_steps, monkeypatch) -> None:
+    monkeypatch.setattr("kv.paxos.group_commit.BUSY_OPERATIONS", 2)
+    Cluster(kind, seed, hosts=5 if kind == "sharded" else 3).check()
+
+
 def test_the_same_seed_is_the_same_history() -> None:
     first, second = Cluster("paxos", 3), Cluster("paxos", 3)
     for cluster in (first, second):

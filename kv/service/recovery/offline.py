@@ -107,9 +107,8 @@ class OfflineReplica:
 
     def keep(self, content: bytes) -> Reference:
         """Store a large value. Commits from time to time."""
-        digest, chunks = sha256(content).digest(), cut(content)
-        for number, data in enumerate(chunks):
-            self.blobs.put(digest, number, len(chunks), data)
+        digest = sha256(content).digest()
+        self.blobs.put_whole(digest, cut(content))
         self._blob_bytes += len(content)
         if self._blob_bytes > _COMMIT_BYTES:
             self._blob_bytes = 0

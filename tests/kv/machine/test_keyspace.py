@@ -56,11 +56,13 @@ def test_a_change_is_known_also_after_compaction(before, after, changed, later):
 
 @pytest.mark.parametrize("read", ["KEYS *", "BH.RANGE {a} {b} 9", "BH.RANDOMKEY 5", "SCAN 0"])
 def test_reads_of_the_present_do_not_step_over_deleted_keys(read):
-    machine = KeyValueMachine()
-    tell(machine, "".join(f"SET {{a}}{n} v; DEL {{a}}{n};" for n in range(200)) + "SET {a}last v")
-    before = machine.records.work
-    assert "{a}last" in str(tell(machine, read).value)
-    assert machine.records.work - before < 30
+    def work(deleted):
+        machine = KeyValueMachine()
+        tell(machine, "".join(f"SET {{a}}{n} v; DEL {{a}}{n};" for n in range(deleted)) + "SET {a}last v")
+        assert "{a}last" in str(tell(machine, read).value)
+        return sum(machine.query_steps(tuple(read.encode().split())))
+
+    assert work(200) == work(0) > 0
 
 
 @pytest.mark.sweep(3)

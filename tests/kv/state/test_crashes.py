@@ -94,7 +94,7 @@ def test_an_interrupted_upgrade_goes_on(protocol, seed):
         def on_timer(self, ctx, timer):
             if timer[0] == "later":
                 super().on_timer(ctx, timer[1])
-            elif self.machine.upgrading:
+            elif self.machine.loading:
                 ctx.set_timer(("later", timer), 0.05)
             else:
                 super().on_timer(ctx, timer)

@@ -7,42 +7,11 @@ import pytest
 from kv.machine import KeyValueMachine
 from kv.operations import Operation
 from kv.primary_backup.journal import Journal, State
-from kv.records import ChecksummedStore
-from kv.server import Server
 from kv.state import transfer
 from tests.kv.state.group import PROTOCOLS, Group
 from tests.kv.stored import records_of
 from underlay.faults import Crash, LoseDisk, Restart
 from underlay.store import OrderedMap
-
-
-@pytest.fixture
-def accesses(monkeypatch):
-    """The most records that one handler has read or written."""
-    counts = {"now": 0, "most": 0}
-
-    def counted(call):
-        def access(*arguments):
-            counts["now"] += 1
-            return call(*arguments)
-
-        return access
-
-    def measured(handler):
-        def handle(*arguments):
-            counts["now"] = 0
-            handler(*arguments)
-            counts["most"] = max(counts["most"], counts["now"])
-
-        return handle
-
-    scan = ChecksummedStore.scan
-    monkeypatch.setattr(ChecksummedStore, "scan", lambda *arguments: map(counted(tuple), scan(*arguments)))
-    for name in ("get", "put", "delete"):
-        monkeypatch.setattr(ChecksummedStore, name, counted(getattr(ChecksummedStore, name)))
-    for name in ("on_start", "on_message", "on_timer"):
-        monkeypatch.setattr(Server, name, measured(getattr(Server, name)))
-    return counts
 
 
 def mset(number):

@@ -1,0 +1,84 @@
+"""The progress of an operation that spans several handlers. It is stored only if a checkpoint interrupts it.
+
+An operation has three phases:
+
+1. It expires keys and sessions. Their number is limited, so a restart must know how many it has expired.
+2. Its command reads, and decides what to write. This changes nothing, so a restart repeats it.
+3. It counts as executed, and its writes are applied one by one. A restart applies the remaining ones, as from
+   a redo log.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+import msgspec
+
+from kv.machine.records import PROGRESS
+from kv.machine.slot import Value
+from kv.state.records import Records
+from underlay.store import prefix_end
+
+Write = tuple[bytes, Value | None, int]
+"""A key, its value or None for a deletion, and its deadline."""
+
+_PAGE_BYTES = 32 * 1024
+"""The writes are stored in pages, so that each fits a chunk of a snapshot."""
+
+
+class Expired(msgspec.Struct, array_like=True):
+    """How much an operation has expired."""
+
+    count: int = 0
+    size_bytes: int = 0
+
+
+class _Stored(msgspec.Struct, array_like=True):
+    changing: bool = False
+    expired: tuple[Expired, Expired] | None = None
+    slot: int = 0
+    writes_left: int = 0
+
+
+class Progress:
+    """The state of the current operation."""
+
+    def __init__(self, records: Records) -> None:
+        found = [data for _, data in records.scan(PROGRESS, prefix_end(PROGRESS))]
+        stored = msgspec.msgpack.decode(found[0], type=_Stored) if found else _Stored()
+        self.changing = stored.changing
+        """Whether the newest revision is incomplete."""
+        self.expired = stored.expired
+        """Keys and sessions, until the end of phase 2."""
+        self.slot = stored.slot
+        self.writes: deque[Write] = deque()
+        """What is left of phase 3."""
+        if stored.writes_left:
+            self.writes += msgspec.msgpack.decode(b"".join(found[1:]), type=list[Write])[
+                -stored.writes_left :
+            ]
+        self._records = records
+        self._saved = bool(found)
+        self._pages = len(found[1:])
+
+    def take_write(self) -> Write:
+        write = self.writes.popleft()
+        while self._pages and not self.writes:
+            self._pages -= 1
+            self._records.delete(PROGRESS + self._pages.to_bytes(2))
+        return write
+
+    def save(self) -> None:
+        records = self._records
+        if self.writes and not self._pages:
+            data = msgspec.msgpack.encode(list(self.writes))
+            for start in range(0, len(data), _PAGE_BYTES):
+                records.put(PROGRESS + self._pages.to_bytes(2), data[start : start + _PAGE_BYTES])
+                self._pages += 1
+        if self.writes or self.expired:
+            self._saved = True
+            stored = _Stored(self.changing, self.expired, self.slot, len(self.writes))
+            records.put(PROGRESS, msgspec.msgpack.encode(stored))
+        elif self._saved:
+            self._saved = False
+            records.delete(PROGRESS)

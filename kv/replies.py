@@ -1,0 +1,155 @@
+"""Builds a replica's replies: runs reads, and puts large objects in place of their references."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
+
+import msgspec
+
+from kv.admission import with_objects
+from kv.limits import COMMAND_BYTES_MAX, ENCODED_BYTES_MAX, too_large
+from kv.machine import Reference
+from kv.machine.attachments import WRAPPABLE
+from kv.messages import Answered, NotHere, Submit
+from kv.objects import Objects
+from kv.operations import DEFERRED, Outcome
+from kv.replication import Machine
+from kv.steps import WORK_BYTES, Steps, Tasks
+from underlay.node import Address, Context, device_of
+
+RESOLVE_S = 2.0
+"""How long an answer waits for a large object that is not on this host yet."""
+READ_BYTES_MAX = 4 * 1024 * 1024
+"""After this many bytes of outcomes, the remaining reads of a request are `DEFERRED`."""
+
+_NESTED = frozenset({list, tuple, Reference})
+
+
+class PendingRequest(msgspec.Struct, frozen=True):
+    """A pending client request."""
+
+    sender: Address
+    submit: Submit
+    refused: dict[int, Outcome]
+    """Outcomes of refused operations, by index in the request."""
+
+
+class _Reply(msgspec.Struct):
+    request: PendingRequest
+    outcomes: Sequence[Outcome]
+    revision: int
+    until_s: float | None = None
+    """The end of its wait for a large object."""
+
+
+class Replies:
+    """Answers admitted requests, as tasks."""
+
+    def __init__(self, machine: Machine, objects: Objects, tasks: Tasks) -> None:
+        self._machine = machine
+        self._objects = objects
+        self._tasks = tasks
+        self._unresolved: list[_Reply] = []
+
+    def read(self, ctx: Context, request: PendingRequest) -> None:
+        """Answer reads from the machine's present state, or a later one."""
+        self._tasks.start(ctx, self._read(ctx, request))
+
+    def send(self, ctx: Context, request: PendingRequest, outcomes: Sequence[Outcome]) -> None:
+        """Answer with the outcomes of the operations that were not refused."""
+        if request.refused:
+            admitted = iter(outcomes)
+            places = range(len(request.submit.operations))
+            outcomes = [request.refused.get(place) or next(admitted) for place in places]
+        self._tasks.start(ctx, self._send(ctx, _Reply(request, outcomes, self._machine.revision)))
+
+    def retry(self, ctx: Context) -> None:
+        """Send the replies whose large objects have arrived or timed out."""
+        unresolved, self._unresolved = self._unresolved, []
+        for reply in unresolved:
+            self._tasks.start(ctx, self._send(ctx, reply))
+
+    def _read(self, ctx: Context, request: PendingRequest) -> Steps[None]:
+        machine = self._machine
+        revision, outcomes, room_bytes = machine.revision, [], READ_BYTES_MAX
+        for place, operation in enumerate(request.submit.operations):
+            if room_bytes < 0:
+                outcomes.append(DEFERRED)
+                continue
+            if (outcome := request.refused.get(place)) is None:
+                command = operation.command
+                if command[0] in WRAPPABLE:
+                    command = yield from with_objects(machine, command, partial(self._objects.read, ctx))
+                revision = machine.revision
+                outcome = yield from machine.query_steps(command)
+                value = outcome.value
+                room_bytes -= len(value) if type(value) is bytes else (yield from _size_bytes([value]))
+            outcomes.append(outcome)
+        yield from self._send(ctx, _Reply(request, outcomes, revision))
+
+    def _send(self, ctx: Context, reply: _Reply) -> Steps[None]:
+        sender, number = reply.request.sender, reply.request.submit.number
+        outcomes = reply.outcomes
+        if device_of(sender) != ctx.device:
+            outcomes = yield from _fit_to_message(outcomes)
+        resolved = []
+        missing: list[Reference] = []
+        for outcome in outcomes:
+            if type(outcome.value) in _NESTED:
+                outcome = Outcome((yield from self._resolved(ctx, outcome.value, missing)), outcome.failure)
+                if missing:
+                    break
+            resolved.append(outcome)
+        if not missing:
+            ctx.send(sender, Answered(number, tuple(resolved), reply.revision))
+        elif reply.until_s is None or ctx.now < reply.until_s:
+            reply.until_s = reply.until_s or ctx.now + RESOLVE_S
+            self._unresolved.append(reply)
+        else:  # any write has already executed
+            ctx.send(sender, NotHere(number, ctx.address, "a large value is not here yet"))
+
+    def _resolved(self, ctx: Context, value: Any, missing: list[Reference]) -> Steps[Any]:
+        """A reference or a list, with the contents of its objects."""
+        if type(value) is Reference:
+            if (content := self._objects.read(ctx, value)) is None:
+                missing.append(value)
+            yield 5 + len(content or b"") // WORK_BYTES
+            return content
+        items = list(value)
+        yield 1 + len(items) // 32
+        if not _NESTED.isdisjoint(map(type, items)):
+            for at, item in enumerate(items):
+                if type(item) in _NESTED:
+                    items[at] = yield from self._resolved(ctx, item, missing)
+        return items
+
+
+def _fit_to_message(outcomes: Sequence[Outcome]) -> Steps[Sequence[Outcome]]:
+    """Replace the outcomes that do not fit one message with failures."""
+    left = ENCODED_BYTES_MAX
+    fitting = []
+    for outcome in outcomes:
+        size_bytes = (yield from _size_bytes([outcome.value])) + len(outcome.failure.encode()) + 3
+        if size_bytes > left:
+            outcome = Outcome(failure=too_large("reply", size_bytes, COMMAND_BYTES_MAX))
+            size_bytes = 80
+        left -= size_bytes
+        fitting.append(outcome)
+    return fitting
+
+
+def _size_bytes(values: Sequence[Any]) -> Steps[int]:
+    """An upper bound of a list's encoding."""
+    size_bytes = 5
+    for value in values:
+        kind = type(value)
+        if kind is bytes or kind is str:
+            size_bytes += 5 + len(value)
+        elif kind is Reference:
+            size_bytes += 5 + value.size_bytes
+        else:
+            size_bytes += (yield from _size_bytes(value)) if kind in _NESTED else 9
+    yield 1 + len(values) // 16
+    return size_bytes
