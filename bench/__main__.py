@@ -24,6 +24,7 @@ BENCHMARKS = {
     "radio": "a day of 1,000 LoRa nodes around one gateway",
     "scale": "check and the start of a run with up to ten thousand birdhouses",
     "kv": "the storage tier beside etcd",
+    "kv_handlers": "the longest handler of a storage host, for commands at the limits",
     "kv_faults": "the storage tier without its leader, after a million writes, while keys move",
     "kv_links": "the storage tier on slow links",
     "gateway": "ingest by HTTP, CoAP and MQTT into the sharded store, beside mosquitto alone",
