@@ -19,8 +19,8 @@ import rocksdict
 
 from underlay.store import Batch, Damaged
 
-CACHE_BYTES = 192 << 20
-"""Size of the block cache, which also holds the indexes and Bloom filters."""
+CACHE_BYTES = 16 << 20
+"""Size of the block cache. A read from the kernel's page cache costs less than growing into new memory."""
 SLOW_SEEK_S = 100e-6
 """After a seek this slow, the range that it skipped is remembered as empty."""
 _GAPS_MAX = 16
@@ -231,8 +231,6 @@ def _options(create: bool) -> rocksdict.Options:
     blocks.set_format_version(6)  # The first with a checksum of the footer.
     blocks.set_bloom_filter(10, False)
     blocks.set_block_size(_BLOCK_BYTES)
-    blocks.set_cache_index_and_filter_blocks(True)
-    blocks.set_pin_l0_filter_and_index_blocks_in_cache(True)
 
     options = rocksdict.Options(raw_mode=True)
     options.create_if_missing(create)
@@ -249,7 +247,7 @@ def _options(create: bool) -> rocksdict.Options:
     options.set_level_zero_stop_writes_trigger(250)
     options.set_bytes_per_sync(1 << 20)  # One large sync would delay those of the journal.
     options.set_avoid_unnecessary_blocking_io(True)
-    options.set_max_open_files(500)
+    options.set_max_open_files(500)  # Each keeps its index and Bloom filter in memory, a few bytes a key.
     options.set_max_file_opening_threads(1)
     options.set_manifest_preallocation_size(0)
     options.set_max_total_wal_size(4096)  # Limits the space that is reserved for the unused log.
