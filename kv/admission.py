@@ -76,7 +76,7 @@ def prepared(machine: Machine, operations: list[Operation], read: Read) -> Steps
 
 def with_objects(machine: Machine, command: Command, read: Read) -> Steps[Command]:
     """The command with the large objects that it needs (`kv.machine.attachments`)."""
-    keys = keys_to_attach(command)
+    keys = yield from keys_to_attach(command)
     yield parsing_work(command)
     if not keys:
         return attached(command, {}) if must_be_wrapped(command) else command
@@ -97,4 +97,6 @@ def with_objects(machine: Machine, command: Command, read: Read) -> Steps[Comman
 
 def parsing_work(command: Command) -> int:
     """The cost of looking at each argument. Those of a transaction are encoded in its last."""
-    return 1 + (len(command[-1]) // 16 if command and command[0] == EXEC else len(command) // 4)
+    if len(command) < 3:
+        return 1 + len(command[-1]) // WORK_BYTES if command else 1
+    return 1 + (len(command[-1]) // 16 if command[0] == EXEC else len(command) // 4)

@@ -39,7 +39,7 @@ class Answered(Message, frozen=True, array_like=True, tag=2):
     number: int
     outcomes: tuple[Outcome, ...]
     revision: int = 0
-    """The replica's revision after the last operation."""
+    """The replica's revision after the last write, or before the first read of a request without writes."""
 
 
 class NotHere(Message, frozen=True, array_like=True, tag=3):

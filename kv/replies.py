@@ -16,7 +16,7 @@ from kv.messages import Answered, NotHere, Submit
 from kv.objects import Objects
 from kv.operations import DEFERRED, Outcome
 from kv.replication import Machine
-from kv.steps import WORK_BYTES, Steps, Tasks
+from kv.steps import WORK_BYTES, Steps, Tasks, finish
 from underlay.node import Address, Context, device_of
 
 RESOLVE_S = 2.0
@@ -73,16 +73,16 @@ class Replies:
 
     def _read(self, ctx: Context, request: PendingRequest) -> Steps[None]:
         machine = self._machine
-        revision, outcomes, room_bytes = machine.revision, [], READ_BYTES_MAX
+        revision = machine.revision  # no read sees an earlier state
+        outcomes, room_bytes = [], READ_BYTES_MAX
         for place, operation in enumerate(request.submit.operations):
             if room_bytes < 0:
                 outcomes.append(DEFERRED)
                 continue
             if (outcome := request.refused.get(place)) is None:
                 command = operation.command
-                if command[0] in WRAPPABLE:
-                    command = yield from with_objects(machine, command, partial(self._objects.read, ctx))
-                revision = machine.revision
+                if command[0] in WRAPPABLE:  # at once, or a write could replace the one object that it needs
+                    command = finish(with_objects(machine, command, partial(self._objects.read, ctx)))
                 outcome = yield from machine.query_steps(command)
                 value = outcome.value
                 room_bytes -= len(value) if type(value) is bytes else (yield from _size_bytes([value]))

@@ -95,7 +95,9 @@ class Server(Node):
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         self._tasks.renew()
         try:
-            if not (self._snapshots.on_timer(ctx, timer) or self.disk.on_timer(ctx, timer)):
+            if timer == self._tasks.timer:  # a suspended replica still answers stale reads
+                self._tasks.resume(ctx)
+            elif not (self._snapshots.on_timer(ctx, timer) or self.disk.on_timer(ctx, timer)):
                 self.handle_timer(ctx, timer)
         except Damaged as damage:
             self.heal(ctx, damage)
@@ -129,8 +131,6 @@ class Server(Node):
             self._tick_at_s = None
             if self.replication.leading:
                 self._tick_if_due(ctx)
-        elif timer == self._tasks.timer:
-            self._tasks.resume(ctx)
         elif self.objects.on_timer(ctx, timer):
             self._replies.retry(ctx)
         else:
@@ -163,7 +163,8 @@ class Server(Node):
                 return
         request = PendingRequest(sender, submit, {})
         token = None if submit.stale and reads else self._remember(request)
-        self._tasks.start(ctx, self._admit(ctx, request, token, reads))
+        start = self._tasks.start if reads else self._tasks.start_in_order
+        start(ctx, self._admit(ctx, request, token, reads))
 
     def refuse(self, ctx: Context, submit: Submit, operation: Operation) -> Outcome | None:
         """Return a failure to refuse the operation. Checks of replicated state belong in the machine."""
@@ -214,7 +215,8 @@ class Server(Node):
         elif waiting is not None:
             waiting(ctx, outcomes)
         if self._large.finish(token):
-            self._propose_large(ctx)
+            for ready, operations in self._large.ready():
+                self._tasks.start_in_order(ctx, self._propose(ctx, operations, ready))
         self._tick_if_due(ctx)
 
     def readable(self, ctx: Context, token: Token) -> None:
@@ -265,13 +267,10 @@ class Server(Node):
         elif reads:
             self.replication.read(ctx, token)
         elif self._large.hold(token, admitted):
-            self._propose_large(ctx)
+            for ready, operations in self._large.ready():
+                yield from self._propose(ctx, operations, ready)
         else:
             yield from self._propose(ctx, admitted, token)
-
-    def _propose_large(self, ctx: Context) -> None:
-        for token, operations in self._large.ready():
-            self._tasks.start(ctx, self._propose(ctx, operations, token))
 
     def _propose(self, ctx: Context, operations: list[Operation], token: Token) -> Steps[None]:
         """Propose operations. Large values are first stored on a majority and replaced by references."""
@@ -308,7 +307,7 @@ class Server(Node):
             self.applied(ctx, token, [failed] * len(operations))
 
     def _only_reads(self, submit: Submit) -> bool:
-        return all(self.machine.is_read(operation.command) for operation in submit.operations)
+        return all(map(self.machine.is_read, [operation.command for operation in submit.operations]))
 
     def _members(self) -> tuple[Address, ...]:
         members = self.replication.describe()["members"]

@@ -20,7 +20,9 @@ STEP_WORK = 1000
 """A handler stops at the first yield after this much work."""
 WORK_BYTES = 1024
 STARTED_MAX = 32
-"""Behind this many long tasks, a new one waits its turn. A started task may hold a few megabytes."""
+"""Behind this many tasks, a new one waits its turn. A started task may hold a few megabytes."""
+_SHORT_STEPS = 4
+"""A task that needs more handlers is long."""
 
 
 def finish(steps: Steps[T]) -> T:
@@ -35,44 +37,59 @@ def finish(steps: Steps[T]) -> T:
 class Tasks:
     """Runs a node's computations. The node calls `renew` in each handler, and `resume` when `timer` fires.
 
-    New tasks go first, because most are short. Long ones run one at a time, which bounds their memory.
+    Three queues take turns: short tasks, long tasks, and tasks that must keep their order. Each runs one task
+    at a time, which bounds their memory.
     """
 
     def __init__(self, timer: Timer) -> None:
         self.timer = timer
-        self._new: deque[Steps[None]] = deque()
-        self._long: deque[Steps[None]] = deque()
+        self._queues = deque(deque[Steps[None]]() for _ in range(3))
+        self._ordered, self._short, self._long = self._queues
+        self._short_steps = 0
         self._left = STEP_WORK
         self._due = False
 
     def __len__(self) -> int:
-        return len(self._new) + len(self._long)
+        return sum(map(len, self._queues))
 
     def renew(self) -> None:
         self._left = STEP_WORK
 
     def start(self, ctx: Context, task: Steps[None]) -> None:
         """Run as much of the task as this handler has time for, and the rest later."""
-        if self._left <= 0:
-            self._new.append(task)
-        elif len(self._long) < STARTED_MAX and self._run(task):
-            return
-        else:
-            self._long.append(task)
-        self._schedule(ctx)
+        if self._left <= 0 or len(self._short) >= STARTED_MAX or not self._run(task):
+            self._short.append(task)
+            self._schedule(ctx)
+
+    def start_in_order(self, ctx: Context, task: Steps[None]) -> None:
+        """Like `start`, but only after all earlier such tasks have ended."""
+        self._ordered.append(task)
+        if len(self._ordered) == 1:
+            self._run_queue(self._ordered)
+        if self._ordered:
+            self._schedule(ctx)
 
     def resume(self, ctx: Context) -> None:
         self._due = False
-        while self._new and self._left > 0:
-            self.start(ctx, self._new.popleft())
-        while self._long and self._left > 0 and self._run(self._long[0]):
-            self._long.popleft()
+        self._queues.rotate()
+        for queue in self._queues:
+            self._run_queue(queue)
         if self:
             self._schedule(ctx)
 
     def cancel_all(self) -> None:
-        self._new.clear()
-        self._long.clear()
+        for queue in self._queues:
+            queue.clear()
+
+    def _run_queue(self, queue: deque[Steps[None]]) -> None:
+        while queue and self._left > 0:
+            ended = self._run(queue[0])
+            if ended:
+                queue.popleft()
+            if queue is self._short:
+                self._short_steps = 0 if ended else (self._short_steps + 1) % _SHORT_STEPS
+                if not (ended or self._short_steps) and len(self._long) < STARTED_MAX:
+                    self._long.append(queue.popleft())
 
     def _run(self, task: Steps[None]) -> bool:
         """Return whether the task has ended."""

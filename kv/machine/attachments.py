@@ -20,7 +20,7 @@ from kv.machine.keyspace import Keyspace
 from kv.machine.slot import Slot
 from kv.machine.values import COMPARISONS
 from kv.operations import Command, Outcome
-from kv.steps import Steps
+from kv.steps import WORK_BYTES, Steps
 from kv.transactions import EXEC, Transaction
 
 _ALWAYS = frozenset({b"APPEND", b"SETRANGE", b"GETRANGE", b"DIGEST"})
@@ -29,7 +29,7 @@ WRAPPABLE = _ALWAYS | _BY_OPTION | {EXEC, b"MSET", b"MSETNX"}
 _CONTENTS = msgspec.msgpack.Decoder(dict[bytes, bytes])
 
 
-def keys_to_attach(command: Command) -> Command:
+def keys_to_attach(command: Command) -> Steps[Command]:
     """The keys whose bytes a command needs."""
     name = command[0]
     if name in _ALWAYS:
@@ -41,11 +41,12 @@ def keys_to_attach(command: Command) -> Command:
         return ()
     keys: dict[bytes, None] = {}
     for queued in reversed(transaction.commands):
+        yield 2
         match queued:
             case (b"RENAME" | b"RENAMENX", source, target) if target in keys:
                 keys[source] = None
             case (name, *_) if name != EXEC:
-                keys.update(dict.fromkeys(keys_to_attach(queued)))
+                keys.update(dict.fromkeys((yield from keys_to_attach(queued))))
     return tuple(keys)
 
 
@@ -70,6 +71,7 @@ def execute_attached(space: Keyspace, slot: Slot, command: Command) -> Steps[Out
     if command[3] not in WRAPPABLE:
         raise Refused(SYNTAX)
     slot_of_keys(command[3:])  # the wrapper names only the first key
+    yield len(command) // 4 + len(command[2]) // WORK_BYTES
     draft = Draft(space, slot, _CONTENTS.decode(command[2]))
     outcome = yield from draft.execute(command[3:])
     if command[0] == b"@WRITE":

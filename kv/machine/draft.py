@@ -37,7 +37,7 @@ class Draft:
         """Execute a well-formed command. Raises `Refused` as the command does."""
         result = COMMANDS[command[0]].execute(cast("Keyspace", self), cast("Slot", self), command)
         outcome = result if isinstance(result, Outcome) else (yield from result)
-        yield 2 + len(command) // 2
+        yield 4 + len(command) // 2
         return outcome
 
     def commit(self) -> None:

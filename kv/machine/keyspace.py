@@ -218,7 +218,8 @@ class Keyspace:
                 if type(old.value) is Reference:
                     self.references.count(old.value, -1)
         new = Version(revision, expires_ms, value, previous)
-        self.index(number, key, old, new)
+        if old is None or old.value is None or value is None or old.expires_ms or expires_ms:
+            self.index(number, key, old, new)
         if value is None:
             self.put_tombstone(number, record, new)
             self._compact(1)
@@ -259,7 +260,6 @@ class Keyspace:
     def skip_to(self, revision: int) -> None:
         """Continue at a later revision and drop all history, in one long step."""
         self.revision = revision
-        self.end()
         self.discard_history(sys.maxsize)
 
     def discard_history(self, count: int) -> bool:
@@ -313,20 +313,21 @@ class Keyspace:
         if new is None:
             self.records.delete(layout.SESSION + name)
         else:
-            self.records.put(layout.SESSION + name, encode(new))
+            encoded = encode(new)
+            self.records.put(layout.SESSION + name, encoded)
             new_ms = _deadline_ms(new)
-            self._count_references(new, 1)
+            self._count_references(new, encoded, 1)
         if data is not None:
             old = decode_session(data)
             old_ms = _deadline_ms(old)
-            self._count_references(old, -1)
+            self._count_references(old, data, -1)
         if old_ms not in (0, new_ms):
             self._session_deadlines.remove(old_ms, name)
         if new_ms not in (0, old_ms):
             self._session_deadlines.add(new_ms, name)
 
-    def _count_references(self, session: Session, change: int) -> None:
-        if session.result is not None:
+    def _count_references(self, session: Session, encoded: bytes, change: int) -> None:
+        if layout.may_refer(encoded):
             for reference in layout.references_in(session.result):
                 self.references.count(reference, change, layout.SESSION_REFERENCES)
 

@@ -13,13 +13,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 
+from kv.limits import KEY_BYTES_MAX
 from kv.machine import keys, moving, reading, strings
 from kv.machine.commands import COMMANDS, CommandSpec, Refused, malformed, slot_of_keys
 from kv.machine.indexes import References
 from kv.machine.keyspace import HISTORY, Keyspace
-from kv.machine.slot import Value
+from kv.machine.slot import Slot, Value
 from kv.operations import OK, Command, Operation, Outcome
-from kv.slots import SLOTS
+from kv.slots import SLOTS, slot_of
 from kv.state.records import Records
 from kv.steps import Steps, finish
 
@@ -98,6 +99,11 @@ class KeyValueMachine:
             yield from space.expire()
             self._publish()
             yield 1
+        match command:
+            case (b"SET", key, value) if not operation.session and len(key) <= KEY_BYTES_MAX:
+                space.put(Slot(slot_of(key), space), key, value)  # a shortcut for most writes
+                space.end()
+                return OK
         spec = COMMANDS.get(command[0]) if command else None
         if spec is None or not spec.writes:
             outcome = OK if command == TICK else (yield from self.query_steps(command))
@@ -136,6 +142,14 @@ class KeyValueMachine:
         return finish(self.query_steps(command))
 
     def query_steps(self, command: Command) -> Steps[Outcome]:
+        if (
+            len(command) == 2 and command[0] == b"GET" and (space := self._visible)
+        ):  # a shortcut for most reads
+            before = space.records.work
+            version = space.present(slot_of(command[1]), command[1])
+            outcome = Outcome(version.value if version and version.is_live(space.now_ms) else None)
+            yield space.records.work - before
+            return outcome
         if (failed := malformed(command)) is not None:
             return failed
         if self._visible is None:
@@ -172,6 +186,10 @@ class KeyValueMachine:
     def skip_to(self, revision: int) -> None:
         """In a stopped store, continue at a much later revision. Earlier ones become unreadable."""
         self._space.skip_to(revision)
+
+    def give_up_operation(self) -> None:
+        """In a stopped store whose log lacks an operation that has begun to expire keys, end it."""
+        self._space.end()
         self._publish()
 
     def slot_of(self, command: Command) -> int | None:

@@ -14,7 +14,7 @@ from kv.steps import Steps, finish
 
 _LITERAL = re.compile(rb"[^*?\[\\]{0,%d}" % KEY_BYTES_MAX)
 _STAR, _ANY, _CLASS, _ESCAPE = b"*?[\\"
-_WORK_BYTES = 8
+_WORK_BYTES = 4
 
 
 class Pattern:

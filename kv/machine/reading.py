@@ -25,7 +25,7 @@ RANGE_BYTES_MAX = 32 * 1024
 RANGE_OBJECT_BYTES_MAX = 1024 * 1024
 """A page of BH.RANGE may hold large objects of this total size in addition."""
 
-PAGE_WORK = 1200
+PAGE_WORK = 500
 """Limit of the `Records.work` for one page, which keeps handlers short. A small key costs 1."""
 
 COMPACTED_RECORDS_MAX = 400

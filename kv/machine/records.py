@@ -51,13 +51,13 @@ class Header(msgspec.Struct, frozen=True, array_like=True):
     upgrade_from: bytes = b""
 
 
-class _Status(msgspec.Struct, frozen=True, array_like=True, tag=3):
+class _Status(msgspec.Struct, frozen=True, array_like=True, tag=3, gc=False):
     """A string in a list."""
 
     text: str
 
 
-class _List(msgspec.Struct, frozen=True, array_like=True, tag=2):
+class _List(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
     """A list in an outcome. The tag distinguishes it from a `Reference`."""
 
     items: list[bytes | int | Reference | _Status | _List | None]
@@ -84,6 +84,7 @@ class Session(msgspec.Struct, frozen=True, array_like=True):
 
 
 _encode = msgspec.msgpack.Encoder().encode
+_REFERENCE_START = _encode(Reference(bytes(32), 0))[:4]
 _decode_version = msgspec.msgpack.Decoder(Version).decode
 _decode_session = msgspec.msgpack.Decoder(Session).decode
 
@@ -123,6 +124,11 @@ def decode_header(data: bytes) -> Header:
         raise ValueError(f"the store has format {data[0]}, and this program reads up to {_LAYOUT[0]}")
     header = msgspec.msgpack.decode(data[1:], type=Header)
     return header if data[:1] == _LAYOUT else msgspec.structs.replace(header, upgrade_from=NEWEST)
+
+
+def may_refer(session: bytes) -> bool:
+    """Whether an encoded session has the bytes that begin a `Reference`. This saves walking a long result."""
+    return _REFERENCE_START in session
 
 
 def references_in(result: object) -> Iterator[Reference]:

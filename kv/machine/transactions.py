@@ -52,15 +52,17 @@ def exec_(space: Keyspace, slot: Slot, command: Command) -> Steps[Outcome]:
         read_bytes += _size_bytes(outcome.value) + len(outcome.failure.encode())
         if (size_bytes := max(read_bytes, draft.size_bytes)) > COMMAND_BYTES_MAX:
             raise Refused(too_large("transaction", size_bytes, COMMAND_BYTES_MAX))
+    outcome = joined(outcomes)
     yield len(outcomes)  # the work of the last step
     draft.commit()
-    return joined(outcomes)
+    return outcome
 
 
 def _validated(command: Command) -> Steps[Transaction]:
     transaction = Transaction.of(command)
     if transaction is None:
         raise Refused(SYNTAX)
+    yield len(transaction.commands) // 2
     keys = [key for key, _ in transaction.watched]
     for queued in transaction.commands:
         yield 2

@@ -23,6 +23,8 @@ from kv.replication import Token
 from underlay.node import Address, Context
 
 _NO_OP = encode_entry(Entry(0.0))
+_EARLY_BYTES_MAX = 768 * 1024
+"""More is sent only after the sync, which spreads the copying over two handlers."""
 _ADMISSION_LAG_MAX = 16
 """A new member is admitted when it lags by at most this many entries."""
 
@@ -58,7 +60,7 @@ class Leader:
         self._batcher = Batcher(settings.entry_bytes_max)
         self.group_commit = GroupCommit(settings.commit_delay_s)
         self._shares: dict[int, Shares] = {}
-        self._flush_due = False
+        self._flush_due = self._unsent = False
         self._reads: deque[tuple[int, Token]] = deque()
         """Reads, and the heartbeat round that must be confirmed for each."""
         self._newcomer: tuple[Member, Address] | None = None
@@ -162,9 +164,11 @@ class Leader:
             or lease.round - lease.confirmed < settings.heartbeats - 1
         )
 
-    def synced(self, through: int) -> None:
+    def synced(self, ctx: Context, through: int) -> None:
         """Record that the leader's log is durable up to `through`."""
         self._synced = max(self._synced, through)
+        if self._unsent:
+            self._send_entries(ctx)
 
     def heard(self, ctx: Context, member: Member, round_: int, through: int) -> None:
         """Handle the reply to a heartbeat."""
@@ -248,13 +252,20 @@ class Leader:
         self._last += len(entries)
         for position, entry in enumerate(entries, first):
             acceptor.log.add(position, Slot(self.ballot, entry, acceptor.chosen))
-        for follower in self._followers.values():
-            follower.send_entries(ctx, self._last)
+        if sum(map(len, entries)) <= _EARLY_BYTES_MAX:
+            self._send_entries(ctx)
+        else:
+            self._unsent = True
         store = ChecksummedStore(ctx.store)
         for position in range(first, self._last + 1):
             acceptor.log.write(store, position)
         acceptor.through = self._last
         ctx.when_durable(Synced(self.ballot, self._last))
+
+    def _send_entries(self, ctx: Context) -> None:
+        self._unsent = False
+        for follower in self._followers.values():
+            follower.send_entries(ctx, self._last)
 
     def _follow(self, member: Member) -> Follower:
         if member.address in self._followers:

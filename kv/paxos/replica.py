@@ -297,7 +297,7 @@ class Paxos:
     def _on_synced(self, ctx: Context, sender: Address, synced: m.Synced) -> None:
         leader = self.leads
         if leader is not None and leader.ballot == synced.ballot:
-            leader.synced(synced.through)
+            leader.synced(ctx, synced.through)
             self._advance(ctx, leader)
 
     def _on_flush(self, ctx: Context, sender: Address, flush: m.Flush) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from itertools import chain
-from typing import Any, Literal, cast
+from typing import Any, Literal
 
 from kv.operations import Command, Operation, Outcome
 from kv.redis import resp
@@ -94,6 +94,8 @@ class Batch:
 
     def defer(self, group: str, sub_batch: SubBatch, first: int) -> None:
         """Set aside the commands of a sub-batch from index `first` on."""
+        if sub_batch.untried is not None:
+            sub_batch.untried.insert(0, group)
         del sub_batch.operations[:first], sub_batch.places[:first]
         self.deferred[sub_batch.places[0]] = group, sub_batch
         self.missing -= len(sub_batch.places)
@@ -110,7 +112,7 @@ class Batch:
             end = min(self.deferred)
             replies, self.replies[:end] = replies[:end], [b""] * end
         if not self.lazy:
-            return b"".join(cast("list[bytes]", replies))
+            return b"".join(replies)  # type: ignore[arg-type]  # none is an iterator
         return chain.from_iterable((reply,) if isinstance(reply, bytes) else reply for reply in replies)
 
 

@@ -243,6 +243,10 @@ class Connection(asyncio.BufferedProtocol):
         self._advance()
         self.update_reading()
 
+    def eof_received(self) -> bool:
+        self.end()
+        return True
+
     def connection_lost(self, exc: Exception | None) -> None:
         self._ended = True
         self._binding.waiting -= len(self._waiting) + self._with_router

@@ -198,6 +198,12 @@ class ShardMachine:
             chosen[state] = 1
         return list(compress(range(SLOTS), self._states.translate(chosen)))
 
+    def count(self, state: SlotState) -> int:
+        return self._states.count(state)
+
+    def served_ranges(self) -> tuple[Range, ...]:
+        return tuple((run.start(), run.end() - 1) for run in _SERVED_RUN.finditer(self._states))
+
     def owner_of(self, slot: int) -> str:
         """The slot's owner in the current configuration."""
         return self._owners[slot]
@@ -339,6 +345,7 @@ class ShardMachine:
 
 _encode: Callable[[Any], bytes] = msgspec.msgpack.Encoder().encode
 _RUN = re.compile(b"|".join(b"%c+" % state for state in SlotState))
+_SERVED_RUN = re.compile(b"[%b]+" % bytes(SERVED))
 _RANGES = msgspec.msgpack.Decoder(tuple[Range, ...])
 _PARTS = msgspec.msgpack.Decoder(tuple[Part, ...])
 

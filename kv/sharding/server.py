@@ -19,7 +19,7 @@ from kv.replication import Machine
 from kv.server import WAITING_MAX, Replicate, Server
 from kv.sharding.config import Configuration, compact
 from kv.sharding.controller import ControllerMachine
-from kv.sharding.machine import SERVED, ShardMachine, SlotState
+from kv.sharding.machine import ShardMachine, SlotState
 from kv.sharding.messages import MOVING_MESSAGES, AskTaken, Chunk, Pull, Taken
 from kv.sharding.moves import Receiver, Source, Timings, taken_of
 from underlay.messages import Message
@@ -131,7 +131,7 @@ class ShardServer(Server):
         return super().refuse(ctx, submit, operation) or self.shards.redirect_for(operation.command)
 
     def slots(self) -> tuple[tuple[int, int], ...]:
-        return compact(self.shards.slots_in(*SERVED))
+        return self.shards.served_ranges()
 
     def backup_source(self) -> tuple[Extent, Machine]:
         shards = self.shards
@@ -149,7 +149,7 @@ class ShardServer(Server):
         counts = {
             state.name.lower(): count
             for state in SlotState
-            if state is not SlotState.ABSENT and (count := len(self.shards.slots_in(state)))
+            if state is not SlotState.ABSENT and (count := self.shards.count(state))
         }
         details = {
             "configuration": self.shards.configuration.number,

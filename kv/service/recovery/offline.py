@@ -86,6 +86,7 @@ class OfflineReplica:
         self.exists = self.store.get(STATE) is not None
         """Whether the disk has a state of the group."""
         self.stored = self._replay_journal() if disks.tier.kind == "primary-backup" else self._replay_log()
+        self.keys.give_up_operation()
         self.stored.checkpoint()
         self.blobs = BlobStore(self.store)
         while not self.blobs.indexed:

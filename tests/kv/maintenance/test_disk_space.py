@@ -6,7 +6,8 @@ from random import Random
 import pytest
 
 from kv.checking.linearizability import find_violation
-from kv.operations import OK
+from kv.messages import Submit
+from kv.operations import OK, Operation
 from kv.tiers import tier
 from tests.kv.cluster import CALM_S, END_S, Cluster
 from tests.kv.small import submit
@@ -45,6 +46,8 @@ def test_one_full_disk_costs_its_replica_until_there_is_room(kind, leads):
     for number in range(8):  # more than fits there
         assert group.do(b"SET", b"%d" % number, bytes(30_000)) == OK
     assert status(group.world, full).role == "suspended"
+    long_read = Submit(2, (Operation((b"EXISTS", *[b"k"] * 2000)),), stale=True)
+    assert ask(group.world, full, long_read).outcomes[0].value == 2000
     group.resize(inf, full)
     back = status(group.world, full)
     assert (back.role in ("follower", "backup"), back.keys, back.details.get("disk_full")) == (True, 9, None)

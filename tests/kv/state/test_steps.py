@@ -122,3 +122,15 @@ def test_a_replica_gets_its_snapshot_between_the_steps_of_transactions(protocol,
     group.settle()
     first, *others = [records_of(group.server(name).machine) for name in group.names]
     assert all(records == first for records in others)
+
+
+def test_a_short_write_does_not_overtake_a_long_one_but_a_short_read_does(slow_steps):
+    group = Group("paxos")
+    group.send(transaction(b"APPEND", KEYS[:50], b"long"))
+    group.do((b"SET", KEYS[0], b"short"))
+    group.run(0.5)
+    answers = group.world.node("c/asker").answers
+    answers.clear()
+    group.send((b"MGET", *KEYS[:1000]))
+    assert group.do((b"MGET", *KEYS[:2])) == [[b"short", b"long"]]
+    assert not answers
