@@ -81,7 +81,7 @@ class Pattern:
                 members, at = {glob[at]}, at + 1
             else:
                 members = {char}
-            for byte in members:
+            for byte in sorted(members):
                 self._accepts[byte] |= self._final
             self._final <<= 1
         if inverted:

@@ -252,7 +252,7 @@ def command_(host: Host, _client: Client, command: Command) -> Steps[Any]:
         case () | (b"INFO",):
             return [_command_info(name, info) for name, info in commands.items()]
         case (b"INFO", *names):
-            known = {name: _command_info(name, commands[name]) for name in commands.keys() & names}
+            known = {name: _command_info(name, commands[name]) for name in sorted(commands.keys() & names)}
             return list(map(known.get, names))
         case (b"LIST",):
             return [name.lower() for name in commands]
