@@ -51,8 +51,8 @@ POSTER = '''
 """Posts observations to the gateway, two at a time, each pair until it is acknowledged; notes what was."""
 import http.client, json, time
 
-number = 0
-while True:
+number, until_s = 0, time.monotonic() + POSTING_S
+while time.monotonic() < until_s:
     batch = [
         {"device": "phone", "sequence": n, "kind": "temperature", "t_event": float(n), "payload": {"h": n}}
         for n in (number, number + 1)
@@ -71,6 +71,7 @@ while True:
     if said[0] == 200:
         number += 2
     time.sleep(0.05)
+time.sleep(3600)
 '''
 
 
@@ -90,6 +91,8 @@ def troubled(
     ip = addresses(plan.network)["sink"]
     script = POSTER.replace("IP", ip).replace("PORT", str(door.port)).replace("DIR", "{dir}")
     script = script.replace("TIMEOUT", str(timeout_s))
+    # The trace ends with the run, so it would not show the storing of a post in the last moment.
+    script = script.replace("POSTING_S", str(duration_s - cooldown_s / 2))
     poster = ProgramPlan("poster", (sys.executable, "{dir}/poster.py"), {"poster.py": script})
     hub = devices["hub"]
     programs = tuple(
