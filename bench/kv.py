@@ -178,7 +178,8 @@ def examine(cluster: Cluster, folder: Path, keys: int, rounds: int, duration_s: 
             one = results[size, load] = Measured(*map(median, zip(*runs, strict=True)))
             print(
                 f"    {load.name:19}{one.per_s:7,.0f}/s, p50 {one.p50_ms:5.2f} ms, p99 {one.p99_ms:6.2f} ms; "
-                f"CPU a request: client {one.client_us:.0f} us, servers {one.servers_us:.0f} us",
+                f"CPU a request: client {one.client_us:.0f} us, servers {one.servers_us:.0f} us; "
+                f"rounds from {min(runs)[0]:,.0f} to {max(runs)[0]:,.0f}/s",
                 flush=True,
             )
     print(f"  leader changes: {failovers.count}")
