@@ -7,10 +7,10 @@ the extent of the damage is unknown (Ganesan et al., FAST 2017).
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from zlib import crc32
 
-from underlay.store import Damaged, Readable, Store, delete_range, snapshot
+from underlay.store import Damaged, Readable, Store, delete_range, prefetch, snapshot
 
 __all__ = ["CHECKSUM_BYTES", "ChecksummedStore", "Damaged", "DamagedRecord"]
 
@@ -66,6 +66,9 @@ class ChecksummedStore(_ChecksummedReader):
 
     def delete_range(self, start: bytes, end: bytes | None) -> None:
         delete_range(self._store, start, end)
+
+    def prefetch(self, keys: Iterable[bytes]) -> None:
+        prefetch(self._store, keys)
 
     def put(self, key: bytes, value: bytes) -> None:
         self._store.put(key, crc32(value, crc32(key)).to_bytes(CHECKSUM_BYTES, "big") + value)

@@ -5,7 +5,7 @@ A handler reads its own writes, and they commit as one atomic batch.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import Protocol
 from weakref import ref
@@ -42,7 +42,7 @@ class Store(Readable, Protocol):
     """An ordered map from bytes to bytes: the type of `ctx.store`.
 
     Any call but `wipe` raises `Damaged` once corruption is detected. A store may also have the methods
-    `snapshot` and `delete_range`, which speed up the functions of those names.
+    `snapshot`, `delete_range` and `prefetch`, which serve the functions of those names.
     """
 
     def put(self, key: bytes, value: bytes) -> None:
@@ -72,6 +72,13 @@ def delete_range(store: Store, start: bytes, end: bytes | None) -> None:
     else:
         for key, _ in list(store.scan(start, end)):
             store.delete(key)
+
+
+def prefetch(store: Store, keys: Iterable[bytes]) -> None:
+    """Hint that these keys will be read soon. No result changes, and the store may not iterate over them."""
+    own = getattr(store, "prefetch", None)
+    if own:
+        own(keys)
 
 
 class OrderedMap:

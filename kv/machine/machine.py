@@ -18,6 +18,7 @@ from kv.machine import keys, moving, reading, strings
 from kv.machine.commands import COMMANDS, CommandSpec, Refused, malformed, slot_of_keys
 from kv.machine.indexes import References
 from kv.machine.keyspace import HISTORY, Keyspace
+from kv.machine.records import newest_key
 from kv.machine.slot import Slot, Value
 from kv.operations import OK, Command, Operation, Outcome
 from kv.slots import SLOTS, slot_of
@@ -132,6 +133,10 @@ class KeyValueMachine:
         if operation.session and outcome.executed:
             space.remember(slot, operation, outcome)
         return outcome
+
+    def first_record(self, command: Command) -> bytes | None:
+        spec = COMMANDS.get(command[0]) if len(command) > 1 else None
+        return newest_key(slot_of(command[1]), command[1]) if spec and spec.first_key == 1 else None
 
     def is_read(self, command: Command) -> bool:
         """Whether the command is a read or malformed. `query` answers both."""

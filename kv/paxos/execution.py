@@ -87,6 +87,9 @@ class Execution(StoredMachine):
             self.members = entry.members
         return entry.time_s, entry.operations
 
+    def _operations_in(self, data: bytes) -> Sequence[Operation]:
+        return decode_entry(data).operations
+
     def _adopt(self, store: Store, state: State) -> None:
         self.applied, self.offset, self.time_s = state.applied, state.offset, state.time_s
         self.members, self.founders, self.stored_from = state.members, state.founders, state.stored_from

@@ -260,6 +260,7 @@ class Leader:
         for position in range(first, self._last + 1):
             acceptor.log.write(store, position)
         acceptor.through = self._last
+        self._execution.prefetch(self._last, acceptor.log.entry)
         ctx.when_durable(Synced(self.ballot, self._last))
 
     def _send_entries(self, ctx: Context) -> None:

@@ -115,6 +115,9 @@ class Journal(StoredMachine):
         entry = _decode_entry(data)
         return entry.time_s, entry.operations
 
+    def _operations_in(self, data: bytes) -> Sequence[Operation]:
+        return _decode_entry(data).operations
+
     def _adopt(self, store: Store, state: State) -> None:
         self.last = self.applied = state.applied
         self.offset, self.time_s = state.offset, state.time_s

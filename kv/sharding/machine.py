@@ -137,6 +137,9 @@ class ShardMachine:
         yield len(command) // 4
         return (yield from self.inner.execute_steps(operation, time_s))
 
+    def first_record(self, command: Command) -> bytes | None:
+        return self.inner.first_record(command)
+
     def is_read(self, command: Command) -> bool:
         return self.inner.is_read(command)
 

@@ -55,6 +55,10 @@ class Machine(Protocol):
         """Do a small part of what is `unfinished` or `loading`. The progress is part of the records."""
         return
 
+    def first_record(self, command: Command) -> bytes | None:
+        """The key of a record that executing the command will probably read."""
+        return None
+
     def is_read(self, command: Command) -> bool:
         """Whether `query` can answer the command."""
 

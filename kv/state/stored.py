@@ -14,7 +14,7 @@ from kv.operations import Operation, Outcome
 from kv.state.machine import Machine
 from kv.state.records import Change, Records, apply
 from kv.steps import STEP_WORK, WORK_BYTES, Steps
-from underlay.store import OrderedMap, Store, delete_range, prefix_end
+from underlay.store import OrderedMap, Store, delete_range, prefetch, prefix_end
 
 CHECKPOINT_RECORDS = 1000
 CHECKPOINT_BYTES = 1024 * 1024
@@ -23,6 +23,9 @@ CHECKPOINT_BYTES = 1024 * 1024
 STATE = b"ps"
 _RECORDS = b"m"
 _OPERATION_WORK = 2
+_PREFETCHED_ENTRIES = 2
+_PREFETCHED_BYTES_MAX = 64 * 1024
+"""A larger entry is a single command, and slow to decode."""
 
 
 class StoredMachine(ABC):
@@ -45,6 +48,7 @@ class StoredMachine(ABC):
         """Called with the changes of each checkpoint."""
         self._entry: Steps[None] | None = None
         self._outcomes: list[Outcome] = []
+        self._prefetched = 0
 
     @property
     def prefix(self) -> bytes:
@@ -76,6 +80,14 @@ class StoredMachine(ABC):
         """Whether `step` has work left up to that position."""
         return self.applied < position or self.machine.loading
 
+    def prefetch(self, last: int, entry_at: Callable[[int], bytes]) -> None:
+        """Tell the store what the next entries up to `last` will read. They need not be chosen yet."""
+        last = min(last, self.applied + _PREFETCHED_ENTRIES)
+        for position in range(max(self.applied, self._prefetched) + 1, last + 1):
+            self._prefetched = position
+            if len(entry := entry_at(position)) <= _PREFETCHED_BYTES_MAX:
+                prefetch(self.store, self._first_records(entry))
+
     def step(self, last: int, entry_at: Callable[[int], bytes]) -> Iterator[list[Outcome]]:
         """Do one handler's share of the entries up to `last`. Yields the outcomes of each finished entry."""
         records = self.records
@@ -87,6 +99,7 @@ class StoredMachine(ABC):
             return
         while self.applied < last:
             if self._entry is None:
+                self.prefetch(last, entry_at)
                 self._entry = self._execute(entry_at(self.applied + 1))
             for work in self._entry:
                 records.work += work
@@ -120,6 +133,16 @@ class StoredMachine(ABC):
     @abstractmethod
     def _begin_entry(self, data: bytes) -> tuple[float, Sequence[Operation]]:
         """Decode the next entry into its log time and operations."""
+
+    @abstractmethod
+    def _operations_in(self, data: bytes) -> Sequence[Operation]:
+        """Decode any entry, without an effect on the state."""
+
+    def _first_records(self, entry: bytes) -> Iterator[bytes]:
+        prefix, first_record = self.prefix, self.machine.first_record
+        for operation in self._operations_in(entry):
+            if (key := first_record(operation.command)) is not None:
+                yield prefix + key
 
     def _execute(self, entry: bytes) -> Steps[None]:
         machine = self.machine

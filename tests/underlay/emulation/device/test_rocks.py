@@ -14,7 +14,7 @@ import pytest
 
 from underlay.emulation.device.disks import lose, open_disk, rot
 from underlay.emulation.device.rocks import disk as rocks
-from underlay.emulation.device.rocks import tables
+from underlay.emulation.device.rocks import prefetch, tables
 from underlay.emulation.device.rocks.journal import segments
 from underlay.store import Damaged, OrderedMap, delete_range, snapshot
 
@@ -26,6 +26,9 @@ CRASHED = 9
 def path(tmp_path, monkeypatch):
     monkeypatch.setattr(rocks, "SEGMENT_BYTES", 6000)
     monkeypatch.setattr(tables, "SLOW_SEEK_S", -1.0)
+    monkeypatch.setattr(prefetch, "COLD_BYTES", 0)
+    monkeypatch.setattr(prefetch, "SAMPLED_GETS", 0)
+    monkeypatch.setattr(prefetch, "KEPT_VALUE_BYTES_MAX", 30)
     return tmp_path / "store"
 
 
@@ -113,6 +116,8 @@ def test_one_history_gives_the_same_records_as_in_the_simulation(path, seed):
                         delete_range(store, at, end)
                     elif chance < 0.872:
                         store.wipe()
+                if rng.random() < 0.05:
+                    pair[0].prefetch([key() for _ in range(50)])
                 if chance > 0.995:
                     views.append([snapshot(store) for store in pair])
                 elif chance > 0.96:

@@ -28,7 +28,7 @@ from underlay.emulation.device.rocks.store import RocksStore, Writes, prefix_of
 from underlay.emulation.device.rocks.tables import Tables
 from underlay.store import Damaged, Readable
 
-SEGMENT_BYTES = 16 << 20
+SEGMENT_BYTES = 32 << 20
 """Journal bytes between checkpoints. More means less compaction, more memory and a slower start."""
 RANGES_MAX = 256
 """Deleted ranges between checkpoints. RocksDB sorts all that are in memory again after each new one."""

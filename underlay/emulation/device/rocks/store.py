@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from heapq import merge
 from itertools import islice
 
@@ -62,6 +62,10 @@ class RocksStore:
                 yield item
             elif (value := self.get(item[0])) is not None:
                 yield item[0], value
+
+    def prefetch(self, keys: Iterable[bytes]) -> None:
+        if self.tables is not None:
+            self.tables.prefetcher.start(map(self._prefix.__add__, keys))
 
     def snapshot(self) -> Readable:
         return self._view(None, lookups=True)

@@ -7,6 +7,7 @@ durable after `flush`, and `journal` covers it until then.
 from __future__ import annotations
 
 import errno
+import os
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
@@ -17,12 +18,15 @@ from weakref import WeakSet
 
 import rocksdict
 
+from underlay.emulation.device.rocks.prefetch import Prefetcher
 from underlay.store import Batch, Damaged
 
 CACHE_BYTES = 16 << 20
 """Size of the block cache. A read from the kernel's page cache costs less than growing into new memory."""
 SLOW_SEEK_S = 100e-6
 """After a seek this slow, the range that it skipped is remembered as empty."""
+COMPACTION_NICENESS = 10
+"""Beside a busy event loop, compaction still gets a tenth of a core, so it cannot starve."""
 _GAPS_MAX = 16
 _BLOCK_BYTES = 4096
 _REPLACED = "the store was replaced while it was being read"
@@ -51,7 +55,9 @@ class Tables:
         unlogged: Any = rocksdict.WriteOptions()
         unlogged.disable_wal = True
         self._db.set_write_options(unlogged)
+        self.prefetcher = Prefetcher(self._db.get)
         self._open.add(self)
+        _lower_compaction_priority()
 
     @property
     def size_bytes(self) -> int:
@@ -59,6 +65,9 @@ class Tables:
         return int(self._db.property_int_value("rocksdb.live-sst-files-size"))
 
     def get(self, key: bytes) -> bytes | None:
+        lookup = self.prefetcher.take(key)
+        if lookup is not None and key in (values := lookup.result()):
+            return values[key]
         try:
             value: bytes | None = self._db.get(key)
         except Exception as error:
@@ -81,6 +90,8 @@ class Tables:
         writes = rocksdict.WriteBatch(raw_mode=True)
         for start, end in ranges:
             writes.delete_range(start, end)
+            self.prefetcher.forget_all()
+        self.prefetcher.forget(map(prefix.__add__, batch))
         added, put = [], writes.put
         for key in sorted(batch):
             value, stored_key = batch[key], prefix + key
@@ -111,6 +122,7 @@ class Tables:
         self._db.compact_range(None, None)
 
     def close(self) -> None:
+        self.prefetcher.close()
         for cursor in self._cursors:
             cursor.close()
         with suppress(Exception):  # Closing flushes, and the journal makes up for a failure.
@@ -125,7 +137,7 @@ class Tables:
             pools = rocksdict.Env()
             pools.set_low_priority_background_threads(0)
             pools.set_high_priority_background_threads(0)
-            while any(map(_is_pool_thread, Path("/proc/self/task").iterdir())):
+            while any(_threads("rocksdb:")):
                 sleep(0.001)
 
     def _failure(self, error: Exception) -> Exception:
@@ -204,11 +216,19 @@ class Cursor:
         return self._end
 
 
-def _is_pool_thread(task: Path) -> bool:
-    try:
-        return (task / "comm").read_text().startswith("rocksdb:")
-    except OSError:  # It has just ended.
-        return False
+def _threads(name: str) -> Iterator[int]:
+    """The ids of this process's threads whose names begin like this."""
+    for task in Path("/proc/self/task").iterdir():
+        with suppress(OSError):  # It has just ended.
+            if (task / "comm").read_text().startswith(name):
+                yield int(task.name)
+
+
+def _lower_compaction_priority() -> None:
+    """RocksDB's own setting for this has only the lowest priority."""
+    for thread in _threads("rocksdb:low"):
+        with suppress(OSError):
+            os.setpriority(os.PRIO_PROCESS, thread, os.nice(0) + COMPACTION_NICENESS)
 
 
 def _translated(error: Exception) -> Exception:
@@ -235,8 +255,11 @@ def _options(create: bool) -> rocksdict.Options:
     options = rocksdict.Options(raw_mode=True)
     options.create_if_missing(create)
     options.set_block_based_table_factory(blocks)
-    options.set_compression_type(rocksdict.DBCompressionType.lz4())
-    options.set_write_buffer_size(32 << 20)
+    # The last level has most of the data, and the others are rewritten most often.
+    options.set_compression_type(rocksdict.DBCompressionType.none())
+    options.set_bottommost_compression_type(rocksdict.DBCompressionType.lz4())
+    options.set_level_zero_file_num_compaction_trigger(6)  # Each time, up to 256 MiB are rewritten.
+    options.set_write_buffer_size(48 << 20)
     options.set_max_write_buffer_number(4)
     options.set_memtable_whole_key_filtering(True)
     options.set_memtable_prefix_bloom_ratio(0.02)

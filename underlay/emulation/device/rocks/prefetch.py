@@ -1,0 +1,79 @@
+"""Looks up keys in threads, shortly before a handler asks for them.
+
+A write reads the key's old version. In a store larger than memory that takes a disk read, and a handler would
+wait for them one by one. Here they overlap with each other and with the sync of the log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future, ThreadPoolExecutor
+from itertools import islice
+from resource import RUSAGE_SELF, getrusage
+
+SAMPLED_GETS = 256
+COLD_BYTES = 512
+"""Disk reads per lookup from which threads pay off. On cached data they cost more than they save."""
+THREADS = 3
+LOOKUP_KEYS = 24
+"""Keys that a thread reads in one call."""
+KEYS_MAX = 256
+"""Limit of the keys of one hint."""
+KEPT_KEYS_MAX = 4 * KEYS_MAX
+KEPT_VALUE_BYTES_MAX = 4096
+"""A larger value is read again, from the cache. This bounds the memory."""
+
+Values = dict[bytes, bytes | None]
+
+
+class Prefetcher:
+    """Runs `read`, which must release the interpreter's lock. Its owner calls `forget` for every write."""
+
+    def __init__(self, read: Callable[[list[bytes]], list[bytes | None]]) -> None:
+        self._read = read
+        self._threads = ThreadPoolExecutor(THREADS, "prefetch")
+        self._lookups: dict[bytes, Future[Values]] = {}
+        self._cold = False
+        self._gets, self._read_bytes = 0, _read_bytes()
+
+    def start(self, keys: Iterable[bytes]) -> None:
+        """Begin to read these keys, if recent lookups have gone to the disk."""
+        if self._gets >= SAMPLED_GETS:
+            before, self._read_bytes = self._read_bytes, _read_bytes()
+            self._cold, self._gets = self._read_bytes - before >= COLD_BYTES * self._gets, 0
+        if not self._cold or len(self._lookups) > KEPT_KEYS_MAX:
+            self.forget_all()
+        if self._cold:
+            keys = islice(keys, KEYS_MAX)
+            while some := list(islice(keys, LOOKUP_KEYS)):
+                self._lookups.update(dict.fromkeys(some, self._threads.submit(self._look_up, some)))
+
+    def take(self, key: bytes) -> Future[Values] | None:
+        """The lookup that was started for this key. Its result may lack the key."""
+        self._gets += 1
+        return self._lookups.pop(key, None)
+
+    def forget(self, keys: Iterable[bytes]) -> None:
+        if self._lookups:
+            for key in keys:
+                self._lookups.pop(key, None)
+
+    def forget_all(self) -> None:
+        while self._lookups:
+            self._lookups.popitem()[1].cancel()
+
+    def close(self) -> None:
+        self.forget_all()
+        self._threads.shutdown()
+
+    def _look_up(self, keys: list[bytes]) -> Values:
+        try:
+            found = zip(keys, self._read(keys), strict=True)
+        except Exception:  # The handler's own read reports it.
+            return {}
+        return {key: value for key, value in found if len(value or b"") <= KEPT_VALUE_BYTES_MAX}
+
+
+def _read_bytes() -> int:
+    """What this process has read from disks, past the kernel's page cache."""
+    return 512 * getrusage(RUSAGE_SELF).ru_inblock
