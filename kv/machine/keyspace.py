@@ -39,8 +39,11 @@ SESSION_TTL_MS = 86_400_000
 """Idle time after which a session expires, at the next minute. A client's deadline is at most an hour."""
 
 EXPIRE_BATCH_MAX = 500
-EXPIRE_BYTES_MAX = 1024 * 1024
-"""Limits of the keys, and of the sessions, that one operation expires. They bound its delay."""
+EXPIRE_BYTES_MAX = EXPIRE_BATCH_MAX * 36 * 1024
+"""Limits of the keys, and of the sessions, that one operation expires. They bound its delay.
+
+Release 0.1.0 expired 500 keys of up to 36 KiB. With other limits its logs would replay to other revisions.
+"""
 
 _COMPACTED_PER_REVISION = 8
 """Obsolete records deleted at each revision, besides one for each record that becomes obsolete."""

@@ -91,3 +91,11 @@ def test_an_expired_value_can_be_read_as_of_when_it_was_there() -> None:
     machine.execute(TICK, 1.0)
     assert machine.query((b"BH.GETAT", b"k", b"1")) == Outcome(b"1")
     assert machine.query((b"BH.GETAT", b"k", b"2")) == Outcome()
+
+
+def test_500_large_keys_expire_in_one_revision_as_in_the_logs_of_the_first_release():
+    machine = KeyValueMachine()
+    for number in range(501):
+        machine.execute(Operation((b"SET", b"%4096d" % number, bytes(32 * 1024), b"EX", b"1")), 1.0)
+    machine.execute(Operation((b"@tick",)), 3.0)
+    assert (machine.revision, machine.query((b"DBSIZE",)).value) == (502, 1)
