@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from itertools import chain
 from typing import Any, Literal
 
 from kv.operations import Command, Operation, Outcome
 from kv.redis import resp
 from kv.redis.client import Client
+from kv.redis.messages import LongReply
 from kv.steps import Steps
 from underlay.node import Context
 
@@ -18,6 +19,8 @@ Mode = Literal["read", "write", "stale", "asking", "apart"]
 OPERATIONS_MAX = 256
 BYTES_MAX = 32 * 1024
 """Size limit of a request, so that it fits a log entry. A larger command is sent alone."""
+UNSENT_BYTES_MAX = 4 * 1024 * 1024
+"""After this many bytes of replies, the next command waits until the client has read them."""
 _SHORT_BYTES = 4096
 """A longer value is encoded only when the connection sends it."""
 
@@ -29,7 +32,7 @@ class Batch:
         "client",
         "commands",
         "deferred",
-        "lazy",
+        "long_bytes",
         "missing",
         "position",
         "replies",
@@ -44,9 +47,9 @@ class Batch:
         self.size_bytes = size_bytes
         self.position = 0
         """Index of the first unprocessed command."""
-        self.replies: list[bytes | Iterator[bytes]] = []
-        self.lazy = False
-        """Whether some replies are iterators."""
+        self.replies: list[bytes | LongReply] = []
+        self.long_bytes = 0
+        """Size of the long replies."""
         self.missing = 0
         """Number of outstanding replies."""
         self.resume: Callable[[Context], Steps[None] | None] | None = None
@@ -78,7 +81,7 @@ class Batch:
     def settle(self, place: int, outcome: Outcome) -> None:
         """Fill a reserved reply."""
         value = outcome.value
-        reply: bytes | Iterator[bytes]
+        reply: bytes | LongReply
         if outcome.failure:
             reply = resp.error(outcome.failure)
         elif type(value) is bytes and len(value) <= _SHORT_BYTES:
@@ -86,7 +89,8 @@ class Batch:
         elif value == "OK":
             reply = resp.OK
         elif type(value) is bytes or type(value) is list:
-            reply, self.lazy = resp.pieces(value, self.client.version), True
+            reply = LongReply(resp.pieces(value, self.client.version), _size_bytes([value]))
+            self.long_bytes += reply.size_bytes
         else:
             reply = resp.encode(value, self.client.version)
         self.replies[place] = reply
@@ -105,15 +109,19 @@ class Batch:
         self.missing += len(sub_batch.places)
         return group, sub_batch
 
-    def take_replies(self) -> bytes | Iterator[bytes]:
+    def take_replies(self) -> bytes | LongReply:
         """The unsent replies before the first deferred command."""
-        replies = self.replies
+        replies, size_bytes = self.replies, self.long_bytes
         if self.deferred:
             end = min(self.deferred)
             replies, self.replies[:end] = replies[:end], [b""] * end
-        if not self.lazy:
-            return b"".join(replies)  # type: ignore[arg-type]  # none is an iterator
-        return chain.from_iterable((reply,) if isinstance(reply, bytes) else reply for reply in replies)
+        else:
+            self.replies = []
+        if not size_bytes:
+            return b"".join(replies)  # type: ignore[arg-type]  # none is long
+        self.long_bytes = sum(reply.size_bytes for reply in self.replies if isinstance(reply, LongReply))
+        pieces = ((reply,) if isinstance(reply, bytes) else reply.pieces for reply in replies)
+        return LongReply(chain.from_iterable(pieces), size_bytes)
 
 
 class Continuation:
@@ -211,3 +219,14 @@ class GroupRequest:
         self.sub_batches.append(sub_batch)
         self.operations += sub_batch.operations
         self.size_bytes += sub_batch.batch.size_bytes
+
+
+def _size_bytes(values: list[Any]) -> int:
+    """The approximate memory of a list. It is never 0."""
+    size_bytes = 8 * (1 + len(values))
+    for value in values:
+        if isinstance(value, bytes):
+            size_bytes += len(value)
+        elif type(value) is list:
+            size_bytes += _size_bytes(value)
+    return size_bytes

@@ -19,7 +19,7 @@ import msgspec
 from kv.operations import Command
 from kv.redis import resp
 from kv.redis.batches import BYTES_MAX, OPERATIONS_MAX
-from kv.redis.messages import Advertised, Asked, Closed, Drained, Opened, Replied
+from kv.redis.messages import Advertised, Asked, Closed, Drained, LongReply, Opened, Replied
 from kv.redis.resp import Limits, RequestParser
 from underlay.messages import Message
 from underlay.node import Node
@@ -67,6 +67,8 @@ class Bounds(msgspec.Struct, frozen=True):
     idle_s: float = 3600.0
     """Timeout for a client that sends nothing."""
     limits: Limits = Limits(tolerance=4)
+    unsent_bytes_in_all: int = 192 * 1024 * 1024
+    """Above this total of long replies, the connections with the oldest ones are closed."""
 
 
 class RedisBinding:
@@ -90,6 +92,7 @@ class RedisBinding:
         self._opened = 0
         self._ready: dict[Connection, None] = {}
         self._held_back: dict[Connection, None] = {}
+        self._reply_bytes: dict[Connection, int] = {}
         self._sweep: asyncio.TimerHandle | None = None
         self._buffer = memoryview(bytearray(READ_BYTES))
 
@@ -153,6 +156,7 @@ class RedisBinding:
         if self._connections.pop(connection.number, None) is not None:
             self._ready.pop(connection, None)
             self._held_back.pop(connection, None)
+            self.release_reply(connection)
             self._host.deliver(ROUTER, Closed(connection.number))
 
     def ready(self, connection: Connection) -> None:
@@ -164,6 +168,18 @@ class RedisBinding:
     def drained(self, connection: Connection) -> None:
         """Ask the router for the rest of the connection's batch."""
         self._host.deliver(ROUTER, Drained(connection.number))
+
+    def hold_reply(self, connection: Connection, size_bytes: int) -> None:
+        """Account for a long reply and enforce `unsent_bytes_in_all`."""
+        held = self._reply_bytes
+        while held and sum(held.values()) + size_bytes > self.bounds.unsent_bytes_in_all:
+            oldest = next(iter(held))
+            self.release_reply(oldest)
+            oldest.abort()
+        held[connection] = size_bytes
+
+    def release_reply(self, connection: Connection) -> None:
+        self._reply_bytes.pop(connection, None)
 
     def is_overloaded(self, connection: Connection) -> bool:
         """Whether the total command limit is reached. If so, the connection is resumed later."""
@@ -286,7 +302,7 @@ class Connection(asyncio.BufferedProtocol):
             self.update_reading()
         return batch, size_bytes
 
-    def answer(self, replies: bytes | Iterator[bytes], partial: bool) -> None:
+    def answer(self, replies: bytes | LongReply, partial: bool) -> None:
         """Write replies to the last batch."""
         if self._ended or self._transport is None:
             return
@@ -295,7 +311,8 @@ class Connection(asyncio.BufferedProtocol):
             self._transport.write(replies)
             self._sent()
         else:
-            self._unsent = replies
+            self._unsent = replies.pieces
+            self._binding.hold_reply(self, replies.size_bytes)
             asyncio.get_running_loop().call_soon(self._write_more)
 
     def end(self) -> None:
@@ -346,6 +363,7 @@ class Connection(asyncio.BufferedProtocol):
                 break
         else:
             self._unsent = None
+            self._binding.release_reply(self)
         self._transport.write(b"".join(pieces))
         if self._unsent is None:
             self._sent()

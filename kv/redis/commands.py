@@ -155,3 +155,10 @@ def slot_of_operation(operation: Operation) -> int:
     """The slot of the operation's first key."""
     command = operation.command
     return slot_of(command[COMMAND_INFO[command[0]].first_key])
+
+
+def values_returned(name: bytes, command: Command) -> int:
+    """The most stored values that a command's reply can hold. A page counts as one."""
+    if name == b"SET":
+        return len(command) > 3 and b"GET" in map(bytes.upper, command[3:])
+    return len(command) - 1 if name == b"MGET" else b"GET" in name or name in (b"BH.RANGE", b"BH.EXEC")

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+import msgspec
+
 from kv.operations import Command
 from underlay.messages import Message
 
@@ -43,11 +45,19 @@ class Asked(Message, frozen=True, array_like=True, tag=102):
     """Connection, commands, and the bytes of all their arguments."""
 
 
+class LongReply(msgspec.Struct, frozen=True):
+    """Replies that are encoded while they are sent."""
+
+    pieces: Iterator[bytes]
+    size_bytes: int
+    """The memory that their values hold until then."""
+
+
 class Replied(Message, frozen=True, array_like=True, tag=103):
-    """The encoded replies to batches. Long ones are iterators, which encode them while they are sent."""
+    """The encoded replies to batches."""
 
     transport = "local"
-    batches: tuple[tuple[int, bytes | Iterator[bytes]], ...]
+    batches: tuple[tuple[int, bytes | LongReply], ...]
     ending: tuple[int, ...] = ()
     """Connections to close after these replies."""
     partial: bool = False

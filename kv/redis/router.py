@@ -5,19 +5,20 @@ Source: the Redis Cluster specification, "Redirection and resharding".
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
 import msgspec
 
+from kv.limits import MGET_BYTES_MAX, VALUE_BYTES_MAX
 from kv.machine.commands import CROSSSLOT, Refused, beyond_limits
 from kv.messages import CLIENT_MESSAGES, Answered, AskStatus, NotHere, Status
 from kv.operations import Command, Operation, Outcome
 from kv.redis import resp, topology
-from kv.redis.batches import BYTES_MAX, Batch, Continuation, SubBatch
+from kv.redis.batches import BYTES_MAX, UNSENT_BYTES_MAX, Batch, Continuation, SubBatch
 from kv.redis.client import Client
-from kv.redis.commands import COMMAND_INFO, KEYED, CommandInfo, common_slot
+from kv.redis.commands import COMMAND_INFO, KEYED, CommandInfo, common_slot, values_returned
 from kv.redis.connection import (
     HANDLERS,
     Host,
@@ -30,7 +31,7 @@ from kv.redis.connection import (
 from kv.redis.directory import Directory
 from kv.redis.dispatch import Alarm, Dispatch
 from kv.redis.groups import Groups
-from kv.redis.messages import Asked, Closed, Drained, Opened, Replied
+from kv.redis.messages import Asked, Closed, Drained, LongReply, Opened, Replied
 from kv.redis.scripts import Scripts
 from kv.redis.transactions import PendingTransaction
 from kv.redis.waits import Waits
@@ -51,6 +52,9 @@ REFRESH_S = 1.0
 
 QUEUED_BYTES_MAX = 64 * 1024 * 1024
 """Limit of all clients' queued commands. Above it, a large transaction fails instead of growing."""
+
+LOGGED_VALUES_MAX = MGET_BYTES_MAX // VALUE_BYTES_MAX
+"""Limit of the values that a client gets from one request with a write. Only pure reads can be deferred."""
 
 _NEVER_QUEUED = frozenset({b"MULTI", b"EXEC", b"DISCARD", b"WATCH", b"QUIT", b"RESET", b"POST", b"HOST:"})
 _MALFORMED_EXEC = "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command"
@@ -97,7 +101,7 @@ class Router(Node):
         self._scripts = Scripts()
         self._queries: dict[int, StatusQuery] = {}
         self._query_number = 0
-        self._replied: list[tuple[int, bytes | Iterator[bytes]]] = []
+        self._replied: list[tuple[int, bytes | LongReply]] = []
         self._draining: dict[int, Batch] = {}
         self._tasks = Tasks("tasks")
         self._refresh = Alarm("refresh", REFRESH_S)
@@ -128,7 +132,8 @@ class Router(Node):
                     self.directory.ask(ctx)
             case Drained(number) if number in self._draining:
                 batch = self._draining.pop(number)
-                self._dispatch.send(ctx, *batch.take_deferred(), ctx.now + self._timeout_s)
+                if batch.deferred:
+                    self._dispatch.send(ctx, *batch.take_deferred(), ctx.now + self._timeout_s)
                 self._advance(ctx, batch)
             case Closed(number):
                 self._draining.pop(number, None)
@@ -194,7 +199,7 @@ class Router(Node):
     def _process(self, ctx: Context, batch: Batch) -> Steps[None]:
         client = batch.client
         while not batch.missing:
-            if batch.deferred and not client.ending:
+            if (batch.deferred or batch.long_bytes > UNSENT_BYTES_MAX) and not client.ending:
                 self._draining[client.number] = batch
                 ctx.send(BINDING, Replied(((client.number, batch.take_replies()),), partial=True))
                 break
@@ -215,10 +220,14 @@ class Router(Node):
         client, commands = batch.client, batch.commands
         directory, only = self.directory, self.directory.only
         sub_batches: dict[tuple[str, bool, bool], SubBatch] = {}
+        values, reads = 0, True
         while batch.position < len(commands) and not client.ending:
             command = commands[batch.position]
             route = _ROUTES.get(command[0]) or _ROUTES.get(command[0].upper())
             if route and route.keyed and route.info.accepts(len(command)) and not client.transaction.begun:
+                values, reads = values + values_returned(route.name, command), reads and route.reads
+                if values > LOGGED_VALUES_MAX and not reads and batch.missing:
+                    break
                 slot: int | None = 0
                 if not route.one_key:
                     slot = slot_if_common(route.info.keys(command))

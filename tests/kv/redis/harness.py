@@ -102,7 +102,9 @@ class Harness:
     def replies(self) -> list[tuple[int, bytes]]:
         """What went to clients since the last call."""
         batches = [batch for message in self._taken("s1/@redis", Replied) for batch in message.batches]
-        return [(number, data if isinstance(data, bytes) else b"".join(data)) for number, data in batches]
+        return [
+            (number, data if isinstance(data, bytes) else b"".join(data.pieces)) for number, data in batches
+        ]
 
     def submits(self, replica: Address = "s1/g1") -> list[Submit]:
         """What a replica was asked since the last call."""

@@ -1,6 +1,7 @@
 """Replies of many megabytes arrive whole and in order, though they are read and sent in parts."""
 
 import socket
+from contextlib import ExitStack, suppress
 
 import pytest
 import redis
@@ -36,6 +37,46 @@ def test_quit_waits_for_a_long_reply(cluster):
     with socket.create_connection((cluster.addresses["s1"], PORT), 20) as raw, raw.makefile("rb") as replies:
         raw.sendall(b"MGET" + b" {a}1" * 12 + b"\r\nQUIT\r\n")
         assert replies.read() == encode([VALUES[b"{a}1"]] * 12, 2) + OK
+
+
+def test_a_client_that_has_stopped_sending_gets_the_rest_of_its_reply(cluster):
+    with socket.create_connection((cluster.addresses["s1"], PORT), 20) as raw, raw.makefile("rb") as replies:
+        raw.sendall(b"MGET" + b" {a}1" * 32 + b"\r\n")
+        replies.peek(1)
+        raw.shutdown(socket.SHUT_WR)
+        assert replies.read() == encode([VALUES[b"{a}1"]] * 32, 2)
+
+
+def test_too_many_unread_replies_cost_the_oldest_its_connection(cluster):
+    expected, files, complete = encode([VALUES[b"{a}1"]] * 60, 2), [], [False] * 4
+    with ExitStack() as stack:
+        for _ in complete:
+            raw = stack.enter_context(socket.create_connection((cluster.addresses["s1"], PORT), 20))
+            raw.sendall(b"MGET" + b" {a}1" * 60 + b"\r\n")
+            files.append(stack.enter_context(raw.makefile("rb")))
+            files[-1].peek(1)
+        for number, file in enumerate(files):
+            with suppress(ConnectionResetError):
+                complete[number] = file.read(len(expected)) == expected
+    assert complete == [False, True, True, True]
+
+
+def test_a_pipeline_of_writes_and_large_reads_keeps_its_order(cluster):
+    with cluster.client() as client, client.pipeline(transaction=False) as pipeline:
+        for _ in range(70):
+            pipeline.incr("{a}n").get("{a}1")
+        assert pipeline.execute() == [reply for n in range(1, 71) for reply in (n, VALUES[b"{a}1"])]
+
+
+@pytest.mark.parametrize("other", [(b"PING",), (b"GETDEL", b"a"), (b"SET", b"a", b"1", b"get")])
+def test_any_pipeline_waits_for_the_client_to_read_a_long_reply(other):
+    harness, values = Harness({"g1": ["s1"]}), [bytes(100_000)] * 64
+    harness.open(1)
+    harness.ask([(b"MGET", *[b"a"] * 64), other] * 2)
+    (submit,) = harness.submits()
+    assert len(submit.operations) == 1
+    harness.answer(submit, Outcome(values))
+    assert (harness.replies(), harness.submits()) == ([(1, encode(values, 2))], [])
 
 
 def test_deferred_reads_wait_for_the_client_to_read():
