@@ -134,3 +134,22 @@ def test_a_short_write_does_not_overtake_a_long_one_but_a_short_read_does(slow_s
     group.send((b"MGET", *KEYS[:1000]))
     assert group.do((b"MGET", *KEYS[:2])) == [[b"short", b"long"]]
     assert not answers
+
+
+def test_the_store_is_told_which_records_an_entry_will_read():
+    hinted, unannounced = [], []
+
+    class Watched(OrderedMap):
+        prefetch = hinted.extend
+
+        def get(self, key):
+            if key not in hinted:
+                unannounced.append(key)
+            return super().get(key)
+
+    journal = opened(Watched())
+    unannounced.clear()
+    commands = [(b"SET", b"a", b"1"), (b"INCR", b"b"), (b"SET",), (b"NOSUCH", b"c"), ()]
+    journal.add([encode_entry(Entry(1.0, tuple(map(Operation, commands))))])
+    assert list(journal.execute(1))
+    assert (len(hinted), unannounced) == (2, [])

@@ -258,6 +258,18 @@ def test_a_damaged_block_is_found_when_it_is_read_and_healed_without_a_restart(p
                 lost.get(b"a")
 
 
+def test_damage_that_a_prefetch_meets_is_reported_to_the_reader(path):
+    stored = after(items(25))[:1]
+    with opened(path) as disk:
+        write(disk, stored)
+    flip(max(path.rglob("*.sst"), key=os.path.getsize))
+    with opened(path) as disk:
+        for node in NODES:
+            disk.store(node).prefetch(stored[0])
+        with pytest.raises(Damaged, match="checksum"):
+            [disk.store(node).get(key) for node in NODES for key in stored[0]]
+
+
 @pytest.mark.timeout(60)
 def test_deletions_give_room_back_on_a_full_disk_without_further_writes(path, monkeypatch):
     monkeypatch.setattr(rocks, "free_bytes", lambda _: 3_000_000)
