@@ -14,6 +14,8 @@ from heapq import merge
 from kv.machine import records as layout
 from kv.machine.history import OlderVersions
 from kv.machine.indexes import NEVER_MS, CompactionQueue, Deadlines, References, SlotTable
+from kv.machine.known_keys import KnownKeys
+from kv.machine.overwrites import Overwrites, is_plain
 from kv.machine.progress import Expired, Progress, Write
 from kv.machine.records import (
     Header,
@@ -91,12 +93,16 @@ class Keyspace:
         """Revision of the last deletion; 0 if the slot never had a tombstone."""
         self._deadlines = Deadlines(self.records, layout.DEADLINE)
         self.older = OlderVersions(self.records, self.history)
+        self.overwrites = Overwrites(self.records, self.history)
+        self.plain = KnownKeys()
+        """Some of the records whose key is plain. It is local to this replica, and only saves reads."""
         self.obsolete = CompactionQueue(self.records, queue)
 
     def save(self) -> None:
         """Put the counters and the changed pages into the records."""
         for index in (self.used, self.counts, self.deletions, self.older, self.obsolete, self.progress):
             index.save()
+        self.overwrites.save()
         header = Header(
             self.revision, self.now_ms, self.flushed, self.arrived, self.obsolete.position, self.upgrade_from
         )
@@ -110,6 +116,7 @@ class Keyspace:
             self._frozen = True
             self.records = self.records.frozen()
             self.counts, self.older = self.counts.frozen(), self.older.frozen(self.records)
+            self.overwrites = self.overwrites.frozen(self.records)
 
     def slot(self, number: int) -> Slot:
         return Slot(number, self)
@@ -126,13 +133,18 @@ class Keyspace:
 
     def present(self, slot: int, key: bytes) -> Version | None:
         """The key's newest version, unless it is deleted."""
-        data = self.records.get(newest_key(slot, key))
+        record = newest_key(slot, key)
+        if (data := self.overwrites.waiting.get(record)) is None:
+            data = self.records.get(record)
+        else:
+            self.records.work += 1
         return None if data is None else decode_version(data)
 
     def newest(self, slot: int, key: bytes) -> Version | None:
         """The key's newest version. A deleted key has a tombstone until it is compacted."""
-        record = newest_key(slot, key)
-        data = self.records.get(record) or self.records.get(tombstone_key(record))
+        if (version := self.present(slot, key)) is not None:
+            return version
+        data = self.records.get(tombstone_key(newest_key(slot, key)))
         return None if data is None else decode_version(data)
 
     def walk(
@@ -144,25 +156,38 @@ class Keyspace:
         """
         stop = newest_key(last, end) if end else newest_key(last + 1, b"")
         deleted = revision is not None and max(self.deletions.values[first : last + 1], default=0) > revision
-        scan = self.scan_with_tombstones if deleted else self.records.scan
+        scan = self.scan_with_tombstones if deleted else self.scan_present
         for record, data in scan(newest_key(first, start), stop):
             yield record[1] << 8 | record[2], record[4:], decode_version(data)
+
+    def scan_present(self, start: bytes, end: bytes) -> Iterator[Record]:
+        """A range of newest versions."""
+        found, waiting = self.records.scan(start, end), self.overwrites.waiting
+        return ((record, waiting.get(record, data)) for record, data in found) if waiting else found
 
     def scan_with_tombstones(self, start: bytes, end: bytes) -> Iterator[Record]:
         """A range of newest versions, with the tombstones under the keys that they replace."""
         tombstones = self.records.scan(tombstone_key(start), tombstone_key(end))
         renamed = ((layout.NEWEST + key[1:], data) for key, data in tombstones)
-        return iter(merge(self.records.scan(start, end), renamed))
+        return iter(merge(self.scan_present(start, end), renamed))
 
     def as_of(self, slot: int, key: bytes, newest: Version, revision: int) -> Version | None:
         """The key's version at a readable revision."""
         if newest.revision <= revision:
             return newest
+        record, base = newest_key(slot, key), None
+        if record in self.overwrites.waiting:
+            base = decode_version(self.overwrites.base(record))
+            if base.revision > revision:
+                newest, base = base, None
+            elif newest.previous is None:
+                return base
         wanted = newest.previous
-        if wanted is not None and wanted > revision:
+        if wanted is None or wanted > revision:
             wanted = next(self._older(slot, key, revision + 1, newest.revision), newest).previous
         if wanted is None:
-            return max(self._older(slot, key, 0, revision + 1), key=lambda v: v.revision, default=None)
+            earlier = self._older(slot, key, 0, revision + 1)
+            return base or max(earlier, key=lambda version: version.revision, default=None)
         data = self.older.get(older_key(slot, key, wanted)) if wanted else None
         return None if data is None else decode_version(data)
 
@@ -195,27 +220,54 @@ class Keyspace:
 
     def put(self, slot: Slot, key: bytes, value: Value | None, expires_ms: int = 0) -> None:
         """Write a key at the operation's revision; None deletes it."""
-        if not self.progress.changing:
+        if first := not self.progress.changing:
             self.progress.changing = True
             self.revision += 1
             if self.obsolete.due <= self.revision - self.history:
                 self._compact(_COMPACTED_PER_REVISION)
-        records, number, revision = self.records, slot.number, self.revision
+        number, revision, overwrites = slot.number, self.revision, self.overwrites
         record = newest_key(number, key)
-        data = records.get(record)
+        waiting = overwrites.waiting.get(record)
+        if not is_plain(key, value, expires_ms):
+            self.plain.discard(record)
+        elif (waiting or self.plain.add(record) or (first and self._is_plain(record))) and first:
+            previous = self._keep(number, key, waiting) if waiting else None
+            overwrites.put(record, encode(Version(revision, 0, value, previous)), revision)
+            return
+        if waiting:
+            self._keep(number, key, overwrites.base(record))
+            overwrites.cancel(record, revision)
+        self._replace(number, record, waiting or self.records.get(record), value, expires_ms)
+
+    def _is_plain(self, record: bytes) -> bool:
+        if (data := self.records.get(record)) is None:
+            return False
+        version = decode_version(data)
+        return is_plain(record[4:], version.value, version.expires_ms)
+
+    def _keep(self, number: int, key: bytes, data: bytes, version: Version | None = None) -> int:
+        """Make a replaced version an older one, and return its revision."""
+        version = version or decode_version(data)
+        older, refers = older_key(number, key, version.revision), type(version.value) is Reference
+        if refers or not self.older.pack(older, data, self.revision):
+            self.records.put(older, data)
+            self.obsolete.push((self.revision, older, refers))
+            self._compact(1)
+        return version.revision
+
+    def _replace(
+        self, number: int, record: bytes, data: bytes | None, value: Value | None, expires_ms: int
+    ) -> None:
+        """Write the record of a key whose present version is `data`."""
+        records, revision, key = self.records, self.revision, record[4:]
+        records.work += 1
         if data is None and self.deletions.values[number] and (data := records.get(tombstone_key(record))):
             records.delete(tombstone_key(record))
         old = None if data is None else decode_version(data)
         previous: int | None = 0
         if old is not None and data is not None:
             if old.revision < revision:
-                previous = old.revision
-                older = older_key(number, key, previous)
-                refers = type(old.value) is Reference
-                if refers or not self.older.pack(older, data, revision):
-                    records.put(older, data)
-                    self.obsolete.push((revision, older, refers))
-                    self._compact(1)
+                previous = self._keep(number, key, data, old)
             else:  # this operation has written the key before
                 previous = old.previous
                 if type(old.value) is Reference:

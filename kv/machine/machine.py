@@ -136,7 +136,11 @@ class KeyValueMachine:
 
     def first_record(self, command: Command) -> bytes | None:
         spec = COMMANDS.get(command[0]) if len(command) > 1 else None
-        return newest_key(slot_of(command[1]), command[1]) if spec and spec.first_key == 1 else None
+        if spec is None or spec.first_key != 1:
+            return None
+        record = newest_key(slot_of(command[1]), command[1])
+        blind = len(command) == 3 and command[0] == b"SET" and record in self._space.plain
+        return None if blind else record
 
     def is_read(self, command: Command) -> bool:
         """Whether the command is a read or malformed. `query` answers both."""

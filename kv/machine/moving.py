@@ -6,9 +6,10 @@ Records travel without the indexes, under these keys:
 |---|---|
 | newest version or tombstone | `s` slot `k` key |
 | older version | `s` slot `o` key revision |
+| older version that is a base (`kv.machine.overwrites`) | `s` slot `p` key |
 | session | `s` slot `s` session |
 
-Layout 1 stored exactly these. Upgrading a store is therefore like installing its own records.
+Layout 1 stored these, without bases. Upgrading a store is therefore like installing its own records.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from underlay.store import prefix_end
 UPGRADE_RECORDS = 400
 """Limit of the records that one handler upgrades."""
 
-_NEWEST, _OLDER, _SESSION = b"k", b"o", b"s"
+_NEWEST, _OLDER, _BASE, _SESSION = b"k", b"o", b"p", b"s"
 _RECORD_BYTES = 4096
 """A larger record counts as several towards a limit."""
 
@@ -42,7 +43,7 @@ def slot_records(
 ) -> Iterator[Record]:
     """A slot's records above `after`, in key order. The iterator is valid until the next operation.
 
-    Without `packed`, it omits the older versions that are deleted only with their page.
+    Without `packed`, it omits the older versions that are deleted only with their page or their key.
     """
     if not space.used.values[number]:
         return
@@ -52,13 +53,14 @@ def slot_records(
         (
             _NEWEST,
             newest_key(number, b""),
-            space.scan_with_tombstones if space.deletions.values[number] else plain,
+            space.scan_with_tombstones if space.deletions.values[number] else space.scan_present,
         ),
         (_OLDER, OLDER + slot, space.older.scan if packed else plain),
+        (_BASE, newest_key(number, b""), space.overwrites.bases),
         (_SESSION, SESSION + slot, plain),
     ):
         prefix = NEWEST + slot + kind
-        if after[:4] <= prefix:
+        if after[:4] <= prefix and (packed or kind != _BASE):
             start = stored + after[4:] + b"\0" if after[:4] == prefix else stored
             for key, value in scan(start, prefix_end(stored) or b""):
                 yield prefix + key[len(stored) :], value
@@ -88,6 +90,8 @@ def drop(space: Keyspace, number: int, records_max: int) -> int:
             continue
         version = decode_version(value)
         if kind == _NEWEST:
+            space.overwrites.cancel(key, space.revision)
+            space.plain.discard(key)
             space.records.delete(tombstone_key(key) if version.value is None else key)
             space.index(number, key[4:], version, None)
         else:
@@ -119,6 +123,8 @@ def _adopt(space: Keyspace, key: bytes, value: bytes) -> None:
         space.put_session(name, decode_session(value))
         return
     version = decode_version(value)
+    if kind == _BASE:
+        name += version.revision.to_bytes(8)
     if kind == _NEWEST:
         space.index(number, key[4:], None, version)
         if version.value is None:

@@ -17,6 +17,7 @@
 | key counts | `v` page | numbers of 256 slots |
 | last deletions | `w` page | revisions of 256 slots |
 | key deadline | `x` time slot key | empty |
+| newest versions that wait | `y` page | `kv.machine.overwrites` |
 
 Slots take 2 bytes; revisions, sessions and times 8, all big-endian. Values are MessagePack. The header starts
 with the layout number, and versions and sessions with their format number. A flush deletes all from `p` on.
@@ -34,9 +35,10 @@ from kv.operations import Outcome
 
 PROGRESS, SESSION_REFERENCES, SESSION, SESSION_DEADLINE, USED, HEADER = b"P", b"R", b"S", b"T", b"U", b"m"
 RECENT, QUEUE, REFERENCES, NEWEST, OLDER, TOMBSTONE = b"p", b"q", b"r", b"s", b"t", b"u"
-COUNTS, DELETIONS, DEADLINE = b"v", b"w", b"x"
+COUNTS, DELETIONS, DEADLINE, OVERWRITES = b"v", b"w", b"x", b"y"
 
-_LAYOUT = b"\x02"
+_LAYOUT = b"\x03"
+"""Layout 2 lacks only the `y` records."""
 _FORMAT = b"\x01"
 
 
@@ -120,10 +122,10 @@ def encode_header(header: Header) -> bytes:
 
 def decode_header(data: bytes) -> Header:
     """A header of layout 1 asks for the upgrade of all records. Raises ValueError for an unknown layout."""
-    if data[:1] not in (b"\x01", _LAYOUT):
+    if data[:1] not in (b"\x01", b"\x02", _LAYOUT):
         raise ValueError(f"the store has format {data[0]}, and this program reads up to {_LAYOUT[0]}")
     header = msgspec.msgpack.decode(data[1:], type=Header)
-    return header if data[:1] == _LAYOUT else msgspec.structs.replace(header, upgrade_from=NEWEST)
+    return header if data[0] > 1 else msgspec.structs.replace(header, upgrade_from=NEWEST)
 
 
 def may_refer(session: bytes) -> bool:

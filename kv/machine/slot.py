@@ -36,7 +36,7 @@ class Version(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Log time in milliseconds at which the key is deleted; 0: never."""
     value: Value | None
     previous: int | None = None
-    """Revision of the version that this one replaced, or 0. Versions from layout 1 do not have it."""
+    """Revision of the version that this one replaced, or 0. None after a blind write, and in layout 1."""
 
     def is_live(self, now_ms: int) -> bool:
         """False also for a key that has expired with too many others to be deleted at once."""

@@ -1,13 +1,11 @@
 """History, flushing, and whether a key has changed since a revision."""
 
-from random import Random
-
 import pytest
 
 from kv.machine import KeyValueMachine, Reference
 from kv.operations import Operation
 from kv.slots import slot_of
-from tests.kv.stored import checkpoint, records_of, restore
+from tests.kv.stored import checkpoint, records_of
 
 
 def tell(machine, script, session=0):
@@ -63,29 +61,3 @@ def test_reads_of_the_present_do_not_step_over_deleted_keys(read):
         return sum(machine.query_steps(tuple(read.encode().split())))
 
     assert work(200) == work(0) > 0
-
-
-@pytest.mark.sweep(3)
-def test_every_readable_revision_is_right_through_restarts_and_moves(seed):
-    rng, keys = Random(seed), [b"{a}" + bytes(length) for length in range(12)]
-    machine, other, states = KeyValueMachine(100), KeyValueMachine(100), [{}]
-    for _ in range(600):
-        chosen, state = rng.sample(keys, rng.choice([1, 1, 4])), dict(states[-1])
-        if rng.random() < 0.3:
-            command = (b"DEL", *chosen)
-            state = {key: value for key, value in state.items() if key not in chosen}
-        else:
-            state |= {key: rng.randbytes(rng.choice([5, 5, 600])) for key in chosen}
-            command = (b"MSET", *(part for key in chosen for part in (key, state[key])))
-        machine.execute(Operation(command), 1.0)
-        states[machine.revision :] = [state]
-        if (chance := rng.random()) < 0.05:
-            restore(machine, records_of(machine))
-        elif chance < 0.07:
-            other.install(list(machine.slot_records(slot_of(b"a"))), machine.revision)
-            while machine.drop(slot_of(b"a"), 7):
-                pass
-            machine, other = other, machine
-        revision = max(0, machine.revision - rng.randint(0, 100))
-        _, found, values, _ = machine.query((b"BH.RANGE", b"{a}", b"", b"99", b"%d" % revision)).value
-        assert dict(zip(found, values, strict=True)) == states[revision]

@@ -80,7 +80,7 @@ def test_an_export_does_not_change_while_operations_are_executed(
 
 def test_records_of_another_format_are_refused() -> None:
     with pytest.raises(ValueError, match="has format"):
-        restore(KeyValueMachine(), [(b"m", b"\x03...")])
+        restore(KeyValueMachine(), [(b"m", b"\x04...")])
 
 
 # ------------------------------------------------------------------------------------------ slots that move
@@ -228,4 +228,4 @@ def test_a_large_machine_is_taken_in_small_changes() -> None:
     checkpoint(machine)
     assert machine.execute(Operation((b"SET", b"{a}7", b"y"), session=8, sequence=2), 2.0) == OK
     changes = checkpoint(machine)
-    assert len(changes) == 4, "header, newest version, older version, session"
+    assert len(changes) == 3, "header, newest version, session"

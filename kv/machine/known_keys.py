@@ -1,0 +1,64 @@
+"""A set of keys that takes 8 bytes for each, and forgets some when it is full."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import ClassVar
+
+from xxhash import xxh3_128_digest
+
+KEYS_MAX = 12_000_000
+"""Limit for all sets of a process together, since a host may have many groups."""
+
+_FINGERPRINT_BYTES = 8
+_SEED = hash(__name__) % (1 << 64)
+"""Differs between processes, so that no two keys collide on all replicas."""
+
+
+class KnownKeys:
+    """Fingerprints in 16,384 buckets. A full set mistakes fewer than one key in 10^15 for a member.
+
+    >>> known = KnownKeys()
+    >>> known.add(b"a"), known.add(b"a"), known.discard(b"a"), b"a" in known
+    (False, True, None, False)
+    """
+
+    _total: ClassVar[list[int]] = [0]
+    """In a list, because assigning to a class attribute slows all calls of its methods."""
+
+    def __init__(self) -> None:
+        self._buckets = defaultdict[int, bytearray](bytearray)
+        self._count = 0
+
+    def __del__(self) -> None:
+        self._resize(-self._count)
+
+    def __contains__(self, key: bytes) -> bool:
+        bucket, fingerprint = self._place(key)
+        return bucket.find(fingerprint) >= 0
+
+    def add(self, key: bytes) -> bool:
+        """Return whether the key was a member already."""
+        bucket, fingerprint = self._place(key)
+        if bucket.find(fingerprint) >= 0:
+            return True
+        if self._total[0] < KEYS_MAX:
+            bucket += fingerprint
+            self._resize(1)
+        elif bucket:
+            bucket[:] = bucket[_FINGERPRINT_BYTES:] + fingerprint
+        return False
+
+    def discard(self, key: bytes) -> None:
+        bucket, fingerprint = self._place(key)
+        if (at := bucket.find(fingerprint)) >= 0:
+            del bucket[at : at + _FINGERPRINT_BYTES]
+            self._resize(-1)
+
+    def _place(self, key: bytes) -> tuple[bytearray, bytes]:
+        digest = xxh3_128_digest(key, _SEED)
+        return self._buckets[digest[0] << 6 | digest[1] >> 2], digest[-_FINGERPRINT_BYTES:]
+
+    def _resize(self, change: int) -> None:
+        self._count += change
+        self._total[0] += change

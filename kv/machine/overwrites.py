@@ -1,0 +1,110 @@
+"""Lets a write replace a key without reading it (a blind write).
+
+The replaced version must stay readable for a while. Instead of being copied, it stays in the key's record, as
+the *base*. The new version waits in a queue of pages, which are also in memory, and replaces the base when no
+readable revision needs that any more.
+
+Both versions must be *plain*: small, without a deadline, and not a reference. Then no index changes.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import deque
+from collections.abc import Iterator
+from copy import copy
+
+import msgspec
+
+from kv.machine.records import OVERWRITES
+from kv.machine.slot import Value
+from kv.state.records import Record, Records
+from underlay.store import prefix_end
+
+_PLAIN_BYTES_MAX = 448
+_PAGE_VERSIONS = 32
+_APPLIED_PAGES = 2
+"""Limit of the pages that leave the queue for each new one."""
+
+
+def is_plain(key: bytes, value: Value | None, expires_ms: int) -> bool:
+    return not expires_ms and type(value) is bytes and len(key) + len(value) <= _PLAIN_BYTES_MAX
+
+
+class _Page(msgspec.Struct, array_like=True):
+    number: int
+    revision: int
+    """The revision of its last change."""
+    versions: dict[bytes, bytes | None]
+    """None cancels the key's version in an earlier page."""
+
+
+class Overwrites:
+    """The waiting versions. Each revision may add one, so `history` bounds their number."""
+
+    def __init__(self, records: Records, history: int) -> None:
+        self._records = records
+        self._history = history
+        self._page_versions = min(_PAGE_VERSIONS, 1 + history // 4)
+        stored = records.scan(OVERWRITES, prefix_end(OVERWRITES))
+        self._pages = deque(msgspec.msgpack.decode(data, type=_Page) for _, data in stored)
+        last = {key: data for page in self._pages for key, data in page.versions.items()}
+        self.waiting = {key: data for key, data in last.items() if data is not None}
+        """The newest version of these keys, by the key of their record."""
+        self._unsaved = False
+        self._sorted: list[bytes] | None = None
+
+    def put(self, key: bytes, data: bytes, revision: int) -> None:
+        self.waiting[key] = data
+        self._append(key, data, revision)
+
+    def cancel(self, key: bytes, revision: int) -> None:
+        """Forget a waiting version. The caller replaces or deletes its base."""
+        if self.waiting.pop(key, None) is not None:
+            self._append(key, None, revision)
+
+    def bases(self, start: bytes, end: bytes) -> Iterator[Record]:
+        """The records of a range that have a waiting version."""
+        keys = self._sorted = self._sorted or sorted(self.waiting)
+        for key in keys[bisect_left(keys, start) : bisect_left(keys, end)]:
+            yield key, self.base(key)
+
+    def base(self, key: bytes) -> bytes:
+        data = self._records.get(key)
+        assert data is not None, "every waiting version has a base"
+        return data
+
+    def frozen(self, records: Records) -> Overwrites:
+        """A read-only copy on these frozen records."""
+        overwrites = copy(self)
+        overwrites._records, overwrites.waiting = records, self.waiting.copy()
+        return overwrites
+
+    def save(self) -> None:
+        if self._unsaved:
+            self._unsaved = False
+            self._records.put(_key(self._pages[-1]), msgspec.msgpack.encode(self._pages[-1]))
+
+    def _append(self, key: bytes, data: bytes | None, revision: int) -> None:
+        pages = self._pages
+        if not pages or len(pages[-1].versions) >= self._page_versions:
+            self.save()
+            pages.append(_Page(pages[-1].number + 1 if pages else 0, revision, {}))
+            for _ in range(_APPLIED_PAGES):
+                if pages[0].revision < revision - self._history:
+                    self._apply(pages.popleft())
+        page = pages[-1]
+        page.versions[key], page.revision = data, revision
+        self._unsaved, self._sorted = True, None
+        self._records.work += 2
+
+    def _apply(self, page: _Page) -> None:
+        waiting, records = self.waiting, self._records
+        for key, data in page.versions.items():
+            if data is not None and waiting.get(key) == data:
+                records.put(key, waiting.pop(key))
+        records.delete(_key(page))
+
+
+def _key(page: _Page) -> bytes:
+    return OVERWRITES + page.number.to_bytes(8)
