@@ -17,6 +17,8 @@ COLD_BYTES = 512
 THREADS = 3
 LOOKUP_KEYS = 24
 """Keys that a thread reads in one call."""
+LOOKUP_KEYS_MIN = 4
+"""Fewer are not worth waking a thread."""
 KEYS_MAX = 256
 """Limit of the keys of one hint."""
 KEPT_KEYS_MAX = 4 * KEYS_MAX
@@ -38,6 +40,7 @@ class Prefetcher:
 
     def start(self, keys: Iterable[bytes]) -> None:
         """Begin to read these keys, if recent lookups have gone to the disk."""
+        self._gets += 1  # A sample also ends if nothing is read any more.
         if self._gets >= SAMPLED_GETS:
             before, self._read_bytes = self._read_bytes, _read_bytes()
             self._cold, self._gets = self._read_bytes - before >= COLD_BYTES * self._gets, 0
@@ -45,7 +48,7 @@ class Prefetcher:
             self.forget_all()
         if self._cold:
             keys = islice(keys, KEYS_MAX)
-            while some := list(islice(keys, LOOKUP_KEYS)):
+            while len(some := list(islice(keys, LOOKUP_KEYS))) >= LOOKUP_KEYS_MIN:
                 self._lookups.update(dict.fromkeys(some, self._threads.submit(self._look_up, some)))
 
     def take(self, key: bytes) -> Future[Values] | None:

@@ -258,7 +258,7 @@ def _options(create: bool) -> rocksdict.Options:
     # The last level has most of the data, and the others are rewritten most often.
     options.set_compression_type(rocksdict.DBCompressionType.none())
     options.set_bottommost_compression_type(rocksdict.DBCompressionType.lz4())
-    options.set_level_zero_file_num_compaction_trigger(6)  # Each time, up to 256 MiB are rewritten.
+    options.set_level_zero_file_num_compaction_trigger(8)  # Each time, up to 256 MiB are rewritten.
     options.set_write_buffer_size(48 << 20)
     options.set_max_write_buffer_number(4)
     options.set_memtable_whole_key_filtering(True)
