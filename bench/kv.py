@@ -1,8 +1,9 @@
 """The storage tier beside etcd and a Redis Cluster: three servers each, on loopback, in the same run.
 
-The stores run one after the other on the same file system. Each is filled to 1000 keys and measured, and then
-filled to `--keys` and measured again. One generator (`bench.kv_load`) drives all three with random keys and
-100 random bytes a value. Figures are medians of the rounds; memory and disk are those of the largest server.
+With 1000 keys all stores run at once and take turns round by round, so a drift of the machine's speed cancels
+out. With `--keys` they run one after the other, because etcd may need all memory. One generator
+(`bench.kv_load`) drives them with random keys and 100 random bytes a value. Figures are medians of the
+rounds; memory and disk are those of the largest server.
 
 Birdhouse and etcd acknowledge a write when a majority has it on disk, and their reads are linearizable. Redis
 is there for scale: its three masters sync every write, but each key has only one copy. A change of
@@ -20,11 +21,13 @@ import os
 import shutil
 import sys
 import tempfile
+from collections import defaultdict
 from collections.abc import Callable
-from contextlib import AbstractContextManager
+from contextlib import AbstractContextManager, ExitStack
 from functools import partial
+from itertools import product
 from pathlib import Path
-from statistics import median
+from statistics import mean, median
 from time import perf_counter, process_time
 from typing import TypeVar
 
@@ -133,55 +136,60 @@ def main() -> int:
         parser.error("--rounds must be at least 1, and --seconds at least 0.1")
     if arguments.only != ["birdhouse"]:
         require("kv")
-    results: dict[str, Results] = {}
     with tempfile.TemporaryDirectory(prefix="bench-kv-", dir=arguments.folder) as scratch:
         kind = file_system(Path(scratch))
         if kind in ("tmpfs", "ramfs"):
             parser.error(f"{scratch} is in memory ({kind}): name a --folder on a disk")
         print(f"{os.cpu_count()} cores, {kind}, {arguments.rounds} rounds of {arguments.seconds:g} s")
-        for name in arguments.only:
-            print(f"\n{name}", flush=True)
-            folder = Path(scratch, name)
-            try:
+        timing = arguments.rounds, arguments.seconds
+        try:
+            results = examine_together(arguments.only, Path(scratch, "few"), *timing)
+            for name in arguments.only:
+                print(f"\n{name}", flush=True)
+                folder = Path(scratch, name)
                 with STORES[name](folder) as cluster:
-                    results[name] = examine(
-                        cluster, folder, arguments.keys, arguments.rounds, arguments.seconds
-                    )
-            except ClientFailed as error:
-                print(f"  failed: {error}")
-            shutil.rmtree(folder)
-            os.sync()
+                    results[name] |= examine(cluster, folder, arguments.keys, *timing)
+                shutil.rmtree(folder)
+                os.sync()
+        except ClientFailed as error:
+            print(f"  failed: {error}")
+            return 1
     if "etcd" in results and "birdhouse" in results:
         compare(results["birdhouse"], results["etcd"])
-    return 0 if len(results) == len(arguments.only) else 1
+    return 0
+
+
+def examine_together(names: list[str], folder: Path, rounds: int, duration_s: float) -> dict[str, Results]:
+    """Measure stores with few keys, in turns."""
+    runs: dict[tuple[str, Load], list[Measured]] = defaultdict(list)
+    with ExitStack() as stack:
+        clusters = {name: stack.enter_context(STORES[name](folder / name)) for name in names}
+        for cluster in clusters.values():
+            fill(cluster, FEW_KEYS, Failovers(cluster))
+        for load, _, name in product(LOADS, range(rounds), names):
+            one_round = partial(measure, clusters[name], FEW_KEYS, load, duration_s)
+            runs[name, load].append(Failovers(clusters[name]).run(one_round))
+    results = {}
+    for name in names:
+        print(f"\n{name}\n  {FEW_KEYS:,} keys")
+        results[name] = {(FEW_KEYS, load): summarize(load, runs[name, load]) for load in LOADS}
+    return results
 
 
 def examine(cluster: Cluster, folder: Path, keys: int, rounds: int, duration_s: float) -> Results:
-    """Fill and measure one store at both sizes."""
+    """Fill and measure one store."""
     results: Results = {}
     failovers = Failovers(cluster)
-    empty_bytes = memory_bytes(cluster, "VmRSS")
-    for before, size in ((0, FEW_KEYS), (FEW_KEYS, keys)):
-        began_s = perf_counter()
-        slowest_s = fill(cluster, before, size, failovers)
-        print(
-            f"  {size:,} keys: filled in {perf_counter() - began_s:.1f} s, slowest request {slowest_s:.2f} s"
-        )
-        if size == keys:
-            held = keys * cluster.copies / len(HOSTS)
-            memory = (memory_bytes(cluster, "VmRSS") - empty_bytes) / held
-            disk = max(disk_bytes(folder / host) for host in HOSTS) / held
-            print(f"    bytes a key on one server: memory {memory:.0f}, disk {disk:.0f}")
-        for load in LOADS:
-            one_round = partial(measure, cluster, size, load, duration_s)
-            runs = [msgspec.structs.astuple(failovers.run(one_round)) for _ in range(rounds)]
-            one = results[size, load] = Measured(*map(median, zip(*runs, strict=True)))
-            print(
-                f"    {load.name:19}{one.per_s:7,.0f}/s, p50 {one.p50_ms:5.2f} ms, p99 {one.p99_ms:6.2f} ms; "
-                f"CPU a request: client {one.client_us:.0f} us, servers {one.servers_us:.0f} us; "
-                f"rounds from {min(runs)[0]:,.0f} to {max(runs)[0]:,.0f}/s",
-                flush=True,
-            )
+    empty_bytes, began_s = memory_bytes(cluster, "VmRSS"), perf_counter()
+    slowest_s = fill(cluster, keys, failovers)
+    print(f"  {keys:,} keys: filled in {perf_counter() - began_s:.1f} s, slowest request {slowest_s:.2f} s")
+    held = keys * cluster.copies / len(HOSTS)
+    memory = (memory_bytes(cluster, "VmRSS") - empty_bytes) / held
+    disk = max(disk_bytes(folder / host) for host in HOSTS) / held
+    print(f"    bytes a key on one server: memory {memory:.0f}, disk {disk:.0f}")
+    for load in LOADS:
+        one_round = partial(measure, cluster, keys, load, duration_s)
+        results[keys, load] = summarize(load, [failovers.run(one_round) for _ in range(rounds)])
     print(f"  leader changes: {failovers.count}")
     peak_mb = memory_bytes(cluster, "VmHWM") / 1e6
     if isinstance(cluster, Ours):
@@ -192,9 +200,22 @@ def examine(cluster: Cluster, folder: Path, keys: int, rounds: int, duration_s: 
     return results
 
 
-def fill(cluster: Cluster, before: int, keys: int, failovers: Failovers) -> float:
+def summarize(load: Load, runs: list[Measured]) -> Measured:
+    """Print and return the medians."""
+    one = Measured(*map(median, zip(*map(msgspec.structs.astuple, runs), strict=True)))
+    rates = [run.per_s for run in runs]
+    print(
+        f"    {load.name:19}{one.per_s:7,.0f}/s, p50 {one.p50_ms:5.2f} ms, p99 {one.p99_ms:6.2f} ms; "
+        f"CPU a request: client {one.client_us:.0f} us, servers {one.servers_us:.0f} us; "
+        f"rounds from {min(rates):,.0f} to {max(rates):,.0f}/s, mean {mean(rates):,.0f}",
+        flush=True,
+    )
+    return one
+
+
+def fill(cluster: Cluster, keys: int, failovers: Failovers) -> float:
     """Add keys, a block in each request. Return the longest latency of a successful request in seconds."""
-    blocks = range(before // BLOCK_KEYS, keys // BLOCK_KEYS)
+    blocks = range(keys // BLOCK_KEYS)
     latencies_s: dict[int, float] = {}
 
     def write_missing() -> None:
@@ -253,6 +274,8 @@ def restart(ours: Ours, keys: int) -> None:
         print(
             f"  {name} again after {took_s:.1f} s (within {RESTART_S_MAX:g}: {_met(took_s <= RESTART_S_MAX)})"
         )
+    cold = Failovers(ours).run(partial(measure, ours, keys, WRITES, 10.0))
+    print(f"  {WRITES.name}, right after that: {cold.per_s:,.0f}/s")
 
 
 def compare(ours: Results, theirs: Results) -> None:
