@@ -32,8 +32,8 @@ SEGMENT_BYTES = 32 << 20
 """Journal bytes between checkpoints. More means less compaction, more memory and a slower start."""
 RANGES_MAX = 256
 """Deleted ranges between checkpoints. RocksDB sorts all that are in memory again after each new one."""
-COMPACTION_BYTES = 512 << 20
-"""The most free space that is reserved for compaction."""
+COMPACTION_BYTES = 1 << 30
+"""The most free space that is reserved for compaction: twice the usual input of the largest one."""
 SHORT_BYTES = 64 << 20
 """A disk with less room is nearly full."""
 RECLAIM_S = 2.0
@@ -76,6 +76,8 @@ class RocksDisk:
         """Why the files are unusable, if they are."""
         self._thread = ThreadPoolExecutor(1, "checkpoint")
         self._checkpoint: Future[None] | None = None
+        self._flushing_bytes = 0
+        """Size of the segment that the checkpoint is writing to a table."""
         self._ranges = 0
         self._has_deletions = True
         self._reclaimed_s = -inf
@@ -170,8 +172,9 @@ class RocksDisk:
         full = journal.segment_bytes >= SEGMENT_BYTES or self._ranges >= RANGES_MAX
         if not full and now_s < self._measured_s + MEASURED_S:
             return
-        spare_bytes = free_bytes(str(self._path)) - journal.segment_bytes - 2 * ALLOCATED_BYTES
-        self._room_bytes = spare_bytes - min(tables.size_bytes + journal.segment_bytes, COMPACTION_BYTES)
+        unflushed_bytes = journal.segment_bytes + self._flushing_bytes
+        spare_bytes = free_bytes(str(self._path)) - unflushed_bytes - 2 * ALLOCATED_BYTES
+        self._room_bytes = spare_bytes - min(tables.size_bytes + unflushed_bytes, COMPACTION_BYTES)
         self._measured_s = now_s
         reclaim = (
             self._room_bytes < SHORT_BYTES and self._has_deletions and now_s > self._reclaimed_s + RECLAIM_S
@@ -181,6 +184,7 @@ class RocksDisk:
                 self._checkpoint.result()
                 self._checkpoint = None
             if self._checkpoint is None and (full or reclaim) and spare_bytes > 0:
+                self._flushing_bytes = journal.segment_bytes
                 journal.rotate()
                 self._begin_checkpoint(tables, journal, compact=reclaim)
         except Damaged as damage:
@@ -191,6 +195,7 @@ class RocksDisk:
 
         def finish() -> None:
             tables.flush()
+            self._flushing_bytes = 0
             journal.discard_before(first)
             if compact and free_bytes(str(self._path)) > tables.size_bytes:
                 tables.compact()
@@ -238,6 +243,7 @@ class RocksDisk:
         if self._tables is not None:
             self._tables.close()
         self._tables = self._journal = self._checkpoint = None
+        self._flushing_bytes = 0
 
 
 def _own_record(tables: Tables, key: bytes) -> bytes:
