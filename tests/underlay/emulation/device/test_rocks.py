@@ -14,7 +14,7 @@ import pytest
 
 from underlay.emulation.device.disks import lose, open_disk, rot
 from underlay.emulation.device.rocks import disk as rocks
-from underlay.emulation.device.rocks import prefetch, tables
+from underlay.emulation.device.rocks import gaps, prefetch, tables
 from underlay.emulation.device.rocks.journal import segments
 from underlay.store import Damaged, OrderedMap, delete_range, snapshot
 
@@ -25,7 +25,8 @@ CRASHED = 9
 @pytest.fixture
 def path(tmp_path, monkeypatch):
     monkeypatch.setattr(rocks, "SEGMENT_BYTES", 6000)
-    monkeypatch.setattr(tables, "SLOW_SEEK_S", -1.0)
+    monkeypatch.setattr(gaps, "SAMPLED_WRITES", 2)
+    monkeypatch.setattr(gaps, "SAMPLES_MAX", 1500)
     monkeypatch.setattr(prefetch, "COLD_BYTES", 0)
     monkeypatch.setattr(prefetch, "SAMPLED_GETS", 0)
     monkeypatch.setattr(prefetch, "KEPT_VALUE_BYTES_MAX", 30)
@@ -93,7 +94,7 @@ def crashes(step, work):
         os._exit(1)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.sweep(3)
 def test_one_history_gives_the_same_records_as_in_the_simulation(path, seed):
     rng, durable = Random(seed), {node: {} for node in NODES}
 
@@ -290,7 +291,10 @@ def test_a_disk_in_use_is_refused(path):
         open_disk(path)
 
 
-def test_scans_of_a_queue_do_not_step_over_its_old_deletions(path, monkeypatch):
+@pytest.fixture
+def short_steps(path, monkeypatch):
+    """Make every call of RocksDB fail that steps over more than 50 dead records."""
+    monkeypatch.setattr(rocks, "SEGMENT_BYTES", 1 << 30)
     unlimited = tables.rocksdict.ReadOptions
 
     def limited():
@@ -299,6 +303,26 @@ def test_scans_of_a_queue_do_not_step_over_its_old_deletions(path, monkeypatch):
         return options
 
     monkeypatch.setattr(tables.rocksdict, "ReadOptions", limited)
+
+
+@pytest.mark.parametrize("order", [sorted, reversed, lambda keys: Random(0).sample(keys, len(keys))])
+def test_no_scan_steps_over_many_deleted_keys(path, short_steps, order):
+    left = {b"%03d" % number: b"" for number in range(500)}
+    with opened(path) as disk:
+        write(disk, [left])
+        store = disk.store("g1")
+        for number, key in enumerate(order(list(left))):
+            store.delete(key)
+            del left[key]
+            if number % 3 == 0:
+                disk.commit()
+                assert dict(store.scan()) == left
+        disk.store("g10").wipe()
+        write(disk, [back := {b"100": b"", b"300": b""}])
+        assert [dict(snapshot(disk.store(node)).scan()) for node in NODES] == [back, back]
+
+
+def test_scans_of_a_queue_do_not_step_over_its_old_deletions(path, short_steps):
     with opened(path) as disk:
         queue = disk.store("g1")
         for number in range(100):

@@ -7,7 +7,8 @@ from collections.abc import Iterable, Iterator
 from heapq import merge
 from itertools import islice
 
-from underlay.emulation.device.rocks.tables import Cursor, Range, Tables
+from underlay.emulation.device.rocks.gaps import Range
+from underlay.emulation.device.rocks.tables import Cursor, Tables
 from underlay.store import Batch, Damaged, Readable, size_of
 
 SHORT_RANGE_KEYS = 16

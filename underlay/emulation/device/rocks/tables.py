@@ -9,30 +9,25 @@ from __future__ import annotations
 import errno
 import os
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
-from time import perf_counter, sleep
+from time import sleep
 from typing import Any, ClassVar
 from weakref import WeakSet
 
 import rocksdict
 
+from underlay.emulation.device.rocks.gaps import Gaps, Range
 from underlay.emulation.device.rocks.prefetch import Prefetcher
 from underlay.store import Batch, Damaged
 
 CACHE_BYTES = 16 << 20
 """Size of the block cache. A read from the kernel's page cache costs less than growing into new memory."""
-SLOW_SEEK_S = 100e-6
-"""After a seek this slow, the range that it skipped is remembered as empty."""
 COMPACTION_NICENESS = 10
 """Beside a busy event loop, compaction still gets a tenth of a core, so it cannot starve."""
-_GAPS_MAX = 16
 _BLOCK_BYTES = 4096
 _REPLACED = "the store was replaced while it was being read"
-
-Range = tuple[bytes, bytes]
-"""Keys from the first bound up to, but without, the second."""
 
 
 class Tables:
@@ -43,8 +38,7 @@ class Tables:
     def __init__(self, folder: Path, *, create: bool = False) -> None:
         self.on_damage: Callable[[Damaged], None] = lambda _: None
         self._cursors = WeakSet[Cursor]()
-        self._gaps: dict[bytes, bytes] = {}
-        """Ranges without keys. Every scan of a queue would otherwise step over the deletions at its head."""
+        self._gaps = Gaps(self._neighbours)
         options = _options(create)
         try:
             # Without the column family, rocksdict takes its options from the folder.
@@ -80,33 +74,30 @@ class Tables:
         options.fill_cache(fill_cache)
         options.set_iterate_upper_bound(end)
         options.set_background_purge_on_iterator_cleanup(True)
-        cursor = Cursor(self._db.iter(options), end, self._gaps, self._failure)
+        cursor = Cursor(self._db.iter(options), end, self._gaps.bounds, self._failure)
         cursor.snapshot = self._db.snapshot() if lookups else None
         self._cursors.add(cursor)
         return cursor
 
-    def write(self, ranges: Iterable[Range], prefix: bytes, batch: Batch) -> None:
+    def write(self, ranges: Sequence[Range], prefix: bytes, batch: Batch) -> None:
         """Delete the ranges, then apply the batch with `prefix` before each key."""
         writes = rocksdict.WriteBatch(raw_mode=True)
         for start, end in ranges:
             writes.delete_range(start, end)
             self.prefetcher.forget_all()
         self.prefetcher.forget(map(prefix.__add__, batch))
-        added, put = [], writes.put
+        added, deleted, put = [], [], writes.put
         for key in sorted(batch):
             value, stored_key = batch[key], prefix + key
             if value is None:
                 writes.delete(stored_key)
+                deleted.append(stored_key)
             else:
                 put(stored_key, value)
                 added.append(stored_key)
-        self._gaps = gaps = self._gaps.copy()  # Open cursors keep the gaps of their own state.
-        for start, end in gaps.items():
-            at = bisect_left(added, start)
-            if at < len(added) and added[at] < end:
-                gaps[start] = added[at]
         try:
             self._db.write(writes)
+            self._gaps.update(ranges, added, deleted)
         except Exception as error:
             raise self._failure(error) from None
 
@@ -131,6 +122,21 @@ class Tables:
         self._open.discard(self)
         self._end_idle_threads()
 
+    def _neighbours(self, key: bytes, within: Range) -> tuple[bytes | None, bytes | None]:
+        options: Any = rocksdict.ReadOptions()
+        options.set_iterate_upper_bound(within[1])
+        iterator = self._db.iter(options)
+
+        def find(seek: Callable[[bytes], None], target: bytes) -> bytes | None:
+            seek(target)
+            iterator.status()
+            return iterator.key() if iterator.valid() else None
+
+        # rocksdict cannot set a lower bound, so look back only if some key will end the search.
+        if (first := find(iterator.seek, within[0])) is None or first > key:
+            return None, first
+        return find(iterator.seek_for_prev, key), find(iterator.seek, key)
+
     def _end_idle_threads(self) -> None:
         """A process that is forked later would wait for threads that it does not have."""
         if not self._open:
@@ -151,10 +157,11 @@ class Cursor:
     """One state of the database. Its scans share an iterator, as those of rocksdict's snapshots are live."""
 
     def __init__(
-        self, iterator: Any, end: bytes, gaps: dict[bytes, bytes], failure: Callable[[Exception], Exception]
+        self, iterator: Any, end: bytes, gaps: list[bytes], failure: Callable[[Exception], Exception]
     ) -> None:
         self._iterator, self._end, self._gaps, self._failure = iterator, end, gaps, failure
         self._at: bytes | None = None
+        self._next_gap = end
         self.snapshot: Any = None
 
     def get(self, key: bytes) -> bytes | None:
@@ -174,7 +181,7 @@ class Cursor:
         key = self._seek(start)
         while key < end:
             yield key[prefix_bytes:], self._iterator.value()
-            if self._at is key:
+            if self._at is key and key < self._next_gap:
                 self._iterator.next()
                 key = self._key()
             else:
@@ -186,21 +193,14 @@ class Cursor:
     def _seek(self, start: bytes) -> bytes:
         if self._iterator is None:
             raise Damaged(_REPLACED)
-        gaps, target = self._gaps, start
-        for low, high in gaps.items():
-            if low <= target < high:
-                start, target = min(start, low), high
-        if target >= self._end:
+        gaps = self._gaps
+        if (at := bisect_left(gaps, start)) % 2:
+            start, at = gaps[at], at + 1
+        if start >= self._end:
             return self._end
-        began_s = perf_counter()
-        self._iterator.seek(target)
-        key = self._key()
-        if target > start or (key > start and perf_counter() - began_s > SLOW_SEEK_S):
-            gaps.pop(start, None)
-            gaps[start] = key
-            if len(gaps) > _GAPS_MAX:
-                del gaps[next(iter(gaps))]
-        return key
+        self._next_gap = gaps[at] if at < len(gaps) else self._end
+        self._iterator.seek(start)
+        return self._key()
 
     def _key(self) -> bytes:
         """The iterator's key, or the upper bound at the end. An iterator also ends at a damaged block."""
