@@ -6,6 +6,7 @@ from collections.abc import Callable
 from itertools import chain
 from typing import Any, Literal
 
+from kv.limits import MGET_BYTES_MAX, VALUE_BYTES_MAX
 from kv.operations import Command, Operation, Outcome
 from kv.redis import resp
 from kv.redis.client import Client
@@ -19,6 +20,8 @@ Mode = Literal["read", "write", "stale", "asking", "apart"]
 OPERATIONS_MAX = 256
 BYTES_MAX = 32 * 1024
 """Size limit of a request, so that it fits a log entry. A larger command is sent alone."""
+LOGGED_VALUES_MAX = MGET_BYTES_MAX // VALUE_BYTES_MAX
+"""Limit of the values that pipelines get from one request with a write. Only pure reads can be deferred."""
 UNSENT_BYTES_MAX = 4 * 1024 * 1024
 """After this many bytes of replies, the next command waits until the client has read them."""
 _SHORT_BYTES = 4096
@@ -161,7 +164,7 @@ class FanOut:
 class SubBatch:
     """The commands of one batch for one group. They stay together and in order."""
 
-    __slots__ = ("apart", "asking", "batch", "operations", "owner", "places", "reads", "untried")
+    __slots__ = ("apart", "asking", "batch", "operations", "owner", "places", "reads", "untried", "values")
 
     def __init__(
         self,
@@ -178,6 +181,8 @@ class SubBatch:
         """Each operation's index for `owner.settle`."""
         self.reads = True
         """Whether all commands are reads."""
+        self.values = 0
+        """Counts towards `LOGGED_VALUES_MAX`."""
         self.asking = asking
         """Whether the commands follow an ASK redirect."""
         self.apart = apart
@@ -198,7 +203,7 @@ class SubBatch:
 class GroupRequest:
     """The sub-batches that are sent to a group in one message."""
 
-    __slots__ = ("deadline_s", "group", "mode", "operations", "size_bytes", "sub_batches")
+    __slots__ = ("deadline_s", "group", "mode", "operations", "size_bytes", "sub_batches", "values")
 
     def __init__(self, group: str, mode: Mode, deadline_s: float) -> None:
         self.group = group
@@ -206,18 +211,20 @@ class GroupRequest:
         self.deadline_s = deadline_s
         self.sub_batches: list[SubBatch] = []
         self.operations: list[Operation] = []
-        self.size_bytes = 0
+        self.size_bytes = self.values = 0
 
     def takes(self, sub_batch: SubBatch) -> bool:
         """Whether there is room for one more."""
         return (
             len(self.operations) + len(sub_batch.operations) <= OPERATIONS_MAX
             and self.size_bytes + sub_batch.batch.size_bytes <= BYTES_MAX
+            and (sub_batch.reads or self.values + sub_batch.values <= LOGGED_VALUES_MAX)
         )
 
     def put(self, sub_batch: SubBatch) -> None:
         self.sub_batches.append(sub_batch)
         self.operations += sub_batch.operations
+        self.values += sub_batch.values
         self.size_bytes += sub_batch.batch.size_bytes
 
 

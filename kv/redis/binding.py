@@ -68,7 +68,7 @@ class Bounds(msgspec.Struct, frozen=True):
     """Timeout for a client that sends nothing."""
     limits: Limits = Limits(tolerance=4)
     unsent_bytes_in_all: int = 192 * 1024 * 1024
-    """Above this total of long replies, the connections with the oldest ones are closed."""
+    """Above this total of long replies, connections that do not keep up are closed, oldest reply first."""
 
 
 class RedisBinding:
@@ -171,12 +171,14 @@ class RedisBinding:
 
     def hold_reply(self, connection: Connection, size_bytes: int) -> None:
         """Account for a long reply and enforce `unsent_bytes_in_all`."""
-        held = self._reply_bytes
-        while held and sum(held.values()) + size_bytes > self.bounds.unsent_bytes_in_all:
-            oldest = next(iter(held))
-            self.release_reply(oldest)
-            oldest.abort()
-        held[connection] = size_bytes
+        if size_bytes > self.bounds.unread_bytes:
+            held = self._reply_bytes
+            excess_bytes = sum(held.values()) + size_bytes - self.bounds.unsent_bytes_in_all
+            for other in list(held):
+                if excess_bytes > 0 and not other.writable:
+                    excess_bytes -= held.pop(other)
+                    other.abort()
+            held[connection] = size_bytes
 
     def release_reply(self, connection: Connection) -> None:
         self._reply_bytes.pop(connection, None)
@@ -226,7 +228,7 @@ class Connection(asyncio.BufferedProtocol):
         self._unsent: Iterator[bytes] | None = None
         """The rest of a long reply."""
         self._partial = False
-        self._reading = self._writable = True
+        self._reading = self.writable = True
         self._ended = False
         self._since_s = binding.now()
         """When the client last started or completed a request, or stopped reading."""
@@ -272,11 +274,11 @@ class Connection(asyncio.BufferedProtocol):
         self._binding.closed(self)
 
     def pause_writing(self) -> None:
-        self._writable = False
+        self.writable = False
         self._since_s = self._binding.now()
 
     def resume_writing(self) -> None:
-        self._writable = True
+        self.writable = True
         if self._unsent is not None:
             asyncio.get_running_loop().call_soon(self._write_more)
         self._advance()
@@ -344,13 +346,13 @@ class Connection(asyncio.BufferedProtocol):
     def abort_if_timed_out(self) -> None:
         """Abort the connection after `stuck_s` or `idle_s`."""
         silent_s = self._binding.now() - self._since_s
-        stuck = self._ended or not self._writable or self._requests.buffered > 0
+        stuck = self._ended or not self.writable or self._requests.buffered > 0
         busy = self._with_router > 0 or bool(self._waiting)
         if silent_s > (self._bounds.stuck_s if stuck else self._bounds.idle_s) and (stuck or not busy):
             self.abort()
 
     def _write_more(self) -> None:
-        if self._unsent is None or self._transport is None or not self._writable:
+        if self._unsent is None or self._transport is None or not self.writable:
             return
         if self._transport.is_closing():  # `connection_lost` follows
             return
@@ -379,7 +381,7 @@ class Connection(asyncio.BufferedProtocol):
             self._advance()
 
     def _advance(self) -> None:
-        if self._with_router or self._ended or not self._writable:
+        if self._with_router or self._ended or not self.writable:
             return
         if self._waiting:
             self._binding.ready(self)

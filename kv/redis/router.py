@@ -11,12 +11,11 @@ from typing import Any
 
 import msgspec
 
-from kv.limits import MGET_BYTES_MAX, VALUE_BYTES_MAX
 from kv.machine.commands import CROSSSLOT, Refused, beyond_limits
 from kv.messages import CLIENT_MESSAGES, Answered, AskStatus, NotHere, Status
 from kv.operations import Command, Operation, Outcome
 from kv.redis import resp, topology
-from kv.redis.batches import BYTES_MAX, UNSENT_BYTES_MAX, Batch, Continuation, SubBatch
+from kv.redis.batches import BYTES_MAX, LOGGED_VALUES_MAX, UNSENT_BYTES_MAX, Batch, Continuation, SubBatch
 from kv.redis.client import Client
 from kv.redis.commands import COMMAND_INFO, KEYED, CommandInfo, common_slot, values_returned
 from kv.redis.connection import (
@@ -52,9 +51,6 @@ REFRESH_S = 1.0
 
 QUEUED_BYTES_MAX = 64 * 1024 * 1024
 """Limit of all clients' queued commands. Above it, a large transaction fails instead of growing."""
-
-LOGGED_VALUES_MAX = MGET_BYTES_MAX // VALUE_BYTES_MAX
-"""Limit of the values that a client gets from one request with a write. Only pure reads can be deferred."""
 
 _NEVER_QUEUED = frozenset({b"MULTI", b"EXEC", b"DISCARD", b"WATCH", b"QUIT", b"RESET", b"POST", b"HOST:"})
 _MALFORMED_EXEC = "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command"
@@ -245,7 +241,7 @@ class Router(Node):
                         command = (route.name, *command[1:])
                     sub_batch.operations.append(Operation(command))
                     sub_batch.places.append(batch.reserve())
-                    sub_batch.reads = sub_batch.reads and route.reads
+                    sub_batch.reads, sub_batch.values = sub_batch.reads and route.reads, values
                 client.asking = False
             elif batch.missing:
                 break  # this command may change the reply encoding

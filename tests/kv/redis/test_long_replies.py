@@ -79,6 +79,14 @@ def test_any_pipeline_waits_for_the_client_to_read_a_long_reply(other):
     assert (harness.replies(), harness.submits()) == ([(1, encode(values, 2))], [])
 
 
+def test_pipelines_with_a_write_and_many_values_do_not_share_a_request():
+    harness, pipeline = Harness({"g1": ["s1"]}), [(b"SET", b"a", b"1"), (b"MGET", *[b"a"] * 30)]
+    for number in (1, 2, 3):
+        harness.open(number)
+    harness.ask(pipeline, pipeline, pipeline)
+    assert [len(submit.operations) for submit in harness.submits()] == [4, 2]
+
+
 def test_deferred_reads_wait_for_the_client_to_read():
     harness = Harness({"g1": ["s1"]})
     harness.open(1)
