@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from secrets import randbits  # noqa: TID251  # No result depends on the seed.
 from typing import ClassVar
 
 from xxhash import xxh3_128_digest
@@ -11,8 +12,6 @@ KEYS_MAX = 12_000_000
 """Limit for all sets of a process together, since a host may have many groups."""
 
 _FINGERPRINT_BYTES = 8
-_SEED = hash(__name__) % (1 << 64)
-"""Differs between processes, so that no two keys collide on all replicas."""
 
 
 class KnownKeys:
@@ -29,6 +28,8 @@ class KnownKeys:
     def __init__(self) -> None:
         self._buckets = defaultdict[int, bytearray](bytearray)
         self._count = 0
+        self._seed = randbits(64)
+        """Random, so that no two keys collide on all replicas."""
 
     def __del__(self) -> None:
         self._resize(-self._count)
@@ -56,7 +57,7 @@ class KnownKeys:
             self._resize(-1)
 
     def _place(self, key: bytes) -> tuple[bytearray, bytes]:
-        digest = xxh3_128_digest(key, _SEED)
+        digest = xxh3_128_digest(key, self._seed)
         return self._buckets[digest[0] << 6 | digest[1] >> 2], digest[-_FINGERPRINT_BYTES:]
 
     def _resize(self, change: int) -> None:

@@ -6,15 +6,15 @@ Records travel without the indexes, under these keys:
 |---|---|
 | newest version or tombstone | `s` slot `k` key |
 | older version | `s` slot `o` key revision |
-| older version that is a base (`kv.machine.overwrites`) | `s` slot `p` key |
 | session | `s` slot `s` session |
 
-Layout 1 stored these, without bases. Upgrading a store is therefore like installing its own records.
+Layout 1 stored exactly these. Upgrading a store is therefore like installing its own records.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from heapq import merge
 
 from kv.machine.keyspace import Keyspace
 from kv.machine.records import (
@@ -33,7 +33,7 @@ from underlay.store import prefix_end
 UPGRADE_RECORDS = 400
 """Limit of the records that one handler upgrades."""
 
-_NEWEST, _OLDER, _BASE, _SESSION = b"k", b"o", b"p", b"s"
+_NEWEST, _OLDER, _SESSION = b"k", b"o", b"s"
 _RECORD_BYTES = 4096
 """A larger record counts as several towards a limit."""
 
@@ -49,18 +49,21 @@ def slot_records(
         return
     slot = number.to_bytes(2)
     plain = space.records.scan
+
+    def older(start: bytes, end: bytes) -> Iterator[Record]:
+        return iter(merge(space.older.scan(start, end), space.overwrites.bases(number, start)))
+
     for kind, stored, scan in (
         (
             _NEWEST,
             newest_key(number, b""),
             space.scan_with_tombstones if space.deletions.values[number] else space.scan_present,
         ),
-        (_OLDER, OLDER + slot, space.older.scan if packed else plain),
-        (_BASE, newest_key(number, b""), space.overwrites.bases),
+        (_OLDER, OLDER + slot, older if packed else plain),
         (_SESSION, SESSION + slot, plain),
     ):
         prefix = NEWEST + slot + kind
-        if after[:4] <= prefix and (packed or kind != _BASE):
+        if after[:4] <= prefix:
             start = stored + after[4:] + b"\0" if after[:4] == prefix else stored
             for key, value in scan(start, prefix_end(stored) or b""):
                 yield prefix + key[len(stored) :], value
@@ -123,8 +126,6 @@ def _adopt(space: Keyspace, key: bytes, value: bytes) -> None:
         space.put_session(name, decode_session(value))
         return
     version = decode_version(value)
-    if kind == _BASE:
-        name += version.revision.to_bytes(8)
     if kind == _NEWEST:
         space.index(number, key[4:], None, version)
         if version.value is None:

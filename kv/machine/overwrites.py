@@ -13,10 +13,11 @@ from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterator
 from copy import copy
+from heapq import heappop, heappush
 
 import msgspec
 
-from kv.machine.records import OVERWRITES
+from kv.machine.records import OLDER, OVERWRITES, decode_version, newest_key, older_key
 from kv.machine.slot import Value
 from kv.state.records import Record, Records
 from underlay.store import prefix_end
@@ -63,11 +64,20 @@ class Overwrites:
         if self.waiting.pop(key, None) is not None:
             self._append(key, None, revision)
 
-    def bases(self, start: bytes, end: bytes) -> Iterator[Record]:
-        """The records of a range that have a waiting version."""
+    def bases(self, slot: int, start: bytes) -> Iterator[Record]:
+        """A slot's bases as records of older versions, in order from `start` on. It reads lazily."""
         keys = self._sorted = self._sorted or sorted(self.waiting)
-        for key in keys[bisect_left(keys, start) : bisect_left(keys, end)]:
-            yield key, self.base(key)
+        first, end = (bisect_left(keys, newest_key(number, b"")) for number in (slot, slot + 1))
+        heap: list[Record] = []  # With its revision, a key may come after a longer one.
+        for key in keys[first:end]:
+            prefix = OLDER + key[1:3] + key[4:]
+            while heap and heap[0][0] < prefix:
+                yield heappop(heap)
+            if prefix >= start[: len(prefix)]:
+                data = self.base(key)
+                if (older := older_key(slot, key[4:], decode_version(data).revision)) >= start:
+                    heappush(heap, (older, data))
+        yield from sorted(heap)
 
     def base(self, key: bytes) -> bytes:
         data = self._records.get(key)
