@@ -57,6 +57,10 @@ def cases() -> Iterator[tuple[str, Pipeline]]:
     yield "MGET of 64 MiB", [("MGET", *large)]
     yield "256 pipelined GETs of 1 MiB", [("GET", key) for key in 4 * large]
     yield "DEL of 64 values of 1 MiB", [("DEL", *large)]
+    yield "MSET of 490 hash tags of 4 KiB", [mset([b"%d{%b}" % (n, bytes(4090)) for n in range(490)], 1)]
+    many = [[b"{a}%02d:%04d" % (block, number) for number in range(2000)] for block in range(30)]
+    yield "60,000 keys are set and deleted", [*(mset(s, 10) for s in many), *(("DEL", *s) for s in many)]
+    yield "SCAN across the deleted keys", [("SCAN", 0, "COUNT", 1000), ("BH.RANGE", "{a}00:", "", 10)]
     yield "INFO, DBSIZE, CLUSTER SLOTS", [("INFO",), ("DBSIZE",), ("CLUSTER", "SLOTS")]
     yield "FLUSHALL", [("FLUSHALL",)]
 

@@ -16,7 +16,7 @@ from underlay.node import Context, Timer
 T = TypeVar("T")
 Steps = Generator[int, None, T]
 
-STEP_WORK = 1000
+STEP_WORK = 750
 """A handler stops at the first yield after this much work."""
 WORK_BYTES = 1024
 STARTED_MAX = 32
