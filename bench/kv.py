@@ -28,7 +28,7 @@ from functools import partial
 from itertools import product
 from pathlib import Path
 from statistics import mean, median
-from time import perf_counter, process_time
+from time import perf_counter, process_time, sleep
 from typing import TypeVar
 
 import msgspec
@@ -59,6 +59,8 @@ FILLING_CLIENTS = 9
 RESTART_S_MAX = 10.0
 MEMORY_MB_MAX = 512
 LEADER_CHANGES_MAX = 20
+SETTLE_S_MAX = 120
+IDLE_CORES = 0.25
 
 T = TypeVar("T")
 
@@ -183,6 +185,7 @@ def examine(cluster: Cluster, folder: Path, keys: int, rounds: int, duration_s: 
     empty_bytes, began_s = memory_bytes(cluster, "VmRSS"), perf_counter()
     slowest_s = fill(cluster, keys, failovers)
     print(f"  {keys:,} keys: filled in {perf_counter() - began_s:.1f} s, slowest request {slowest_s:.2f} s")
+    print(f"    background work ended after {settle(cluster)} s")
     held = keys * cluster.copies / len(HOSTS)
     memory = (memory_bytes(cluster, "VmRSS") - empty_bytes) / held
     disk = max(disk_bytes(folder / host) for host in HOSTS) / held
@@ -238,6 +241,16 @@ def fill(cluster: Cluster, keys: int, failovers: Failovers) -> float:
 
     failovers.run(write_missing)
     return max(latencies_s.values())
+
+
+def settle(cluster: Cluster) -> int:
+    """Wait for the compaction or garbage collection that the fill has left. Return the seconds."""
+    for waited_s in range(SETTLE_S_MAX):
+        before_s = _cpu_s(cluster)
+        sleep(1.0)
+        if _cpu_s(cluster) - before_s < IDLE_CORES:
+            return waited_s
+    return SETTLE_S_MAX
 
 
 def measure(cluster: Cluster, keys: int, load: Load, duration_s: float) -> Measured:
