@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 from time import sleep
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 from weakref import WeakSet
 
 import rocksdict
@@ -49,7 +49,7 @@ class Tables:
         unlogged: Any = rocksdict.WriteOptions()
         unlogged.disable_wal = True
         self._db.set_write_options(unlogged)
-        self.prefetcher = Prefetcher(self._db.get)
+        self.prefetcher = Prefetcher(cast("Any", self._db).get)
         self._open.add(self)
         _lower_compaction_priority()
 
