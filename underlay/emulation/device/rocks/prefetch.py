@@ -1,6 +1,6 @@
 """Looks up keys in threads, shortly before a handler asks for them.
 
-A write reads the key's old version. In a store larger than memory that takes a disk read, and a handler would
+Many writes read the old version. In a store larger than memory that takes a disk read, and a handler would
 wait for them one by one. Here they overlap with each other and with the sync of the log.
 """
 

@@ -268,6 +268,7 @@ def _options(create: bool) -> rocksdict.Options:
     # A write stall would stop the event loop. If compaction lags, reads get slower instead.
     options.set_level_zero_slowdown_writes_trigger(200)
     options.set_level_zero_stop_writes_trigger(250)
+    # Direct I/O would shorten the tail latency during a compaction, but costs a third of the throughput.
     options.set_bytes_per_sync(1 << 20)  # One large sync would delay those of the journal.
     options.set_avoid_unnecessary_blocking_io(True)
     options.set_max_open_files(500)  # Each keeps its index and Bloom filter in memory, a few bytes a key.
