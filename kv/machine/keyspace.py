@@ -228,6 +228,7 @@ class Keyspace:
         number, revision, overwrites = slot.number, self.revision, self.overwrites
         record = newest_key(number, key)
         waiting = overwrites.waiting.get(record)
+        # Each plain write makes its key known. Only the first write of a revision may be blind.
         if not is_plain(key, value, expires_ms):
             self.plain.discard(record)
         elif (waiting or self.plain.add(record) or (first and self._is_plain(record))) and first:
