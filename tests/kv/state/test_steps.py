@@ -109,7 +109,9 @@ def test_a_replica_gets_its_snapshot_between_the_steps_of_transactions(protocol,
     rng, group = Random(seed), Group(protocol, seed)
     lost = next(name for name in group.names if name != group.leader())
     group.send(*[transaction(b"INCR", KEYS[:30])] * 150)
-    group.run(rng.uniform(0.01, 0.1))
+    while group.do((b"GET", KEYS[0])) == [None]:  # a fault before the commit may drop the request
+        assert group.world.now < 60
+    group.run(rng.uniform(0, 0.09))
     for fault in (Crash(lost), LoseDisk(lost), Restart(lost)):
         group.world.apply(fault)
     seen = set()
