@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from kv.machine import KeyValueMachine, known_keys
+from kv.machine import KeyValueMachine, keyspace, known_keys
 from kv.operations import Operation
 from kv.slots import slot_of
 from tests.kv.machine.test_records import move, restored
@@ -71,6 +71,26 @@ def test_every_readable_revision_is_right_across_restarts_and_moves(seed, monkey
             assert items_at(machine, revision) == past[revision]
 
 
+@pytest.mark.sweep(5)
+def test_a_move_goes_on_from_a_replica_that_keeps_older_versions_elsewhere(seed, monkeypatch):
+    """One replica executed the log before its upgrade to blind writes, the other after it."""
+    rng, data, past = Random(seed), {}, {}
+    replicas = blind, reading = KeyValueMachine(), KeyValueMachine()
+    for _ in range(60):
+        operation = Operation(write(rng, data))
+        blind.execute(operation, 1.0)
+        with monkeypatch.context() as patch:
+            patch.setattr(keyspace, "is_plain", lambda *_: False)
+            reading.execute(operation, 1.0)
+        past[blind.revision] = sorted(data.items())
+    assert records_of(blind) != records_of(reading)
+    target, after = KeyValueMachine(), b""
+    while part := list(rng.choice(replicas).slot_records(slot_of(b"a"), after))[:2]:
+        target.install(part, blind.revision)
+        after = part[-1][0]
+    assert {revision: items_at(target, revision) for revision in past} == past
+
+
 def test_records_of_layout_2_open_without_an_upgrade():
     machine = KeyValueMachine()
     machine.execute(Operation((b"SET", b"a", b"1")), 1.0)
@@ -94,3 +114,11 @@ def test_the_sets_of_a_process_share_one_limit(monkeypatch):
     sets = [filled(), filled()]
     del sets[0]
     assert [sum(key in known for key in keys) for known in (*sets, filled())] == [1000, 3000]
+
+
+def test_keys_that_collide_in_one_set_do_not_in_another(monkeypatch):
+    monkeypatch.setattr(known_keys, "_FINGERPRINT_BYTES", 1)
+    monkeypatch.setattr(known_keys, "randbits", Random(0).getrandbits)
+    sets = known_keys.KnownKeys(), known_keys.KnownKeys()
+    first, second = ({number for number in range(20_000) if known.add(b"%d" % number)} for known in sets)
+    assert len(first & second) < len(first) / 10
