@@ -23,6 +23,7 @@ from topologies.metrics.checks.judge import expectations, judge
 from topologies.metrics.convergence import Convergence, convergence
 from topologies.metrics.delivery import Delivery, Pairs, delivery
 from topologies.metrics.energy import EnergyUse, energy_use
+from topologies.metrics.ledger.totals import Ledger
 from topologies.metrics.losses import DiskLoss, disk_losses
 from topologies.metrics.outages import (
     DeliverySeries,
@@ -120,6 +121,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     roaming: Roaming = Roaming()
     verdict: RunVerdict = RunVerdict()
     expectations: tuple[Expectation, ...] = ()
+    ledger: Ledger = Ledger()
 
     @property
     def unmet(self) -> tuple[Expectation, ...]:

@@ -27,7 +27,7 @@ fault = [
     { at_s = 30, kind = "crash", device = "cam4" },
 ]
 """
-PLANTED = ("verdict", "expectations", "detail", "roaming", "access")
+PLANTED = ("ledger", "verdict", "expectations", "detail", "roaming", "access")
 """Fields that `test_verdicts`, `test_roaming` and `test_access` check instead, against planted cases."""
 
 

@@ -1,0 +1,1 @@
+"""The ledger: what became of every observation that the spec schedules, and why (docs/why.md)."""

@@ -1,0 +1,99 @@
+"""The ledger's totals, as `summary.json` stores them."""
+
+from __future__ import annotations
+
+from typing import Literal, get_args
+
+import msgspec
+
+Fate = Literal["on_time", "late", "under_way", "lost", "no_path", "never_made"]
+FATES: tuple[Fate, ...] = get_args(Fate)
+FATE_WORDS = {
+    "on_time": "on time",
+    "late": "late",
+    "under_way": "still under way",
+    "lost": "lost",
+    "no_path": "without a path",
+    "never_made": "never made",
+    "stored_late": "arrived but stored late",
+    "not_stored": "arrived but not stored",
+}
+"""The words for the fates, and for the two ways in which storage can fail an observation that arrived."""
+
+
+class Fates(msgspec.Struct, frozen=True):
+    """The number of pairs with each fate. They add up to `scheduled`."""
+
+    scheduled: int = 0
+    on_time: int = 0
+    late: int = 0
+    under_way: int = 0
+    lost: int = 0
+    no_path: int = 0
+    never_made: int = 0
+
+    @property
+    def ratio(self) -> float | None:
+        """on_time / scheduled, or None if nothing was scheduled."""
+        return self.on_time / self.scheduled if self.scheduled else None
+
+
+class Reason(msgspec.Struct, frozen=True, kw_only=True):
+    """One reason why pairs were not on time, or why storage failed them."""
+
+    cause: str
+    """A name from `causes.CAUSES`."""
+    text: str
+    """A clause without a full stop, such as `the duty cycle of cam3 was used up`."""
+    count: int
+    fates: dict[str, int]
+    """`count` by the keys of `FATE_WORDS`."""
+    kinds: dict[str, int]
+    """`count` by kind of observation."""
+    places: dict[str, int] = {}
+    """The most frequent devices, links or channels that held the pairs back."""
+    waiting_at: dict[str, int] = {}
+    """The most frequent places of the pairs that were still under way at the end."""
+    faults: tuple[str, ...] = ()
+    """The faults behind it, the most harmful first."""
+    keys: tuple[str, ...] = ()
+    """The spec keys that would change it."""
+    start_s: float = 0.0
+    end_s: float = 0.0
+    """When the first and the last of these observations were due."""
+    example: str = ""
+    """The id of one of them."""
+
+
+class Limit(msgspec.Struct, frozen=True, kw_only=True):
+    """The busiest resource of one kind, and the share of the counted time in which it was in use."""
+
+    resource: Literal["link", "channel", "duty-cycle", "processor", "disk"]
+    name: str
+    text: str
+    """A noun phrase, such as `the processor of the sink`."""
+    utilisation: float
+    peak_utilisation: float
+    peak_at_s: float
+    keys: tuple[str, ...] = ()
+    """The spec keys that would relieve it."""
+
+
+class Ledger(msgspec.Struct, frozen=True, kw_only=True):
+    """The fates of all pairs whose observation was due in the counted time, `[warmup_s, stop_s)`."""
+
+    fates: Fates = Fates()
+    by_kind: dict[str, Fates] = {}
+    by_source: dict[str, Fates] = {}
+    reasons: tuple[Reason, ...] = ()
+    """Why pairs were not on time, the most frequent first. The counts add up to `scheduled - on_time`."""
+    storage_reasons: tuple[Reason, ...] = ()
+    """Why observations that reached the sink were not stored within a deadline, or were lost there."""
+    unknown: int = 0
+    """Pairs whose reason the trace does not tell."""
+    availability: float | None = None
+    """The share of the counted time in which a source's latest scheduled observation was on time."""
+    limits: tuple[Limit, ...] = ()
+    """The busiest first."""
+    schedule_known: bool = True
+    """False for an old run whose schedule cannot be rebuilt. Then only what was made is accounted for."""
