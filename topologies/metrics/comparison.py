@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from math import inf, isinf
+from math import inf
 from statistics import fmean
 from typing import Any, Literal, NamedTuple
 
 from topologies.metrics.failed_machines import abridged_list
+from topologies.metrics.formats import age, count, joules, percent, plain, seconds, size
 from topologies.metrics.outages import Outage, OutageEffect
 from topologies.metrics.summary import Summary
 from topologies.metrics.survivability import SurvivalCurve, survivability
 from topologies.metrics.tier import TierEffect
 
+__all__ = ["age", "count", "joules", "percent", "plain", "seconds", "size"]  # also imported from here
+
 GROUPS_LETTERS_MAX = 32
+PARTIAL = "†"
 _RECOVERY = "delivery normal again after"
 _NEVER_FELL = "never fell"
 
@@ -24,6 +28,15 @@ class Spread(NamedTuple):
     values: tuple[float, ...]
     weights: tuple[float, ...] = ()
     """Sampling weights. Empty if all runs count alike."""
+    missing: int = 0
+    """The number of runs that have no value."""
+
+    @staticmethod
+    def of(values: Iterable[float | None]) -> Spread | None:
+        """None if no run has a value."""
+        values = list(values)
+        known = tuple(each for each in values if each is not None)
+        return Spread(known, missing=len(values) - len(known)) if known else None
 
     @property
     def mean(self) -> float:
@@ -67,6 +80,7 @@ class Line(NamedTuple):
         if spread is None:
             return "–"
         mean, low, high = (self.format(value) for value in (spread.mean, spread.low, spread.high))
+        mean += PARTIAL if spread.missing else ""
         return mean if low == high else f"{mean} ({_range(low, high)})"
 
 
@@ -166,13 +180,14 @@ def with_article(device: str) -> str:
     return f"the {device}" if device in ("hub", "sink", "cache") else device
 
 
-def lines(summaries: Sequence[Summary], outages_max: int | None = None) -> list[Line]:
+def lines(
+    summaries: Sequence[Summary], outages_max: int | None = None, killed: Sequence[Summary] = ()
+) -> list[Line]:
     """Build the rows of the comparison.
 
-    Each outage gets a section. If there are more than `outages_max`, one section shows the worst values. Only
-    the runs with the fewest permanent failures are compared, except in the survivability rows.
+    Each outage that all runs share gets a section. If there are others, or more than `outages_max`, one
+    section shows each run's worst values. `killed` holds all runs of `--kill`, which get a row for each k.
     """
-    everything, summaries = summaries, with_fewest_failures(summaries)
     groups = architectures(summaries)
     deadline = seconds(summaries[0].run.deadline_s) if summaries else ""
     found: list[Line] = []
@@ -184,11 +199,7 @@ def lines(summaries: Sequence[Summary], outages_max: int | None = None) -> list[
         format_: Format,
         better: Literal["more", "less"] | None,
     ) -> None:
-        spreads: dict[str, Spread | None] = {}
-        for name, runs in groups.items():
-            values = [value(run) for run in runs]
-            known = tuple(each for each in values if each is not None)
-            spreads[name] = Spread(known) if known else None
+        spreads = {name: Spread.of(map(value, runs)) for name, runs in groups.items()}
         if any(spread is not None for spread in spreads.values()):
             found.append(Line(label, better, format_, spreads, part))
 
@@ -208,6 +219,8 @@ def lines(summaries: Sequence[Summary], outages_max: int | None = None) -> list[
     add(part, "latency p99", lambda s: or_infinity(s.delivery.p99_s), seconds, "less")
     if any(summary.run.subscribers == "all" for summary in summaries):
         add(part, f"to the sink, within {deadline}", lambda s: s.storage.ratio, percent, "more")
+    if not killed and any(summary.survivors.k for summary in summaries):
+        add(part, f"among survivors, within {deadline}", lambda s: s.survivors.ratio, percent, "more")
     part = "Roaming"
     add(part, "handovers", lambda s: s.roaming.handovers, count, None)
     add(part, "of which steered", lambda s: s.roaming.steered, count, None)
@@ -218,11 +231,14 @@ def lines(summaries: Sequence[Summary], outages_max: int | None = None) -> list[
     add(part, "peak", lambda s: s.age.peak_s, age, "less")
     add(part, f"time above {deadline}", lambda s: s.age.share_above, percent, "less")
     outages = shared_outages(summaries)
-    if outages_max is not None and len(outages) > outages_max:
-        _add_worst(add, outages, deadline, lost)
-    else:
-        for outage in outages:
-            _add_outage(add, outage, deadline, lost)
+    listed = outages if outages_max is None or len(outages) <= outages_max else []
+    for outage in listed:
+        _add_outage(add, outage, deadline, lost)
+    if any(len(summary.effects) > len(listed) for summary in summaries):
+        alike = all(len(summary.effects) == len(outages) for summary in summaries)
+        _add_worst(
+            add, f"Worst of {len(outages)} outages" if alike else "Worst outage of each run", deadline, lost
+        )
     part = "Cost"
     add(part, "bytes on air / delivered", lambda s: s.traffic.bytes_per_delivered, size, "less")
     add(part, "of which control", lambda s: s.traffic.control_bytes_per_delivered, size, "less")
@@ -247,17 +263,39 @@ def lines(summaries: Sequence[Summary], outages_max: int | None = None) -> list[
             count,
             None,
         )
-    if any(summary.survivors.k for summary in everything):
-        curves = survivability(everything)
+    if killed:
+        curves = survivability(killed)
         numbers = sorted({point.k for curve in curves for point in curve.points})
         found += [line for k in numbers for line in _survival_lines(curves, k, groups)]
     return found
 
 
-def with_fewest_failures(summaries: Sequence[Summary]) -> list[Summary]:
-    """Select the runs with the fewest permanent failures."""
-    least = min((summary.survivors.k for summary in summaries), default=0)
-    return [summary for summary in summaries if summary.survivors.k == least]
+def left_out(found: Iterable[Line]) -> list[str]:
+    """One sentence for each row whose mean lacks some runs. Its cells are marked with `PARTIAL`."""
+    notes = []
+    for line in found:
+        partial = [
+            f"{name} {len(spread.values)} of {len(spread.values) + spread.missing}"
+            for name, spread in line.spreads.items()
+            if spread is not None and spread.missing
+        ]
+        if partial:
+            runs = ", ".join(partial)
+            notes.append(f"{PARTIAL} {line.part}, {line.label}: only some runs have this figure ({runs}).")
+    return notes
+
+
+def unshared_outages(summaries: Sequence[Summary]) -> list[str]:
+    """A sentence on the outages that get no rows and no shading, because some runs lack them."""
+    found = [[e.outage for e in (*run.effects, *run.tier.effects)] for run in summaries]
+    shared = {_identity(outage) for outage in _shared(found)}
+    affected = sum(any(_identity(outage) not in shared for outage in each) for each in found)
+    if not affected:
+        return []
+    return [
+        f"{affected} of the {len(summaries)} runs had outages that other runs did not have. "
+        "These count in every mean, but are not listed or shaded one by one."
+    ]
 
 
 def _survival_lines(curves: Sequence[SurvivalCurve], k: int, groups: Iterable[str]) -> list[Line]:
@@ -286,14 +324,14 @@ def _add_outage(add: Callable[..., None], outage: Outage, deadline: str, lost: s
     add(part, _RECOVERY, lambda s: recovered_after(effect_of(s, outage)), recovery_time, "less")
 
 
-def _add_worst(add: Callable[..., None], outages: Sequence[Outage], deadline: str, lost: str) -> None:
+def _add_worst(add: Callable[..., None], part: str, deadline: str, lost: str) -> None:
     """Add the worst value of each metric. Outages may overlap, so sums would count observations twice."""
 
     def of_all(
         pick: Callable[[Iterable[float]], float], value: Callable[[OutageEffect], float | None]
     ) -> Any:
         def picked(summary: Summary) -> float | None:
-            values = (value(effect_of(summary, outage)) for outage in outages)
+            values = map(value, summary.effects)
             known = [each for each in values if each is not None]
             return pick(known) if known else None
 
@@ -301,11 +339,10 @@ def _add_worst(add: Callable[..., None], outages: Sequence[Outage], deadline: st
 
     def slowest_recovery_s(summary: Summary) -> float | None:
         """None if a recovery time is unknown and could be the longest."""
-        times_s = [recovered_after(effect_of(summary, outage)) for outage in outages]
+        times_s = [recovered_after(effect) for effect in summary.effects]
         known_s = [each for each in times_s if each is not None]
-        return max(known_s) if inf in known_s or known_s == times_s else None
+        return max(known_s, default=None) if inf in known_s or known_s == times_s else None
 
-    part = f"Worst of {len(outages)} outages"
     add(part, f"delivered within {deadline}", of_all(min, lambda e: e.during.ratio), percent, "more")
     add(part, lost, of_all(max, lambda e: e.lost), count, "less")
     add(part, "age, mean", of_all(max, lambda e: e.during.age_mean_s), age, "less")
@@ -350,80 +387,6 @@ def recovery_time(value_s: float) -> str:
 def or_infinity(value_s: float | None) -> float:
     """Convert a summary's None back to infinity."""
     return inf if value_s is None else value_s
-
-
-def percent(ratio: float) -> str:
-    """Format a ratio. Only exact values are shown as 0 % or 100 %.
-
-    >>> percent(0.5), percent(0.9996), percent(1.0), percent(0.0004)
-    ('50 %', '99.9 %', '100 %', '0.1 %')
-    """
-    if ratio in (0.0, 1.0):
-        return f"{ratio * 100:.0f} %"
-    shown = min(max(ratio * 100, 0.1), 99.9)
-    return f"{shown:.1f} %" if shown < 10 or shown > 90 else f"{shown:.0f} %"
-
-
-def seconds(value_s: float) -> str:
-    """Three digits at most, in the unit that fits.
-
-    >>> seconds(0.0153), seconds(1.234), seconds(9.004), seconds(7200), seconds(inf)
-    ('15 ms', '1.2 s', '9 s', '2.0 h', '∞')
-    """
-    if isinf(value_s):
-        return "∞"
-    if value_s == 0:
-        return "0 s"
-    if value_s < 0.9995:
-        return f"{value_s * 1000:.0f} ms" if value_s >= 0.01 else f"{value_s * 1000:.1f} ms"
-    if value_s < 600:
-        tenths = round(value_s, 1)
-        return f"{tenths:.1f} s" if tenths < 10 and tenths % 1 else f"{tenths:.0f} s"
-    if value_s < 5400:
-        return f"{value_s / 60:.0f} min"
-    return f"{value_s / 3600:.1f} h" if value_s < 172_800 else f"{value_s / 86_400:.0f} days"
-
-
-def age(value_s: float) -> str:
-    """Format an age of information, to a tenth of a second at most.
-
-    >>> age(0.692), age(13.04), age(250.0)
-    ('0.7 s', '13.0 s', '250 s')
-    """
-    return f"{value_s:.1f} s" if value_s < 100 else seconds(value_s)
-
-
-def size(bytes_: float) -> str:
-    """Bytes in powers of 1000.
-
-    >>> size(950), size(12_345), size(2_500_000)
-    ('950 B', '12.3 kB', '2.5 MB')
-    """
-    for limit, unit in ((1e3, "B"), (1e6, "kB"), (1e9, "MB"), (inf, "GB")):
-        if bytes_ < limit * 0.9995:
-            scaled = bytes_ / {"B": 1.0, "kB": 1e3, "MB": 1e6, "GB": 1e9}[unit]
-            return f"{scaled:.0f} {unit}" if unit == "B" or scaled >= 99.95 else f"{scaled:.1f} {unit}"
-    raise AssertionError("unreachable")
-
-
-def joules(value_j: float) -> str:
-    """
-    >>> joules(0.0123), joules(24.0)
-    ('12 mJ', '24.0 J')
-    """
-    if value_j < 0.9995:
-        return f"{value_j * 1000:.0f} mJ"
-    return f"{value_j:.1f} J" if value_j < 99.95 else f"{value_j:.0f} J"
-
-
-def plain(value: float) -> str:
-    """Format a number without a unit."""
-    return f"{value:.2f}" if abs(value) < 10 else f"{value:.1f}"
-
-
-def count(value: float) -> str:
-    """Format a count or a mean of counts."""
-    return f"{value:.0f}" if value == int(value) else f"{value:.1f}"
 
 
 def _range(low: str, high: str) -> str:

@@ -28,7 +28,7 @@ def write(folders: Sequence[Path], target: Path, names: Sequence[str] = ()) -> N
 
     if not folders:
         raise InputError("there is no run to report on")
-    runs = [(Manifest.read(folder), read_summary(folder)) for folder in folders]
+    runs = [(_manifest(folder), read_summary(folder)) for folder in folders]
     if names:
         runs = [
             (msgspec.structs.replace(manifest, architecture=name), summary.called(name))
@@ -46,3 +46,13 @@ def write(folders: Sequence[Path], target: Path, names: Sequence[str] = ()) -> N
     markers = dict.fromkeys(folder.parent / Comparison.INCOMPLETE for folder in folders)
     incomplete = [path.read_text(encoding="utf-8").strip() for path in markers if path.exists()]
     target.write_text(render(runs, captures, jobs, incomplete), encoding="utf-8")
+
+
+def _manifest(folder: Path) -> Manifest:
+    """Release 0.1.0 recorded `--kill` only in the index of the comparison."""
+    manifest = Manifest.read(folder)
+    if manifest.kills is None and (folder.parent / Comparison.FILE).exists():
+        for case in Comparison(folder.parent).cases:
+            if case.folder == folder.name and case.killed is not None:
+                return msgspec.structs.replace(manifest, kills=len(case.killed))
+    return manifest

@@ -105,17 +105,21 @@ def latency(summaries: Sequence[Summary], palette: Palette) -> str:
 
 def tradeoff(summaries: Sequence[Summary], palette: Palette, *, against: str) -> str:
     """Packets on air per delivered observation against median latency, or against delivery under failures."""
-    value = _latency_value if against == "latency" else survival_value
+    value = {"latency": _latency_value, "survivability": _survivors_ratio, "outages": worst_outage_ratio}[
+        against
+    ]
     canvas = Canvas(480, 300, left=52, right=24, top=22, bottom=42)
     axes = canvas.axes
     highest = 0.0
     means = {}
+    undrawn = len(summaries)
     for name, runs in architectures(summaries).items():
         points = [
             (x, y, run.survivors.weight)
             for run in runs
             if (x := _messages(run)) is not None and (y := value(run)) is not None
         ]
+        undrawn -= len(points)
         if points:
             xs, ys, weights = zip(*points, strict=True)
             if len(points) > 1:
@@ -140,6 +144,9 @@ def tradeoff(summaries: Sequence[Summary], palette: Palette, *, against: str) ->
     axes.grid(axis="x", color=GRID, linewidth=1)
     canvas.label_points([(x, y, name, palette[name], x < highest * 0.8) for name, (x, y) in means.items()])
     axes.set_xlabel("packets on air for each delivered observation", fontsize=SMALL_PX, labelpad=6)
+    if undrawn:
+        note = f"{undrawn} of {len(summaries)} runs lack a finite value and are left out"
+        axes.text(1, 1.03, note, transform=axes.transAxes, color=ALERT, fontsize=SMALL_PX, ha="right")
     return canvas.svg(f"front-{against}", f"Packets against {against}", palette)
 
 
@@ -193,10 +200,8 @@ def by_device(
     return canvas.svg(name, about, palette)
 
 
-def survival_value(summary: Summary) -> float | None:
-    """Return delivery among survivors or, without permanent failures, during the worst outage."""
-    if summary.survivors.k:
-        return summary.survivors.ratio
+def worst_outage_ratio(summary: Summary) -> float | None:
+    """Return delivery during the run's worst outage."""
     return min((e.during.ratio for e in summary.effects if e.during.ratio is not None), default=None)
 
 
@@ -332,6 +337,10 @@ def _seconds_axis(axes: Axes) -> None:
 
 def _messages(run: Summary) -> float | None:
     return run.traffic.frames_per_delivered
+
+
+def _survivors_ratio(run: Summary) -> float | None:
+    return run.survivors.ratio
 
 
 def _latency_value(run: Summary) -> float | None:

@@ -23,7 +23,6 @@ from topologies.metrics.comparison import (
     tier_effect_of,
     tier_kinds,
     with_article,
-    with_fewest_failures,
 )
 from topologies.metrics.outages import Outage, OutageEffect, overlapping
 from topologies.metrics.summary import Summary
@@ -45,9 +44,8 @@ class Opening(NamedTuple):
     cost: str | None
 
 
-def opening_text(summaries: Sequence[Summary]) -> Opening:
-    """Write the opening for one or more runs."""
-    compared = with_fewest_failures(summaries)
+def opening_text(compared: Sequence[Summary], killed: Sequence[Summary] = ()) -> Opening:
+    """Write the opening for one or more runs. `killed` holds all runs of `--kill`."""
     outage = most_decisive_outage(compared)
     groups = architectures(compared)
     if _is_about_storage(compared):
@@ -57,8 +55,8 @@ def opening_text(summaries: Sequence[Summary]) -> Opening:
     if outage is not None:
         headline = _outage_headline(compared, outage)
         paragraphs = [Paragraph(name, _outage_paragraph(runs, outage)) for name, runs in groups.items()]
-    elif any(summary.survivors.k for summary in summaries):
-        headline, paragraphs = _survivors_headline(summaries), []
+    elif killed:
+        headline, paragraphs = _survivors_headline(killed), []
     else:
         headline, paragraphs = _delivery_headline(compared), []
         paragraphs = [

@@ -21,6 +21,7 @@ from topologies.metrics.comparison import (
     describe_outage,
     effect_of,
     joules,
+    left_out,
     lines,
     percent,
     recovered_after,
@@ -29,7 +30,7 @@ from topologies.metrics.comparison import (
     shared_outages,
     size,
     span,
-    with_fewest_failures,
+    unshared_outages,
 )
 from topologies.metrics.failed_machines import abridged_list, failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
@@ -79,11 +80,14 @@ def nonbreaking(text: str) -> str:
 
 def _context(runs: Runs, captures: Captures, jobs: Jobs) -> dict[str, Any]:
     everything = [summary for _, summary in runs]
-    compared = with_fewest_failures(everything)
+    least = min(manifest.kills or 0 for manifest, _ in runs)
+    compared = [summary for manifest, summary in runs if (manifest.kills or 0) == least]
+    killed = everything if any(manifest.kills for manifest, _ in runs) else []
+    found = lines(compared, killed=killed)
     manifests = {manifest.architecture: manifest for manifest, _ in reversed(runs)}
     groups = architectures(compared)
     palette = Palette(architectures(everything))
-    opening = opening_text(everything)
+    opening = opening_text(compared, killed)
     return {
         "run": everything[0].run,
         "manifest": runs[0][0],
@@ -100,14 +104,19 @@ def _context(runs: Runs, captures: Captures, jobs: Jobs) -> dict[str, Any]:
         "doubtful": [summary.run for summary in everything if summary.run.validity != "valid"],
         "incidents": incidents_by_run(everything),
         "set_aside": [(summary.run, reason) for summary in everything for reason in summary.run.set_aside],
-        "casualties": failed_machine_notes(runs),
+        "casualties": [
+            *_separated(compared, killed),
+            *failed_machine_notes(runs),
+            *unshared_outages(compared),
+        ],
+        "left_out": left_out(found),
         "load_shown": _shown(summary.load.by_device for summary in compared),
         "energy_shown": _shown(summary.energy.by_device for summary in compared),
-        "charts": _charts(everything, compared, palette),
+        "charts": _charts(compared, killed, palette),
         "motion": motion_charts(runs[0][0]),
         "roaming": roaming_charts(compared, palette),
         "maps": _maps(manifests, groups, palette),
-        "parts": _parts(compared if compared == everything else everything),
+        "parts": _parts(found),
         "failures": _failures(compared),
         "kinds": _kinds(groups),
         "access": list(access_tables(groups)),
@@ -126,7 +135,17 @@ def _context(runs: Runs, captures: Captures, jobs: Jobs) -> dict[str, Any]:
     }
 
 
-def _charts(everything: list[Summary], compared: list[Summary], palette: Palette) -> dict[str, str]:
+def _separated(compared: Sequence[Summary], killed: Sequence[Summary]) -> list[str]:
+    if len(killed) <= len(compared):
+        return []
+    return [
+        "Runs are separated by k, the number of machines that --kill crashed. "
+        f"Figures among survivors use all {len(killed)} runs. "
+        f"The other tables and charts show the {len(compared)} with k = {compared[0].survivors.k}."
+    ]
+
+
+def _charts(compared: list[Summary], killed: list[Summary], palette: Palette) -> dict[str, str]:
     groups = architectures(compared)
     found = {
         "age_wide": charts.age_over_time(compared, palette, wide=True),
@@ -140,15 +159,17 @@ def _charts(everything: list[Summary], compared: list[Summary], palette: Palette
             palette, name="load", about="Bytes transmitted by each device", write=size,
         ),
     }  # fmt: skip
-    if any(charts.survival_value(summary) is not None for summary in everything):
-        found["front_survival"] = charts.tradeoff(everything, palette, against="survivability")
+    if killed:
+        harmed = [summary for summary in killed if summary.survivors.k]
+        found["front_survival"] = charts.tradeoff(harmed, palette, against="survivability")
+        found["survival"] = survival(killed, palette)
+    elif any(charts.worst_outage_ratio(summary) is not None for summary in compared):
+        found["front_survival"] = charts.tradeoff(compared, palette, against="outages")
     if any(summary.energy.by_device for summary in compared):
         found["energy"] = charts.by_device(
             {name: _mean_energy(group) for name, group in groups.items()},
             palette, name="energy", about="Joules spent by each radio", write=joules,
         )  # fmt: skip
-    if any(summary.survivors.k for summary in everything):
-        found["survival"] = survival(everything, palette)
     return found
 
 
@@ -206,8 +227,8 @@ def _maps(manifests: dict[str, Manifest], groups: dict[str, list[Summary]], pale
     return found
 
 
-def _parts(summaries: Sequence[Summary]) -> list[tuple[str, list[Line]]]:
-    return [(part, list(group)) for part, group in groupby(lines(summaries), key=lambda line: line.part)]
+def _parts(found: Sequence[Line]) -> list[tuple[str, list[Line]]]:
+    return [(part, list(group)) for part, group in groupby(found, key=lambda line: line.part)]
 
 
 class FailureRow(NamedTuple):
@@ -267,8 +288,7 @@ def _sum(values: Iterable[int]) -> str:
 
 
 def _spread(values: Iterable[float | None], write: Any) -> str:
-    known = tuple(value for value in values if value is not None)
-    return Line("", None, write, {"": Spread(known) if known else None}, "").text("")
+    return Line("", None, write, {"": Spread.of(values)}, "").text("")
 
 
 class KindRow(NamedTuple):

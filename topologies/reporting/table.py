@@ -10,7 +10,7 @@ from rich.padding import Padding
 from rich.table import Table
 
 from topologies.captures import CaptureAnalysis, protocol_rows
-from topologies.metrics.comparison import architectures, lines
+from topologies.metrics.comparison import architectures, left_out, lines, unshared_outages
 from topologies.metrics.difference import Diff
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
@@ -29,9 +29,9 @@ def comparison(summaries: Sequence[Summary]) -> Table:
     where lost data, dead processes and warnings are named too.
     """
     groups = architectures(summaries)
-    table = _table(
-        _title(summaries), escape("\n".join([*remarks(summaries), *verdict_lines(summaries)])) or None
-    )
+    found = lines(summaries, OUTAGES_MAX)
+    notes = [*left_out(found), *unshared_outages(summaries), *remarks(summaries), *verdict_lines(summaries)]
+    table = _table(_title(summaries), escape("\n".join(notes)) or None)
     table.add_column("", overflow="fold")
     compact = sum(len(name) + 3 for name in groups) > _HEADINGS_WIDTH_MAX
     if compact:
@@ -43,7 +43,7 @@ def comparison(summaries: Sequence[Summary]) -> Table:
             heading.replace("-", "-\n") if compact else heading, justify="right", overflow="fold"
         )
     part = ""
-    for line in lines(summaries, OUTAGES_MAX):
+    for line in found:
         if line.part != part:
             part = line.part
             table.add_section()

@@ -79,12 +79,13 @@ def test_without_failures_the_answer_is_about_delivery(tmp_path: Path) -> None:
     )
 
 
-def test_permanent_failures_give_a_survivability_headline(tmp_path: Path) -> None:
-    calm = write_run(tmp_path / "0", [made(20.0, "cam1:0"), arrived(21.0, "cam1:0")])
-    harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")])
+def test_only_kill_separates_runs_by_their_failures(tmp_path: Path) -> None:
+    calm = write_run(tmp_path / "0", [made(20.0, "cam1:0"), arrived(21.0, "cam1:0")], manifest(kills=0))
+    harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")], manifest(kills=1))
     text = page([calm, harmed], tmp_path / "report.html")
     assert "With one machine permanently down, star delivered 0" in text
     assert "<b>Survivability</b>" in text
+    assert "The other tables and charts show the 1 with k = 0" in text
 
 
 def test_the_page_stands_alone(three: list[Path], tmp_path: Path) -> None:
@@ -221,7 +222,6 @@ def test_the_page_says_what_its_figures_leave_out(tmp_path):
     expected = [
         ">cam2, hub down</text>",
         ">a process on cam3 was dead</text>",
-        ">reachable at all</text>",
         "2 failed: cam2 + hub (seed 7)",
         "Never failed in these runs: cam1, cam3",
         "These figures include other failures: the hub was down",

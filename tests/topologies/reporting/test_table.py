@@ -58,13 +58,15 @@ def test_a_process_that_ended_by_itself_is_named_with_its_last_line(tmp_path: Pa
     assert "on hub: reader ended by itself, status 1: OSError: [Errno 98] [/in use]" in " ".join(text.split())
 
 
-def test_runs_with_more_failures_only_speak_of_survivability(tmp_path: Path) -> None:
+def test_a_run_with_a_permanent_failure_counts_in_every_mean_or_is_named(tmp_path: Path) -> None:
     calm = write_run(tmp_path / "0", [made(20.0, "cam1:0"), arrived(21.0, "cam1:0")])
     harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")])
     text = shown([calm, harmed])
-    assert row(text, "within 10 s") == ["100 %"]
-    assert row(text, "none failed") == ["100 %"]
-    assert row(text, "1 failed") == ["0 %"]
+    assert row(text, "within 10 s")[0].startswith("50 %")
+    assert row(text, "delivered within 10 s") == ["0 %†"]
+    words = " ".join(text.split())
+    assert "delivered within 10 s: only some runs have this figure (star 1 of 2)" in words
+    assert "1 of the 2 runs had outages that other runs did not have" in words
 
 
 def test_many_outages_share_the_lines_of_the_worst(tmp_path: Path) -> None:

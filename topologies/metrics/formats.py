@@ -1,0 +1,79 @@
+"""Formats figures for tables, charts and sentences."""
+
+from __future__ import annotations
+
+from math import inf, isinf
+
+
+def percent(ratio: float) -> str:
+    """Format a ratio. Only exact values are shown as 0 % or 100 %.
+
+    >>> percent(0.5), percent(0.9996), percent(1.0), percent(0.0004)
+    ('50 %', '99.9 %', '100 %', '0.1 %')
+    """
+    if ratio in (0.0, 1.0):
+        return f"{ratio * 100:.0f} %"
+    shown = min(max(ratio * 100, 0.1), 99.9)
+    return f"{shown:.1f} %" if shown < 10 or shown > 90 else f"{shown:.0f} %"
+
+
+def seconds(value_s: float) -> str:
+    """Three digits at most, in the unit that fits.
+
+    >>> seconds(0.0153), seconds(1.234), seconds(9.004), seconds(7200), seconds(inf)
+    ('15 ms', '1.2 s', '9 s', '2.0 h', '∞')
+    """
+    if isinf(value_s):
+        return "∞"
+    if value_s == 0:
+        return "0 s"
+    if value_s < 0.9995:
+        return f"{value_s * 1000:.0f} ms" if value_s >= 0.01 else f"{value_s * 1000:.1f} ms"
+    if value_s < 600:
+        tenths = round(value_s, 1)
+        return f"{tenths:.1f} s" if tenths < 10 and tenths % 1 else f"{tenths:.0f} s"
+    if value_s < 5400:
+        return f"{value_s / 60:.0f} min"
+    return f"{value_s / 3600:.1f} h" if value_s < 172_800 else f"{value_s / 86_400:.0f} days"
+
+
+def age(value_s: float) -> str:
+    """Format an age of information, to a tenth of a second at most.
+
+    >>> age(0.692), age(13.04), age(250.0)
+    ('0.7 s', '13.0 s', '250 s')
+    """
+    return f"{value_s:.1f} s" if value_s < 100 else seconds(value_s)
+
+
+def size(bytes_: float) -> str:
+    """Bytes in powers of 1000.
+
+    >>> size(950), size(12_345), size(2_500_000)
+    ('950 B', '12.3 kB', '2.5 MB')
+    """
+    for limit, unit in ((1e3, "B"), (1e6, "kB"), (1e9, "MB"), (inf, "GB")):
+        if bytes_ < limit * 0.9995:
+            scaled = bytes_ / {"B": 1.0, "kB": 1e3, "MB": 1e6, "GB": 1e9}[unit]
+            return f"{scaled:.0f} {unit}" if unit == "B" or scaled >= 99.95 else f"{scaled:.1f} {unit}"
+    raise AssertionError("unreachable")
+
+
+def joules(value_j: float) -> str:
+    """
+    >>> joules(0.0123), joules(24.0)
+    ('12 mJ', '24.0 J')
+    """
+    if value_j < 0.9995:
+        return f"{value_j * 1000:.0f} mJ"
+    return f"{value_j:.1f} J" if value_j < 99.95 else f"{value_j:.0f} J"
+
+
+def plain(value: float) -> str:
+    """Format a number without a unit."""
+    return f"{value:.2f}" if abs(value) < 10 else f"{value:.1f}"
+
+
+def count(value: float) -> str:
+    """Format a count or a mean of counts."""
+    return f"{value:.0f}" if value == int(value) else f"{value:.1f}"
