@@ -1,0 +1,5 @@
+"""The one estimator under `compare`, `campaign` and `lifetime` (docs/statistics.md).
+
+`estimates` has means and shares of runs, `differences` compares two architectures seed by seed, and
+`spread` has the arithmetic of the intervals. This package knows nothing about networks.
+"""

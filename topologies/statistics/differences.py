@@ -1,0 +1,131 @@
+"""The difference between two architectures that ran with the same seeds and victims.
+
+Both meet the same faults, so most of the spread between seeds cancels in the difference. Two intervals that
+overlap can therefore hide a difference that is certain.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Callable, Hashable, Sequence
+from statistics import fmean
+from typing import Literal
+
+import msgspec
+
+from topologies.statistics.estimates import Basis, basis_of
+from topologies.statistics.spread import Spread
+
+Conclusion = Literal["better", "worse", "no difference", "undecided", "one seed"]
+MORE_SEEDS_MAX = 1_000_000
+
+
+class Difference(msgspec.Struct, frozen=True):
+    """The mean of A minus B, with its 95 % interval."""
+
+    mean: float
+    low: float
+    high: float
+    pairs: int
+    conclusion: Conclusion
+    """What A is, compared with B."""
+    bound: float
+    """The largest difference, in either direction, that the interval allows."""
+    more_seeds: int | None = None
+    """If undecided: how many more pairs would decide it, should the mean and the spread stay as they are."""
+    basis: Basis = "sample"
+
+
+def difference(
+    a: Sequence[float],
+    b: Sequence[float],
+    weights: Sequence[float] | None = None,
+    *,
+    negligible: float,
+    share: bool = False,
+    exact: bool = False,
+    victims: Sequence[Hashable] | None = None,
+    lower_is_better: bool = False,
+) -> Difference:
+    """Compare values that are paired by position. Other arguments are as in `mean_of`.
+
+    There is "no difference" if the whole interval lies within `negligible` of zero.
+    """
+    values = [first - second for first, second in zip(a, b, strict=True)]
+    weights = weights or [1.0] * len(values)
+    mean = fmean(values, weights)
+    basis, spread = basis_of(values, weights, exact=exact, victims=victims)
+    low, high = _interval(mean, spread)
+    if share:
+        low, high = max(low, -1.0), min(high, 1.0)
+    bound, more_seeds = max(-low, high) + 0.0, None
+    conclusion: Conclusion
+    if basis == "one run":
+        conclusion = "one seed"
+    elif bound <= negligible:
+        conclusion = "no difference"
+    elif spread is None or low > 0 or high < 0:
+        conclusion = "better" if (mean > 0) != lower_is_better else "worse"
+    else:
+        conclusion, more_seeds = "undecided", _more_seeds(mean, spread, len(values), negligible)
+    return Difference(mean, low, high, len(values), conclusion, bound, more_seeds, basis)
+
+
+def points(share: float) -> str:
+    """A difference of shares in percentage points. Only 0 is shown as 0."""
+    return f"{100 * share:.1f} points" if abs(share) >= 0.001 else f"{100 * share:.1g} points"
+
+
+def in_words(found: Difference, a: str, b: str, show: Callable[[float], str] = points) -> str:
+    """A clause without a full stop. `show` formats an amount with its unit.
+
+    >>> in_words(difference([0.9, 0.8, 0.95], [0.8, 0.72, 0.83], negligible=0.01), "gossip", "star")
+    'gossip is better than star by 10.0 points (5.0 to 15.0)'
+    """
+    size = show(abs(found.mean))
+    where = {"equal": f"in each of {found.pairs:,} seeds", "exact": "over all sets of victims"}.get(
+        found.basis
+    )
+    low, high = (found.low, found.high) if found.mean >= 0 else (-found.high, -found.low)
+    span = where or f"({_span(show(low), show(high))})"
+    match found.conclusion:
+        case "better":
+            return f"{a} is better than {b} by {size} {span}"
+        case "worse":
+            return f"{b} is better than {a} by {size} {span}"
+        case "no difference" if not found.bound:
+            return f"{a} and {b} are equal {where}"
+        case "no difference":
+            return f"{a} and {b} show no difference above {show(found.bound)}" + f" {where}" * bool(where)
+        case "one seed":
+            gap = f"differ by {size}" if found.mean else "are equal"
+            return f"{a} and {b} {gap} in one seed, which cannot tell chance from design"
+        case "undecided":
+            more = found.more_seeds
+            advice = (
+                f"about {more:,} more seed{'s' * (more != 1)} would tell"
+                if more
+                else "more seeds may not tell"
+            )
+            return (
+                f"{a} minus {b} is {show(found.mean)} ({_span(show(found.low), show(found.high))}); {advice}"
+            )
+
+
+def _span(low: str, high: str) -> str:
+    """The amount before the interval has named the unit, so `points` is not repeated."""
+    return f"{low} to {high}".replace(" points", "")
+
+
+def _interval(mean: float, spread: Spread | None) -> tuple[float, float]:
+    below, above = (0.0, 0.0) if spread is None else spread.margins()
+    return mean - below, mean + above
+
+
+def _more_seeds(mean: float, spread: Spread, pairs: int, negligible: float) -> int | None:
+    def decides(more: int) -> bool:
+        low, high = _interval(mean, spread.scaled(1 + more / pairs))
+        return low > 0 or high < 0 or max(-low, high) <= negligible
+
+    more = bisect_left(range(MORE_SEEDS_MAX), True, lo=1, key=decides)
+    return int(float(f"{more:.2g}")) if more < MORE_SEEDS_MAX else None
