@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.compat.corrected import changed
 from tests.compat.interface import PARTS, broken, keys, released, signature
 
 
@@ -12,7 +13,7 @@ def test_the_released_interface_holds(part):
 
 
 @pytest.mark.parametrize(
-    ("changed", "problems"),
+    ("function", "problems"),
     [
         (lambda a, b=1, c=2: None, []),
         (lambda a=0, b=1: None, []),
@@ -22,9 +23,24 @@ def test_the_released_interface_holds(part):
     ],
     ids=["new option", "new default", "changed default", "changed order", "new required parameter"],
 )
-def test_only_changes_that_break_a_caller_are_reported(changed, problems):
-    assert broken(signature("f", lambda a, b=1: None), signature("f", changed)) == problems
+def test_only_changes_that_break_a_caller_are_reported(function, problems):
+    assert broken(signature("f", lambda a, b=1: None), signature("f", function)) == problems
 
 
 def test_a_json_value_may_not_change_its_kind():
     assert broken(keys("", [{"a": 1}]), keys("", [{"a": "1", "b": 2}])) == ["gone: [].a is number"]
+
+
+@pytest.mark.parametrize(
+    ("now", "problems"),
+    [
+        ({"expected": 4, "age": {"mean_s": 9.0}, "new": 1}, []),
+        ({"expected": 5, "age": {"mean_s": 1.5}}, [".expected was 4 and is 5"]),
+        ({"expected": 4}, ["gone: .age"]),
+        ({"expected": 4, "age": {}}, ["gone: .age.mean_s"]),
+        ({"expected": 4, "age": {"mean_s": "1.5"}}, [".age.mean_s was 1.5 and is '1.5'"]),
+    ],
+    ids=["corrected value", "other value", "corrected key gone", "key below it gone", "other kind"],
+)
+def test_a_corrected_figure_may_change_only_its_value(now, problems):
+    assert changed({"expected": 4, "age": {"mean_s": 1.5}}, now) == problems

@@ -14,6 +14,7 @@ import topologies
 from edge.observation import Observation
 from gateway.delivery.spool import END, PREFIX, Spool
 from gateway.mapreduce.engine.job_log import JobStore
+from tests.compat.corrected import changed
 from tests.compat.interface import RELEASED, birdhouse, broken, released
 from tests.compat.record import INCREMENTS, STORES, VALUES, YEAR_2100_S, status_keys
 from tests.topologies.cli.test_kv import free_ports, serving
@@ -55,7 +56,7 @@ def test_runs_give_their_stored_figures(stored, name, read):
     for folder in folders:
         then = figures((folder / "summary.csv").read_text())
         now = figures(to_csv([read(folder)]))
-        assert {key: now[key] for key in then} == pytest.approx(then)
+        assert changed(then, now) == []
 
 
 def test_runs_can_be_loaded_compared_reported_and_run_again(stored, tmp_path):
@@ -90,4 +91,7 @@ def test_the_job_log_has_the_finished_job(stored):
 
 def figures(text):
     (row,) = csv.DictReader(io.StringIO(text))
-    return {key: float(value) if value.replace(".", "", 1).isdigit() else value for key, value in row.items()}
+    return {
+        key: float(value) if value.replace(".", "", 1).isdigit() else value or None
+        for key, value in row.items()
+    }
