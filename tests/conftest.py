@@ -8,17 +8,22 @@ A test of seeded behaviour takes the argument ``seed`` and says how many to try:
 ``@pytest.mark.sweep(20, fresh=5)`` tries five more that nobody has tried before, from a base that the header
 shows. ``pytest --seeds 1000`` tries more (``make soak`` does), ``--first-seed 417 --seeds 1`` tries just one,
 and a failing seed prints the command that replays it. Hypothesis tests get the same number of examples.
+
+A test that fails leaves no process, and no test depends on the signals that pytest inherited (`processes`).
 """
 
 import os
 import random
 import shlex
 import shutil
+import uuid
 from collections.abc import Generator, Iterator
 from typing import Any
 
 import hypothesis
 import pytest
+
+from tests.processes import OWNER, end_processes_of, reset_signals
 
 IN_CI = bool(os.environ.get("CI"))
 """CI tries fixed seeds only, so that a commit always gets the same verdict."""
@@ -29,6 +34,7 @@ hypothesis.settings.load_profile("birdhouse")
 
 FRESH = pytest.StashKey[int]()
 """The first of the seeds that are tried in this run only."""
+FAILED = pytest.StashKey[bool]()
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -42,6 +48,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    reset_signals()
     workerinput = getattr(config, "workerinput", {})
     config.stash[FRESH] = workerinput.get("fresh") or random.SystemRandom().randrange(10**6, 10**9)
     seeds = config.getoption("--seeds")
@@ -77,11 +84,24 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
+    if report.failed:
+        item.stash[FAILED] = True
     if report.failed and item.get_closest_marker("sweep") and isinstance(item, pytest.Function):
         test = item.nodeid.partition("[")[0]
         replay = ["pytest", test, "--first-seed", str(item.callspec.params["seed"]), "--seeds", "1"]
         report.sections.append(("replay this seed with", shlex.join(replay)))
     return report
+
+
+@pytest.fixture(autouse=True)
+def _no_process_after_a_failure(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Fixtures of a wider scope start before this one, so their processes are not marked."""
+    owner = uuid.uuid4().hex
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv(OWNER, owner)
+        yield
+    if request.node.stash.get(FAILED, False):
+        end_processes_of(owner)
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

@@ -258,11 +258,14 @@ def a_long_run() -> Iterator[subprocess.Popen[str]]:
     with subprocess.Popen(
         [sys.executable, "-c", code, *command], stderr=subprocess.PIPE, text=True, env=environment
     ) as process:
-        assert process.stderr is not None
-        assert "simulation" in process.stderr.readline()
-        while not (Path("runs") / "garden-1.partial" / "trace.jsonl").exists():
-            assert process.poll() is None
-        yield process
+        try:
+            assert process.stderr is not None
+            assert "simulation" in process.stderr.readline()
+            while not (Path("runs") / "garden-1.partial" / "trace.jsonl").exists():
+                assert process.poll() is None
+            yield process
+        finally:
+            process.kill()  # leaving the block waits for it
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=["Ctrl-C", "SIGTERM"])

@@ -19,9 +19,7 @@ from kv import service as kv_service
 from kv.client.sync_client import StoreFailed
 from underlay.emulation.device.disks import rot
 
-INTERRUPTIBLE = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)"
-"""Tests that a script starts in the background inherit an ignored SIGINT."""
-COMMAND = [sys.executable, "-c", f"{INTERRUPTIBLE}; from topologies.cli import main; main()", "kv"]
+COMMAND = [sys.executable, "-c", "from topologies.cli import main; main()", "kv"]
 PATIENCE_S = 40.0
 PHOTOGRAPH = bytes(range(256)) * 234
 """More than a log takes."""

@@ -195,7 +195,6 @@ def running(folder: Path, duration_s: float = 60.0) -> Iterator[int]:
     sys.stdout.flush()
     pid = os.fork()
     if pid == 0:
-        signal.signal(signal.SIGINT, signal.default_int_handler)
         run_to_end(lambda: _run_quietly(folder, duration_s))
     try:
         yield pid
