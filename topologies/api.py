@@ -23,9 +23,10 @@ from topologies.checking import Checked, check_spec
 from topologies.metrics.difference import Diff
 from topologies.metrics.difference import diff as compare_runs
 from topologies.results import Comparison, Run, load
-from topologies.running.comparison import Settings, plan_comparison, run_comparison
+from topologies.running.comparison import plan_comparison, run_comparison
 from topologies.running.fabrics import choose_fabric, enforcer_of
 from topologies.running.folders import atomic_folder, new_folder
+from topologies.running.grid import Settings
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file, load_spec

@@ -5,28 +5,21 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator
 from functools import cached_property
-from itertools import product
-from math import prod
 from pathlib import Path
 from typing import Any, Literal
 
 import msgspec
 from msgspec.structs import replace
 
-from topologies.build.experiment import build_experiment
-from topologies.build.failure_selection import FailureSet, check_kill, crashing, failure_sets
+from topologies.build.failure_selection import crashing
 from topologies.build.feasibility import warnings_of
 from topologies.build.plan import build_plan
-from topologies.build.topology import build_topology
 from topologies.campaigns.trial import Trial
 from topologies.running.fabrics import choose_fabric
+from topologies.running.grid import Condition, Grid, Point
 from topologies.spec.model import Spec
-from topologies.spec.reader import errors_in_file, parse_spec
-from topologies.spec.shapes import Geometric
+from topologies.spec.reader import Override, errors_in_file, parse_spec
 from underlay.errors import InputError
-
-RUNS_MAX = 1_000_000
-COMBINATIONS_MAX = 2_500
 
 
 class Design(msgspec.Struct, frozen=True, kw_only=True):
@@ -51,73 +44,54 @@ class Design(msgspec.Struct, frozen=True, kw_only=True):
         return {key: values for key, values in self.settings if len(values) > 1}
 
 
-class Condition(msgspec.Struct, frozen=True):
-    """What runs have in common that differ only in their seeds and victims."""
+class NumberedGrid(Grid):
+    """The runs of a design. Each seed visits all conditions, so that any prefix is a fair sample.
 
-    architecture: str
-    settings: dict[str, Any]
-    """The values of the swept keys."""
-    k: int | None
-    """The number of devices that `--kill` crashes."""
-
-    def label(self, *without: str) -> str:
-        """A name such as `star, mtbf_s=60, k=2`, leaving out some keys."""
-        values = {**self.settings, **({} if self.k is None else {"k": self.k})}
-        ends = [key.rpartition(".")[2] for key in values]
-        parts = [
-            f"{end if ends.count(end) == 1 else key}={value}"
-            for end, (key, value) in zip(ends, values.items(), strict=True)
-            if key not in without
-        ]
-        return ", ".join([self.architecture, *parts])
-
-
-class Grid:
-    """The numbered runs of a design. Each seed visits all conditions, so that any prefix is a fair sample."""
+    More seeds therefore add runs at the end, and leave the numbers of the others as they are.
+    """
 
     def __init__(self, design: Design) -> None:
-        _check_arguments(design)
+        _check_kill(design)
         self.design = design
-        self.conditions: list[Condition] = []
-        self.specs: list[Spec] = []
-        """The spec of each condition, with the first seed and absolute file names."""
         self._files: list[Path] = []
-        self._sets: dict[tuple[str, int], list[FailureSet]] = {}
-        settings = dict(design.settings)
-        for values in product(*settings.values()):
-            self._add(dict(zip(settings, values, strict=True)))
+        super().__init__(
+            self._read,
+            Path(design.file),
+            architectures=design.architectures,
+            seed=design.seed,
+            seeds=design.seeds,
+            settings=dict(design.settings),
+            kill=design.kill,
+        )
+        self._walk = list(self.walk())
+        self.conditions = [condition for _, condition in self._walk]
 
     def __len__(self) -> int:
-        return len(self.conditions) * self.design.seeds
+        return len(self.conditions) * self.seeds
 
     def condition(self, number: int) -> Condition:
         return self.conditions[number % len(self.conditions)]
 
+    def point(self, number: int) -> Point:
+        return self._walk[number % len(self._walk)][0]
+
     def trial(self, number: int) -> Trial:
-        offset, index = divmod(number, len(self.conditions))
-        condition, first = self.conditions[index], self.specs[index]
-        spec = replace(first, seed=first.seed + offset)
+        point, condition = self.point(number), self.condition(number)
+        seed = point.seeds[number // len(self.conditions)]
+        spec = replace(point.spec, seed=seed, architectures=(condition.architecture,))
         if condition.k is None:
             return Trial(number, spec)
-        key = repr(condition.settings), condition.k
-        if key not in self._sets:
-            self._sets[key] = failure_sets(build_topology(first), condition.k, self.design.seeds, first.seed)
-        victims, weight = self._sets[key][offset]
-        return Trial(number, crashing(spec, victims), victims, weight)
+        victims, weight = point.failures(condition.k, seed)
+        return Trial(number, crashing(spec, victims), victims, weight, condition.k)
 
     def check(self) -> Iterator[str]:
-        """Build the first run of each condition and yield its warnings. Raises InputError."""
-        for condition, spec in zip(self.conditions, self.specs, strict=True):
-            if condition.k:
-                continue
-            with errors_in_file(self.design.file):
-                if isinstance(spec.network, Geometric):
-                    spec.network.check_range(range(spec.seed, spec.seed + self.design.seeds))
-                experiment = build_experiment(spec, condition.architecture)
-                check_kill(self.design.kill, experiment.topology)
-                build_plan(experiment)
-            choose_fabric(spec, self.design.fabric, len(experiment.topology.roles))
-            yield from (f"{condition.architecture}: {warning}" for warning in warnings_of(experiment))
+        """Build the first run of each architecture and setting, and yield its warnings. Raises InputError."""
+        for point in self.points:
+            for experiment in point.experiments(point.spec.seed):
+                with errors_in_file(self.design.file):
+                    build_plan(experiment)
+                choose_fabric(point.spec, self.design.fabric, len(experiment.topology.roles))
+                yield from (f"{experiment.name}: {warning}" for warning in warnings_of(experiment))
 
     @cached_property
     def inputs(self) -> dict[str, str]:
@@ -129,22 +103,11 @@ class Grid:
                     found[str(path)] = hashlib.file_digest(file, "sha256").hexdigest()
         return found
 
-    def _add(self, overrides: dict[str, Any]) -> None:
-        design = self.design
-        fixed: dict[str, Any] = {"fabric.default": design.fabric, "pcap": False}
-        fixed |= {} if design.seed is None else {"seed": design.seed}
-        spec = parse_spec(design.text, (overrides | fixed).items(), file=design.file)
-        spec = self._anchored(spec)
-        names = dict.fromkeys(design.architectures or spec.architectures)
-        kills = 1 if design.kill is None else design.kill + 1
-        if len(self) + len(names) * kills * design.seeds > RUNS_MAX:
-            raise InputError(f"a campaign has at most {RUNS_MAX:,} runs", key="--seeds", hint="use fewer")
-        swept = {key: overrides[key] for key in design.swept}
-        for name in names:
-            self.specs += [replace(spec, architectures=(name,))] * kills
-            self.conditions += [
-                Condition(name, swept, None if design.kill is None else k) for k in range(kills)
-            ]
+    def _read(self, overrides: list[Override]) -> Spec:
+        """The spec with absolute file names."""
+        fixed = [("fabric.default", self.design.fabric), ("pcap", False)]
+        spec: Spec = self._anchored(parse_spec(self.design.text, [*overrides, *fixed], file=self.design.file))
+        return spec
 
     def _anchored(self, value: Any, key: str = "") -> Any:
         """Make the file names in a part of a spec absolute, so that a copy of it runs from any folder."""
@@ -163,17 +126,10 @@ class Grid:
         return value
 
 
-def _check_arguments(design: Design) -> None:
-    if design.seeds < 1:
-        raise InputError(f"cannot run {design.seeds} seeds", key="--seeds", hint="use 1 or more")
+def _check_kill(design: Design) -> None:
     if design.kill is not None and design.kill < 1:
         raise InputError(f"cannot kill {design.kill} devices", key="--kill", hint="use 1 or more")
-    if prod(len(values) for _, values in design.settings) > COMBINATIONS_MAX:
-        problem = f"a sweep has at most {COMBINATIONS_MAX:,} combinations"
-        raise InputError(problem, key="--set", hint="use fewer values")
-    for key, values in design.settings:
-        if not values or any(value in values[:n] for n, value in enumerate(values)):
-            raise InputError(f"{key} needs distinct values", key="--set", hint="name each once")
+    for key, _ in design.settings:
         if design.kill and key.startswith(("fault", "random_fault")):
             problem = f"{key} has no effect, because --kill replaces the spec's faults"
             raise InputError(problem, key="--set", hint="run two campaigns")

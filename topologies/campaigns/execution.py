@@ -16,7 +16,8 @@ import msgspec
 from msgspec.structs import replace
 
 from topologies import quickstart
-from topologies.campaigns.design import Design, Grid
+from topologies.campaigns.design import Design, NumberedGrid
+from topologies.campaigns.extension import extend
 from topologies.campaigns.journal import RUNS, SHRUNK, Journal, folder_for, locked, read_design, write_json
 from topologies.campaigns.probing import PROBES_MAX, Prober
 from topologies.campaigns.results import Campaign
@@ -54,7 +55,8 @@ def campaign(
 ) -> Campaign:
     """Run a spec with many seeds, find its worst runs, and shrink those that fail.
 
-    After an interrupt, the same call makes only the missing runs.
+    After an interrupt, the same call makes only the missing runs. With more `seeds` and the same folder,
+    it extends the campaign.
 
     Args:
         spec: a spec, or the folder of a campaign to resume. Defaults to the bundled quickstart.
@@ -78,23 +80,25 @@ def campaign(
     if not path.is_dir():
         design = _design(path, settings or {}, fabric, SEEDS if seeds is None else seeds)
         design = replace(design, architectures=tuple(architectures), seed=seed, kill=kill)
-    elif architectures or settings or any(each is not None for each in (fabric, seed, seeds, kill, out)):
-        hint = "omit the options that choose runs, or name a spec"
+    elif architectures or settings or any(each is not None for each in (fabric, seed, kill, out)):
+        hint = "of the options that choose runs, give only --seeds; or name a spec"
         raise InputError("a campaign resumes with the runs that it planned", file=path, hint=hint)
     else:
         design, out = read_design(path), path
+        design = design if seeds is None else replace(design, seeds=seeds)
     emulated = design.fabric == "mininet"
     if emulated and (scheduler or (workers or 1) > 1):
         raise InputError("Mininet makes one run at a time", hint="omit --workers and --scheduler")
     count = 1 if emulated else worker_count(workers)
-    grid = Grid(design)
+    grid = NumberedGrid(design)
     for warning in dict.fromkeys(grid.check()):
         say(warning)
+    design = grid.design = replace(design, inputs=grid.inputs)
     with ExitStack() as stack:
         pool = stack.enter_context(dask_workers(scheduler) if scheduler else local_workers(count))
-        design = replace(design, inputs=grid.inputs)
-        folder = folder_for(design, grid.specs[0].name, None if out is None else Path(out))
+        folder = folder_for(design, grid.points[0].spec.name, None if out is None else Path(out))
         with locked(folder) as scratch, stack:  # the workers end before their files are removed
+            extend(folder, grid)
             run = partial(run_trial, None if scheduler else scratch, timeout_s=timeout_s)
             try:
                 _run_missing(Campaign(folder, timeout_s), pool, run, say)
@@ -139,7 +143,7 @@ def _run_missing(begun: Campaign, pool: Workers, run: Callable[[Trial], Outcome]
     if before:
         say(f"resuming {begun.folder}: {before:,} of {len(grid):,} runs are done")
     if left and grid.design.fabric == "mininet":
-        least_s = sum(grid.specs[number % len(grid.specs)].duration_s for number in begun.missing())
+        least_s = sum(grid.point(number).spec.duration_s for number in begun.missing())
         say(f"{left:,} runs on Mininet, one at a time, into {begun.folder}: at least {seconds(least_s)}")
     elif left:
         say(f"{left:,} simulations, {pool.count} at a time, into {begun.folder}")

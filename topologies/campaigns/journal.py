@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Generic, TypeVar
 
@@ -54,6 +54,10 @@ class Journal(Generic[Record]):
             file.flush()
             os.fsync(file.fileno())
 
+    def rewrite(self, records: Iterable[Record]) -> None:
+        """Replace all records atomically."""
+        _replace(self._path, (msgspec.json.encode(record) + b"\n" for record in records))
+
 
 def read_design(folder: Path) -> Design:
     """Raises InputError if the folder holds no campaign."""
@@ -66,9 +70,12 @@ def read_design(folder: Path) -> Design:
 
 
 def folder_for(design: Design, name: str, out: Path | None) -> Path:
-    """The folder in which this design was begun, or a new one. Raises InputError if `out` holds another."""
+    """The folder in which this design was begun, or a new one.
+
+    The campaign in `out` may have another number of seeds. Raises InputError if it differs in more.
+    """
     if out is not None and (out / DESIGN).exists():
-        begun = read_design(out)
+        begun = msgspec.structs.replace(read_design(out), seeds=design.seeds)
         if changed := [
             key for key in design.__struct_fields__ if getattr(design, key) != getattr(begun, key)
         ]:
@@ -88,12 +95,7 @@ def folder_for(design: Design, name: str, out: Path | None) -> Path:
 
 def write_json(path: Path, value: object) -> None:
     """Replace a file atomically."""
-    new = path.with_suffix(".new")
-    with new.open("wb") as file:
-        file.write(msgspec.json.format(msgspec.json.encode(value), indent=2) + b"\n")
-        file.flush()
-        os.fsync(file.fileno())
-    new.replace(path)
+    _replace(path, [msgspec.json.format(msgspec.json.encode(value), indent=2), b"\n"])
 
 
 @contextmanager
@@ -101,9 +103,11 @@ def locked(folder: Path) -> Iterator[Path]:
     """Lock the folder and yield a subfolder for temporary files. Raises InputError if it is in use."""
     import fcntl  # not on every system that can import this module
 
-    with (folder / DESIGN).open("rb") as file:
+    with ExitStack() as stack:
+        descriptor = os.open(folder, os.O_RDONLY)  # the folder itself, because its files get replaced
+        stack.callback(os.close, descriptor)
         try:
-            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError as error:
             raise InputError("this campaign is already running", file=folder) from error
         try:
@@ -114,3 +118,12 @@ def locked(folder: Path) -> Iterator[Path]:
         finally:
             shutil.rmtree(folder / SCRATCH, ignore_errors=True)
             hand_over(folder)
+
+
+def _replace(path: Path, parts: Iterable[bytes]) -> None:
+    new = path.with_suffix(".new")
+    with new.open("wb") as file:
+        file.writelines(parts)
+        file.flush()
+        os.fsync(file.fileno())
+    new.replace(path)

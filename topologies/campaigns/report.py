@@ -40,7 +40,7 @@ def render(campaign: Campaign, figure: str | None = None) -> str:
     )
     found = list(_charts(campaign, figure))
     return environment.get_template("campaign.html.j2").render(
-        name=campaign.grid.specs[0].name,
+        name=campaign.grid.points[0].spec.name,
         design=campaign.grid.design,
         headline=wording.headline(campaign),
         notes=wording.notes(campaign),

@@ -12,13 +12,14 @@ from pathlib import Path
 
 import msgspec
 
-from topologies.campaigns.design import Condition, Grid
+from topologies.campaigns.design import NumberedGrid
 from topologies.campaigns.journal import RUNS, SHRUNK, Journal, read_design
 from topologies.campaigns.shrinking import Schedule
 from topologies.campaigns.trial import FIGURES, STATES, Outcome
 from topologies.metrics.comparison import percent
 from topologies.metrics.survivability import wilson
 from topologies.results import Row
+from topologies.running.grid import Condition
 
 WORST_MAX = 5
 
@@ -70,7 +71,7 @@ class Campaign:
 
     def __init__(self, folder: Path | str, timeout_s: float = 0.0) -> None:
         self.folder = Path(folder)
-        self.grid = Grid(read_design(self.folder))
+        self.grid = NumberedGrid(read_design(self.folder))
         self._journal = Journal(self.folder / RUNS, Outcome)
         self._offsets = array("q", [-1]) * len(self.grid)
         for offset, outcome in self._journal.scan():

@@ -48,6 +48,8 @@ class Trial(msgspec.Struct, frozen=True):
     spec: Spec
     killed: tuple[str, ...] = ()
     weight: float = 1.0
+    kills: int | None = None
+    """The number of victims under `--kill`."""
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -106,7 +108,8 @@ def _attempt(scratch: Path | None, trial: Trial, experiment: Experiment) -> tupl
     with tempfile.TemporaryDirectory(prefix="birdhouse-", dir=scratch) as name:
         folder, late = Path(name), False
         try:
-            manifest = record_run(experiment, build_plan(experiment), choose_fabric(trial.spec), folder)
+            plan, chosen = build_plan(experiment), choose_fabric(trial.spec)
+            manifest = record_run(experiment, plan, chosen, folder, kills=trial.kills, weight=trial.weight)
             outcome, late = (
                 _finished(trial, summary_of(TraceData.of(folder))),
                 manifest.verdict.machine_was_late,

@@ -8,7 +8,6 @@ from math import comb
 from typing import Any, NamedTuple
 
 from topologies.build.failure_selection import candidates
-from topologies.build.topology import build_topology
 from topologies.campaigns.results import Campaign
 from topologies.campaigns.trial import FIGURES, STATES, Outcome
 from topologies.metrics.comparison import percent
@@ -110,8 +109,7 @@ def findings(campaign: Campaign) -> Iterator[Finding]:
 
 def _coverage(campaign: Campaign) -> Iterator[str]:
     grid = campaign.grid
-    networks = {repr(each.settings): spec for each, spec in zip(grid.conditions, grid.specs, strict=True)}
-    lists = dict.fromkeys(tuple(candidates(build_topology(spec))) for spec in networks.values())
+    lists = dict.fromkeys(tuple(candidates(point.topology)) for point in grid.points)
     for devices in lists:
         for k in range(1, (grid.design.kill or 0) + 1):
             total, seeds = comb(len(devices), k), grid.design.seeds

@@ -37,7 +37,12 @@ def campaign(
     ] = None,
     seed: SeedOption = None,
     seeds: Annotated[
-        int | None, typer.Option(metavar="N", min=1, help="Runs per architecture and setting. Default: 100.")
+        int | None,
+        typer.Option(
+            metavar="N",
+            min=1,
+            help="Runs per architecture and setting. Default: 100. A larger N extends a campaign's folder.",
+        ),
     ] = None,
     settings: SweepOption = None,
     kill: Annotated[

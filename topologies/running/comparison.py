@@ -8,38 +8,32 @@ from __future__ import annotations
 import functools
 import shlex
 import shutil
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from itertools import groupby, product
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from topologies.build.experiment import Experiment, build_experiment
+from topologies.build.experiment import Experiment
 from topologies.build.failure_selection import (
     FailureSet,
     busiest_first,
-    check_kill,
-    failure_sets,
     with_crashes,
 )
-from topologies.build.topology import build_topology
 from topologies.manifest import FabricChoice
 from topologies.results import CaseRecord, Comparison, write_csv
 from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, keep_logs, new_folder
+from topologies.running.grid import Grid, Settings
 from topologies.running.parallel import Workers, local_workers, worker_count
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file, load_spec
-from topologies.spec.shapes import Geometric
 from underlay.errors import InputError, RunFailed
 
 SET_ASIDE = "set-aside"
 """The subfolder for invalid attempts that were repeated. They count in no metric."""
-
-Settings = Mapping[str, Sequence[Any]]
-"""Values by dotted key. A key with several values is swept."""
 
 
 class Case(msgspec.Struct, frozen=True):
@@ -91,28 +85,16 @@ def plan_comparison(
     _check_distinct("--architecture", "an architecture", architectures)
     for key, choices in settings.items():
         _check_distinct("--set", f"a value of {key}", choices)
-    swept = [key for key, values in settings.items() if len(values) > 1]
+    read = functools.partial(load_spec, path)
+    grid = Grid(read, path, architectures=architectures, seed=seed, seeds=seeds, settings=settings, kill=kill)
     cases = []
-    for values in product(*settings.values()):
-        overrides = dict(zip(settings, values, strict=True))
-        spec = load_spec(path, list(overrides.items()))
-        if architectures:
-            spec = msgspec.structs.replace(spec, architectures=tuple(architectures))
-        first = spec.seed if seed is None else seed
+    for point in grid.points:
         with errors_in_file(path):
-            _check_distinct("architectures", "an architecture", spec.architectures)
-            experiments = list(_experiments(spec, range(first, first + seeds), path.parent))
-            for experiment in experiments:
-                check_kill(kill, experiment.topology)
-        changed = {key: overrides[key] for key in swept}
-        if kill is None:
-            cases += [Case(experiment, changed) for experiment in experiments]
-            continue
-        for k in range(kill + 1):
-            sets = (
-                [None] * seeds if targeted and k else failure_sets(experiments[0].topology, k, seeds, first)
-            )
-            cases += [Case(each, changed, k, sets[each.spec.seed - first]) for each in experiments]
+            _check_distinct("architectures", "an architecture", point.spec.architectures)
+        experiments = [each for seed in point.seeds for each in point.experiments(seed)]
+        for k, each in product(grid.kills, experiments):
+            failures = None if k is None or (targeted and k) else point.failures(k, each.spec.seed)
+            cases.append(Case(each, point.settings, k, failures))
     return ComparisonPlan(tuple(cases), command, repeat_late)
 
 
@@ -159,19 +141,6 @@ def run_comparison(
             raise RunFailed(f"the results could not be written: {stopped}") from stopped
         raise stopped
     return Comparison(folder)
-
-
-def _experiments(spec: Spec, seeds: range, folder: Path) -> Iterator[Experiment]:
-    """Every architecture for every seed. Equal networks are shared, because all stay in memory."""
-    if isinstance(spec.network, Geometric):
-        spec.network.check_range(seeds)
-    topology = None
-    for seed in seeds:
-        spec = msgspec.structs.replace(spec, seed=seed)
-        if (built := build_topology(spec, folder)) != topology:
-            topology = built
-        for name in spec.architectures:
-            yield build_experiment(spec, name, folder, topology)
 
 
 def _write_index(partial: Path, records: Sequence[CaseRecord]) -> None:

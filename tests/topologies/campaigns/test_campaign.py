@@ -15,7 +15,7 @@ from typer.testing import CliRunner
 import topologies
 from edge.sink import Sink
 from tests.topologies.build.test_triggers import of, simulate
-from topologies.campaigns import execution, probing, trial
+from topologies.campaigns import execution, extension, probing, trial
 from topologies.campaigns.journal import locked
 from topologies.campaigns.time_limit import TimedOut, call_within
 from topologies.cli.app import app
@@ -156,10 +156,51 @@ def test_a_killed_script_resumes_from_its_folder():
 
 def test_a_folder_takes_one_campaign():
     campaign(seeds=1, out="out")
-    with pytest.raises(InputError, match="differs in the spec, seeds"):
+    with pytest.raises(InputError, match="differs in the spec"):
         campaign(CALM, seeds=2, out="out")
     with locked(Path("out")), pytest.raises(InputError, match="already running"):
         topologies.campaign("out")
+
+
+def files_of(folder):
+    """Without the journal of probes, which keeps those of the smaller campaign."""
+    return {path.name: path.read_bytes() for path in Path(folder).iterdir() if path.name != "shrinking.jsonl"}
+
+
+@pytest.mark.parametrize(
+    ("text", "options", "first"), [(PLANTED, {}, 1), (CALM, {"kill": 1}, 5)], ids=["shrunk", "all victims"]
+)
+def test_an_extended_campaign_equals_a_fresh_one_and_repeats_no_run(monkeypatch, text, options, first):
+    campaign(text, seeds=first + 2, out="fresh", **options)
+    begun = campaign(text, seeds=first, out="out", **options).counts["runs"]
+    ran, run_trial = [], execution.run_trial
+    monkeypatch.setattr(execution, "run_trial", lambda *a, **k: ran.append(a[1].number) or run_trial(*a, **k))
+    campaign(text, seeds=first + 1, out="out", **options)
+    result = topologies.campaign("out", seeds=first + 2, workers=1, report=False)
+    assert [number for number in ran if number] == list(range(begun, result.counts["runs"]))
+    assert files_of("out") == files_of("fresh")
+
+
+@pytest.mark.parametrize("step", ["write_json", "_reweigh"])
+def test_an_extension_survives_a_crash_between_its_steps(monkeypatch, step):
+    campaign(CALM, seeds=5, kill=1, out="fresh")
+    campaign(CALM, seeds=4, kill=1, out="out")
+    with monkeypatch.context() as patch:
+        patch.setattr(extension, step, lambda *_: sys.exit())
+        with pytest.raises(SystemExit):
+            topologies.campaign("out", seeds=5, workers=1)
+    assert not Path("out/summary.csv").exists()
+    topologies.campaign("out", seeds=5, workers=1, report=False)
+    assert files_of("out") == files_of("fresh")
+
+
+@pytest.mark.parametrize(("seeds", "message"), [(1, "already has 2 seeds"), (3, "a sample of 4 sets")])
+def test_an_extension_that_would_change_finished_runs_is_refused(seeds, message):
+    campaign(CALM, seeds=2, kill=1, out="out")
+    before = files_of("out")
+    with pytest.raises(InputError, match=message):
+        topologies.campaign("out", seeds=seeds, workers=1)
+    assert files_of("out") == before
 
 
 def test_dask_gives_the_same_results():
@@ -187,7 +228,7 @@ def test_dask_gives_the_same_results():
         ({"workers": 0}, "cannot use 0 workers"),
         ({"figure": "availabilty"}, "did you mean 'availability'"),
         ({"architectures": ["sta"]}, "did you mean 'star'"),
-        ({"settings": {"deadline_s": [2, 2]}}, "needs distinct values"),
+        ({"settings": {"deadline_s": [2, 2]}}, "is given twice"),
         ({"settings": {"random_fault.0.devices": ["hub", "nobody"]}}, "nobody"),
         ({"settings": {"random_fault.0.mtbf_s": [1, 2]}, "kill": 1}, "has no effect"),
         ({"fabric": "mininet", "workers": 2}, "one run at a time"),
@@ -199,13 +240,13 @@ def test_bad_input_leaves_no_folder(options, message):
     assert not Path("runs").exists()
 
 
-def spin(*_):
+def spin(*_, **__):
     while True:
         with suppress(Exception):
             sum(range(100))
 
 
-@pytest.mark.parametrize("hang", [spin, lambda *_: time.sleep(3600)], ids=["a loop", "a blocking call"])
+@pytest.mark.parametrize("hang", [spin, lambda *_, **__: time.sleep(3600)], ids=["a loop", "a blocking call"])
 def test_a_run_that_never_ends_is_an_error_until_it_gets_more_time(monkeypatch, hang):
     campaign(seeds=1)  # so that no import is interrupted
     with monkeypatch.context() as patch:

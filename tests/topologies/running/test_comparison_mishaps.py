@@ -12,7 +12,7 @@ from topologies.build.topology import build_topology
 from topologies.cli.tables import comparison_tables, survival_table
 from topologies.manifest import Verdict
 from topologies.running import comparison as comparing
-from topologies.running import runner
+from topologies.running import grid, runner
 from underlay.errors import InputError, RunFailed
 
 VALID = Verdict("valid", "")
@@ -126,7 +126,7 @@ def test_runs_that_would_share_a_folder_are_refused_at_once(compare, tmp_path, o
 
 
 def test_each_experiment_is_built_once_for_all_numbers_of_failures(compare, monkeypatch):
-    built, build = [], comparing.build_experiment
+    built, build = [], grid.build_experiment
 
     def counting(*arguments):
         built.append(build(*arguments))

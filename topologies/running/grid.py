@@ -1,0 +1,166 @@
+"""The runs of a study: swept settings × architectures × numbers of failures × seeds.
+
+`compare`, `campaign` and `lifetime` all take their runs from here. Architectures get the same seeds and the
+same victims, so their results are paired. The order of the runs, and what is kept of them, is the caller's.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from itertools import product
+from math import comb, prod
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from topologies.build.experiment import Experiment, build_experiment
+from topologies.build.failure_selection import FailureSet, candidates, check_kill, failure_sets
+from topologies.build.topology import Topology, build_topology
+from topologies.spec.model import Spec
+from topologies.spec.reader import Override, errors_in_file
+from topologies.spec.shapes import Geometric
+from underlay.errors import InputError
+
+RUNS_MAX = 1_000_000
+COMBINATIONS_MAX = 2_500
+
+Settings = Mapping[str, Sequence[Any]]
+"""Values by dotted key. A key with several values is swept."""
+
+
+class Condition(msgspec.Struct, frozen=True):
+    """What runs have in common that differ only in their seeds and victims."""
+
+    architecture: str
+    settings: dict[str, Any]
+    """The values of the swept keys."""
+    k: int | None
+    """The number of devices that `--kill` crashes."""
+
+    def label(self, *without: str) -> str:
+        """A name such as `star, mtbf_s=60, k=2`, leaving out some keys."""
+        return ", ".join([self.architecture, *self.circumstances(*without)])
+
+    def circumstances(self, *without: str) -> list[str]:
+        """The parts of the label after the architecture."""
+        values = {**self.settings, **({} if self.k is None else {"k": self.k})}
+        ends = [key.rpartition(".")[2] for key in values]
+        return [
+            f"{end if ends.count(end) == 1 else key}={value}"
+            for end, (key, value) in zip(ends, values.items(), strict=True)
+            if key not in without
+        ]
+
+
+@dataclass
+class Point:
+    """One combination of the swept values. Its network is built when it is first needed."""
+
+    settings: dict[str, Any]
+    spec: Spec
+    """With the first seed, and the architectures to run."""
+    file: Path
+    seeds: range
+    kill: int | None
+    _sets: dict[int, list[FailureSet]] = field(default_factory=dict)
+
+    @cached_property
+    def topology(self) -> Topology:
+        """The network of the first seed. Raises InputError."""
+        with errors_in_file(self.file):
+            if isinstance(self.spec.network, Geometric):
+                self.spec.network.check_range(self.seeds)
+            topology = build_topology(self.spec, self.file.parent)
+            check_kill(self.kill, topology)
+        return topology
+
+    def experiments(self, seed: int) -> list[Experiment]:
+        """One for each architecture, without victims. Equal networks are shared. Raises InputError."""
+        spec = replace(self.spec, seed=seed)
+        with errors_in_file(self.file):
+            topology = self._topology_of(seed)
+            return [build_experiment(spec, name, self.file.parent, topology) for name in spec.architectures]
+
+    def failures(self, k: int, seed: int) -> FailureSet:
+        """The victims and the weight of the runs with this seed."""
+        if k not in self._sets:
+            self._sets[k] = failure_sets(self.topology, k, len(self.seeds), self.spec.seed)
+        return self._sets[k][seed - self.spec.seed]
+
+    def sets(self, k: int) -> int:
+        """The number of different sets of `k` victims."""
+        return comb(len(candidates(self.topology)), k)
+
+    def is_exact(self, k: int | None) -> bool:
+        """Whether the seeds try every set of `k` victims, all in the same network."""
+        return bool(k) and self.sets(k or 0) <= len(self.seeds) and self._keeps_its_network
+
+    @cached_property
+    def _keeps_its_network(self) -> bool:
+        return self._topology_of(self.seeds[-1]) is self.topology
+
+    def _topology_of(self, seed: int) -> Topology:
+        first = self.topology
+        if seed == self.spec.seed:
+            return first
+        built = build_topology(replace(self.spec, seed=seed), self.file.parent)
+        return first if built == first else built
+
+
+class Grid:
+    """The points of a sweep. Raises InputError for arguments that give no runs, or too many.
+
+    `read` returns the spec in `file` with some keys overridden. Other arguments are as in `compare`.
+    """
+
+    def __init__(
+        self,
+        read: Callable[[list[Override]], Spec],
+        file: Path,
+        *,
+        architectures: Sequence[str] = (),
+        seed: int | None = None,
+        seeds: int = 1,
+        settings: Settings | None = None,
+        kill: int | None = None,
+    ) -> None:
+        settings = settings or {}
+        _check_arguments(seeds, settings)
+        self.seeds = seeds
+        self.kills: Sequence[int | None] = [None] if kill is None else range(max(kill, 0) + 1)
+        self.points: list[Point] = []
+        runs = 0
+        for values in product(*settings.values()):
+            overrides = dict(zip(settings, values, strict=True))
+            spec = read([*overrides.items(), *([] if seed is None else [("seed", seed)])])
+            spec = replace(spec, architectures=tuple(dict.fromkeys(architectures or spec.architectures)))
+            swept = {key: value for key, value in overrides.items() if len(settings[key]) > 1}
+            self.points.append(Point(swept, spec, file, range(spec.seed, spec.seed + seeds), kill))
+            runs += len(spec.architectures) * (1 + (kill or 0)) * seeds
+            if runs > RUNS_MAX:
+                raise InputError(f"a study has at most {RUNS_MAX:,} runs", key="--seeds", hint="use fewer")
+
+    def walk(self) -> Iterator[tuple[Point, Condition]]:
+        """Every condition with its point: by point, then by architecture, then by number of failures."""
+        for point in self.points:
+            for name, k in product(point.spec.architectures, self.kills):
+                yield point, Condition(name, point.settings, k)
+
+
+def _check_arguments(seeds: int, settings: Settings) -> None:
+    if seeds < 1:
+        raise InputError(f"cannot run {seeds} seeds", key="--seeds", hint="use 1 or more")
+    if prod(map(len, settings.values())) > COMBINATIONS_MAX:
+        problem = f"a sweep has at most {COMBINATIONS_MAX:,} combinations"
+        raise InputError(problem, key="--set", hint="use fewer values")
+    for key, values in settings.items():
+        if not values:
+            raise InputError(f"{key} has no value", key="--set", hint="give one or more")
+        for n, value in enumerate(values):
+            if value in values[:n]:
+                problem = f"a value of {key} is given twice: {value!r}"
+                raise InputError(problem, key="--set", hint="name each once")
