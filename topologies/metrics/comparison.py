@@ -287,7 +287,7 @@ def left_out(found: Iterable[Line]) -> list[str]:
 
 def unshared_outages(summaries: Sequence[Summary]) -> list[str]:
     """A sentence on the outages that get no rows and no shading, because some runs lack them."""
-    found = [[e.outage for e in (*run.effects, *run.tier.effects)] for run in summaries]
+    found = [[e.outage for e in run.effects] + [e.outage for e in run.tier.effects] for run in summaries]
     shared = {_identity(outage) for outage in _shared(found)}
     affected = sum(any(_identity(outage) not in shared for outage in each) for each in found)
     if not affected:

@@ -1,0 +1,177 @@
+"""The answer, from rows whose right answer is known."""
+
+import re
+import subprocess
+import sys
+from itertools import permutations
+from random import Random
+
+import pytest
+
+from topologies.reporting.answer import RunRow, answer
+
+NAMES = ("alpha", "bravo", "charlie")
+
+
+def run(name, share, *, seed=1, settings=None, weight=1.0, killed=None, exact=False, **changes):
+    row = {
+        "validity": "valid", "deadline_s": 6.0, "scheduled": 1000, "expected": 1000,
+        "scheduled_ratio": share, "delivery_ratio": share, "survivors_delivery_ratio": share,
+        "latency_p50_s": 0.05, "bytes_per_delivered": 1000.0, "energy_mean_j": 10.0,
+    }  # fmt: skip
+    return RunRow(name, settings or {}, seed, weight, row | changes, killed, exact)
+
+
+def test_the_winner_comes_first_with_its_price():
+    first, *rest = answer([run("star", 0.75), run("gossip", 1.0, bytes_per_delivered=5000.0)])
+    assert first == (
+        "Gossip delivered the most, 100 % of the scheduled observations within 6 s (star 75 %), "
+        "at 5.0 times the bytes per delivery of star."
+    )
+    assert rest[-1].startswith("This is one seed")
+
+
+def random_results(rng, seeds):
+    """For each of three contenders, the figures of each seed. No two contenders have equal means."""
+    levels = rng.choice(
+        [(1.0, 1.0, 1.0), (0.7, 0.7, 0.7), (1.0, 1.0, 0.5), (0.9, 0.6, 0.3), (0.8, 0.78, 0.76)]
+    )
+    noise = rng.choice([0.004, 0.1])
+    return [
+        [
+            {
+                "share": level - rng.uniform(0, noise),
+                "bytes_per_delivered": rng.uniform(500, 5000),
+                "latency_p50_s": rng.uniform(0.01, 1),
+                "scheduled_ratio_of_photograph": rng.random(),
+                "scheduled_ratio_of_motion": rng.random(),
+            }
+            for _ in range(seeds)
+        ]
+        for level in levels
+    ]
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_swapping_results_swaps_the_names_in_the_answer(seed):
+    results = random_results(Random(seed), seeds=1 + seed % 4)
+
+    def anonymous(names):
+        owners = dict(zip(names, results, strict=True))
+        rows = [run(name, seed=n, **each) for name in NAMES for n, each in enumerate(owners[name])]
+        text = " ".join(answer(rows)).lower()
+        return re.sub("|".join(NAMES), lambda found: f"#{names.index(found[0])}", text)
+
+    texts = {anonymous(names) for names in permutations(NAMES)}
+    assert len(texts) == 1
+    assert "#" in texts.pop()
+
+
+def test_a_dead_network_does_not_read_as_perfect():
+    first, second = answer([run("star", 0.09, delivery_ratio=1.0, never_made=910, reason="cam1 was down")])
+    assert first.startswith("Star delivered 9.0 % of the scheduled observations")
+    assert "cam1 was down" in first
+    assert second.startswith("91.0 % of the schedule was never made")
+
+
+def test_a_kind_with_another_winner_is_in_the_first_sentence():
+    def kinds(photograph, motion):
+        return {"scheduled_ratio_of_photograph": photograph, "scheduled_ratio_of_motion": motion}
+
+    first, second, *_ = answer(
+        [run("star", 0.75, **kinds(0.78, 0.74)), run("caching", 0.98, **kinds(0.64, 1))]
+    )
+    assert first.startswith("Caching delivered the most")
+    assert first.endswith("for photograph data, star led.")
+    assert second == "For photograph data: star 78 %, caching 64 %."
+
+
+@pytest.mark.parametrize(
+    ("key", "values", "words"),
+    [
+        ("link_silence_max_s", (1.9, 0.05), "lowest silence at handovers, 50 ms (alpha 1.9 s)"),
+        ("latency_p50_s", (0.5, 0.05), "lowest median latency, 50 ms (alpha 500 ms)"),
+        ("bytes_per_delivered", (900.0, 300.0), "fewest bytes per delivery, 300 B (alpha 900 B)"),
+        ("tier_lost", (7, 0), "lowest loss of stored observations, 0 (alpha 7)"),
+    ],
+)
+def test_when_delivery_ties_the_figure_that_differs_is_the_answer(key, values, words):
+    first, *_ = answer([run(name, 1.0, **{key: value}) for name, value in zip(NAMES, values, strict=False)])
+    assert first.startswith(f"Bravo had the {words}")
+
+
+def test_a_key_that_changes_nothing_is_explained():
+    why = {"reason": "the sink was busy", "limit": "the processor of the sink, 100 %"}
+    text = answer([run("star", 0.74, settings={"storage.hosts": n}, **why) for n in (3, 6)])
+    assert text[0].startswith("storage.hosts did not change delivery")
+    assert text[0].endswith("mainly because the sink was busy.")
+    assert "the processor of the sink, 100 %" in text[1]
+
+
+def test_a_key_whose_effects_cancel_in_the_mean_did_change_something():
+    shares = {(1, 1): 0.9, (1, 2): 0.5, (2, 1): 0.5, (2, 2): 0.9}
+    rows = [
+        run("star", share, settings={"x.a": a, "x.b": b, "x.c": c})
+        for (a, b), share in shares.items()
+        for c in (1, 2)
+    ]
+    assert [line for line in answer(rows) if "hardly changed" in line] == ["x.c hardly changed delivery."]
+
+
+def test_a_winner_that_changes_with_a_setting_is_the_answer():
+    shares = {("star", 0): 1.0, ("gossip", 0): 0.9, ("star", 0.3): 0.4, ("gossip", 0.3): 0.8}
+    rows = [run(name, share, settings={"links.loss": loss}) for (name, loss), share in shares.items()]
+    assert answer(rows)[0] == "The winner changes with links.loss: star at loss=0; gossip at loss=0.3."
+
+
+@pytest.mark.parametrize(
+    ("gains", "words", "hedged"),
+    [
+        ((0.1, 0.11, 0.09, 0.1), "Bravo is better than alpha by 10.0 points", False),
+        ((0.2, -0.1, 0.15, -0.05), "more seeds would tell", True),
+        ((0.001, -0.001, 0.002, 0.0), "no difference above", False),
+    ],
+)
+def test_seeds_are_compared_in_pairs(gains, words, hedged):
+    levels = (0.2, 0.8, 0.5, 0.7)
+    rows = [run("alpha", level, seed=n) for n, level in enumerate(levels)]
+    rows += [run("bravo", levels[n] + gains[n], seed=n) for n in (3, 1, 0, 2)]
+    text = answer(rows)
+    assert words in " ".join(text)
+    assert ("do not yet show a lead" in text[0]) == hedged
+
+
+def test_kill_compares_the_survivors_of_the_most_victims_by_weight():
+    rows = [run("star", 1.0, seed=n, killed=()) for n in (1, 2)]
+    rows += [run("star", 0.0, seed=1, killed=("hub",), weight=0.5, scheduled_ratio=0.2)]
+    rows += [run("star", 1.0, seed=2, killed=("cam1",), weight=1.5, scheduled_ratio=0.8)]
+    assert answer(rows)[0].startswith("With one machine down for good, star delivered 75 % of the survivors’")
+
+
+def test_invalid_runs_judge_nobody():
+    slow = run("gossip", 0.004, validity="invalid")
+    assert answer([slow])[0].startswith("There is no answer: the run is INVALID")
+    text = " ".join(answer([run("star", 0.9), slow]))
+    assert "0.4 %" not in text
+    assert "Left out as INVALID: 1 of 2 runs (gossip)." in text
+
+
+def test_a_run_without_a_figure_is_named():
+    text = answer([run("star", 0.5), run("star", None, seed=2, scheduled=0)])
+    assert "Left out because nothing was observed: 1 of 2 runs." in text
+
+
+def test_a_winner_that_broke_a_promise_is_not_praised_without_a_word():
+    first, second, *_ = answer([run("star", 0.5), run("gossip", 1.0, verdict="broken", stored_twice=2)])
+    assert first.endswith("a promise was broken in gossip.")
+    assert "stored_twice" in second
+
+
+def test_rows_of_old_journals_have_an_answer():
+    rows = [RunRow(name, {}, 1, 1.0, {"delivery_ratio": share}) for name, share in (("a", 0.5), ("b", 0.9))]
+    assert answer(rows)[0] == "B delivered the most, 90 % of the observations on time (a 50 %)."
+
+
+def test_the_answer_needs_no_matplotlib():
+    code = "import sys, topologies.reporting.answer; sys.exit('matplotlib' in sys.modules)"
+    subprocess.run([sys.executable, "-c", code], check=True)

@@ -1,0 +1,225 @@
+"""The answer to a run, comparison or campaign, in a few sentences.
+
+It is computed from rows of `summary.csv` alone, so the terminal, the report and a campaign say the same.
+`contest` words one comparison. This module chooses what to compare, and adds what a reader must know to
+trust the result: broken promises, devices that were down, runs that were left out, and the number of seeds.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from topologies.metrics.formats import percent
+from topologies.metrics.verdict import PROMISES
+from topologies.reporting.contenders import (
+    MADE,
+    REACHABLE,
+    SCHEDULED,
+    STORAGE_LOST,
+    SURVIVORS,
+    Contender,
+    Figure,
+    RunRow,
+    contenders_of,
+    delivery_figure,
+    grouped,
+    label,
+    main_reason,
+    ranked,
+    swept_keys,
+    tied,
+    undecided,
+)
+from topologies.reporting.contest import contest, listed, of_what, ranking, span
+
+__all__ = ["RunRow", "answer"]
+
+NEVER_MADE = Figure(
+    "never made",
+    lambda row: row.get("never_made", 0) / row["scheduled"] if row.get("scheduled") else None,
+    percent,
+    share=True,
+)
+
+
+def answer(rows: Sequence[RunRow]) -> list[str]:
+    """Return whole sentences. The first is the answer, and the others explain and qualify it.
+
+    INVALID runs are left out, and a sentence says so. Under `--kill`, the runs with the most victims are
+    compared by their delivery among survivors.
+    """
+    valid = [run for run in rows if not run.invalid]
+    if not valid:
+        which = "the run is" if len(rows) == 1 else f"all {len(rows)} runs are"
+        return [f"There is no answer: {which} INVALID, so the figures describe this machine and no protocol."]
+    k = max(len(run.killed or ()) for run in valid)
+    runs = [run for run in valid if len(run.killed or ()) == k]
+    delivery, contenders = delivery_figure(runs), contenders_of(runs)
+    if ranked(contenders, delivery):
+        first, *details = _compare(runs, delivery)
+        said = " ".join([first, *details])
+        details += [*_never_made(contenders, delivery), *_held_back(contenders, delivery, said)]
+    else:
+        first, details = "no surviving device observed anything" if k else "nothing was observed", []
+    if k:
+        first = f"with {'one machine' if k == 1 else f'{k} machines'} down for good, {first}"
+        details += _reachable(contenders)
+    if len(valid) < len(rows):
+        first = f"in the valid runs, {first}"
+    harm, harmed = _harm(contenders_of(valid))
+    clauses = [first + harmed, *harm, *details, *_left_out(rows, runs, delivery), *_seeds(runs)]
+    return [_sentence(clause) for clause in clauses]
+
+
+def _compare(runs: Sequence[RunRow], delivery: Figure) -> list[str]:
+    keys = swept_keys(runs)
+    if keys and len({run.name for run in runs}) > 1:
+        return _architectures_by_setting(runs, delivery, keys)
+    result, details, figure = contest(contenders_of(runs), delivery, keys)
+    if len(keys) > 1 and figure is not None:
+        details[:0] = [_effect(runs, figure, key, keys) for key in keys]
+    return [result, *details]
+
+
+def _architectures_by_setting(runs: Sequence[RunRow], delivery: Figure, keys: Sequence[str]) -> list[str]:
+    """Say whether the winner depends on the settings, then describe the setting with the widest gap."""
+    settings = grouped(runs, lambda run: label(run, keys))
+    fields = {each.name: grouped(each.runs, lambda run: run.name) for each in settings}
+    ranks = {name: found for name, field in fields.items() if (found := ranked(field, delivery))}
+    leaders = {
+        name: [rank.name for rank in (*tied(each, delivery), *undecided(each, delivery))]
+        for name, each in ranks.items()
+    }
+    decided = {name: names for name, names in leaders.items() if len(names) < len(ranks[name])}
+    always = [name for name in next(iter(leaders.values())) if all(name in each for each in leaders.values())]
+    if not decided:
+        means = [rank.mean for each in ranks.values() for rank in each]
+        first = (
+            f"no architecture clearly led at any setting of {listed(keys)}; "
+            f"they delivered {span(means, delivery)} {of_what(runs, delivery)}"
+        )
+    elif always:
+        means = [rank.mean for each in ranks.values() for rank in each if rank.name in always]
+        others = [rank.mean for each in ranks.values() for rank in each if rank.name not in always]
+        alone = all(len(names) == len(always) for names in leaders.values())
+        first = (
+            f"{listed(always)} {'led' if alone else 'led or tied'} at every setting of {listed(keys)}, with "
+            f"{span(means, delivery)} {of_what(runs, delivery)} (the others {span(others, delivery)})"
+        )
+    else:
+        places: dict[str, list[str]] = {}
+        for name, names in decided.items():
+            places.setdefault(listed(sorted(names)), []).append(name)
+        wins = [f"{who} at {listed(where, 2)}" for who, where in places.items()]
+        first = f"the winner changes with {listed(keys)}: {'; '.join(wins[:3])}"
+        first += "; others at the remaining settings" * (len(wins) > 3)
+    widest = max(ranks, key=lambda name: (ranks[name][0].mean - ranks[name][-1].mean, -ranks[name][0].mean))
+    result, details, _ = contest(fields[widest], delivery)
+    effects = [_effect(runs, delivery, key, keys) for key in keys]
+    return [first, *(f"at {widest}, {each}" for each in (result, *details)), *effects]
+
+
+def _effect(runs: Sequence[RunRow], figure: Figure, key: str, keys: Sequence[str]) -> str:
+    """A key changed nothing only if that holds for every combination of the other keys and architectures."""
+    others = [each for each in keys if each != key]
+
+    def by_value(members: Sequence[RunRow]) -> list[Contender]:
+        return grouped(members, lambda run: label(run, [key]))
+
+    noun = (
+        f"delivery of {figure.noun} data"
+        if figure.share and figure not in (MADE, SCHEDULED, SURVIVORS)
+        else figure.noun
+    )
+    rest = grouped(runs, lambda run: f"{run.name} {label(run, others)}")
+    if not any(figure.differs([rank.mean for rank in ranked(by_value(each.runs), figure)]) for each in rest):
+        return f"{key} hardly changed {noun}"
+    return f"mean {noun} by {key}: {ranking(ranked(by_value(runs), figure), figure)}"
+
+
+def _never_made(contenders: Sequence[Contender], delivery: Figure) -> list[str]:
+    shares = [rank.mean for rank in ranked(contenders, NEVER_MADE)]
+    if delivery is not SCHEDULED or not any(shares):
+        return []
+    made = [rank.mean for rank in ranked(contenders, MADE)]
+    text = f"{span(shares, NEVER_MADE)} of the schedule was never made, because devices were down"
+    return [f"{text}; of the rest, {span(made, MADE)} arrived on time" if made else text]
+
+
+def _held_back(contenders: Sequence[Contender], delivery: Figure, said: str) -> list[str]:
+    """The main reasons of the worst and the best contender, and what was at its limit."""
+    ranks = ranked(contenders, delivery)
+    found: list[str] = []
+    for rank in (ranks[-1], ranks[0]):
+        reason = main_reason(rank.contender.runs)
+        if reason and reason not in said and delivery.differs([1.0, rank.mean]):
+            sharing = [each.name for each in contenders if main_reason(each.runs) == reason]
+            who = "all" if len(sharing) == len(contenders) else listed(sharing, 3)
+            found.append(f"the main reason for misses in {who}: {reason}")
+            said += reason
+    for rank in reversed(ranks):
+        if limit := main_reason(rank.contender.runs, "limit"):
+            where = f" in {rank.name}" * (len(contenders) > 1)
+            return [*found, f"at its limit{where}: {limit}"]
+    return found
+
+
+def _reachable(contenders: Sequence[Contender]) -> list[str]:
+    shares = [rank.mean for rank in ranked(contenders, REACHABLE)]
+    return [f"only {span(shares, REACHABLE)} had a path at all"] if shares and min(shares) < 1 else []
+
+
+def _harm(contenders: Sequence[Contender]) -> tuple[list[str], str]:
+    """Clauses on broken promises and lost data, and the warning that the first sentence gets for them."""
+    clauses, warning = [], ""
+
+    def whose(names: Sequence[str]) -> str:
+        return f" in {listed(names, 2)}" * (len(contenders) > 1)
+
+    if losing := [each for each in contenders if each.mean(STORAGE_LOST)]:
+        lost = [value for each in losing for _, value in each.having(STORAGE_LOST)]
+        amount = f"{'up to ' * (len(set(lost)) > 1)}{max(lost):.0f}"
+        warning = f"; storage lost {amount} of those that arrived{whose([each.name for each in losing])}"
+    broken = [
+        (each.name, run) for each in contenders for run in each.runs if run.row.get("verdict") == "broken"
+    ]
+    if broken:
+        names = list(dict.fromkeys(name for name, _ in broken))
+        checks = [check for check in PROMISES if any(run.row.get(check) for _, run in broken)]
+        total = sum(len(each.runs) for each in contenders)
+        how_many = (
+            "the run is"
+            if total == 1
+            else f"{len(broken)} of {total} runs {'is' if len(broken) == 1 else 'are'}"
+        )
+        clauses.append(f"{how_many} broken" + (f", with findings for {listed(checks)}" if checks else ""))
+        warning += f"; a promise was broken{whose(names)}"
+    return clauses, warning
+
+
+def _left_out(rows: Sequence[RunRow], compared: Sequence[RunRow], delivery: Figure) -> list[str]:
+    clauses = []
+    if invalid := [run for run in rows if run.invalid]:
+        names = listed(list(dict.fromkeys(run.name for run in invalid)))
+        clauses.append(f"left out as INVALID: {len(invalid)} of {len(rows)} runs ({names})")
+    empty = sum(delivery.value(run.row) is None for run in compared)
+    if 0 < empty < len(compared):
+        clauses.append(f"left out because nothing was observed: {empty} of {len(compared)} runs")
+    return clauses
+
+
+def _seeds(runs: Sequence[RunRow]) -> list[str]:
+    if len({run.seed for run in runs}) > 1 or len(runs) == 1:
+        return []
+    victims = " and one set of victims" if runs[0].killed else ""
+    return [f"this is one seed{victims}; --seeds N tells chance from design"]
+
+
+def _sentence(clause: str) -> str:
+    """A spec key or a setting keeps its case.
+
+    >>> _sentence("star led"), _sentence("storage.hosts changed little")
+    ('Star led.', 'storage.hosts changed little.')
+    """
+    return f"{clause[0].upper() if re.match(r'[a-z-]+[ ,]', clause) else clause[0]}{clause[1:]}."

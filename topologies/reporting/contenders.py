@@ -1,0 +1,246 @@
+"""Groups rows of `summary.csv` into contenders, and ranks them by a figure.
+
+A contender is an architecture, a combination of swept settings, or both. This module decides who leads.
+`answer` puts that into words, and `screen` tabulates it, so both show the same means.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from math import inf, isinf
+from statistics import fmean
+from typing import Any, NamedTuple
+
+from topologies.metrics.formats import count, joules, percent, seconds, size
+from topologies.statistics.differences import Difference, difference
+from topologies.statistics.estimates import Estimate, mean_of
+
+Row = Mapping[str, Any]
+
+SHARE_TIE = 0.01
+"""Shares that differ by at most this much are called alike."""
+RELATIVE_TIE = 0.1
+"""Times and costs that differ by at most this part of the larger one are called alike."""
+
+
+class RunRow(NamedTuple):
+    """One run: its row of `summary.csv`, and its place in a comparison or campaign."""
+
+    name: str
+    """The architecture."""
+    settings: Mapping[str, Any]
+    """The swept values, by dotted key."""
+    seed: int
+    weight: float
+    row: Row
+    """Keys may be missing, as in the journals of earlier releases."""
+    killed: Sequence[str] | None = None
+    """The victims of `--kill`. None without that option."""
+    exact: bool = False
+    """Whether the runs with this many victims cover every possible set."""
+
+    @property
+    def invalid(self) -> bool:
+        return bool(self.row.get("validity") == "invalid")
+
+
+class Figure(NamedTuple):
+    """A number that each run may have."""
+
+    noun: str
+    value: Callable[[Row], float | None]
+    format: Callable[[float], str]
+    share: bool = False
+    """More of a share is better. Less of every other figure is."""
+
+    def negligible(self, *means: float) -> float:
+        """The largest difference between these means that still counts as a tie."""
+        return SHARE_TIE if self.share else RELATIVE_TIE * max(means)
+
+    def differs(self, means: Sequence[float]) -> bool:
+        return len(means) > 1 and round(max(means) - min(means) - self.negligible(*means), 9) > 0
+
+
+class Contender(NamedTuple):
+    """The runs that differ only in their seeds and victims."""
+
+    name: str
+    runs: Sequence[RunRow]
+
+    def having(self, figure: Figure) -> list[tuple[RunRow, float]]:
+        """The runs that have the figure, with its value."""
+        return [(run, value) for run in self.runs if (value := figure.value(run.row)) is not None]
+
+    def mean(self, figure: Figure) -> float | None:
+        """The weighted mean over the runs that have the figure."""
+        known = self.having(figure)
+        if not known:
+            return None
+        values = [value for _, value in known]
+        return min(max(fmean(values, [run.weight for run, _ in known]), min(values)), max(values))
+
+    def estimate(self, figure: Figure) -> Estimate | None:
+        """The mean with its interval. None if no run has the figure, or if it is infinite."""
+        known = self.having(figure)
+        if not known or any(isinf(value) for _, value in known):
+            return None
+        runs, values = [run for run, _ in known], [value for _, value in known]
+        return mean_of(values, [run.weight for run in runs], share=figure.share, **_sampling(runs))
+
+
+class Rank(NamedTuple):
+    contender: Contender
+    mean: float
+
+    @property
+    def name(self) -> str:
+        return self.contender.name
+
+
+def column(key: str) -> Callable[[Row], Any]:
+    return lambda row: row.get(key)
+
+
+def latency(key: str, population: str = "expected") -> Callable[[Row], float | None]:
+    """An empty latency is infinite, unless there was nothing to measure."""
+    return lambda row: inf if row.get(key, 0) is None and row.get(population) else row.get(key)
+
+
+def share(noun: str, key: str) -> Figure:
+    return Figure(noun, column(key), percent, share=True)
+
+
+SURVIVORS = share("delivery among survivors", "survivors_delivery_ratio")
+REACHABLE = share("reachable at all", "survivors_reachable_ratio")
+MADE = share("delivery", "delivery_ratio")
+SCHEDULED = share("delivery", "scheduled_ratio")
+STORAGE_LOST = Figure("loss of stored observations", column("tier_lost"), count)
+HANDOVER = Figure("silence at handovers", column("link_silence_max_s"), seconds)
+STORAGE_DOWN = Figure("storage downtime", column("tier_unavailable_s"), seconds)
+STORAGE_LATENCY = Figure("median storage latency", latency("tier_latency_p50_s"), seconds)
+LATENCY = Figure("median latency", latency("latency_p50_s"), seconds)
+TAIL_LATENCY = Figure("p99 latency", latency("latency_p99_s"), seconds)
+BYTES = Figure("bytes per delivery", column("bytes_per_delivered"), size)
+ENERGY = Figure("energy", column("energy_mean_j"), joules)
+
+
+def delivery_figure(runs: Sequence[RunRow]) -> Figure:
+    """The share that ranks these runs. Rows of earlier releases know only what was made."""
+    if any(run.killed for run in runs):
+        return SURVIVORS
+    return SCHEDULED if all(run.row.get("scheduled") for run in runs) else MADE
+
+
+def differing_kinds(contenders: Sequence[Contender], overall: Figure) -> dict[str, Figure]:
+    """The share of each kind of data, the one that departs most first. Empty if all kinds fared alike."""
+    if overall is SURVIVORS:
+        return {}
+    prefix = "scheduled_ratio_of_" if overall is SCHEDULED else "delivery_ratio_of_"
+    keys = sorted(
+        {key for each in contenders for run in each.runs for key in run.row if key.startswith(prefix)}
+    )
+    kinds = {key.removeprefix(prefix): share(key.removeprefix(prefix), key) for key in keys}
+    means = [[m for kind in kinds.values() if (m := each.mean(kind)) is not None] for each in contenders]
+    if not any(map(overall.differs, means)):
+        return {}
+
+    def departure(kind: str) -> float:
+        ranks = ranked(contenders, kinds[kind])
+        return max((abs(rank.mean - (rank.contender.mean(overall) or 0.0)) for rank in ranks), default=0.0)
+
+    return {kind: kinds[kind] for kind in sorted(kinds, key=departure, reverse=True)}
+
+
+def grouped(runs: Iterable[RunRow], name: Callable[[RunRow], str]) -> list[Contender]:
+    """Contenders in order of first appearance."""
+    groups: dict[str, list[RunRow]] = {}
+    for run in runs:
+        groups.setdefault(name(run), []).append(run)
+    return [Contender(*group) for group in groups.items()]
+
+
+def contenders_of(runs: Sequence[RunRow]) -> list[Contender]:
+    """Name each contender by what sets it apart: its architecture, its settings, or both."""
+    keys = swept_keys(runs)
+    named = len({run.name for run in runs}) > 1 or not keys
+    return grouped(runs, lambda run: "/".join([run.name] * named + [label(run, keys)] * bool(keys)))
+
+
+def swept_keys(runs: Sequence[RunRow]) -> list[str]:
+    keys = dict.fromkeys(key for run in runs for key in run.settings)
+    return [key for key in keys if len({repr(run.settings.get(key)) for run in runs}) > 1]
+
+
+def label(run: RunRow, keys: Sequence[str]) -> str:
+    """The run's values of these keys. A word needs no key, and a key is shortened if it stays distinct.
+
+    >>> label(RunRow("star", {"storage.kind": "paxos", "storage.hosts": 3}, 1, 1.0, {}), ["storage.hosts"])
+    'hosts=3'
+    """
+    endings = Counter(key.rpartition(".")[2] for key in run.settings)
+    parts = []
+    for key in keys:
+        value, ending = run.settings.get(key), key.rpartition(".")[2]
+        if endings[ending] > 1:
+            parts.append(f"{key}={value}")
+        else:
+            parts.append(value if isinstance(value, str) else f"{ending}={value}")
+    return "/".join(parts)
+
+
+def ranked(contenders: Iterable[Contender], figure: Figure) -> list[Rank]:
+    """The contenders that have the figure, the best first."""
+    ranks = [Rank(each, mean) for each in contenders if (mean := each.mean(figure)) is not None]
+    return sorted(ranks, key=lambda rank: -rank.mean if figure.share else rank.mean)
+
+
+def tied(ranks: Sequence[Rank], figure: Figure) -> list[Rank]:
+    """The best, and those whose means are alike."""
+    return [rank for rank in ranks if not figure.differs([ranks[0].mean, rank.mean])]
+
+
+def undecided(ranks: Sequence[Rank], figure: Figure) -> list[Rank]:
+    """Those with a worse mean than the best, of which the seeds do not show that they are worse."""
+    return [
+        rank
+        for rank in ranks[len(tied(ranks, figure)) :]
+        if (found := paired(ranks[0], rank, figure)) and found.pairs > 1 and found.conclusion != "better"
+    ]
+
+
+def paired(a: Rank, b: Rank, figure: Figure) -> Difference | None:
+    """A minus B over the seeds that both have. None if there is no such seed."""
+    others = {run.seed: value for run, value in b.contender.having(figure)}
+    pairs = [(run, value) for run, value in a.contender.having(figure) if run.seed in others]
+    if not pairs:
+        return None
+    runs = [run for run, _ in pairs]
+    sampling = _sampling(runs)
+    sampling["exact"] &= len(runs) == len(a.contender.runs)
+    return difference(
+        [value for _, value in pairs],
+        [others[run.seed] for run in runs],
+        [run.weight for run in runs],
+        negligible=figure.negligible(a.mean, b.mean),
+        share=figure.share,
+        lower_is_better=not figure.share,
+        **sampling,
+    )
+
+
+def main_reason(runs: Iterable[RunRow], key: str = "reason") -> str:
+    """The `reason` or `limit` of the runs that missed the most between them. Empty if no run has one."""
+    missed: dict[str, tuple[float, int]] = {}
+    for run in runs:
+        if text := run.row.get(key):
+            total, times = missed.get(text, (0.0, 0))
+            missed[text] = total + run.weight * (1 - (run.row.get("scheduled_ratio") or 0.0)), times + 1
+    return max(missed, key=missed.__getitem__, default="")
+
+
+def _sampling(runs: Sequence[RunRow]) -> dict[str, Any]:
+    return {
+        "exact": all(run.exact for run in runs),
+        "victims": [tuple(sorted(run.killed or ())) for run in runs],
+    }

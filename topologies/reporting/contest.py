@@ -1,0 +1,245 @@
+"""Says which of several contenders wins, on which figure, and at which price.
+
+Delivery decides. If it is alike, the first figure that differs decides: losses in storage, then silence at
+handovers, then storage downtime, then the latency or cost with the widest gap.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import inf, isinf
+from typing import NamedTuple
+
+from topologies.metrics.formats import percent, seconds
+from topologies.reporting import contenders as figures
+from topologies.reporting.contenders import (
+    RELATIVE_TIE,
+    SCHEDULED,
+    SURVIVORS,
+    Contender,
+    Figure,
+    Rank,
+    RunRow,
+    differing_kinds,
+    main_reason,
+    paired,
+    ranked,
+    tied,
+    undecided,
+)
+from topologies.statistics.differences import in_words, points
+
+NAMED_MAX = 4
+"""A longer ranking names its head and its last."""
+KINDS_MAX = 3
+_PRICES = (figures.BYTES, figures.LATENCY, figures.ENERGY)
+
+
+class Contest(NamedTuple):
+    """The outcome as clauses without full stops."""
+
+    result: str
+    details: list[str]
+    figure: Figure | None
+    """The figure that decided. None if nothing differs."""
+
+
+def contest(contenders: Sequence[Contender], delivery: Figure, swept: Sequence[str] = ()) -> Contest:
+    """At least one contender must have `delivery`. `swept` holds the keys in which they differ."""
+    ranks = ranked(contenders, delivery)
+    kinds = differing_kinds(contenders, delivery)
+    if len(ranks) == 1:
+        found = _alone(ranks[0], delivery, kinds)
+    elif len(tied(ranks, delivery)) < len(ranks):
+        found = _won(ranks, delivery, kinds, swept)
+    else:
+        found = _tie(ranks, delivery, kinds, swept)
+    if len(ranks) > 1:
+        found.details[:0] = [
+            f"for {kind} data: {ranking(ranked(contenders, figure), figure)}"
+            for kind, figure in list(kinds.items())[:KINDS_MAX]
+        ]
+    return found
+
+
+def _alone(rank: Rank, delivery: Figure, kinds: dict[str, Figure]) -> Contest:
+    runs = rank.contender.runs
+    result = f"{rank.name} delivered {percent(rank.mean)} {of_what(runs, delivery)}"
+    shares = sorted(
+        (mean, kind) for kind, each in kinds.items() if (mean := rank.contender.mean(each)) is not None
+    )
+    if shares:
+        result += f" ({percent(shares[0][0])} of the {shares[0][1]} data)"
+    details = []
+    if rank.mean < 1 and (reason := main_reason(runs)):
+        result += f"; the main reason for the rest: {reason}"
+    if shares:
+        details.append("by kind: " + abridged([f"{kind} {percent(mean)}" for mean, kind in shares]))
+    if (estimate := rank.contender.estimate(delivery)) and estimate.basis == "sample":
+        details.append(f"the 95 % interval over {estimate.runs} seeds is {estimate.interval} %")
+    return Contest(result, details, delivery)
+
+
+def _won(ranks: Sequence[Rank], delivery: Figure, kinds: dict[str, Figure], swept: Sequence[str]) -> Contest:
+    leaders, best = tied(ranks, delivery), ranks[0]
+    rest, doubtful = ranks[len(leaders) :], undecided(ranks, delivery)
+    result = (
+        f"{_names(leaders)} delivered the most, {_span(leaders, delivery)} "
+        f"{of_what(best.contender.runs, delivery)} ({ranking(rest, delivery)})"
+    )
+    details = _paired(best, rest[0], delivery)
+    if doubtful:
+        result += f", but the seeds do not yet show a lead over {_names(doubtful)}"
+        if doubtful[0] is not rest[0]:
+            details += _paired(best, doubtful[0], delivery)
+    if len(leaders) > 1:
+        details += _paired(best, leaders[1], delivery)
+        if figure := _deciding([rank.contender for rank in leaders], swept):
+            clause, more = _best_at(ranked((rank.contender for rank in leaders), figure), figure)
+            result += f"; of these, {clause}"
+            details += more
+    elif prices := _prices(best.contender, rest[0].contender):
+        if not doubtful:
+            result += f", at {prices.pop(0)} of {rest[0].name}"
+        if prices:
+            details.append(f"{best.name} {'' if doubtful else 'also '}had {listed(prices)} of {rest[0].name}")
+    elif not doubtful and best.contender.mean(figures.BYTES) is not None:
+        result += ", at a similar or lower cost" + f" than {rest[0].name}" * (len(rest) > 1)
+    for kind, figure in kinds.items():
+        ahead = tied(ranked((rank.contender for rank in ranks), figure), figure)
+        if ahead and not {rank.name for rank in ahead} & {rank.name for rank in leaders}:
+            result += f"; for {kind} data, {_names(ahead)} led"
+            break
+    return Contest(result, details, delivery)
+
+
+def _tie(ranks: Sequence[Rank], delivery: Figure, kinds: dict[str, Figure], swept: Sequence[str]) -> Contest:
+    contenders = [rank.contender for rank in ranks]
+    runs = [run for each in contenders for run in each.runs]
+    everybody = "every setting" if swept else "both" if len(ranks) == 2 else f"all {len(ranks)}"
+    amount = f"{_span(ranks, delivery)} {of_what(runs, delivery)}"
+    details = _paired(ranks[0], ranks[-1], delivery)
+    split = [
+        kind for kind in kinds.values() if kind.differs([rank.mean for rank in ranked(contenders, kind)])
+    ]
+    figure = split[0] if split else _deciding(contenders, swept)
+    clause, more = _best_at(ranked(contenders, figure), figure) if figure else ("", [])
+    details += more
+    if delivery.differs([1.0, ranks[0].mean]):  # what held everybody back matters more than who was cheaper
+        result = f"{everybody} delivered only {amount}"
+        if swept:
+            result = f"{listed(swept)} did not change delivery: {result}"
+        reasons = {main_reason(each.runs) for each in contenders}
+        if len(reasons) == 1 and (reason := reasons.pop()):
+            result += f", mainly because {reason}"
+        return Contest(result, [clause] * bool(clause) + details, figure)
+    if clause:
+        return Contest(f"{clause}; {everybody} delivered {amount}", details, figure)
+    result = f"{everybody} delivered {amount}"
+    if swept:
+        result = f"{listed(swept)} changed little: {result}"
+    compared = [each.noun for each in _PRICES if _finite(contenders, each)]
+    if compared:
+        result += f", and differed by at most {percent(RELATIVE_TIE)} in {listed(compared)}"
+    return Contest(result, details, None)
+
+
+def _deciding(contenders: Sequence[Contender], swept: Sequence[str]) -> Figure | None:
+    """Architectures share their storage tier, so its timing can decide only between settings."""
+    first = [figures.STORAGE_LOST, figures.HANDOVER, *[figures.STORAGE_DOWN] * bool(swept)]
+    then = [*_PRICES, figures.TAIL_LATENCY, *[figures.STORAGE_LATENCY] * bool(swept)]
+
+    def gap(figure: Figure) -> float:
+        means = _finite(contenders, figure)
+        return 0.0 if not figure.differs(means) else max(means) / min(means) if min(means) else inf
+
+    return next((figure for figure in (*first, max(then, key=gap)) if gap(figure)), None)
+
+
+def _finite(contenders: Sequence[Contender], figure: Figure) -> list[float]:
+    """Everybody's mean. Empty unless every run has a finite value."""
+    complete = all(len(each.having(figure)) == len(each.runs) for each in contenders)
+    means = [rank.mean for rank in ranked(contenders, figure)]
+    return means if complete and not any(map(isinf, means)) else []
+
+
+def _best_at(ranks: Sequence[Rank], figure: Figure) -> tuple[str, list[str]]:
+    leaders = tied(ranks, figure)
+    rest = ranks[len(leaders) :]
+    superlative = "fewest" if figure is figures.BYTES else "lowest"
+    what = (
+        f"delivered the most {figure.noun} data" if figure.share else f"had the {superlative} {figure.noun}"
+    )
+    clause = f"{_names(leaders)} {what}, {_span(leaders, figure)} ({ranking(rest, figure)})"
+    if undecided(ranks, figure):
+        clause += ", though the seeds do not yet show a lead"
+    return clause, [f"in {figure.noun}, {each}" for each in _paired(ranks[0], rest[0], figure)]
+
+
+def _prices(winner: Contender, other: Contender) -> list[str]:
+    """What the winner needed more of, the largest factor first."""
+    found = []
+    for figure in _PRICES:
+        own, theirs = winner.mean(figure), other.mean(figure)
+        if own and theirs and theirs < own < inf and figure.differs([own, theirs]):
+            found.append((own / theirs, figure.noun))
+    return [f"{factor:.1f} times the {noun}" for factor, noun in sorted(found, reverse=True)]
+
+
+def _paired(a: Rank, b: Rank, figure: Figure) -> list[str]:
+    found = paired(a, b, figure)
+    if found is None or found.pairs == 1:
+        return []
+
+    def signed(amount: float) -> str:
+        return "-" * (amount < 0) + figure.format(abs(amount))
+
+    return [in_words(found, a.name, b.name, points if figure.share else signed)]
+
+
+def of_what(runs: Sequence[RunRow], delivery: Figure) -> str:
+    """Words that follow a share, such as `of the scheduled observations within 6 s`."""
+    things = "copies" if all(run.row.get("subscribers") == "all" for run in runs) else "observations"
+    whose = "survivors’ " if delivery is SURVIVORS else "scheduled " if delivery is SCHEDULED else ""
+    deadlines_s = {run.row.get("deadline_s") for run in runs}
+    deadline_s = deadlines_s.pop() if len(deadlines_s) == 1 else None
+    return f"of the {whose}{things} {f'within {seconds(deadline_s)}' if deadline_s else 'on time'}"
+
+
+def ranking(ranks: Sequence[Rank], figure: Figure) -> str:
+    """`star 75 %, gossip 60 %`."""
+    return abridged([f"{rank.name} {figure.format(rank.mean)}" for rank in ranks])
+
+
+def abridged(items: Sequence[str]) -> str:
+    """Keep the head and the last item of a ranking.
+
+    >>> abridged("abcdef")
+    'a, b, 3 more, f'
+    """
+    if len(items) > NAMED_MAX:
+        items = [*items[:2], f"{len(items) - 3} more", items[-1]]
+    return ", ".join(items)
+
+
+def listed(words: Sequence[str], most: int = NAMED_MAX) -> str:
+    """
+    >>> listed("abc"), listed("abcde", 3)
+    ('a, b and c', 'a, b and 3 more')
+    """
+    if len(words) > most:
+        words = [*words[: most - 1], f"{len(words) - most + 1} more"]
+    return words[0] if len(words) == 1 else f"{', '.join(words[:-1])} and {words[-1]}"
+
+
+def span(values: Sequence[float], figure: Figure) -> str:
+    """`74 %`, or `74 % to 80 %`."""
+    return " to ".join(dict.fromkeys((figure.format(min(values)), figure.format(max(values)))))
+
+
+def _span(ranks: Sequence[Rank], figure: Figure) -> str:
+    return span([rank.mean for rank in ranks], figure)
+
+
+def _names(ranks: Sequence[Rank]) -> str:
+    return listed([rank.name for rank in ranks], 3)
