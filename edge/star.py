@@ -42,7 +42,6 @@ from edge.mqtt.messages import (
     Received,
     Released,
     Subscribe,
-    Subscribed,
 )
 from edge.mqtt.outbox import Outbox, WhenFull
 from edge.mqtt.qos2 import Orphans
@@ -137,7 +136,7 @@ class Star(Node):
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
-            case Received() | Kept() | Busy() | Subscribed() if self._subscriber:
+            case Received() | Kept() | Busy() if self._subscriber:
                 self._subscriber.on_message(ctx, message)
             case Observed() | Published() | Released() if self._publisher:
                 self._publisher.on_message(ctx, message)
@@ -148,10 +147,7 @@ class Star(Node):
                 if self._publisher:
                     self._publisher.on_connected(ctx, message)
             case Disconnected():
-                session = self._sessions[message.broker]
-                if self._subscriber and session.state == "connecting":
-                    self._subscriber.on_attempt_failed(message.broker)
-                session.on_disconnected(ctx, message)
+                self._sessions[message.broker].on_disconnected(ctx, message)
                 if self._publisher:
                     self._publisher.on_disconnected(ctx, message)
 
@@ -329,8 +325,6 @@ class Subscriber:
         self._client = client
         self._seen = SeenIds()
         self._receipts = Receipts()
-        self._unconfirmed_filters: dict[str, dict[str, None]] = {}
-        """By broker: filters not yet confirmed in the current session."""
         self._pending_acks: dict[str, list[_Unacknowledged]] = {}
         """By receipt or `Unreadable.id`: the messages that wait for `Kept`."""
         self._pending_sizes: dict[str, int] = {}
@@ -343,20 +337,20 @@ class Subscriber:
         )
 
     def on_connected(self, ctx: Context, message: Connected) -> None:
-        if not message.session_present:
-            self.on_attempt_failed(message.broker)
-        filters = dict.fromkeys(self._config.filters)
-        for filter_ in self._unconfirmed_filters.setdefault(message.broker, filters):
+        """Subscribe on every connection, even if the broker has a session.
+
+        A present session may have no subscriptions. A connection attempt creates an empty one if the broker
+        has lost the old one, and the attempt can end before its SUBSCRIBE. Gateways share a client id, so
+        that attempt may have been another gateway's, of which this one knows nothing.
+
+        Repeating a subscription is safe. It loses no message (MQTT 5, 3.8.4), and the broker sends retained
+        messages only if the subscription is new (`Subscribe`). MQTT 3.1.1 sends them again; they are then
+        recognised by their ids.
+        """
+        for filter_ in dict.fromkeys(self._config.filters):
             ctx.send(self._client, Subscribe(message.broker, filter_, self._config.qos))
 
-    def on_attempt_failed(self, broker: str) -> None:
-        """Subscribe again on the next connection, even if the session is present.
-
-        If only the CONNACK was lost, the failed attempt has created a new, empty session.
-        """
-        self._unconfirmed_filters[broker] = dict.fromkeys(self._config.filters)
-
-    def on_message(self, ctx: Context, message: Received | Subscribed | Kept | Busy) -> None:
+    def on_message(self, ctx: Context, message: Received | Kept | Busy) -> None:
         match message:
             case Received():
                 self._on_received(ctx, message)
@@ -370,9 +364,6 @@ class Subscriber:
             case Busy():
                 if self._deliveries:
                     self._deliveries.on_busy(ctx, message)
-            case Subscribed():
-                if message.reason_code < REFUSED:
-                    self._unconfirmed_filters[message.broker].pop(message.filter, None)
 
     def on_retry_timer(self, ctx: Context) -> None:
         if self._deliveries:

@@ -22,7 +22,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from edge.delivery_queue import RETRY_TIMER
-from edge.mqtt.messages import CLIENT, Connected, Disconnected, Received, Subscribed
+from edge.mqtt.messages import CLIENT, Connected, Disconnected, Received
 from edge.mqtt.model_client import ModelClient
 from edge.mqtt.packets import PORT
 from edge.mqtt.session import Session, SessionConfig
@@ -138,7 +138,7 @@ class Shard(Node):
                 self._subscriber.on_connected(ctx, message)
             case Disconnected():
                 self._on_disconnected(ctx, message)
-            case Received() | Subscribed() | Kept() | Busy():
+            case Received() | Kept() | Busy():
                 self._subscriber.on_message(ctx, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
@@ -168,10 +168,7 @@ class Shard(Node):
         return any(session.failures == 0 for session in self._sessions.values())
 
     def _on_disconnected(self, ctx: Context, message: Disconnected) -> None:
-        session = self._sessions[message.broker]
-        if session.state == "connecting":
-            self._subscriber.on_attempt_failed(message.broker)
-        session.on_disconnected(ctx, message)
+        self._sessions[message.broker].on_disconnected(ctx, message)
         # A preferred gateway may have taken the session, so wait for its heartbeat.
         self._detector.reset(self._before, ctx.now)
         self._decide(ctx)

@@ -20,13 +20,15 @@ from edge.mqtt.messages import (
     Forget,
     Publish,
     Published,
+    Received,
     Release,
     Released,
+    Subscribed,
 )
 from edge.mqtt.model_broker import BrokerConfig, ModelBroker
 from edge.mqtt.model_client import ModelClient
 from edge.mqtt.outbox import Outbox
-from edge.mqtt.packets import BROKER, MQTT_5, PublishPacket
+from edge.mqtt.packets import BROKER, MQTT_3_1_1, MQTT_5, PublishPacket
 from edge.mqtt.session import SessionConfig
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Kept, Sink, Unreadable
@@ -206,6 +208,20 @@ def test_a_session_that_is_present_but_empty_is_subscribed_again() -> None:
     resumed = [event.resumed for device, event in network.wire.events if isinstance(event, SessionChanged)]
     assert resumed[-1]
     assert network.stored == ids(0, 1)
+
+
+@pytest.mark.parametrize(("version", "replays"), [(MQTT_5, 0), (MQTT_3_1_1, 1)], ids=["5", "3.1.1"])
+def test_subscribing_again_delivers_no_retained_message_as_new(version: int, replays: int) -> None:
+    network = Network(version=version)
+    network.observe(2)
+    network.wire.cut["sink"] = True
+    network.wire.run(10.0)
+    network.wire.cut["sink"] = False
+    network.wire.run(15.0)
+    heard = network.wire.local["sink"]
+    assert sum(isinstance(message, Subscribed) for message in heard) == 2
+    assert sum(isinstance(message, Received) and message.retain for message in heard) == replays
+    assert [event.id for event in network.wire.events_of(Delivered)] == network.stored == ids(0, 1)
 
 
 def test_messages_in_flight_are_never_discarded() -> None:

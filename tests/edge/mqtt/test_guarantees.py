@@ -148,6 +148,19 @@ def test_the_receive_maximum_of_a_client_replaces_the_window_of_the_broker(bed, 
     bed.run(scenario, BrokerConfig())
 
 
+def test_a_repeated_subscription_gets_no_retained_message(bed):
+    async def scenario():
+        (await remote(bed, "cam"))(Publish("hub", 1, "a", b"x", 1, True))
+        await bed.until_heard("cam", Published)
+        subscriber = await remote(bed, "sink")
+        for count, topic in enumerate(("a", "a", "b"), 1):  # the last SUBACK follows any replay
+            subscriber(Subscribe("hub", topic, 1))
+            await bed.until_heard("sink", Subscribed, count)
+        assert [message.retain for message in bed.heard("sink", Received)] == [True]
+
+    bed.run(scenario, BrokerConfig())
+
+
 def test_overlapping_subscriptions_deliver_one_copy_each(bed):
     async def scenario():
         subscriber = await remote(bed, "sink")
