@@ -132,7 +132,7 @@ def test_each_experiment_is_built_once_for_all_numbers_of_failures(compare, monk
         built.append(build(*arguments))
         return built[-1]
 
-    monkeypatch.setattr(comparing, "build_experiment", counting)
+    monkeypatch.setattr(grid, "build_experiment", counting)
     assert len(compare(architectures=["star"], seed=1, seeds=2, kill=1).runs) == 4
     assert [experiment.spec.seed for experiment in built] == [1, 2]
     assert built[0].topology is built[1].topology
