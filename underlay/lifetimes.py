@@ -61,6 +61,7 @@ class Lifetime(msgspec.Struct, frozen=True):
         """The law with `ratio` times the failure rate at every age.
 
         In the beta-factor model (IEC 61508-6), a group has `thinned(beta)` and a member `thinned(1 - beta)`.
+        That keeps a member's law only in its first life, or if the rate is constant (`common_causes`).
         """
         if ratio < 1e-15:  # The scales would overflow.
             return Lifetime(())

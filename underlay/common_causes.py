@@ -1,0 +1,120 @@
+"""Splits a failure law into common shocks and a part's own failures, for parts that are repaired.
+
+The beta-factor model (IEC 61508-6) gives the share `beta` of a constant failure rate to a common cause. With
+a rate that depends on age, this works only for the first life (`Lifetime.thinned`). After some repairs, the
+parts of a group have different ages, so no common cause can follow the rate of them all.
+
+Here the common cause ignores age. Shocks arrive as a Poisson process at the rate `beta / mean life`, and each
+ends the life of every part that works. A part's own rate is its law's rate minus a constant, but at least
+zero. The constant is chosen so that the mean life stays the same. A life is exposed to shocks for the mean
+life on average, so a shock ends the share `beta` of all lives. Lives remain independent of each other, so the
+long-run failure rate and the share of time down stay the same for any repair time.
+
+If the law's rate never falls below the shocks' rate, the constant equals that rate and the whole law is kept.
+Otherwise parts fail more often at the ages where the law's rate is lower, and less often at the others. That
+cannot be avoided: a shock that hits a whole group also hits a part that is too new to wear out. With
+`beta = 1`, every life is exponential.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable
+from functools import lru_cache
+from itertools import accumulate, pairwise
+from math import exp, expm1, sqrt
+from random import Random
+from typing import NamedTuple
+
+from underlay.lifetimes import Lifetime, Weibull
+
+_HAZARD_MIN, _HAZARD_MAX = 1e-7, 70.0
+"""The range of cumulative hazards in which a cause is tabulated."""
+
+
+class OwnLifetime(NamedTuple):
+    """The law of a part's own failures, as a table with a constant rate between any two ages."""
+
+    ages: tuple[float, ...]
+    hazards: tuple[float, ...]
+    """The cumulative hazard at each age."""
+    beyond: Lifetime
+    """The law after the last age, which only a part that starts old can reach."""
+
+    def sample(self, rng: Random, age: float = 0.0) -> float:
+        """The remaining life of a part that works at `age`, if no shock comes."""
+        if age < self.ages[-1]:
+            hazard = _interpolate(self.ages, self.hazards, age) + rng.expovariate(1.0)
+            if hazard < self.hazards[-1]:
+                return max(0.0, _interpolate(self.hazards, self.ages, hazard) - age)
+        oldest = max(age, self.ages[-1])
+        return oldest - age + self.beyond.sample(rng, oldest)
+
+
+class Split(NamedTuple):
+    """The two ways in which a life ends."""
+
+    shock_gap: float
+    """The mean time between shocks."""
+    own: OwnLifetime | Lifetime
+
+
+@lru_cache(maxsize=64)
+def split(law: Lifetime, beta: float) -> Split:
+    """Give shocks the share `beta` of the failures, with 0 < beta <= 1. The law needs at least one cause.
+
+    >>> round(split(Lifetime((Weibull(100.0),)), 0.25).shock_gap)
+    400
+    """
+    mean = _mean(_steps(law, _ages(law.causes, min(_age_at(each, _HAZARD_MAX) for each in law.causes))))
+    shocks = Weibull(mean / beta)
+    if beta == 1:
+        return Split(shocks.scale, Lifetime(()))
+    ages = _ages((*law.causes, shocks), _age_at(shocks, _HAZARD_MAX))
+    # In units of the mean life, the shocks' rate is beta.
+    steps = [(width / mean, rate * mean) for width, rate in _steps(law, ages)]
+    low, high = beta, max(beta, *(rate for _, rate in steps))
+    while high > low * (1 + 1e-7):
+        relief = sqrt(low * high)
+        too_short = _mean((width, beta + max(0.0, rate - relief)) for width, rate in steps) < 1
+        low, high = (relief, high) if too_short else (low, relief)
+    hazards = accumulate((width * max(0.0, rate - low) for width, rate in steps), initial=0.0)
+    return Split(shocks.scale, OwnLifetime(ages, tuple(hazards), law))
+
+
+def _ages(causes: Iterable[Weibull], last: float) -> tuple[float, ...]:
+    """Ages from 0 to `last`, so close together that a mean life is exact within 0.1 %."""
+    ages = {0.0, last}
+    for cause in causes:
+        age, end = _age_at(cause, _HAZARD_MIN), min(last, _age_at(cause, _HAZARD_MAX))
+        step = min(1.06, 1.03 ** (1 / cause.shape))
+        while age < min(end, age * step):
+            ages.add(age)
+            age *= step
+    return tuple(sorted(ages))
+
+
+def _age_at(cause: Weibull, hazard: float) -> float:
+    return float(cause.scale * hazard ** (1 / cause.shape))
+
+
+def _steps(law: Lifetime, ages: tuple[float, ...]) -> list[tuple[float, float]]:
+    """The width of each step between two ages, and the law's mean failure rate in it."""
+    points = [(age, sum(cause.hazard(age) for cause in law.causes)) for age in ages]
+    return [
+        (end - start, (after - before) / (end - start)) for (start, before), (end, after) in pairwise(points)
+    ]
+
+
+def _mean(steps: Iterable[tuple[float, float]]) -> float:
+    """The mean life: the integral of the probability of survival."""
+    mean, survival = 0.0, 1.0
+    for width, rate in steps:
+        mean += survival * (-expm1(-rate * width) / rate if rate > 0 else width)
+        survival *= exp(-rate * width)
+    return mean
+
+
+def _interpolate(xs: tuple[float, ...], ys: tuple[float, ...], x: float) -> float:
+    index = bisect_right(xs, x) - 1
+    return ys[index] + (x - xs[index]) / (xs[index + 1] - xs[index]) * (ys[index + 1] - ys[index])
