@@ -6,7 +6,6 @@ Commands import heavy libraries themselves, so that `birdhouse --help` starts qu
 from __future__ import annotations
 
 import sys
-from collections.abc import Sequence
 from contextlib import nullcontext
 from enum import StrEnum
 from pathlib import Path
@@ -18,6 +17,7 @@ from topologies.cli import campaign, data, job, kv, lifetime, live, routes, time
 from topologies.cli.group import Commands
 from topologies.cli.live import RunOption
 from topologies.cli.options import (
+    AllOption,
     ArchitectureOption,
     ArchitecturesOption,
     FabricOption,
@@ -34,6 +34,7 @@ from topologies.cli.options import (
     WorkersOption,
     command_line,
     log,
+    log_once,
 )
 from topologies.cli.sudo import give_to_caller, owned_by_caller
 
@@ -184,13 +185,14 @@ def run(
     pcap: PcapOption = False,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
+    show_all: AllOption = False,
 ) -> None:
     """Run one architecture of a spec."""
     import topologies
     from topologies.cli.expectations import exit_if_unmet
+    from topologies.cli.outcome import print_run
     from topologies.cli.settings import single_settings
-    from topologies.cli.tables import console, print_json
-    from topologies.reporting.table import comparison as table_of
+    from topologies.cli.tables import print_json
 
     result = topologies.run(
         spec,
@@ -202,14 +204,12 @@ def run(
         report=with_report,
         out=out,
         command=command_line(),
-        say=log,
+        say=log_once(),
     )
     if as_json:
         print_json({"folder": str(result.folder), **result.table()[0]})
     else:
-        console().print(table_of(result.with_baseline().summaries))
-        _print_protocols([result.folder])
-        _print_location(result.folder)
+        print_run(result, show_all=show_all)
     exit_if_unmet([result])
 
 
@@ -248,12 +248,14 @@ def compare(
         bool, typer.Option(help="Repeat a run once if it is invalid because this machine was too slow.")
     ] = True,
     workers: WorkersOption = None,
+    show_all: AllOption = False,
 ) -> None:
     """Run all architectures of a spec on the same network and compare them."""
     import topologies
     from topologies.cli.expectations import exit_if_unmet
+    from topologies.cli.outcome import print_comparison
     from topologies.cli.settings import parse_settings
-    from topologies.cli.tables import comparison_tables, console, print_json, survival_table
+    from topologies.cli.tables import print_json
 
     comparison = topologies.compare(
         spec,
@@ -270,19 +272,12 @@ def compare(
         pcap=pcap,
         out=out,
         command=command_line(),
-        say=log,
+        say=log_once(),
     )
     if as_json:
         print_json({"folder": str(comparison.folder), "runs": comparison.table()})
-    elif kill is None:
-        for table in comparison_tables(comparison):
-            console().print(table)
-        _print_protocols([run.folder for run in comparison.runs])
-        _print_jobs([(run.folder, run.summary.run.architecture) for run in comparison.runs])
     else:
-        console().print(survival_table(comparison))
-    if not as_json:
-        _print_location(comparison.folder)
+        print_comparison(comparison, show_all=show_all)
     exit_if_unmet(comparison.runs)
 
 
@@ -409,31 +404,3 @@ def diff(
 
 app.command()(timeline.timeline)
 app.command()(live.clean)
-
-
-def _print_protocols(folders: Sequence[Path]) -> None:
-    """Print the protocol breakdown of the runs that have packet captures."""
-    from topologies.captures import read_analysis
-    from topologies.cli.tables import console
-    from topologies.reporting.table import protocols
-
-    analyses = {folder.name: read_analysis(folder) for folder in folders}
-    found = {name: analysis for name, analysis in analyses.items() if analysis is not None}
-    if found:
-        console().print(protocols(found))
-
-
-def _print_jobs(runs: Sequence[tuple[Path, str]]) -> None:
-    from topologies.cli.job_tables import print_run_jobs
-    from topologies.job_results import read_jobs
-
-    print_run_jobs([(folder, name, read_jobs(folder)) for folder, name in runs])
-
-
-def _print_location(folder: Path) -> None:
-    print()
-    pages = sorted(folder.glob("report*.html"))
-    for page in pages:
-        print(f"report: {page}")
-    if not pages:
-        print(f"results: {folder}")

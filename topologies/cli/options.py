@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import functools
 import shlex
 import sys
+from collections.abc import Callable
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
@@ -45,6 +47,7 @@ ArchitectureOption = Annotated[
 ]
 NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A device of the running network.")]
 ReportOption = Annotated[bool, typer.Option("--report/--no-report", help="Write report.html.")]
+AllOption = Annotated[bool, typer.Option("--all", help="Print all tables, not only one screen.")]
 ArchitecturesOption = Annotated[
     list[str] | None,
     typer.Option("--architecture", "-a", metavar="NAME", help="Override the spec's list; repeatable."),
@@ -65,6 +68,11 @@ WorkersOption = Annotated[
 def log(text: str) -> None:
     """Print progress to stderr, because stdout is for results."""
     print(f"birdhouse: {text}", file=sys.stderr, flush=True)
+
+
+def log_once() -> Callable[[str], None]:
+    """Like `log`, but a warning that every seed or setting repeats is printed only once."""
+    return functools.cache(log)
 
 
 def command_line() -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from math import inf
-from statistics import fmean
 from typing import Any, Literal, NamedTuple
 
 from topologies.metrics.failed_machines import abridged_list
@@ -13,13 +12,14 @@ from topologies.metrics.outages import Outage, OutageEffect
 from topologies.metrics.summary import Summary
 from topologies.metrics.survivability import SurvivalCurve, survivability
 from topologies.metrics.tier import TierEffect
+from topologies.statistics.estimates import Estimate, mean_of
 
 __all__ = ["age", "count", "joules", "percent", "plain", "seconds", "size"]  # also imported from here
 
 GROUPS_LETTERS_MAX = 32
 PARTIAL = "†"
+_LOST = "lost on the way or without a path"
 _RECOVERY = "delivery normal again after"
-_NEVER_FELL = "never fell"
 
 
 class Spread(NamedTuple):
@@ -38,17 +38,15 @@ class Spread(NamedTuple):
         known = tuple(each for each in values if each is not None)
         return Spread(known, missing=len(values) - len(known)) if known else None
 
+    def estimate(self, *, share: bool = False) -> Estimate:
+        """The mean with its 95 % interval. An infinite mean has none."""
+        if inf in self.values:
+            return Estimate(inf, inf, inf, "equal", len(self.values))
+        return mean_of(self.values, self.weights or None, share=share)
+
     @property
     def mean(self) -> float:
-        return fmean(self.values, self.weights) if self.weights else sum(self.values) / len(self.values)
-
-    @property
-    def low(self) -> float:
-        return min(self.values)
-
-    @property
-    def high(self) -> float:
-        return max(self.values)
+        return self.estimate().mean
 
 
 Format = Callable[[float], str]
@@ -75,13 +73,31 @@ class Line(NamedTuple):
         return best if len(best) < len(means) else set()
 
     def text(self, architecture: str) -> str:
-        """Format a cell: `mean`, `mean (low–high)` if the seeds differ, or `–` if it does not apply."""
+        """Format a cell: `mean`, `mean (95 % interval)` if the seeds differ, or `–` if it does not apply."""
         spread = self.spreads[architecture]
         if spread is None:
             return "–"
-        mean, low, high = (self.format(value) for value in (spread.mean, spread.low, spread.high))
-        mean += PARTIAL if spread.missing else ""
-        return mean if low == high else f"{mean} ({_range(low, high)})"
+        estimate = spread.estimate(share=self.format is percent)
+        mean = self.format(estimate.mean) + (PARTIAL if spread.missing else "")
+        if 0 < (infinite := spread.values.count(inf)) < len(spread.values):
+            return f"{mean} (in {infinite} of {len(spread.values)})"
+        if self.format(estimate.low) == self.format(estimate.high):
+            return mean
+        return f"{mean} ({estimate_range(estimate, self.format)})"
+
+
+def counted(summaries: Sequence[Summary]) -> list[Summary]:
+    """The runs that enter means and charts. INVALID runs do so only if their architecture has no others."""
+    judged = {run.run.architecture for run in summaries if run.run.validity != "invalid"}
+    return [run for run in summaries if run.run.validity != "invalid" or run.run.architecture not in judged]
+
+
+def uncounted(summaries: Sequence[Summary]) -> list[str]:
+    """A sentence on the runs that `counted` leaves out."""
+    number = len(summaries) - len(counted(summaries))
+    return (
+        [f"Left out of all means and charts as INVALID: {number} of {len(summaries)} runs."] if number else []
+    )
 
 
 def architectures(summaries: Iterable[Summary]) -> dict[str, list[Summary]]:
@@ -188,7 +204,9 @@ def lines(
     Each outage that all runs share gets a section. If there are others, or more than `outages_max`, one
     section shows each run's worst values. `killed` holds all runs of `--kill`, which get a row for each k.
     """
+    summaries = counted(summaries)
     groups = architectures(summaries)
+    judged = all(summary.run.validity != "invalid" for summary in summaries)
     deadline = seconds(summaries[0].run.deadline_s) if summaries else ""
     found: list[Line] = []
 
@@ -201,18 +219,17 @@ def lines(
     ) -> None:
         spreads = {name: Spread.of(map(value, runs)) for name, runs in groups.items()}
         if any(spread is not None for spread in spreads.values()):
-            found.append(Line(label, better, format_, spreads, part))
+            found.append(Line(label, better if judged else None, format_, spreads, part))
 
     if len(tier_kinds(summaries)) > 1:  # a comparison of storage tiers starts with them
         _add_tier(add, tier_kinds(summaries), summaries)
     part = "Delivery"
-    add(part, f"within {deadline}", lambda s: s.delivery.ratio, percent, "more")
-    add(part, "eventually", lambda s: s.delivery.ratio_ever, percent, "more")
+    add(part, f"within {deadline}, of scheduled", lambda s: s.ledger.fates.ratio, percent, "more")
+    add(part, f"within {deadline}, of those made", lambda s: s.delivery.ratio, percent, "more")
+    add(part, "by the end, of those made", lambda s: s.delivery.ratio_ever, percent, "more")
     if any(summary.dead_letters for summary in summaries):
         add(part, "refused as dead letters", lambda s: sum(s.dead_letters.values()), count, "less")
-    lost = "permanently lost"
     if any(summary.tier.lost for summary in summaries):
-        lost = "never arrived"  # distinct from losses in storage
         add(part, "arrived, then lost in storage", lambda s: s.tier.lost, count, "less")
         add(part, "arrivals stored at the end", lambda s: s.tier.held_ratio, percent, "more")
     add(part, "latency p50", lambda s: or_infinity(s.delivery.p50_s), seconds, "less")
@@ -221,6 +238,8 @@ def lines(
         add(part, f"to the sink, within {deadline}", lambda s: s.storage.ratio, percent, "more")
     if not killed and any(summary.survivors.k for summary in summaries):
         add(part, f"among survivors, within {deadline}", lambda s: s.survivors.ratio, percent, "more")
+    if any(summary.verdict.reordered for summary in summaries):
+        add(part, "arrivals out of order", lambda s: s.verdict.reordered, count, "less")
     part = "Roaming"
     add(part, "handovers", lambda s: s.roaming.handovers, count, None)
     add(part, "of which steered", lambda s: s.roaming.steered, count, None)
@@ -228,17 +247,15 @@ def lines(
     add(part, "longest application pause", lambda s: s.roaming.pause_max_s, seconds, "less")
     part = "Age at the sink"
     add(part, "mean", lambda s: s.age.mean_s, age, "less")
-    add(part, "peak", lambda s: s.age.peak_s, age, "less")
+    add(part, "peak of the worst source", lambda s: s.age.peak_s, age, "less")
     add(part, f"time above {deadline}", lambda s: s.age.share_above, percent, "less")
     outages = shared_outages(summaries)
     listed = outages if outages_max is None or len(outages) <= outages_max else []
     for outage in listed:
-        _add_outage(add, outage, deadline, lost)
+        _add_outage(add, outage, deadline)
     if any(len(summary.effects) > len(listed) for summary in summaries):
         alike = all(len(summary.effects) == len(outages) for summary in summaries)
-        _add_worst(
-            add, f"Worst of {len(outages)} outages" if alike else "Worst outage of each run", deadline, lost
-        )
+        _add_worst(add, f"Worst of {len(outages)} outages" if alike else "Worst outage of each run", deadline)
     part = "Cost"
     add(part, "bytes on air / delivered", lambda s: s.traffic.bytes_per_delivered, size, "less")
     add(part, "of which control", lambda s: s.traffic.control_bytes_per_delivered, size, "less")
@@ -315,16 +332,16 @@ def _survival_lines(curves: Sequence[SurvivalCurve], k: int, groups: Iterable[st
     ]
 
 
-def _add_outage(add: Callable[..., None], outage: Outage, deadline: str, lost: str) -> None:
+def _add_outage(add: Callable[..., None], outage: Outage, deadline: str) -> None:
     part = f"While {describe_outage(outage)}, {span(outage)}"
     add(part, f"delivered within {deadline}", lambda s: effect_of(s, outage).during.ratio, percent, "more")
     add(part, "recovered afterwards", lambda s: effect_of(s, outage).recovered, count, None)
-    add(part, lost, lambda s: effect_of(s, outage).lost, count, "less")
+    add(part, _LOST, lambda s: effect_of(s, outage).lost, count, "less")
     add(part, "age, mean", lambda s: effect_of(s, outage).during.age_mean_s, age, "less")
-    add(part, _RECOVERY, lambda s: recovered_after(effect_of(s, outage)), recovery_time, "less")
+    add(part, _RECOVERY, lambda s: recovered_after(effect_of(s, outage)), seconds, "less")
 
 
-def _add_worst(add: Callable[..., None], part: str, deadline: str, lost: str) -> None:
+def _add_worst(add: Callable[..., None], part: str, deadline: str) -> None:
     """Add the worst value of each metric. Outages may overlap, so sums would count observations twice."""
 
     def of_all(
@@ -344,17 +361,17 @@ def _add_worst(add: Callable[..., None], part: str, deadline: str, lost: str) ->
         return max(known_s, default=None) if inf in known_s or known_s == times_s else None
 
     add(part, f"delivered within {deadline}", of_all(min, lambda e: e.during.ratio), percent, "more")
-    add(part, lost, of_all(max, lambda e: e.lost), count, "less")
+    add(part, _LOST, of_all(max, lambda e: e.lost), count, "less")
     add(part, "age, mean", of_all(max, lambda e: e.during.age_mean_s), age, "less")
-    add(part, _RECOVERY, slowest_recovery_s, recovery_time, "less")
+    add(part, _RECOVERY, slowest_recovery_s, seconds, "less")
 
 
 def _add_tier(add: Callable[..., None], kinds: Iterable[str], summaries: Sequence[Summary]) -> None:
     part = f"Storage tier, {', '.join(kinds)}"
     add(part, "acknowledged as durable", lambda s: s.tier.kept_ratio, percent, "more")
     add(part, "acknowledged, then lost", lambda s: s.tier.lost, count, "less")
-    add(part, "latency p50", lambda s: or_infinity(s.tier.p50_s), seconds, "less")
-    add(part, "latency p99", lambda s: or_infinity(s.tier.p99_s), seconds, "less")
+    add(part, "write latency p50", lambda s: or_infinity(s.tier.p50_s), seconds, "less")
+    add(part, "write latency p99", lambda s: or_infinity(s.tier.p99_s), seconds, "less")
     add(part, "time unavailable", lambda s: s.tier.unavailable_s, seconds, "less")
     add(part, "longest unavailability", lambda s: s.tier.longest_s, seconds, "less")
     outages = shared_storage_outages(summaries)
@@ -379,20 +396,14 @@ def recovered_after(effect: OutageEffect) -> float | None:
     return inf if effect.recovery.state == "not back" else effect.recovery.after_s
 
 
-def recovery_time(value_s: float) -> str:
-    """Format a recovery time. Zero means that delivery never fell below the threshold."""
-    return seconds(value_s) if value_s else _NEVER_FELL
-
-
 def or_infinity(value_s: float | None) -> float:
     """Convert a summary's None back to infinity."""
     return inf if value_s is None else value_s
 
 
-def _range(low: str, high: str) -> str:
-    """`27 %` and `30 %` give `27–30 %`."""
-    if low == _NEVER_FELL:
-        return f"up to {high}"
+def estimate_range(estimate: Estimate, format_: Format) -> str:
+    """An interval from `27 %` to `30 %` gives `27–30 %`."""
+    low, high = format_(estimate.low), format_(estimate.high)
     number, _, unit = low.partition(" ")
     return f"{number}–{high}" if unit and high.endswith(f" {unit}") else f"{low}–{high}"
 

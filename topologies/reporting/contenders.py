@@ -161,10 +161,14 @@ def grouped(runs: Iterable[RunRow], name: Callable[[RunRow], str]) -> list[Conte
 
 
 def contenders_of(runs: Sequence[RunRow]) -> list[Contender]:
-    """Name each contender by what sets it apart: its architecture, its settings, or both."""
+    return grouped(runs, naming(runs))
+
+
+def naming(runs: Sequence[RunRow]) -> Callable[[RunRow], str]:
+    """Names a run's contender by what sets it apart among `runs`: its architecture, its settings, or both."""
     keys = swept_keys(runs)
     named = len({run.name for run in runs}) > 1 or not keys
-    return grouped(runs, lambda run: "/".join([run.name] * named + [label(run, keys)] * bool(keys)))
+    return lambda run: "/".join([run.name] * named + [label(run, keys)] * bool(keys))
 
 
 def swept_keys(runs: Sequence[RunRow]) -> list[str]:

@@ -130,7 +130,7 @@ def _tie(ranks: Sequence[Rank], delivery: Figure, kinds: dict[str, Figure], swep
         if swept:
             result = f"{listed(swept)} did not change delivery: {result}"
         reasons = {main_reason(each.runs) for each in contenders}
-        if len(reasons) == 1 and (reason := reasons.pop()):
+        if len(reasons) == 1 and (reason := min(reasons)):
             result += f", mainly because {reason}"
         return Contest(result, [clause] * bool(clause) + details, figure)
     if clause:
@@ -201,8 +201,8 @@ def of_what(runs: Sequence[RunRow], delivery: Figure) -> str:
     """Words that follow a share, such as `of the scheduled observations within 6 s`."""
     things = "copies" if all(run.row.get("subscribers") == "all" for run in runs) else "observations"
     whose = "survivors’ " if delivery is SURVIVORS else "scheduled " if delivery is SCHEDULED else ""
-    deadlines_s = {run.row.get("deadline_s") for run in runs}
-    deadline_s = deadlines_s.pop() if len(deadlines_s) == 1 else None
+    deadlines_s = {run.row.get("deadline_s") or 0.0 for run in runs}
+    deadline_s = min(deadlines_s) if len(deadlines_s) == 1 else None
     return f"of the {whose}{things} {f'within {seconds(deadline_s)}' if deadline_s else 'on time'}"
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby
 from pathlib import Path
@@ -15,34 +14,31 @@ from topologies.captures import CaptureAnalysis, protocol_rows
 from topologies.manifest import Manifest
 from topologies.metrics.comparison import (
     Line,
-    Spread,
-    age,
     architectures,
-    describe_outage,
-    effect_of,
+    counted,
     joules,
     left_out,
     lines,
     percent,
-    recovered_after,
-    recovery_time,
     seconds,
-    shared_outages,
     size,
-    span,
+    uncounted,
     unshared_outages,
 )
-from topologies.metrics.failed_machines import abridged_list, failed_machine_notes
+from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
-from topologies.metrics.outages import OutageEffect, Window, overlapping
 from topologies.metrics.summary import Summary
-from topologies.reporting import charts, drawing
+from topologies.reporting import charts, drawing, page_tables
 from topologies.reporting.access import access_tables
-from topologies.reporting.headline import opening_text
+from topologies.reporting.answer import answer
+from topologies.reporting.contenders import swept_keys
 from topologies.reporting.jobs import Jobs, job_sections
 from topologies.reporting.motion import motion_charts
+from topologies.reporting.page_ledger import accounts
 from topologies.reporting.palette import Palette
+from topologies.reporting.paragraphs import paragraphs
 from topologies.reporting.roaming import roaming_charts
+from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.survival_chart import survival
 from topologies.reporting.verdicts import CHECK_TITLES, tally, worst_runs
 from topologies.reporting.verification import verification
@@ -51,10 +47,10 @@ Runs = Sequence[tuple[Manifest, Summary]]
 Captures = Mapping[str, CaptureAnalysis]
 """By architecture, for the runs that have captures."""
 
-OUTCOMES = ("hit", "joined", "validated", "miss", "stale", "error")
 
-
-def render(runs: Runs, captures: Captures, jobs: Jobs = (), warnings: Sequence[str] = ()) -> str:
+def render(
+    runs: Sequence[ShownRun], captures: Captures, jobs: Jobs = (), warnings: Sequence[str] = ()
+) -> str:
     """Render the report on one or more runs as HTML."""
     environment = jinja2.Environment(
         loader=jinja2.FileSystemLoader(Path(__file__).parent),
@@ -78,23 +74,32 @@ def nonbreaking(text: str) -> str:
     return re.sub(r"(?<=\d) (?=(?:s|ms|min|h|days|%|B|kB|MB|GB|J|mJ)\b|%)", "\u00a0", text)
 
 
-def _context(runs: Runs, captures: Captures, jobs: Jobs) -> dict[str, Any]:
+def _context(shown: Sequence[ShownRun], captures: Captures, jobs: Jobs) -> dict[str, Any]:
+    runs, rows = [(run.manifest, run.summary) for run in shown], [run.row for run in shown]
     everything = [summary for _, summary in runs]
-    least = min(manifest.kills or 0 for manifest, _ in runs)
-    compared = [summary for manifest, summary in runs if (manifest.kills or 0) == least]
-    killed = everything if any(manifest.kills for manifest, _ in runs) else []
+    numbers = sorted({manifest.kills or 0 for manifest, _ in runs})
+    compared, harmed = (
+        counted([summary for manifest, summary in runs if (manifest.kills or 0) == k])
+        for k in (numbers[0], numbers[-1])
+    )
+    killed = counted(everything) if numbers[-1] else []
     found = lines(compared, killed=killed)
     manifests = {manifest.architecture: manifest for manifest, _ in reversed(runs)}
     groups = architectures(compared)
     palette = Palette(architectures(everything))
-    opening = opening_text(compared, killed)
+    swept = swept_keys(rows)
     return {
         "run": everything[0].run,
         "manifest": runs[0][0],
         "seeds": sorted({summary.run.seed for summary in everything}),
         "architectures": list(groups),
         "palette": palette,
-        "opening": opening,
+        "answer": answer(rows),
+        "paragraphs": paragraphs(compared),
+        "settings": [f"{key} = {value}" for key, value in rows[0].settings.items() if key not in swept],
+        "accounts": accounts(harmed),
+        "k": numbers[-1],
+        "at_limit": any(row.row.get("limit") for row in rows),
         "deadline": seconds(everything[0].run.deadline_s),
         "simulated": any(summary.run.simulated for summary in everything),
         "validity": _validity(everything),
@@ -105,6 +110,7 @@ def _context(runs: Runs, captures: Captures, jobs: Jobs) -> dict[str, Any]:
         "incidents": incidents_by_run(everything),
         "set_aside": [(summary.run, reason) for summary in everything for reason in summary.run.set_aside],
         "casualties": [
+            *uncounted(everything),
             *_separated(compared, killed),
             *failed_machine_notes(runs),
             *unshared_outages(compared),
@@ -117,10 +123,10 @@ def _context(runs: Runs, captures: Captures, jobs: Jobs) -> dict[str, Any]:
         "roaming": roaming_charts(compared, palette),
         "maps": _maps(manifests, groups, palette),
         "parts": _parts(found),
-        "failures": _failures(compared),
-        "kinds": _kinds(groups),
+        "failures": page_tables.failures(compared),
+        "kinds": page_tables.kinds(groups),
         "access": list(access_tables(groups)),
-        "caches": _caches(groups),
+        "caches": page_tables.caches(groups),
         "protocols": (list(captures), protocol_rows(captures)) if captures else None,
         "captures_agree": all(analysis.agrees for analysis in captures.values()),
         "jobs": job_sections(jobs),
@@ -140,7 +146,7 @@ def _separated(compared: Sequence[Summary], killed: Sequence[Summary]) -> list[s
         return []
     return [
         "Runs are separated by k, the number of machines that --kill crashed. "
-        f"Figures among survivors use all {len(killed)} runs. "
+        f"Figures among survivors use all {len(killed)} runs. The answer and “Why” use the largest k. "
         f"The other tables and charts show the {len(compared)} with k = {compared[0].survivors.k}."
     ]
 
@@ -229,142 +235,6 @@ def _maps(manifests: dict[str, Manifest], groups: dict[str, list[Summary]], pale
 
 def _parts(found: Sequence[Line]) -> list[tuple[str, list[Line]]]:
     return [(part, list(group)) for part, group in groupby(found, key=lambda line: line.part)]
-
-
-class FailureRow(NamedTuple):
-    """One architecture under one failure."""
-
-    architecture: str
-    delivery: tuple[str, str, str]
-    """Before, during, after."""
-    age: tuple[str, str, str]
-    made: str
-    through: str
-    recovered: str
-    late: str
-    lost: str
-    recovery: str
-
-
-def _failures(summaries: Sequence[Summary]) -> list[tuple[str, str, list[FailureRow]]]:
-    """Return the title, note and rows for each shared outage."""
-    found = []
-    shared = shared_outages(summaries)
-    for outage in shared:
-        notes = [] if outage.subject in describe_outage(outage) else [f"Groups: {outage.subject}."]
-        if others := [f"{describe_outage(other)} ({span(other)})" for other in overlapping(outage, shared)]:
-            notes.append(f"These figures include other failures: {abridged_list(others, 3)}.")
-        rows = [
-            _failure_row(name, [effect_of(run, outage) for run in group])
-            for name, group in architectures(summaries).items()
-        ]
-        found.append((f"{upper_first(describe_outage(outage))}, {span(outage)}", " ".join(notes), rows))
-    return found
-
-
-def _failure_row(architecture: str, effects: Sequence[OutageEffect]) -> FailureRow:
-    windows = [[effect.before, effect.during, effect.after] for effect in effects]
-    ratios = [_spread((row[i].ratio for row in windows), percent) for i in range(3)]
-    ages = [_spread((row[i].age_mean_s for row in windows if _lasted(row[i])), age) for i in range(3)]
-    return FailureRow(
-        architecture=architecture,
-        delivery=(ratios[0], ratios[1], ratios[2]),
-        age=(ages[0], ages[1], ages[2]),
-        made=_sum(effect.during.expected for effect in effects),
-        through=_sum(effect.through for effect in effects),
-        recovered=_sum(effect.recovered for effect in effects),
-        late=_sum(effect.recovered_late for effect in effects),
-        lost=_sum(effect.lost for effect in effects),
-        recovery=_spread((recovered_after(effect) for effect in effects), recovery_time),
-    )
-
-
-def _lasted(window: Window) -> bool:
-    return window.end_s > window.start_s
-
-
-def _sum(values: Iterable[int]) -> str:
-    return f"{sum(values):,}".replace(",", "\u202f")
-
-
-def _spread(values: Iterable[float | None], write: Any) -> str:
-    return Line("", None, write, {"": Spread.of(values)}, "").text("")
-
-
-class KindRow(NamedTuple):
-    """One kind of observation under one architecture."""
-
-    kind: str
-    architecture: str
-    made: str
-    ratio: str
-    p50: str
-    p99: str
-
-
-def _kinds(groups: dict[str, list[Summary]]) -> list[tuple[str, list[KindRow]]]:
-    kinds = sorted({kind for group in groups.values() for run in group for kind in run.by_kind})
-    found = []
-    for kind in kinds:
-        rows = []
-        for name, group in groups.items():
-            each = [run.by_kind[kind] for run in group if kind in run.by_kind]
-            if each:
-                infinite = float("inf")
-                rows.append(
-                    KindRow(
-                        kind,
-                        name,
-                        _sum(delivery.observations for delivery in each),
-                        _spread((delivery.ratio for delivery in each), percent),
-                        _spread((infinite if d.p50_s is None else d.p50_s for d in each), seconds),
-                        _spread((infinite if d.p99_s is None else d.p99_s for d in each), seconds),
-                    )
-                )
-        found.append((kind, rows))
-    return found
-
-
-class CacheRow(NamedTuple):
-    """Cache metrics of one architecture over all seeds."""
-
-    architecture: str
-    requests: str
-    outcomes: list[tuple[str, float, str]]
-    """(outcome, share, formatted share)."""
-    hit_ratio: str
-    saved: str
-    age_mean: str
-    age_p99: str
-    violations: int
-    stale: int
-    overdue: str
-
-
-def _caches(groups: dict[str, list[Summary]]) -> list[CacheRow]:
-    rows = []
-    for name, group in groups.items():
-        uses = [run.cache for run in group if run.cache is not None]
-        if not uses:
-            continue
-        outcomes: Counter[str] = sum((Counter(use.outcomes) for use in uses), Counter())
-        requests = sum(outcomes.values())
-        known = [*OUTCOMES, *sorted(set(outcomes) - set(OUTCOMES))]
-        rows.append(
-            CacheRow(
-                name,
-                _sum([requests]),
-                [(o, outcomes[o] / requests, percent(outcomes[o] / requests)) for o in known if outcomes[o]],
-                _spread((use.hit_ratio for use in uses), percent),
-                _spread((use.origin_load_reduction for use in uses), percent),
-                _spread((use.age_mean_s for use in uses), age),
-                _spread((use.age_p99_s for use in uses), age),
-                sum(use.violations for use in uses),
-                outcomes["stale"],
-                age(max(use.stale_overdue_max_s or 0.0 for use in uses)),
-            )
-        )
-    return rows
 
 
 class Verdicts(NamedTuple):

@@ -10,7 +10,7 @@ from rich.padding import Padding
 from rich.table import Table
 
 from topologies.captures import CaptureAnalysis, protocol_rows
-from topologies.metrics.comparison import architectures, left_out, lines, unshared_outages
+from topologies.metrics.comparison import architectures, left_out, lines, uncounted, unshared_outages
 from topologies.metrics.difference import Diff
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
@@ -23,14 +23,20 @@ _HEADINGS_WIDTH_MAX = 50
 
 
 def comparison(summaries: Sequence[Summary]) -> Table:
-    """A column for each architecture, a row for each number; means over the seeds, with their range.
+    """A column for each architecture, a row for each number; means over the seeds, with intervals.
 
     The best of a row is bold. A run that is not valid is marked in its column's heading and below the table,
     where lost data, dead processes and warnings are named too.
     """
     groups = architectures(summaries)
     found = lines(summaries, OUTAGES_MAX)
-    notes = [*left_out(found), *unshared_outages(summaries), *remarks(summaries), *verdict_lines(summaries)]
+    notes = [
+        *left_out(found),
+        *uncounted(summaries),
+        *unshared_outages(summaries),
+        *remarks(summaries),
+        *verdict_lines(summaries),
+    ]
     table = _table(_title(summaries), escape("\n".join(notes)) or None)
     table.add_column("", overflow="fold")
     compact = sum(len(name) + 3 for name in groups) > _HEADINGS_WIDTH_MAX
@@ -104,12 +110,12 @@ def _title(summaries: Sequence[Summary]) -> str:
         return "no runs"
     run = summaries[0].run
     seeds = sorted({summary.run.seed for summary in summaries})
-    seeded = f"seed {seeds[0]}" if len(seeds) == 1 else f"{len(seeds)} seeds, mean (lowest–highest)"
+    seeded = f"seed {seeds[0]}" if len(seeds) == 1 else f"{len(seeds)} seeds, mean (95 % interval)"
     fabric = (
         "[bold yellow]SIMULATED[/]" if any(summary.run.simulated for summary in summaries) else run.fabric
     )
     receivers = "the sink" if run.subscribers == "storage" else "every birdhouse and the sink"
-    return f"{run.name} · {fabric} · to {receivers} · {seeded}"
+    return f"{escape(run.name)} · {fabric} · to {receivers} · {seeded}"
 
 
 def remarks(summaries: Sequence[Summary]) -> list[str]:

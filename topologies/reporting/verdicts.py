@@ -14,11 +14,12 @@ from topologies.metrics.verdict import STATES, RunVerdict
 CHECK_TITLES = {
     "lost": "Nothing lost",
     "stored_twice": "Stored once",
-    "out_of_order": "In order",
+    "out_of_order": "Stored as accepted",
     "not_linearizable": "Linearizable",
     "unavailable": "Available",
     "missed_deadline": "On time",
     "stale": "Fresh",
+    "not_recovered": "Comes back",
 }
 
 
@@ -71,7 +72,12 @@ def verdict_lines(summaries: Sequence[Summary]) -> list[str]:
 
 
 def _badness(run: Summary) -> tuple[int, bool, float]:
-    return STATES.index(run.verdict.state), not run.verdict.promises_kept, -(run.delivery.ratio or 0.0)
+    judged = run.run.validity != "invalid"
+    return (
+        STATES.index(run.verdict.state) if judged else -1,
+        not run.verdict.promises_kept,
+        -(run.delivery.ratio or 0.0),
+    )
 
 
 def _busiest(verdict: RunVerdict) -> list[str]:

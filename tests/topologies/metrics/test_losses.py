@@ -8,7 +8,7 @@ from tests.topologies.made_up_runs import arrived, made, manifest, write_run
 from topologies.metrics import summarize
 from topologies.metrics.comparison import lines
 from topologies.metrics.incidents import incidents
-from topologies.reporting.headline import opening_text
+from topologies.reporting.answer import RunRow, answer
 
 SPEC = """
 duration_s = 24
@@ -40,9 +40,7 @@ def test_what_was_on_the_sinks_disk_is_lost(tmp_path, kind, then, lost_until_s):
     assert (summary.tier.lost, summary.tier.held) == (lost, len(stored_s) - lost)
     shown = {line.label: line.text("star") for line in lines([summary])}
     assert shown["arrived, then lost in storage"] == str(lost)
-    assert "permanently lost" not in shown
-    assert "Storage lost" in opening_text([summary]).headline
-    assert "nothing failed" not in opening_text([summary]).headline
+    assert f"storage lost {lost} of" in answer([RunRow("star", {}, 1, 1.0, summary.row)])[0]
 
 
 def test_a_commit_that_reached_the_disk_in_a_crash_counts_as_stored(tmp_path):

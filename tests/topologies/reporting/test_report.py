@@ -15,7 +15,7 @@ from topologies.manifest import DeviceInfo, FabricChoice, Verdict
 from topologies.metrics import read_summary, summarize
 from topologies.reporting import palette
 from topologies.reporting.canvas import Canvas
-from topologies.reporting.headline import opening_text
+from topologies.reporting.paragraphs import paragraphs
 from underlay.energy import Radio
 from underlay.errors import InputError
 from underlay.faults import Crash, Restart
@@ -27,26 +27,24 @@ def page(folders: list[Path], target: Path) -> str:
     return target.read_text(encoding="utf-8")
 
 
+def headline(text: str) -> str:
+    return re.search(r"<h1[^>]*>(.*?)</h1>", text)[1].replace("\u00a0", " ")
+
+
 @pytest.fixture(scope="module")
 def three(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
     return comparison(tmp_path_factory.mktemp("three"))
 
 
-def test_the_answer_is_computed_from_the_runs(three: list[Path]) -> None:
-    opening = opening_text([read_summary(folder) for folder in three])
-    star = read_summary(three[0]).effects[0]
-    assert opening.headline.startswith(
-        "While the hub was down for 25 s, gossip delivered 100 % of the observations"
-    )
-    assert f"star {star.during.on_time / star.during.expected * 100:.0f} %" in opening.headline
-    text = next(paragraph.text for paragraph in opening.paragraphs if paragraph.architecture == "star")
+def test_the_answer_is_computed_from_the_runs(three: list[Path], tmp_path: Path) -> None:
+    summaries = [read_summary(folder) for folder in three]
+    star = summaries[0].effects[0]
+    assert headline(page(three, tmp_path / "report.html")).startswith("Gossip delivered the most, 100 %")
+    text = next(each.text for each in paragraphs(summaries).each if each.architecture == "star")
     assert f"{star.recovered} were recovered afterwards, {star.recovered_late} of them too late" in text
-    assert f"{star.lost} were permanently lost" in text
-    assert opening.cost is not None
-    assert opening.cost.startswith("Star was the cheapest")
 
 
-def test_the_headline_names_the_most_decisive_outage(tmp_path: Path) -> None:
+def test_the_paragraphs_describe_the_most_decisive_outage(tmp_path: Path) -> None:
     """Both come through the hub's crash; the relay's hurts one."""
     folders = []
     for name in ("star", "gossip"):
@@ -57,33 +55,19 @@ def test_the_headline_names_the_most_decisive_outage(tmp_path: Path) -> None:
             if name == "gossip" or not 50 <= n < 55:
                 records.append(arrived(n + 0.2, f"cam1:{n}"))
         folders.append(write_run(tmp_path / name, records, manifest(architecture=name)))
-    assert opening_text([summarize(folders[0])]).headline.startswith("While relay9"), (
-        "alone: the most harmful"
-    )
-    opening = opening_text([summarize(folder) for folder in folders])
-    assert opening.headline == (
-        "While relay9 was down for 5 s, gossip delivered 100 % of the observations within 10 s, star 0 %."
-    )
-    assert [paragraph.text.split(".")[0] for paragraph in opening.paragraphs] == [
-        "none of the 5 observations made during the outage arrived before relay9 came back; "
-        "nothing was recovered afterwards; 5 were permanently lost",
-        "all 5 observations made during the outage arrived before relay9 came back; nothing was lost",
-    ]
-    assert opening.paragraphs[1].text.endswith("Delivery within the deadline never fell.")
-
-
-def test_without_failures_the_answer_is_about_delivery(tmp_path: Path) -> None:
-    run = write_run(tmp_path, [made(20.0, "cam1:0"), arrived(21.0, "cam1:0"), made(30.0, "cam1:1")])
-    assert opening_text([summarize(run)]).headline == (
-        "Star delivered 50 % of the observations within 10 s, and nothing failed."
-    )
+    assert paragraphs([summarize(folders[0])]).title.startswith("While relay9"), "alone: the most harmful"
+    title, (star, gossip) = paragraphs([summarize(folder) for folder in folders])
+    assert title == "While relay9 was down, 50–55 s"
+    assert star.text.startswith("none of the 5 observations made during the outage arrived before relay9")
+    assert gossip.text.startswith("all 5 observations made during the outage arrived before relay9")
+    assert gossip.text.endswith("All of them were on time.")
 
 
 def test_only_kill_separates_runs_by_their_failures(tmp_path: Path) -> None:
     calm = write_run(tmp_path / "0", [made(20.0, "cam1:0"), arrived(21.0, "cam1:0")], manifest(kills=0))
     harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")], manifest(kills=1))
     text = page([calm, harmed], tmp_path / "report.html")
-    assert "With one machine permanently down, star delivered 0" in text
+    assert "With one machine down for good, star delivered 0" in text
     assert "<b>Survivability</b>" in text
     assert "The other tables and charts show the 1 with k = 0" in text
 

@@ -8,7 +8,9 @@ from rich.console import Console
 from tests.topologies.made_up_runs import arrived, broke, comparison, made, manifest, write_run
 from topologies.manifest import FabricChoice, Verdict
 from topologies.metrics import summarize
+from topologies.metrics.comparison import estimate_range, seconds
 from topologies.reporting.table import comparison as comparison_table
+from topologies.statistics.estimates import mean_of
 from underlay.faults import Crash, Partition, Restart
 from underlay.trace import ProcessEnded
 
@@ -29,17 +31,17 @@ def test_three_architectures_fit_into_eighty_columns(tmp_path: Path) -> None:
     text = shown(comparison(tmp_path), width=80)
     assert max(len(line.rstrip()) for line in text.splitlines()) <= 80
     assert "While the hub was down, 40–65 s" in text
-    assert [cell == "100 %" for cell in row(text, "within 10 s")] == [False, False, True]
+    assert [cell == "100 %" for cell in row(text, "within 10 s, of those made")] == [False, False, True]
 
 
-def test_several_seeds_give_mean_and_range(tmp_path: Path) -> None:
+def test_several_seeds_give_mean_and_interval(tmp_path: Path) -> None:
     folders = []
     for seed, latency_s in enumerate((1.0, 2.0, 6.0)):
         records = [made(20.0, "cam1:0"), arrived(20.0 + latency_s, "cam1:0")]
         folders.append(write_run(tmp_path / str(seed), records, manifest(seed=seed)))
     text = shown(folders)
     assert "3 seeds" in text
-    assert row(text, "latency p50") == ["3 s (1–6 s)"]
+    assert row(text, "latency p50") == [f"3 s ({estimate_range(mean_of([1.0, 2.0, 6.0]), seconds)})"]
 
 
 def test_doubt_and_simulation_are_marked(tmp_path: Path) -> None:
@@ -62,7 +64,7 @@ def test_a_run_with_a_permanent_failure_counts_in_every_mean_or_is_named(tmp_pat
     calm = write_run(tmp_path / "0", [made(20.0, "cam1:0"), arrived(21.0, "cam1:0")])
     harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")])
     text = shown([calm, harmed])
-    assert row(text, "within 10 s")[0].startswith("50 %")
+    assert row(text, "within 10 s, of those made")[0].startswith("50 %")
     assert row(text, "delivered within 10 s") == ["0 %†"]
     words = " ".join(text.split())
     assert "delivered within 10 s: only some runs have this figure (star 1 of 2)" in words
@@ -93,23 +95,23 @@ def test_swept_values_stay_readable_beside_a_large_partition(tmp_path):
     assert "…" not in text
     assert values in [line.split() for line in text.splitlines()]
     assert "split (cam1 and 9 more)" in " ".join(text.split())
-    assert row(text, "eventually") == ["100 %"] * 4
+    assert row(text, "by the end,")[-4:] == ["100 %"] * 4
 
 
-def test_an_outage_without_a_dip_has_no_recovery_time(tmp_path):
+def test_an_outage_without_a_dip_has_a_recovery_time_of_zero(tmp_path):
     folders = []
     for seed, lost in enumerate((range(0), range(30, 39))):
         records = [broke(30.0, Crash("hub")), broke(39.0, Restart("hub"))]
         records += [made(float(n), f"cam1:{n}") for n in range(10, 90)]
         records += [arrived(n + 0.2, f"cam1:{n}") for n in range(10, 90) if n not in lost]
         folders.append(write_run(tmp_path / str(seed), records, manifest(seed=seed)))
-    assert row(shown(folders[:1]), "delivery normal again after") == ["never fell"]
+    assert row(shown(folders[:1]), "delivery normal again after") == ["0 s"]
     assert row(shown(folders[1:]), "delivery normal again after") == ["10 s"]
-    assert row(shown(folders), "delivery normal again after") == ["5 s (up to 10 s)"]
+    assert row(shown(folders), "delivery normal again after")[0].startswith("5 s (0")
 
 
 def test_six_long_names_wrap_at_hyphens_in_eighty_columns(tmp_path):
     names = ["star", "star-standby", "caching", "caching-observe", "gossip", "gossip-plumtree"]
     records = [made(20.0, "cam1:0"), arrived(21.0, "cam1:0")]
     text = shown([write_run(tmp_path / n, records, manifest(architecture=n)) for n in names], width=80)
-    assert {"standby", "observe", "plumtree", "eventually"} <= set(text.split())
+    assert {"standby", "observe", "plumtree", "latency"} <= set(text.split())

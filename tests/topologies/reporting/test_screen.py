@@ -1,0 +1,131 @@
+"""Laws of the terminal's one screen, on simulated runs and on made-up ones."""
+
+import json
+import re
+from statistics import fmean
+
+import pytest
+from rich.cells import cell_len
+from typer.testing import CliRunner
+
+import topologies
+from tests.topologies.made_up_runs import arrived, made, manifest, write_run
+from tests.topologies.reporting.test_table import row
+from topologies.cli.app import app
+from topologies.manifest import Verdict
+from topologies.metrics.formats import percent, size
+from topologies.reporting.answer import answer
+from topologies.reporting.screen import screen
+from topologies.reporting.shown_runs import shown_runs
+
+SPEC = """
+duration_s = 14
+warmup_s = 2
+deadline_s = 3
+route_convergence_s = 1
+network = { shape = "grid", birdhouses = 4, relays = 1 }
+sensor = [{ kind = "temperature", period_s = 1 }, { kind = "photograph", period_s = 6 }]
+"""
+CRASH = 'fault = [{ at_s = 4, kind = "crash", device = "hub", for_s = 4 }]\n'
+FLAKY = 'random_fault = [{ devices = "hub", mtbf_s = 10, mttr_s = 6 }]\n'
+JOB = 'storage = { kind = "paxos" }\njob = [{ job = "hourly" }]\n'
+SIX = "-a star -a star-standby -a caching -a caching-relays -a gossip -a unconfirmed"
+
+
+def birdhouse(line, spec, folder, monkeypatch, status=0):
+    monkeypatch.chdir(folder)
+    (folder / "spec.toml").write_text(spec)
+    command, *options = line.split()
+    options += ["--workers", "1"] * (command == "compare")
+    result = CliRunner().invoke(
+        app, [command, "spec.toml", "--fabric", "simulation", "--out", "out", *options]
+    )
+    assert result.exit_code == status, result.output
+    return result.stdout
+
+
+def fitting(text):
+    """Assert that the text fits the screen, and return its words."""
+    lines = text.splitlines()
+    assert len(lines) < 40
+    assert [line for line in lines if cell_len(line) > 80] == []
+    return " ".join(text.split())
+
+
+@pytest.mark.parametrize(
+    ("line", "extra"),
+    [
+        ("run", CRASH + JOB),
+        (f"compare {SIX} --seeds 2", FLAKY),
+        ("compare -a star -a gossip --kill 3 --seeds 2", ""),
+        ("compare -a star --set links.radio.loss_ratio=0,0.3 --set network.birdhouses=3,4,5", CRASH),
+        ("compare -a star -a unconfirmed --set links.radio.delay_ms=1,2,3,4,5,6,7,8,9,10,11,12,13,14", CRASH),
+    ],
+    ids=["a job", "six architectures", "kill", "two keys", "28 contenders"],
+)
+def test_the_screen_fits_and_ends_with_the_answer(line, extra, tmp_path, monkeypatch):
+    text = birdhouse(f"{line} --no-report", SPEC + extra, tmp_path, monkeypatch)
+    fitting(text)
+    loaded = topologies.load("out")
+    runs = shown_runs([run.folder for run in getattr(loaded, "runs", [loaded])])
+    *_, said, paths = text.split("\n\n")
+    assert " ".join(said.split()) == " ".join(answer([run.row for run in runs]))
+    assert "birdhouse why out" in paths
+    assert paths.endswith("results: out\n")
+
+
+def test_every_mean_is_the_mean_of_the_runs_files(tmp_path, monkeypatch):
+    """In some seeds the hub is still down at the end, which once removed them from the means."""
+    text = birdhouse("compare -a star --seeds 6", SPEC + FLAKY, tmp_path, monkeypatch)
+    files = [json.loads(path.read_text()) for path in tmp_path.glob("out/*/summary.json")]
+    assert len({each["survivors"]["k"] for each in files}) == 2
+    share = percent(fmean(each["delivery"]["ratio"] for each in files))
+    assert row(text, "on time, of those made") == [share]
+    assert row(text, "bytes on air / delivered") == [
+        size(fmean(each["traffic"]["bytes_per_delivered"] for each in files))
+    ]
+    page = (tmp_path / "out/report.html").read_text()
+    assert re.search("of those made</th><td>(.*?) <small>", page)[1] == share
+
+
+def test_all_prints_the_other_tables_and_still_ends_with_the_answer(tmp_path, monkeypatch):
+    text = birdhouse("run --all --no-report", SPEC + CRASH + JOB, tmp_path, monkeypatch)
+    assert "While the hub was down" in text
+    assert "job hourly, run on the storage hosts" in text
+    assert text.split("\n\n")[-2].startswith("Star delivered")
+
+
+def test_lost_data_and_unmet_expectations_survive_a_crowded_screen(tmp_path, monkeypatch):
+    spec = SPEC + 'fault = [{ at_s = 8, kind = "lose-disk", device = "sink" }]\nexpect = { tier_lost = 0 }\n'
+    line = f"compare {SIX} --set links.radio.delay_ms=1,2,3 --no-report"
+    words = fitting(birdhouse(line, spec, tmp_path, monkeypatch, status=3))
+    assert "LOST in storage" in words
+    assert "NOT MET in 18 of 18 runs" in words
+
+
+def made_up(folder, name, arrives, **changes):
+    records = [made(20.0, "cam1:0"), *[arrived(21.0, "cam1:0")] * arrives]
+    return write_run(folder, records, manifest(architecture=name, **changes))
+
+
+def text_of(folders):
+    return "\n".join(line.plain for line in screen(shown_runs(folders), folders[0]))
+
+
+def test_an_invalid_run_is_named_and_enters_no_mean(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    lagged = Verdict("invalid", "the ether lagged " + "and lagged " * 60)
+    here = tmp_path.relative_to(tmp_path)
+    text = text_of(
+        [made_up(here / "a", "star", True), made_up(here / "b", "star", False, seed=8, verdict=lagged)]
+    )
+    assert "INVALID: 1 of 2 runs (star)" in fitting(text)
+    assert row(text, "on time, of those made") == ["100 %"]
+
+
+def test_users_names_stay_text_and_fit(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    here = tmp_path.relative_to(tmp_path)
+    names = ["[/red]", "鳥" * 70, "x" * 200]
+    text = text_of([made_up(here / str(n), name, n == 0) for n, name in enumerate(names)])
+    assert "[/red] delivered the most" in fitting(text)

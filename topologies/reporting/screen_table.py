@@ -1,0 +1,188 @@
+"""The short table of the terminal's one screen: which figures it has, and how they fit its width."""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
+
+from rich.cells import cell_len
+from rich.text import Text
+
+from topologies.metrics.comparison import PARTIAL, estimate_range
+from topologies.metrics.formats import age, count
+from topologies.metrics.verdict import STATES
+from topologies.reporting import contenders as figures
+from topologies.reporting.contenders import Contender, Figure, column, differing_kinds, ranked, tied
+
+KINDS_MAX = 4
+_GAP = 2
+_FATES = {
+    "late": "late",
+    "under_way": "still under way at the end",
+    "lost_on_the_way": "lost on the way",
+    "no_path": "without a path",
+    "never_made": "never made: device down",
+}
+_INCIDENTS = {
+    "tier_lost": "arrived, then lost in storage",
+    "dead_letters": "refused as dead letters",
+    "collisions": "collisions",
+    "queue_dropped": "packets dropped at a full queue",
+    "reordered": "arrivals out of order",
+}
+
+
+class Entry(NamedTuple):
+    """One figure of all contenders."""
+
+    label: str
+    cells: list[str]
+    priority: int
+    """If space is short, the entries with the highest numbers go first. Those with 0 stay."""
+    best: frozenset[int] = frozenset()
+
+
+def entries(contenders: Sequence[Contender]) -> list[Entry]:
+    """The figures worth showing. Under `--kill`, all but the first are about the runs with most victims."""
+    runs = [run for each in contenders for run in each.runs]
+    numbers = sorted({len(run.killed or ()) for run in runs})
+    delivery = figures.delivery_figure(runs)
+    found: list[Entry] = []
+    if delivery is figures.SURVIVORS:
+        for k in numbers:
+            at_k = _with_victims(contenders, k)
+            priority = 0 if k == numbers[-1] else 3
+            found += _with_interval(f"survivors on time, {k} down", at_k, delivery, priority)
+            if k:
+                found += _entry("  had a path", at_k, figures.REACHABLE, priority + 2, judged=False)
+        contenders = _with_victims(contenders, numbers[-1])
+    else:
+        scheduled = delivery is figures.SCHEDULED
+        found += _with_interval(
+            f"on time, of {'scheduled' if scheduled else 'those made'}", contenders, delivery, 0
+        )
+        for kind, figure in list(differing_kinds(contenders, delivery).items())[:KINDS_MAX]:
+            found += _entry(f"  {textwrap.shorten(kind, 24, placeholder='…')}", contenders, figure, 2)
+        if scheduled:
+            found += _entry("on time, of those made", contenders, figures.MADE, 1)
+    found += _entry("scheduled", contenders, Figure("", column("scheduled"), count), 4, judged=False)
+    found += _counts(contenders, {key: f"  {label}" for key, label in _FATES.items()}, 3)
+    found += _entry("latency p50", contenders, figures.LATENCY, 2)
+    found += _entry("latency p99", contenders, figures.TAIL_LATENCY, 5)
+    found += _entry("mean age at the sink", contenders, Figure("", column("age_mean_s"), age), 7)
+    found += _entry("longest silence at a handover", contenders, figures.HANDOVER, 1)
+    found += _entry("bytes on air / delivered", contenders, figures.BYTES, 2)
+    found += _entry("energy / radio node", contenders, figures.ENERGY, 6)
+    if any(each.mean(figures.STORAGE_DOWN) for each in contenders):
+        found += _entry("storage unavailable", contenders, figures.STORAGE_DOWN, 2)
+    return [*found, *_counts(contenders, _INCIDENTS, 3), *_verdicts(contenders)]
+
+
+def side_by_side(names: Sequence[str], found: Sequence[Entry], width: int) -> list[Text] | None:
+    """A column for each contender, or None if they do not fit."""
+    rows = [[entry.label, *entry.cells] for entry in found]
+    for headings in ([[name] for name in names], [re.split(r"(?<=[/=-])", name) for name in names]):
+        lines = _laid_out(
+            [[], *headings], rows, {(r, c + 1) for r, e in enumerate(found) for c in sorted(e.best)}
+        )
+        if max(line.cell_len for line in lines) <= width:
+            return lines
+    return None
+
+
+def one_below_another(names: Sequence[str], found: Sequence[Entry], width: int) -> list[Text]:
+    """A row for each contender, with as many of the most important figures as fit."""
+    names = [name if cell_len(name) <= width // 2 else f"…{name[1 - width // 4 :]}" for name in names]
+    shown = list(found)
+    while True:
+        headings = [textwrap.wrap(e.label.strip(), 10, break_long_words=False) for e in shown]
+        rows = [[name, *(entry.cells[n] for entry in shown)] for n, name in enumerate(names)]
+        lines = _laid_out(
+            [[], *headings], rows, {(r, c + 1) for c, e in enumerate(shown) for r in sorted(e.best)}
+        )
+        if len(shown) == 1 or max(line.cell_len for line in lines) <= width:
+            return lines
+        shown.remove(least_important(shown))
+
+
+def least_important(found: Sequence[Entry]) -> Entry:
+    return max(reversed(found), key=lambda entry: entry.priority)
+
+
+def _laid_out(
+    headings: Sequence[Sequence[str]], rows: Sequence[Sequence[str]], bold: set[tuple[int, int]]
+) -> list[Text]:
+    """`headings` holds the lines above each column, and `bold` the (row, column) of the best cells."""
+    depth = max(map(len, headings))
+    above = list(zip(*([""] * (depth - len(each)) + list(each) for each in headings), strict=True))
+    widths = [max(map(cell_len, cells)) for cells in zip(*above, *rows, strict=True)]
+    lines = []
+    for r, cells in enumerate([*above, *rows], -depth):
+        line = Text(cells[0] + " " * (widths[0] - cell_len(cells[0])))
+        for c, cell in enumerate(cells[1:], 1):
+            line.append(" " * (_GAP + widths[c] - cell_len(cell)))
+            line.append(cell, "bold" if r < 0 else "bold green" if (r, c) in bold else "")
+        line.rstrip()
+        lines.append(line)
+    return lines
+
+
+def _with_victims(contenders: Iterable[Contender], k: int) -> list[Contender]:
+    return [
+        each._replace(runs=[run for run in each.runs if len(run.killed or ()) == k]) for each in contenders
+    ]
+
+
+def _counted(contender: Contender) -> Contender:
+    """INVALID runs count only if the contender has no others."""
+    return contender._replace(runs=[run for run in contender.runs if not run.invalid] or contender.runs)
+
+
+def _entry(
+    label: str, contenders: Sequence[Contender], figure: Figure, priority: int, *, judged: bool = True
+) -> list[Entry]:
+    counted = [_counted(each) for each in contenders]
+    cells = [
+        "–" if (mean := each.mean(figure)) is None
+        else figure.format(mean) + PARTIAL * (len(each.having(figure)) < len(each.runs))
+        for each in counted
+    ]  # fmt: skip
+    if set(cells) == {"–"}:
+        return []
+    ranks = ranked((each for each in counted if not any(run.invalid for run in each.runs)), figure)
+    leaders = [rank.name for rank in tied(ranks, figure)] if judged else []
+    best = [n for n, each in enumerate(counted) if each.name in leaders and len(leaders) < len(ranks)]
+    return [Entry(label, cells, priority, frozenset(best))]
+
+
+def _with_interval(label: str, contenders: Sequence[Contender], figure: Figure, priority: int) -> list[Entry]:
+    found = _entry(label, contenders, figure, priority)
+    estimates = [_counted(each).estimate(figure) for each in contenders]
+    if any(each is not None and each.basis in ("sample", "exact") for each in estimates):
+        words = {"equal": "all equal", "one run": "one run", "exact": "all sets"}
+        cells = [
+            "–" if e is None else words.get(e.basis) or estimate_range(e, figure.format) for e in estimates
+        ]
+        found.append(Entry("  95 % interval", cells, priority + 1))
+    return found
+
+
+def _counts(contenders: Sequence[Contender], labels: dict[str, str], priority: int) -> Iterator[Entry]:
+    """The counts that are not zero everywhere."""
+    for key, label in labels.items():
+        figure = Figure(label, column(key), count)
+        if any(each.mean(figure) for each in contenders):
+            yield from _entry(label, contenders, figure, priority, judged=False)
+
+
+def _verdicts(contenders: Sequence[Contender]) -> list[Entry]:
+    states = [[run.row.get("verdict") for run in each.runs] for each in contenders]
+    if all(len(set(each)) <= 1 for each in states):
+        return [Entry("verdict", [str(each[0]) if each else "–" for each in states], 0)]
+    return [
+        Entry(f"runs {state}", [str(each.count(state)) for each in states], 0 if state == "broken" else 1)
+        for state in STATES
+        if any(state in each for each in states)
+    ]

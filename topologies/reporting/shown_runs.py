@@ -1,0 +1,74 @@
+"""Loads run folders for the screen and the report, with each run's place in its comparison."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from math import comb
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from topologies.manifest import Manifest
+from topologies.metrics.summary import Summary, read_summary
+from topologies.reporting.contenders import RunRow
+from topologies.results import CaseRecord, Comparison
+
+
+class ShownRun(NamedTuple):
+    """One run. Its manifest and summary carry the name under which it is shown."""
+
+    folder: Path
+    manifest: Manifest
+    summary: Summary
+    row: RunRow
+
+    def called(self, name: str) -> ShownRun:
+        manifest = msgspec.structs.replace(self.manifest, architecture=name)
+        return self._replace(manifest=manifest, summary=self.summary.called(name))
+
+
+def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[ShownRun]:
+    """`names` replace the names of the architectures. Raises InputError if a folder holds no run."""
+    parents = dict.fromkeys(folder.parent for folder in folders)
+    cases = {
+        parent / case.folder: case
+        for parent in parents
+        if (parent / Comparison.FILE).exists()
+        for case in Comparison(parent).cases
+    }
+    one_comparison = len(parents) == 1 and all(folder in cases for folder in folders)
+    runs = []
+    for folder, given in zip(folders, names or [""] * len(folders), strict=True):
+        manifest = Manifest.read(folder)
+        name, case = given or manifest.architecture, cases.get(folder)
+        summary = read_summary(folder).called(name)
+        killed = _victims(manifest, summary, case)
+        architecture, settings = (case.architecture, case.settings) if case and one_comparison else (name, {})
+        row = RunRow(architecture, settings, manifest.seed, manifest.weight, summary.row, killed)
+        kills = manifest.kills if killed is None else len(killed)
+        runs.append(
+            ShownRun(folder, msgspec.structs.replace(manifest, architecture=name, kills=kills), summary, row)
+        )
+    return _with_exactness(runs)
+
+
+def _victims(manifest: Manifest, summary: Summary, case: CaseRecord | None) -> tuple[str, ...] | None:
+    """Release 0.1.0 recorded `--kill` only in the index. A run that was moved has only its manifest."""
+    if case is not None:
+        return case.killed
+    return None if manifest.kills is None else summary.survivors.failed[: manifest.kills]
+
+
+def _with_exactness(runs: Sequence[ShownRun]) -> list[ShownRun]:
+    sets: defaultdict[tuple[str, int | None], set[frozenset[str]]] = defaultdict(set)
+    for run in runs:
+        if run.row.killed and not run.row.invalid:
+            sets[run.manifest.architecture, run.manifest.kills].add(frozenset(run.row.killed))
+
+    def exact(manifest: Manifest) -> bool:
+        candidates = sum(device.role not in ("sink", "storage") for device in manifest.devices)
+        return len(sets[manifest.architecture, manifest.kills]) == comb(candidates, manifest.kills or 0)
+
+    return [run._replace(row=run.row._replace(exact=exact(run.manifest))) for run in runs]
