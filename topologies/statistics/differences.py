@@ -13,7 +13,7 @@ from typing import Literal
 
 import msgspec
 
-from topologies.statistics.estimates import Basis, basis_of
+from topologies.statistics.estimates import Basis, Estimate, basis_of, sum_of
 from topologies.statistics.spread import Spread
 
 Conclusion = Literal["better", "worse", "no difference", "undecided", "one seed"]
@@ -58,17 +58,17 @@ def difference(
     low, high = _interval(mean, spread)
     if share:
         low, high = max(low, -1.0), min(high, 1.0)
-    bound, more_seeds = max(-low, high) + 0.0, None
-    conclusion: Conclusion
-    if basis == "one run":
-        conclusion = "one seed"
-    elif bound <= negligible:
-        conclusion = "no difference"
-    elif spread is None or low > 0 or high < 0:
-        conclusion = "better" if (mean > 0) != lower_is_better else "worse"
-    else:
-        conclusion, more_seeds = "undecided", _more_seeds(mean, spread, len(values), negligible)
-    return Difference(mean, low, high, len(values), conclusion, bound, more_seeds, basis)
+    found = _concluded(Estimate(mean, low, high, basis, len(values)), negligible, lower_is_better)
+    if spread is None or found.conclusion != "undecided":
+        return found
+    return msgspec.structs.replace(found, more_seeds=_more_seeds(mean, spread, len(values), negligible))
+
+
+def difference_of_sums(*parts: tuple[Sequence[float], Sequence[float]], negligible: float) -> Difference:
+    """Compare figures that are sums of means from independent samples. Each part has A's and B's values."""
+    found = (difference(a, b, negligible=negligible) for a, b in parts)
+    total = sum_of(*(Estimate(each.mean, each.low, each.high, each.basis, each.pairs) for each in found))
+    return _concluded(total, negligible, lower_is_better=False)
 
 
 def points(share: float) -> str:
@@ -76,8 +76,12 @@ def points(share: float) -> str:
     return f"{100 * share:.1f} points" if abs(share) >= 0.001 else f"{100 * share:.1g} points"
 
 
-def in_words(found: Difference, a: str, b: str, show: Callable[[float], str] = points) -> str:
+def in_words(
+    found: Difference, a: str, b: str, show: Callable[[float], str] = points, *, more: str = ""
+) -> str:
     """A clause without a full stop. `show` formats an amount with its unit.
+
+    `more` names what would decide an open question, if that is not seeds.
 
     >>> in_words(difference([0.9, 0.8, 0.95], [0.8, 0.72, 0.83], negligible=0.01), "gossip", "star")
     'gossip is better than star by 10.0 points (5.0 to 15.0)'
@@ -101,15 +105,26 @@ def in_words(found: Difference, a: str, b: str, show: Callable[[float], str] = p
             gap = f"differ by {size}" if found.mean else "are equal"
             return f"{a} and {b} {gap} in one seed, which cannot tell chance from design"
         case "undecided":
-            more = found.more_seeds
-            advice = (
-                f"about {more:,} more seed{'s' * (more != 1)} would tell"
-                if more
-                else "more seeds may not tell"
-            )
-            return (
-                f"{a} minus {b} is {show(found.mean)} ({_span(show(found.low), show(found.high))}); {advice}"
-            )
+            seeds = found.more_seeds
+            if not more and seeds:
+                more = f"about {seeds:,} more seed{'s' * (seeds != 1)}"
+            advice = f"{more} would tell" if more else "more seeds may not tell"
+            span = _span(show(found.low), show(found.high))
+            return f"{a} minus {b} is {show(found.mean)} ({span}); {advice}"
+
+
+def _concluded(found: Estimate, negligible: float, lower_is_better: bool) -> Difference:
+    bound = max(-found.low, found.high) + 0.0  # never -0.0
+    conclusion: Conclusion
+    if found.basis == "one run":
+        conclusion = "one seed"
+    elif bound <= negligible:
+        conclusion = "no difference"
+    elif found.low > 0 or found.high < 0:
+        conclusion = "better" if (found.mean > 0) != lower_is_better else "worse"
+    else:
+        conclusion = "undecided"
+    return Difference(found.mean, found.low, found.high, found.runs, conclusion, bound, basis=found.basis)
 
 
 def _span(low: str, high: str) -> str:

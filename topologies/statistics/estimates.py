@@ -6,7 +6,7 @@ The sampling unit is the run, because the observations of one run share its fail
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
-from math import sqrt
+from math import hypot, sqrt
 from statistics import fmean
 from typing import Literal
 
@@ -106,6 +106,15 @@ def share_of_runs(
     return Estimate(
         mean, max(0.0, round(centre - half, 12)), min(1.0, round(centre + half, 12)), runs=len(flags)
     )
+
+
+def sum_of(*parts: Estimate) -> Estimate:
+    """The sum of means from independent samples. Their margins add as squares, on each side."""
+    mean = sum(part.mean for part in parts)
+    below = hypot(*(part.mean - part.low for part in parts))
+    above = hypot(*(part.high - part.mean for part in parts))
+    basis = "sample" if below or above else parts[0].basis
+    return Estimate(mean, mean - below, mean + above, basis, min(part.runs for part in parts))
 
 
 def unseen_share(runs: int) -> float:
