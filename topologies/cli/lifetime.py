@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from typing import Annotated
+
+import typer
+
 from topologies.cli.options import (
     ArchitecturesOption,
     JsonOption,
     OutOption,
     ReportOption,
     SeedOption,
-    SetOption,
     SpecFile,
+    SweepOption,
     WorkersOption,
     command_line,
     log,
@@ -20,23 +24,24 @@ def lifetime(
     spec: SpecFile,
     architectures: ArchitecturesOption = None,
     seed: SeedOption = None,
-    settings: SetOption = None,
+    settings: SweepOption = None,
     workers: WorkersOption = None,
     out: OutOption = None,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
+    show_all: Annotated[bool, typer.Option("--all", help="Print everything, not only one screen.")] = False,
 ) -> None:
     """Estimate years of a colony with batteries, sun, frost, wear and repairs."""
-    from topologies.cli.settings import single_settings
+    from topologies.cli.one_screen import one_screen
+    from topologies.cli.settings import parse_settings
     from topologies.cli.tables import console, rows_table
-    from topologies.longterm import study
-    from topologies.longterm.table import result_rows, trust_rows
+    from topologies.longterm import study, table, wording
 
     result = study.lifetime(
         spec,
         architectures=architectures or (),
         seed=seed,
-        settings=single_settings(settings or []),
+        sweep=parse_settings(settings or []),
         workers=workers,
         out=out,
         command=command_line(),
@@ -46,10 +51,12 @@ def lifetime(
     if as_json:
         print(result.json().decode(), end="")
         return
-    columns = {each.architecture: result_rows(each) | trust_rows(each) for each in result.outlooks}
-    labels = next(iter(columns.values()))
-    console().print(
-        rows_table({"": label} | {name: rows[label] for name, rows in columns.items()} for label in labels)
-    )
-    print("The 95 % intervals cover sampling, not the assumed failure rates and weather.")
-    print(f"report: {result.folder / 'report.html'}" if with_report else f"results: {result.folder}")
+    last = f"report: {result.folder / 'report.html'}" if with_report else f"results: {result.folder}"
+    note = "Brackets hold 95 % intervals. They cover sampling, not the assumed failure rates and weather."
+    answer, warnings = wording.answer(result), list(wording.warnings(result))
+    if not show_all:
+        print(one_screen(table.short_rows(result.outlooks), [note], warnings, answer, last))
+        return
+    for group in wording.by_setting(result):
+        console().print(rows_table(table.all_rows(group)))
+    print(note, *wording.comparisons(result), *warnings, "", *answer, last, sep="\n")

@@ -50,24 +50,14 @@ def draw_states(shares: Floats, runs: int, rng: np.random.Generator) -> list[int
     return rng.choice(len(shares), runs, p=shares / shares.sum()).tolist() if shares.any() else []
 
 
-def corrected(
-    predicted: Floats, shares: Floats, drawn: list[int], measured: list[float]
-) -> tuple[Floats, float]:
-    """Delivery by state, and the 95 % margin of its mean over time. A state without a share is exact."""
+def corrected(predicted: Floats, shares: Floats, drawn: list[int], measured: list[float]) -> Floats:
+    """Delivery by state, with the rule's mean error removed. A state without a share is exact."""
     if not drawn:
-        return predicted, 0.0
-    errors = np.array(measured) - predicted[drawn]
-    return predicted + errors.mean() * (shares > 0), float(shares.sum()) * margin(errors)
+        return predicted
+    error = float(np.mean(np.array(measured) - predicted[drawn]))
+    return predicted + error * (shares > 0)
 
 
-def margin(values: Floats) -> float:
-    """Half the width of Student's 95 % interval for the mean of five or more values.
-
-    The quantile is the series of Abramowitz and Stegun, 26.7.5.
-
-    >>> round(margin(np.array([1.0, 2.0, 3.0, 4.0, 5.0])), 2)
-    1.96
-    """
-    degrees = len(values) - 1
-    quantile = sum(term / degrees**n for n, term in enumerate((1.96, 2.372, 2.823, 2.556, 1.59)))
-    return float(quantile * values.std(ddof=1) / len(values) ** 0.5)
+def corrections(predicted: Floats, shares: Floats, drawn: list[int], measured: list[float]) -> list[float]:
+    """What each run alone would add to the predicted mean over time. Their mean is what `corrected` adds."""
+    return [float(shares.sum() * (ratio - predicted[n])) for n, ratio in zip(drawn, measured, strict=True)]

@@ -2,41 +2,75 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
-from math import hypot
 from pathlib import Path
+from statistics import fmean
+from typing import Any, NamedTuple
 
 import numpy as np
 
 from topologies.build.experiment import Experiment
-from topologies.longterm.estimate import Predictor, corrected, draw_states, margin
+from topologies.longterm.estimate import Predictor, corrected, corrections, draw_states
 from topologies.longterm.histories import HOURS_PER_YEAR, Histories
-from topologies.longterm.renewal import Part, draw_outages, loses_data, parts_of, replica_sets
-from topologies.longterm.results import Estimate, Outlook, StateCheck
+from topologies.longterm.renewal import Part, draw_outages, majority_of, most_broken, parts_of, replica_sets
+from topologies.longterm.results import Lead, Outlook, StateCheck
 from topologies.longterm.states import Measurement, measure_state
-from topologies.metrics.survivability import interval
+from topologies.reporting.contenders import SHARE_TIE
 from topologies.running.parallel import Workers
+from topologies.spec.model import Spec
+from topologies.statistics.differences import Difference, difference, difference_of_sums
+from topologies.statistics.estimates import Estimate, mean_of, share_of_runs, sum_of
 from underlay.errors import InputError
 
 PERIODS = 120
+HEALTHY_RUNS, HEALTHY_RUNS_MORE = 10, 60
 DISK_HISTORIES = 2000
 """Data loss is rare, and histories of the storage disks alone are cheap."""
 
 
-def outlook_of(experiment: Experiment, folder: Path, workers: Workers) -> Outlook:
+class Sampled(NamedTuple):
+    """An outlook, and the values behind it. Those of two architectures are paired by position."""
+
+    outlook: Outlook
+    histories: list[float]
+    """The predicted delivery in each history."""
+    corrections: list[float]
+    healthy: list[float]
+
+
+def leads_of(found: Sequence[Sampled]) -> list[Lead]:
+    """Compare the best architecture of one setting with each of the others, the nearest first."""
+    best, *others = sorted(found, key=lambda each: -each.outlook.delivery_ratio.mean)
+    return [
+        Lead(
+            settings=best.outlook.settings,
+            best=best.outlook.architecture,
+            other=other.outlook.architecture,
+            delivery=difference_of_sums(
+                (best.histories, other.histories), (best.corrections, other.corrections), negligible=SHARE_TIE
+            ),
+            healthy=_healthy_lead(best.healthy, other.healthy),
+        )
+        for other in others
+    ]
+
+
+def outlook_of(experiment: Experiment, swept: dict[str, Any], folder: Path, workers: Workers) -> Sampled:
     """`folder` is where the spec's file names start from. Raises InputError."""
     spec, topology, settings = experiment.spec, experiment.topology, experiment.spec.lifetime
     run = partial(measure_state, spec, experiment.name, folder)
     central = (topology.hub, *topology.relays)[: settings.states]
-    healthy, *singles = workers.map(run, [(spec.seed, ()), *((spec.seed, (device,)) for device in central)])
-    if not (made := healthy.made.total()):
-        raise InputError("a run counts no observation", key="duration_s", hint="make the run longer")
+    singles = list(workers.map(run, [(spec.seed, (device,)) for device in central]))
+    intact = _healthy_runs(spec, run, workers)
+    healthy, made = intact[0], intact[0].made.total()
+    healthy_ratios = [each.on_time.total() / made for each in intact]
     parts = list(parts_of(experiment, healthy.written_bytes_per_s))
     histories = Histories(experiment, parts, healthy.radio_w)
 
     without = {device: each.on_time for device, each in zip(central, singles, strict=True)}
-    predictor = Predictor(topology, healthy.on_time, without)
+    on_time = {source: fmean(each.on_time[source] for each in intact) for source in healthy.made}
+    predictor = Predictor(topology, on_time, without)
     shares = histories.shares
     predicted = np.zeros(len(shares))
     for state in range(len(shares)):
@@ -47,27 +81,30 @@ def outlook_of(experiment: Experiment, folder: Path, workers: Workers) -> Outloo
     drawn = draw_states(shares, settings.states, np.random.default_rng((spec.seed, 1)))
     sampled = list(workers.map(run, enumerate(map(histories.down, drawn), spec.seed + 1)))
     measured = [each.on_time.total() / made for each in sampled]
-    by_state, sampling_margin = corrected(predicted, shares, drawn, measured)
-    runs = [healthy, *singles, *sampled]
+    runs = [*intact, *singles, *sampled]
 
-    delivery = by_state[histories.states]
-    mean, history_margin = delivery.mean(), margin(delivery.mean(axis=1))
-    half = hypot(history_margin, sampling_margin)
+    by_history = predicted[histories.states].mean(axis=1).tolist()
+    added = corrections(predicted, shares, drawn, measured) or [0.0] * settings.states
+    of_histories, of_states = mean_of(by_history, share=True), _signed_mean(added)
+    delivery = corrected(predicted, shares, drawn, measured)[histories.states]
     samples = len(histories.hours)
     edges = np.linspace(0, samples, min(PERIODS, samples) + 1).astype(int)
     periods = (each.mean(axis=1) for each in np.split(delivery, edges[1:-1], axis=1))
-    return Outlook(
+    data_loss, majority_loss = _disk_losses(experiment, parts)
+    outlook = Outlook(
         architecture=experiment.name,
-        healthy_ratio=healthy.on_time.total() / made,
-        delivery_ratio=_ratio(mean, mean - half, mean + half),
-        periods=tuple(_ratio(each.mean(), *np.quantile(each, (0.1, 0.9))) for each in periods),
+        healthy_ratio=fmean(healthy_ratios),
+        delivery_ratio=_share(sum_of(of_histories, of_states)),
+        periods=tuple(
+            _share(Estimate(each.mean(), *np.quantile(each, (0.1, 0.9)).tolist())) for each in periods
+        ),
         down_ratio=histories.down_ratio,
         replaced_per_year={
             kind: count / settings.histories / settings.years for kind, count in histories.replaced.items()
         },
-        data_loss=_data_loss(experiment, parts),
-        history_margin=history_margin,
-        sampling_margin=sampling_margin,
+        data_loss=data_loss,
+        history_margin=(of_histories.high - of_histories.low) / 2,
+        sampling_margin=(of_states.high - of_states.low) / 2,
         power_shift_ratio=max(_power_shift(experiment, healthy, each) for each in runs),
         states=len(shares),
         runs=len(runs),
@@ -75,17 +112,43 @@ def outlook_of(experiment: Experiment, folder: Path, workers: Workers) -> Outloo
             StateCheck(histories.down(state), float(shares[state]), float(predicted[state]), ratio)
             for state, ratio in zip(drawn, measured, strict=True)
         ),
+        settings=swept,
+        years=settings.years,
+        healthy=mean_of(healthy_ratios, share=True),
+        majority_loss=majority_loss,
+        observations=made,
     )
+    return Sampled(outlook, by_history, added, healthy_ratios)
 
 
-def _data_loss(experiment: Experiment, parts: Sequence[Part]) -> Estimate:
+def _healthy_runs(
+    spec: Spec, run: Callable[[tuple[int, tuple[str, ...]]], Measurement], workers: Workers
+) -> list[Measurement]:
+    """Runs with nobody down. If the first ones leave their mean in doubt, more follow. Raises InputError."""
+    # The sampled states take the seeds after the spec's. Their errors must not depend on these runs.
+    after = spec.seed + spec.lifetime.states + 1
+    seeds = [spec.seed, *range(after, after + max(HEALTHY_RUNS_MORE, spec.lifetime.states) - 1)]
+    runs = list(workers.map(run, [(seed, ()) for seed in seeds[:HEALTHY_RUNS]]))
+    if not (made := runs[0].made.total()):
+        raise InputError("a run counts no observation", key="duration_s", hint="make the run longer")
+    first = mean_of([each.on_time.total() / made for each in runs], share=True)
+    if (first.high - first.low) / 2 > 2 * SHARE_TIE:
+        runs += workers.map(run, [(seed, ()) for seed in seeds[HEALTHY_RUNS:]])
+    return runs
+
+
+def _disk_losses(experiment: Experiment, parts: Sequence[Part]) -> tuple[Estimate, Estimate | None]:
+    """The chances that some replica set loses all its disks, and that one loses its majority."""
     spec, sets = experiment.spec, replica_sets(experiment)
     disks = [part for part in parts if part.kind == "disk" and any(part.device in hosts for hosts in sets)]
-    hours, lost = spec.lifetime.years * HOURS_PER_YEAR, []
+    limits = [majority_of(experiment, hosts) for hosts in sets]
+    hours, everything, majority = spec.lifetime.years * HOURS_PER_YEAR, [], []
     for history in range(DISK_HISTORIES):
         outages = list(draw_outages(disks, hours, spec.lifetime.beta, spec.seed, history))
-        lost.append(any(loses_data(outages, hosts) for hosts in sets))
-    return _ratio(sum(lost) / len(lost), *interval(lost))
+        broken = [most_broken(outages, hosts) for hosts in sets]
+        everything.append(any(most == len(hosts) for most, hosts in zip(broken, sets, strict=True)))
+        majority.append(any(limit and most >= limit for most, limit in zip(broken, limits, strict=True)))
+    return _share(share_of_runs(everything)), _share(share_of_runs(majority)) if any(limits) else None
 
 
 def _power_shift(experiment: Experiment, healthy: Measurement, other: Measurement) -> float:
@@ -95,5 +158,20 @@ def _power_shift(experiment: Experiment, healthy: Measurement, other: Measuremen
     return max(rises, default=0.0)
 
 
-def _ratio(*values: float) -> Estimate:
-    return Estimate(*(round(min(max(float(value), 0.0), 1.0), 6) for value in values))
+def _healthy_lead(a: Sequence[float], b: Sequence[float]) -> Difference:
+    if len(a) == len(b):
+        return difference(a, b, negligible=SHARE_TIE, share=True)
+    return difference_of_sums((a, [0.0] * len(a)), ([0.0] * len(b), b), negligible=SHARE_TIE)
+
+
+def _signed_mean(values: Sequence[float]) -> Estimate:
+    """Unlike `mean_of`, this allows for negative values even if the sample has none."""
+    found = difference(values, [0.0] * len(values), negligible=0.0)
+    return Estimate(found.mean, found.low, found.high, found.basis, found.pairs)
+
+
+def _share(found: Estimate) -> Estimate:
+    mean, low, high = (
+        round(min(max(float(each), 0.0), 1.0), 6) for each in (found.mean, found.low, found.high)
+    )
+    return Estimate(mean, low, high, found.basis, found.runs)

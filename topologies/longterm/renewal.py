@@ -65,7 +65,11 @@ def parts_of(experiment: Experiment, written_bytes_per_s: Mapping[str, float]) -
 def draw_outages(
     parts: Sequence[Part], hours: float, beta: float, seed: int, history: int
 ) -> Iterator[Outage]:
-    """One history. Each part has its own random stream, so all architectures lose the same boards."""
+    """One history. Each part has its own random stream, so all architectures lose the same boards.
+
+    `beta` splits only the chance failures. Their rate is constant, so a part that is new meets the batch's
+    shocks at the same rate as an old one, and keeps its MTBF in every life. Ageing is never shared.
+    """
     shocks_h: dict[str, list[float]] = {}
     for part in parts:
         chance = Lifetime((Weibull(part.mtbf_h),))
@@ -89,15 +93,21 @@ def replica_sets(experiment: Experiment) -> list[tuple[str, ...]]:
     return [tuple(map(device_of, replicas[:copies])) for replicas in experiment.tier.groups.values()]
 
 
-def loses_data(outages: Sequence[Outage], hosts: Sequence[str]) -> bool:
-    """Whether the disks of all `hosts` are ever broken at the same time."""
+def majority_of(experiment: Experiment, hosts: Sequence[str]) -> int | None:
+    """The fewest broken disks that leave a replica set without a majority. None if the store needs none."""
+    if experiment.tier is None or experiment.tier.kind == "primary-backup":
+        return None
+    return (len(hosts) + 1) // 2
+
+
+def most_broken(outages: Sequence[Outage], hosts: Sequence[str]) -> int:
+    """The largest number of `hosts` whose disks are broken at the same time."""
     broken = [each for each in outages if each.part.kind == "disk" and each.part.device in hosts]
-    ends_h = dict.fromkeys(hosts, 0.0)
+    ends_h, most = dict.fromkeys(hosts, 0.0), 0
     for outage in sorted(broken, key=lambda each: each.start_h):
         ends_h[outage.part.device] = outage.end_h
-        if min(ends_h.values()) > outage.start_h:
-            return True
-    return False
+        most = max(most, sum(end_h > outage.start_h for end_h in ends_h.values()))
+    return most
 
 
 def _arrivals(gap: Lifetime, hours: float, rng: Random) -> Iterator[float]:

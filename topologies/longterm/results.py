@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
 from topologies.spec.lifetime import LifetimeSettings
+from topologies.statistics.differences import Difference
+from topologies.statistics.estimates import Estimate
 from underlay.errors import InputError
-
-
-class Estimate(msgspec.Struct, frozen=True):
-    mean: float
-    low: float
-    high: float
 
 
 class StateCheck(msgspec.Struct, frozen=True):
@@ -30,7 +27,7 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
 
     architecture: str
     healthy_ratio: float
-    """On-time delivery with nobody down."""
+    """On-time delivery with nobody down: the mean of `healthy`."""
     delivery_ratio: Estimate
     """Observations that reach a sink on time, of those that the whole colony would make."""
     periods: tuple[Estimate, ...]
@@ -49,6 +46,27 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     """Distinct network states in all histories."""
     runs: int
     checks: tuple[StateCheck, ...]
+    settings: dict[str, Any] = {}
+    """The values of the swept keys."""
+    years: float | None = None
+    healthy: Estimate | None = None
+    """On-time delivery with nobody down, over several seeds. None in studies that ran one."""
+    majority_loss: Estimate | None = None
+    """The probability that a Paxos group ever lacks a majority of its disks. None for other stores."""
+    observations: int | None = None
+    """The number that one short run counts."""
+
+
+class Lead(msgspec.Struct, frozen=True, kw_only=True):
+    """The architecture with the highest mean against another, in the same histories and seeds."""
+
+    settings: dict[str, Any]
+    best: str
+    other: str
+    delivery: Difference
+    """Over the years."""
+    healthy: Difference
+    """With nobody down. This part of the lead comes from the links and the protocols, not from age."""
 
 
 class LifetimeStudy(msgspec.Struct, frozen=True, kw_only=True):
@@ -62,6 +80,9 @@ class LifetimeStudy(msgspec.Struct, frozen=True, kw_only=True):
     outlooks: tuple[Outlook, ...]
     command: str = ""
     format: int = 1
+    leads: tuple[Lead, ...] = ()
+    sweep: dict[str, tuple[Any, ...]] = {}
+    """The swept keys. `settings`, `birdhouses` and `spec.toml` have their first values."""
 
     @staticmethod
     def read(folder: Path) -> LifetimeStudy:

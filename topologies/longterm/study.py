@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any
 
-from topologies.build.experiment import Experiment, build_experiment
+from topologies.build.experiment import Experiment
 from topologies.longterm.histories import HOURS_PER_YEAR
-from topologies.longterm.outlook import outlook_of
-from topologies.longterm.results import LifetimeStudy
+from topologies.longterm.outlook import leads_of, outlook_of
+from topologies.longterm.results import Lead, LifetimeStudy, Outlook
 from topologies.running.folders import atomic_folder, new_folder
+from topologies.running.grid import Condition, Grid
 from topologies.running.parallel import local_workers
 from topologies.running.runner import OnMessage, quiet
 from topologies.spec.profiles import device_profiles, disk_profiles, unknown
@@ -28,6 +30,7 @@ def lifetime(
     architectures: Sequence[str] = (),
     seed: int | None = None,
     settings: Mapping[str, Any] | None = None,
+    sweep: Mapping[str, Sequence[Any]] | None = None,
     workers: int | None = None,
     out: Path | str | None = None,
     command: str = "",
@@ -36,38 +39,50 @@ def lifetime(
 ) -> LifetimeStudy:
     """Estimate delivery, repairs and data loss over the years in the spec's `[lifetime]` table.
 
+    `sweep` gives several values for some keys, and every combination is studied.
     `workers` defaults to one per core. Other arguments and errors are as in `run`.
     """
     path = Path(spec)
-    loaded = load_spec(path, [*(settings or {}).items(), *([] if seed is None else [("seed", seed)])])
+    values = {key: [value] for key, value in (settings or {}).items()} | dict(sweep or {})
+    grid = Grid(partial(load_spec, path), path, architectures=architectures, seed=seed, settings=values)
+    planned = [(point, point.experiments(point.spec.seed)) for point in grid.points]
     with errors_in_file(path):
-        names = dict.fromkeys(architectures or loaded.architectures)
-        experiments = [build_experiment(loaded, name, path.parent) for name in names]
-        _check(experiments[0])
+        for _, experiments in planned:
+            _check(experiments[0])
+    loaded = grid.points[0].spec
     if loaded.fault or loaded.random_fault:
         say("the spec's faults are left out; devices fail by their profiles and [lifetime]")
     folder = new_folder(loaded.name, None if out is None else Path(out))
-    with atomic_folder(folder) as partial, local_workers(workers) as pool:
-        outlooks = []
-        for number, experiment in enumerate(experiments, 1):
-            say(f"{experiment.name} ({number} of {len(experiments)})")
-            with errors_in_file(path):
-                outlooks.append(outlook_of(experiment, path.parent, pool))
+    with atomic_folder(folder) as unfinished, local_workers(workers) as pool:
+        outlooks: list[Outlook] = []
+        leads: list[Lead] = []
+        total = sum(len(experiments) for _, experiments in planned)
+        for point, experiments in planned:
+            found = []
+            for experiment in experiments:
+                label = Condition(experiment.name, point.settings, None).label()
+                say(f"{label} ({len(outlooks) + 1} of {total})")
+                with errors_in_file(path):
+                    found.append(outlook_of(experiment, point.settings, path.parent, pool))
+                outlooks.append(found[-1].outlook)
+            leads += leads_of(found)
         study = LifetimeStudy(
             name=loaded.name,
             folder=folder,
             seed=loaded.seed,
-            birdhouses=len(experiments[0].topology.birdhouses),
+            birdhouses=len(grid.points[0].topology.birdhouses),
             settings=loaded.lifetime,
             outlooks=tuple(outlooks),
             command=command,
+            leads=tuple(leads),
+            sweep={key: tuple(values[key]) for key in grid.points[0].settings},
         )
-        (partial / "spec.toml").write_text(to_toml(loaded), encoding="utf-8")
-        (partial / "lifetime.json").write_bytes(study.json())
+        (unfinished / "spec.toml").write_text(to_toml(loaded), encoding="utf-8")
+        (unfinished / "lifetime.json").write_bytes(study.json())
         if report:
             from topologies.longterm.report import render  # imports matplotlib
 
-            (partial / "report.html").write_text(render(study), encoding="utf-8")
+            (unfinished / "report.html").write_text(render(study), encoding="utf-8")
     return study
 
 

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
-from statistics import fmean
+from collections.abc import Sequence
+from itertools import islice
 
-from topologies.longterm.results import Estimate, Outlook
+from topologies.longterm.results import Outlook
 from topologies.metrics.comparison import percent
-from topologies.metrics.survivability import interval
+from topologies.running.grid import Condition
+from topologies.statistics.estimates import Estimate, share_of_runs
 
 MISS_RATIO = 0.05
+"""A prediction that is further off counts as missed."""
 _CAUSES = {
     "board": "broken board",
     "disk": "broken disk",
@@ -18,30 +21,57 @@ _CAUSES = {
 _PLURALS = {"board": "boards", "disk": "disks", "battery": "batteries"}
 
 
-def result_rows(outlook: Outlook) -> dict[str, str]:
-    rows = {
-        "delivered on time": _with_interval(outlook.delivery_ratio),
-        "in one run with nobody down": percent(outlook.healthy_ratio),
-        "chance of losing stored data": _with_interval(outlook.data_loss),
+def label(outlook: Outlook) -> str:
+    return Condition(outlook.architecture, outlook.settings, None).label()
+
+
+def short_rows(outlooks: Sequence[Outlook]) -> list[dict[str, str]]:
+    """One row for each outlook, with the figures that depend on the architecture."""
+    return [{"": label(each)} | dict(islice(main_rows(each).items(), 2)) for each in outlooks]
+
+
+def all_rows(outlooks: Sequence[Outlook]) -> list[dict[str, str]]:
+    """One row for each figure, and one column for each outlook."""
+    columns = without_dashes([main_rows(each) | upkeep_rows(each) | trust_rows(each) for each in outlooks])
+    named = list(zip(map(label, outlooks), columns, strict=True))
+    return [{"": key} | {name: column[key] for name, column in named} for key in columns[0]]
+
+
+def main_rows(outlook: Outlook) -> dict[str, str]:
+    """A figure that the outlook does not have is a dash."""
+    return {
+        "delivered on time": str(outlook.delivery_ratio),
+        "with nobody down": str(outlook.healthy or f"{percent(outlook.healthy_ratio)} (one run)"),
+        "chance of losing a majority of disks": str(outlook.majority_loss or "–"),
+        "chance of losing all disks": str(outlook.data_loss),
     }
-    rows |= {f"time down: {_CAUSES[cause]}": percent(ratio) for cause, ratio in outlook.down_ratio.items()}
+
+
+def upkeep_rows(outlook: Outlook) -> dict[str, str]:
+    rows = {f"time down: {_CAUSES[cause]}": percent(ratio) for cause, ratio in outlook.down_ratio.items()}
     return rows | {
         f"new {_PLURALS[kind]} a year": f"{n:,.1f}" for kind, n in outlook.replaced_per_year.items()
     }
 
 
 def trust_rows(outlook: Outlook) -> dict[str, str]:
-    misses = [abs(check.measured - check.predicted) > MISS_RATIO for check in outlook.checks]
-    missed = _with_interval(Estimate(fmean(misses), *interval(misses))) if misses else "-"
     return {
         "states in the renewal model": f"{outlook.states:,}",
         "short event runs": f"{outlook.runs:,}",
-        f"predictions over {100 * MISS_RATIO:g} points off": missed,
+        f"predictions over {100 * MISS_RATIO:g} points off": str(missed(outlook) or "–"),
         "margin from sampling states": f"{100 * outlook.sampling_margin:.1f} points",
         "margin from sampling histories": f"{100 * outlook.history_margin:.1f} points",
         "largest ignored rise in power": percent(outlook.power_shift_ratio),
     }
 
 
-def _with_interval(estimate: Estimate) -> str:
-    return f"{100 * estimate.mean:.1f} % ({100 * estimate.low:.1f} to {100 * estimate.high:.1f})"
+def missed(outlook: Outlook) -> Estimate | None:
+    """The share of the sampled states whose prediction was over `MISS_RATIO` off."""
+    misses = [abs(check.measured - check.predicted) > MISS_RATIO for check in outlook.checks]
+    return share_of_runs(misses) if misses else None
+
+
+def without_dashes(columns: list[dict[str, str]]) -> list[dict[str, str]]:
+    """Drop the figures that no outlook has."""
+    kept = [key for key in columns[0] if any(column[key] != "–" for column in columns)]
+    return [{key: column[key] for key in kept} for column in columns]

@@ -3,7 +3,8 @@
 import numpy as np
 import pytest
 
-from topologies.longterm.estimate import corrected, draw_states
+from topologies.longterm.estimate import corrected, corrections, draw_states
+from topologies.statistics.differences import difference
 
 
 def test_a_wrong_rule_gives_the_right_mean_and_an_interval_that_holds():
@@ -14,8 +15,9 @@ def test_a_wrong_rule_gives_the_right_mean_and_an_interval_that_holds():
     errors, covered = [], []
     for _ in range(400):
         drawn = draw_states(shares, 30, rng)
-        delivery, margin = corrected(np.ones(500), shares, drawn, truth[drawn] + rng.normal(0, 0.05, 30))
-        errors.append(shares @ (delivery - truth))
-        covered.append(abs(errors[-1]) <= margin)
+        runs = np.ones(500), shares, drawn, truth[drawn] + rng.normal(0, 0.05, 30)
+        errors.append(shares @ (corrected(*runs) - truth))
+        added = difference(corrections(*runs), [0] * 30, negligible=0)
+        covered.append(added.low <= shares @ truth - 1 <= added.high)
     assert np.mean(errors) == pytest.approx(0, abs=0.004)
     assert np.mean(covered) == pytest.approx(0.95, abs=0.03)

@@ -4,9 +4,13 @@ import json
 
 import pytest
 from msgspec.structs import replace
+from typer.testing import CliRunner
 
 from topologies.build.experiment import build_experiment
+from topologies.cli.app import app
+from topologies.longterm import wording
 from topologies.longterm.renewal import draw_outages, parts_of
+from topologies.longterm.results import LifetimeStudy
 from topologies.longterm.states import measure
 from topologies.longterm.study import lifetime
 from topologies.spec.model import FaultSettings
@@ -88,6 +92,58 @@ def test_the_folder_has_the_figures_and_a_report_that_names_both_levels(path):
     assert stored["delivery_ratio"]["mean"] == outlook(study.folder / "spec.toml").delivery_ratio.mean
     page = (study.folder / "report.html").read_text(encoding="utf-8")
     assert all(text in page for text in ("Short event runs", "A renewal model", "&lt;b&gt;.toml"))
+
+
+def test_a_sweep_gives_what_each_setting_gives_alone(path):
+    path.write_text(SPEC.replace("sensor =", 'links.radio.profile = "ideal"\nsensor ='))
+    command = "lifetime spec.toml -a star --set lifetime.repair_days=0.1,2 --workers 1 --out out"
+    printed = CliRunner().invoke(app, command).stdout
+    quick, slow = LifetimeStudy.read(path.parent / "out").outlooks
+    assert replace(slow, settings={}) == outlook(path, **{"lifetime.repair_days": 2})
+    assert quick.down_ratio["board"] < slow.down_ratio["board"] / 3
+    assert f"from {slow.delivery_ratio} for star, repair_days=2 to" in " ".join(printed.split())
+
+
+@pytest.mark.parametrize(("kind", "has_majority"), [("paxos", True), ("primary-backup", False)])
+def test_a_majority_is_lost_long_before_all_disks(path, kind, has_majority):
+    settings = {"storage": {"kind": kind, "hosts": 3}, "lifetime.mtbf_h": {"ssd": 200}, "duration_s": 30}
+    settings["links.radio.profile"] = "ideal"
+    found = outlook(path, **settings, deadline_s=5, **{"sensor.0.period_s": 20, "lifetime.settle_s": 0})
+    assert (found.majority_loss is not None) == has_majority
+    assert not has_majority or found.majority_loss.low > 3 * found.data_loss.high
+
+
+NEVER_BREAKS = {"esp32-cam": 1e12, "raspberry-pi": 1e12, "laptop": 1e12}
+
+
+@pytest.mark.parametrize(
+    ("names", "settings", "words"),
+    [
+        (
+            ["unconfirmed", "star"],
+            {"lifetime.mtbf_h": NEVER_BREAKS, "links.radio.loss_ratio": 0.1, "sensor.0.period_s": 10},
+            ("star is better than unconfirmed", "comes from the links, and no part from age"),
+        ),
+        (["star", "gossip"], {"lifetime.histories": 40}, ("gossip is better than star", "comes from age")),
+    ],
+    ids=["a lossy link", "a hub that breaks"],
+)
+def test_the_first_line_says_who_wins_and_why_in_any_order(path, names, settings, words):
+    settings = {"links.radio.profile": "ethernet-100m"} | settings
+    first, swapped = (
+        wording.answer(lifetime(path, architectures=each, settings=settings, workers=1, report=False))[0]
+        for each in (names, names[::-1])
+    )
+    assert first == swapped
+    assert all(each in first for each in words), first
+
+
+def test_poor_predictions_are_announced(path):
+    settings = {"links.radio": {"profile": "ethernet-100m"}, "lifetime.mtbf_h": NEVER_BREAKS}
+    for loss_ratio, warned in ((0, False), (0.2, True)):
+        settings["links.radio.loss_ratio"] = loss_ratio
+        study = lifetime(path, architectures=["unconfirmed"], settings=settings, workers=1)
+        assert ("WARNING" in (study.folder / "report.html").read_text(encoding="utf-8")) == warned
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,69 @@
+"""Fits the result of a campaign or a lifetime study on one screen that ends with the answer."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterable, Sequence
+
+from topologies.results import Row
+
+COLUMNS, LINES = 80, 39
+"""The shell's prompt takes the fortieth line."""
+ANSWER_LINES_MAX = 16
+TABLE_LINES_MIN = 7
+MORE = "--all shows the rest."
+
+
+def one_screen(
+    rows: Sequence[Row], notes: Sequence[str], warnings: Sequence[str], answer: Sequence[str], last: str
+) -> str:
+    """A table, notes, warnings, the answer and a last line, which is never wrapped because it holds a path.
+
+    The warnings and the answer's first sentence are always whole. Of the rest, the end is left out first.
+    """
+    first, *details = answer
+    ending = _wrapped([*warnings, "", first])
+    ending += _as_many_as_fit(details, min(ANSWER_LINES_MAX, LINES - TABLE_LINES_MIN - len(ending) - 3))
+    room = LINES - len(ending) - 3
+    table = _table(rows, max(TABLE_LINES_MIN, room - min(len(_wrapped(notes)), room // 2)))
+    return "\n".join([*table, MORE, "", *_as_many_as_fit(notes, room - len(table)), *ending, last])
+
+
+def _table(rows: Sequence[Row], lines_max: int) -> list[str]:
+    """The first rows and columns that fit. The first two columns always stay."""
+    shown = rows if len(rows) < lines_max else rows[: lines_max - 2]
+    names, *others = ([key, *(str(row[key]) for row in shown)] for key in rows[0])
+    width = max(map(len, names))
+    lines = [name.ljust(width) for name in names]
+    for number, cells in enumerate(others):
+        width = 2 + max(map(len, cells))
+        if number and len(lines[0]) + width > COLUMNS:
+            break
+        lines = [line + cell.rjust(width) for line, cell in zip(lines, cells, strict=True)]
+    if len(lines[0]) > COLUMNS:  # long names: each gets lines of its own
+        texts = [
+            f"{name}: {others[0][0]} {cell}" for name, cell in zip(names[1:], others[0][1:], strict=True)
+        ]
+        shown = shown[: len(_fitting(texts, lines_max - 1))]
+        lines = _wrapped(texts[: len(shown)])
+    return lines + [f"and {len(rows) - len(shown):,} more rows"] * (len(shown) < len(rows))
+
+
+def _as_many_as_fit(texts: Sequence[str], lines_max: int) -> list[str]:
+    return _wrapped(_fitting(texts, lines_max))
+
+
+def _fitting(texts: Sequence[str], lines_max: int) -> Sequence[str]:
+    for number, text in enumerate(texts):
+        if (lines_max := lines_max - len(_wrapped([text]))) < 0:
+            return texts[:number]
+    return texts
+
+
+def _wrapped(texts: Iterable[str]) -> list[str]:
+    """A number stays on one line with its percent sign, and a command is not broken inside a word."""
+    lines = []
+    for text in texts:
+        glued = text.replace(" %", "\N{NO-BREAK SPACE}%")
+        lines += textwrap.wrap(glued, COLUMNS, break_long_words=False, break_on_hyphens=False) or [""]
+    return [line.replace("\N{NO-BREAK SPACE}", " ") for line in lines]
