@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from topologies.metrics.comparison import architectures, percent
+from topologies.metrics.comparison import architectures
 from topologies.metrics.summary import Summary
-from topologies.metrics.utilisation import WINDOW_S
 from topologies.metrics.verdict import STATES, RunVerdict
+from topologies.reporting.page_ledger import limit_text
 
 CHECK_TITLES = {
     "lost": "Nothing lost",
@@ -31,6 +31,7 @@ class WorstRun(NamedTuple):
     """Empty if the architecture has one run."""
     verdict: RunVerdict
     busiest: list[str]
+    """The busiest resource of each kind."""
     expectations: list[tuple[bool, str]]
     """Whether every run met it, and a description."""
 
@@ -40,7 +41,8 @@ def worst_runs(summaries: Sequence[Summary]) -> list[WorstRun]:
     for name, runs in architectures(summaries).items():
         worst = max(runs, key=_badness)
         which = f"seed {worst.run.seed}, the worst of {len(runs)} runs" if len(runs) > 1 else ""
-        found.append(WorstRun(name, which, worst.verdict, _busiest(worst.verdict), _expectations(runs)))
+        busiest = [limit_text(limit) for limit in worst.ledger.limits]
+        found.append(WorstRun(name, which, worst.verdict, busiest, _expectations(runs)))
     return found
 
 
@@ -78,15 +80,6 @@ def _badness(run: Summary) -> tuple[int, bool, float]:
         not run.verdict.promises_kept,
         -(run.delivery.ratio or 0.0),
     )
-
-
-def _busiest(verdict: RunVerdict) -> list[str]:
-    return [
-        f"busiest {what}: {each.name}, {percent(each.utilisation)} busy "
-        f"({percent(each.peak_utilisation)} in the {WINDOW_S} s from {each.peak_at_s:g} s)"
-        for what, each in (("link", verdict.busiest_link), ("device", verdict.busiest_device))
-        if each is not None
-    ]
 
 
 def _expectations(runs: Sequence[Summary]) -> list[tuple[bool, str]]:
