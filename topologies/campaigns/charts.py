@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from topologies.campaigns.results import Estimate
 from topologies.metrics.comparison import percent
 from topologies.reporting.canvas import LETTER_PX, SMALL_PX, TEXT_PX, Canvas
 from topologies.reporting.charts import percent_axis
 from topologies.reporting.palette import INK, PAPER, Palette
+from topologies.statistics.estimates import Estimate
 
 Curve = Mapping[float, Estimate]
 Axis = tuple[str, Sequence[Any]]

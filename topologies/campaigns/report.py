@@ -11,15 +11,16 @@ from typing import NamedTuple
 import jinja2
 
 from topologies.campaigns import charts, wording
-from topologies.campaigns.results import Campaign, Estimate
+from topologies.campaigns.results import Campaign
 from topologies.campaigns.trial import FIGURES
 from topologies.reporting.palette import Palette
+from topologies.statistics.estimates import Estimate
 
 CHARTS_MAX = 24
-_BANDS = "Bands are 95 % intervals."
+_BANDS = "Bands are 95 % intervals. A point has none if its runs are equal, or try every set of victims."
 _DEFINITIONS = {
-    "availability": "Share of time in which a birdhouse’s newest data at the sink is within the deadline.",
-    "storage_availability": "Share of time in which no write has waited for over a second.",
+    "availability": "Share of the time in which a source’s latest scheduled observation was on time.",
+    "storage_availability": "Share of the counted time in which no write was stalled.",
 }
 
 
@@ -42,8 +43,10 @@ def render(campaign: Campaign, figure: str | None = None) -> str:
     return environment.get_template("campaign.html.j2").render(
         name=campaign.grid.points[0].spec.name,
         design=campaign.grid.design,
-        headline=wording.headline(campaign),
+        answer=wording.answer(campaign),
+        warnings=list(wording.left_out(campaign)),
         notes=wording.notes(campaign),
+        leads=wording.leads(campaign),
         findings=list(wording.findings(campaign)),
         charts=[
             (each, each.draw(name=f"chart{n}", about=each.title)) for n, each in enumerate(found[:CHARTS_MAX])
@@ -56,7 +59,7 @@ def render(campaign: Campaign, figure: str | None = None) -> str:
 
 def _charts(campaign: Campaign, figure: str | None) -> Iterator[_Chart]:
     design = campaign.grid.design
-    swept, shown = design.swept, figure or wording.main_figure(campaign)
+    swept, shown = design.swept, figure or campaign.main_figure
     if len(swept) > 1:
         x, y, *_ = swept.items()
         yield from _heat_maps(campaign, shown, x, y)
@@ -83,8 +86,9 @@ def _curves(campaign: Campaign, title: str, figure: str, key: str, axis: str) ->
             panels[others].setdefault(condition.architecture, {})[x] = cell.figures[figure]
             if key == "k":
                 bounds[others][x] = cell.figures["reachable"]
+    definition = _DEFINITIONS.get(figure, "") if campaign.has_ledger else ""
     about = "Delivered in time among survivors; the dashed line is the share that still had a path."
-    caption = f"{about if key == 'k' else _DEFINITIONS.get(figure, '')} {_BANDS}"
+    caption = f"{about if key == 'k' else definition} {_BANDS}"
     for others, lines in panels.items():
         yield _Chart(title + others, caption, partial(charts.curves, lines, bounds[others], axis, palette))
 

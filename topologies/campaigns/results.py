@@ -1,4 +1,4 @@
-"""Reads a campaign's folder. Outcomes are streamed, so only eight bytes a run stay in memory."""
+"""Reads a campaign's folder. Outcomes are streamed, and only their figures stay in memory."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ import heapq
 from array import array
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 
@@ -14,29 +13,17 @@ import msgspec
 
 from topologies.campaigns.design import NumberedGrid
 from topologies.campaigns.journal import RUNS, SHRUNK, Journal, read_design
+from topologies.campaigns.samples import Sample
 from topologies.campaigns.shrinking import Schedule
-from topologies.campaigns.trial import FIGURES, STATES, Outcome
-from topologies.metrics.comparison import percent
-from topologies.metrics.survivability import wilson
+from topologies.campaigns.trial import Outcome
 from topologies.results import Row
 from topologies.running.grid import Condition
+from topologies.statistics.differences import Difference
+from topologies.statistics.estimates import Estimate
+from underlay.errors import InputError
 
 WORST_MAX = 5
-
-
-class Estimate(msgspec.Struct, frozen=True):
-    """A weighted mean of shares, with its 95 % interval."""
-
-    mean: float
-    low: float
-    high: float
-
-    def __str__(self) -> str:
-        return f"{percent(self.mean)} ({self.interval})"
-
-    @property
-    def interval(self) -> str:
-        return f"{percent(self.low)}–{percent(self.high)}".replace(" %", "")
+_REDEFINED = ("availability", "storage_availability")
 
 
 class Cell(msgspec.Struct, frozen=True):
@@ -46,6 +33,16 @@ class Cell(msgspec.Struct, frozen=True):
     counts: dict[str, int]
     """The number of `runs`, of each state, and of runs that are `failed`, `promises_kept` and `invalid`."""
     figures: dict[str, Estimate]
+    """Each leaves out the INVALID runs, and those that lack the figure. Its `runs` counts the others."""
+
+
+class Lead(msgspec.Struct, frozen=True):
+    """The architecture with the highest mean against another, with the same seeds and victims."""
+
+    best: Condition
+    other: Condition
+    figure: str
+    difference: Difference
 
 
 class Shrunk(msgspec.Struct, frozen=True):
@@ -74,16 +71,26 @@ class Campaign:
         self.grid = NumberedGrid(read_design(self.folder))
         self._journal = Journal(self.folder / RUNS, Outcome)
         self._offsets = array("q", [-1]) * len(self.grid)
+        self._releases: set[bool] = set()
         for offset, outcome in self._journal.scan():
             if 0 <= outcome.number < len(self._offsets) and (outcome.timeout_s or timeout_s) >= timeout_s:
                 self._offsets[outcome.number] = offset
+                if outcome.row:
+                    self._releases.add(outcome.predates_ledger)
 
     def __repr__(self) -> str:
         return f"Campaign({str(self.folder)!r})"
 
     def outcomes(self) -> Iterator[Outcome]:
-        """The finished runs, in the order of their numbers."""
-        return (self._journal.at(offset) for offset in self._offsets if offset >= 0)
+        """The finished runs, in the order of their numbers.
+
+        If an earlier release began the campaign, its runs lack the figures whose definition has changed.
+        """
+        for outcome in (self._journal.at(offset) for offset in self._offsets if offset >= 0):
+            if outcome.predates_ledger and len(self._releases) > 1:
+                kept = {name: value for name, value in outcome.figures.items() if name not in _REDEFINED}
+                outcome = msgspec.structs.replace(outcome, figures=kept)
+            yield outcome
 
     def missing(self) -> Iterator[int]:
         """The numbers of the runs that have not finished."""
@@ -114,24 +121,51 @@ class Campaign:
     @cached_property
     def cells(self) -> tuple[Cell, ...]:
         """Counts and estimates for each architecture, swept setting and number of failures."""
-        conditions = self.grid.conditions
-        counts = [
-            dict.fromkeys(("runs", *STATES, "failed", "promises_kept", "invalid"), 0) for _ in conditions
-        ]
-        means = [defaultdict[str, _Mean](_Mean) for _ in conditions]
-        for outcome in self.outcomes():
-            index = outcome.number % len(conditions)
-            counts[index]["runs"] += 1
-            counts[index][outcome.state] += 1
-            counts[index]["failed"] += bool(outcome.failures)
-            counts[index]["promises_kept"] += outcome.promises_kept
-            counts[index]["invalid"] += outcome.row.get("validity") == "invalid"
-            for name, value in outcome.figures.items():
-                means[index][name].add(value, outcome.weight)
         return tuple(
-            Cell(condition, count, {name: mean[name].estimate() for name in FIGURES if name in mean})
-            for condition, count, mean in zip(conditions, counts, means, strict=True)
+            Cell(condition, sample.counts, sample.estimates())
+            for condition, sample in zip(self.grid.conditions, self._samples, strict=True)
         )
+
+    @property
+    def has_ledger(self) -> bool:
+        """Whether any run has today's definitions of availability and of the verdict."""
+        return False in self._releases
+
+    @property
+    def main_figure(self) -> str:
+        """The figure that ranks the architectures. Runs of earlier releases know only what was made."""
+        if self.grid.design.kill:
+            return "survivability"
+        return "delivery" if True in self._releases else "scheduled"
+
+    @cached_property
+    def leads(self) -> tuple[Lead, ...]:
+        """For each swept setting and number of failures, the best architecture against each other one."""
+        figure, rivals = self.main_figure, defaultdict[str, list[tuple[Cell, Sample]]](list)
+        for cell, sample in zip(self.cells, self._samples, strict=True):
+            if figure in cell.figures:
+                rivals[repr((cell.condition.settings, cell.condition.k))].append((cell, sample))
+        leads = []
+        for group in rivals.values():
+            (best, its), *others = sorted(group, key=lambda pair: -pair[0].figures[figure].mean)
+            for other, theirs in others:
+                if found := its.minus(theirs, figure):
+                    leads.append(Lead(best.condition, other.condition, figure, found))
+        return tuple(leads)
+
+    def is_exact(self, number: int) -> bool:
+        """Whether the runs with this run's condition try every set of victims."""
+        try:
+            return self.grid.point(number).is_exact(self.grid.condition(number).k)
+        except InputError:  # the network's file is gone, but the results can still be read
+            return False
+
+    @cached_property
+    def _samples(self) -> list[Sample]:
+        samples = [Sample(self.grid.seeds, self.is_exact(n)) for n in range(len(self.grid.conditions))]
+        for outcome in self.outcomes():
+            samples[outcome.number % len(samples)].add(outcome)
+        return samples
 
     @property
     def counts(self) -> dict[str, int]:
@@ -169,19 +203,3 @@ class Campaign:
         """The smallest schedules of the first `findings`."""
         path = self.folder / SHRUNK
         return msgspec.json.decode(path.read_bytes(), type=tuple[Shrunk, ...]) if path.exists() else ()
-
-
-@dataclass
-class _Mean:
-    total: float = 0.0
-    weights: float = 0.0
-    squares: float = 0.0
-
-    def add(self, value: float, weight: float) -> None:
-        self.total += value * weight
-        self.weights += weight
-        self.squares += weight**2
-
-    def estimate(self) -> Estimate:
-        mean = self.total / self.weights
-        return Estimate(mean, *wilson(mean, self.weights**2 / self.squares))

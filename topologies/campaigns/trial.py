@@ -25,12 +25,13 @@ from topologies.spec.faults import FaultSettings
 from topologies.spec.model import Spec
 from underlay.errors import InputError, RunFailed
 
-State = Literal["safe", "degraded", "broken", "error"]
-STATES: tuple[State, ...] = ("safe", "degraded", "broken", "error")
-"""The verdicts from best to worst. `error` is a run that raised an exception or timed out."""
+State = Literal["safe", "degraded", "broken", "error", "not judged"]
+STATES: tuple[State, ...] = ("safe", "degraded", "broken", "error", "not judged")
+"""The verdicts from best to worst, then that of INVALID runs. `error` is a run that raised or timed out."""
 TIMEOUT_S = 600.0
 FIGURES = {
-    "delivery": "delivered in time",
+    "scheduled": "on time, of scheduled",
+    "delivery": "on time, of made",
     "survivability": "delivered among survivors",
     "reachable": "reachable at all",
     "availability": "availability",
@@ -39,6 +40,8 @@ FIGURES = {
     "passed": "runs that did not fail",
 }
 """The shares that a campaign estimates, with their headings."""
+FLAGS = ("safe", "passed")
+"""The figures that are shares of runs. The others are means."""
 
 
 class Trial(msgspec.Struct, frozen=True):
@@ -75,11 +78,23 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The limit that ended the run, if one did."""
 
     @property
+    def invalid(self) -> bool:
+        """Whether the links did not behave as specified. The figures then describe the machine."""
+        return self.row.get("validity") == "invalid"
+
+    @property
+    def predates_ledger(self) -> bool:
+        """Whether an earlier release made the run. Availability and the verdict meant something else."""
+        return bool(self.row) and "scheduled" not in self.row
+
+    @property
     def badness(self) -> tuple[float, ...]:
         """A sort key that is largest for the worst run."""
-        delivered = self.figures.get("survivability" if self.killed else "delivery", 1.0)
+        delivered = self.figures.get("scheduled", self.figures.get("delivery", 1.0))
+        if self.killed:
+            delivered = self.figures.get("survivability", 1.0)
         available = self.figures.get("availability", 1.0) * self.figures.get("storage_availability", 1.0)
-        severity = bool(self.failures), STATES.index(self.state), not self.promises_kept
+        severity = bool(self.failures), not self.invalid, STATES.index(self.state), not self.promises_kept
         return *severity, -delivered, -available, -self.number
 
 
@@ -137,11 +152,14 @@ def _finished(trial: Trial, summary: Summary) -> Outcome:
     stale = summary.age.share_above
     stored = 1 - summary.tier.unavailable_s / summary.run.duration_s
     figures = {
+        "scheduled": summary.ledger.fates.ratio,
         "delivery": summary.delivery.ratio,
         "survivability": summary.survivors.ratio,
         "reachable": summary.survivors.reachable_ratio,
-        "availability": None if stale is None else max(0.0, 1 - stale),
-        "storage_availability": None if summary.tier.kind == "sink" else max(0.0, stored),
+        "availability": summary.row.get("availability", None if stale is None else max(0.0, 1 - stale)),
+        "storage_availability": summary.row.get(
+            "storage_availability", None if summary.tier.kind == "sink" else max(0.0, stored)
+        ),
         "safe": verdict.state == "safe",
         "passed": not failures,
     }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from collections import Counter
 from collections.abc import Iterator
 from math import comb
 from typing import Any, NamedTuple
@@ -12,7 +13,11 @@ from topologies.campaigns.results import Campaign
 from topologies.campaigns.trial import FIGURES, STATES, Outcome
 from topologies.metrics.comparison import percent
 from topologies.metrics.failed_machines import NAMES_MAX, abridged_list
+from topologies.reporting.answer import RunRow
+from topologies.reporting.answer import answer as answer_to
 from topologies.results import Row
+from topologies.statistics.differences import in_words
+from topologies.statistics.estimates import unseen_share
 
 FAULTS_SHOWN = 20
 
@@ -25,7 +30,26 @@ class Finding(NamedTuple):
     traceback: str
 
 
-def headline(campaign: Campaign) -> str:
+def answer(campaign: Campaign) -> list[str]:
+    """Whole sentences: who wins or what held everybody back, the verdicts, and then the details."""
+    runs = []
+    for outcome in campaign.outcomes():
+        if outcome.row:
+            condition = campaign.grid.condition(outcome.number)
+            killed = None if condition.k is None else outcome.killed
+            run = RunRow(
+                condition.architecture, condition.settings, outcome.seed, outcome.weight, outcome.row, killed
+            )
+            known = campaign.cells[outcome.number % len(campaign.cells)].figures.get(campaign.main_figure)
+            whole = known is not None and known.runs == campaign.grid.seeds
+            runs.append(run._replace(exact=whole and campaign.is_exact(outcome.number)))
+    first, *details = answer_to(runs) if runs else ["There is no answer: every run ended in an error."]
+    if runs and (errors := campaign.counts["error"]):
+        first = f"{first[:-1]}; this leaves out {_counted(errors, 'run')} that ended in an error."
+    return [first, verdicts(campaign), *details]
+
+
+def verdicts(campaign: Campaign) -> str:
     counts = campaign.counts
     states = [
         f"{counts[state]:,} {state.replace('error', 'ended in an error')}"
@@ -33,50 +57,88 @@ def headline(campaign: Campaign) -> str:
         if counts[state]
     ]
     text = f"{_counted(counts['runs'], 'run')}: {', '.join(states)}."
-    if unmet := counts["failed"] - counts["broken"] - counts["error"]:
-        return f"{text} {unmet:,} missed an expectation."
-    return f"{text} Every promise was kept." if counts["promises_kept"] == counts["runs"] else text
+    unmet = counts["failed"] - counts["broken"] - counts["error"]
+    return f"{text} {unmet:,} missed an expectation." if unmet else text
+
+
+def left_out(campaign: Campaign) -> Iterator[str]:
+    """The runs that some mean lacks, and why."""
+    counts, shown = campaign.counts, _shown_figures(campaign)
+    if counts["error"]:
+        yield f"Left out of the means: {_counted(counts['error'], 'run')} that ended in an error."
+    if counts["invalid"]:
+        invalid = _counted(counts["invalid"], "INVALID run")
+        yield f"Left out of the means: {invalid}, whose links did not behave as specified."
+    old, lacking = 0, Counter[str]()
+    for outcome in campaign.outcomes():
+        old += outcome.predates_ledger
+        if outcome.row and not outcome.invalid:
+            lacking.update(name for name in shown if name not in outcome.figures)
+    by_count: dict[int, list[str]] = {}
+    for name, runs in lacking.items():
+        by_count.setdefault(runs, []).append(f'"{FIGURES[name]}"')
+    for runs, names in by_count.items():
+        yield f"Left out of {' and '.join(names)}: {_counted(runs, 'run')} without that figure."
+    if old:
+        yield (
+            f"An earlier release made {_counted(old, 'run')}, with fewer checks, and with availability as "
+            "the share of time in which the sink's newest data was younger than the deadline."
+            + " Those availabilities are left out."
+            * campaign.has_ledger
+        )
 
 
 def notes(campaign: Campaign) -> Iterator[str]:
-    """What limits the conclusions."""
-    counts = campaign.counts
-    yield "Figures are means with 95 % intervals, in which a run counts as one trial."
-    if not counts["failed"]:
-        most = max(1 - cell.figures["passed"].low for cell in campaign.cells)
-        yield f"No run was broken, but this many seeds cannot rule out that {percent(most)} of runs are."
+    """What limits the conclusions, the most important first."""
+    counts, seeds = campaign.counts, campaign.grid.seeds
+    bases = {
+        cell.figures[name].basis
+        for cell in campaign.cells
+        for name in _shown_figures(campaign)
+        if name in cell.figures
+    }
+    text = "Brackets hold 95 % intervals from the spread of the runs. " * ("sample" in bases)
+    if seeds == 1:
+        yield "One seed gives no interval."
+    else:
+        rare = f"up to {percent(unseen_share(seeds))} of all seeds"
+        yield f"{text}An outage or a broken promise that hits {rare} may not show in {seeds:,}."
+    if "exact" in bases:
+        yield '"All sets" is exact over the victims. Another seed would still lose other packets.'
     if unchecked := counts["safe"] + counts["degraded"] - counts["promises_kept"]:
         yield f"In {_counted(unchecked, 'run')}, a promise could not be checked; summary.csv says why."
-    if counts["error"]:
-        yield "Runs that ended in an error have no delivery or availability, and are left out of those means."
-    if counts["invalid"]:
-        yield f"INVALID: in {_counted(counts['invalid'], 'run')}, the links did not behave as specified."
     if campaign.grid.design.kill:
         yield from _coverage(campaign)
 
 
-def main_figure(campaign: Campaign) -> str:
-    return "survivability" if campaign.grid.design.kill else "delivery"
+def leads(campaign: Campaign) -> list[str]:
+    """One sentence for each paired difference."""
+    return [
+        f"{', '.join([FIGURES[lead.figure].capitalize(), *lead.best.circumstances()])}: "
+        f"{in_words(lead.difference, lead.best.architecture, lead.other.architecture)}"
+        + f", in the {lead.difference.pairs} seeds that both have"
+        * (lead.difference.pairs < campaign.grid.seeds)
+        + "."
+        for lead in campaign.leads
+    ]
 
 
 def cell_rows(campaign: Campaign) -> list[Row]:
-    cells, counts = campaign.cells, campaign.counts
-    others = ("reachable",) if campaign.grid.design.kill else ("availability", "storage_availability")
-    figures = [
-        name for name in (main_figure(campaign), *others) if any(name in cell.figures for cell in cells)
-    ]
+    """The most important columns come first."""
+    counts, figures = campaign.counts, _shown_figures(campaign)
     return [
         {
             "runs of": cell.condition.label(),
-            **{key: cell.counts[key] for key in (*STATES, "failed") if counts[key]},
-            **{FIGURES[name]: str(cell.figures.get(name, "–")) for name in figures},
+            **{FIGURES[name]: str(cell.figures.get(name, "–")) for name in figures[:2]},
+            **{key: cell.counts[key] for key in ("failed", *STATES) if counts[key]},
+            **{FIGURES[name]: str(cell.figures.get(name, "–")) for name in figures[2:]},
         }
-        for cell in cells
+        for cell in campaign.cells
     ]
 
 
 def worst_rows(campaign: Campaign) -> list[Row]:
-    figure = main_figure(campaign)
+    figure = campaign.main_figure
     return [
         {
             "replay": f"worst-{rank}.toml",
@@ -105,6 +167,14 @@ def findings(campaign: Campaign) -> Iterator[Finding]:
         sentences = [shrunk.note or (size if faults else "It fails without any fault."), shrunk.sentence]
         command = f"birdhouse run {shlex.quote(str(campaign.folder / shrunk.file))}"
         yield Finding(title, sentences, faults, command, outcome.traceback)
+
+
+def _shown_figures(campaign: Campaign) -> list[str]:
+    others = (
+        ("reachable",) if campaign.grid.design.kill else ("delivery", "availability", "storage_availability")
+    )
+    names = dict.fromkeys((campaign.main_figure, *others))
+    return [name for name in names if any(name in cell.figures for cell in campaign.cells)]
 
 
 def _coverage(campaign: Campaign) -> Iterator[str]:

@@ -22,6 +22,9 @@ from topologies.cli.options import (
 if TYPE_CHECKING:
     from topologies.campaigns.results import Campaign
 
+FAULTS_SHOWN = 3
+"""A longer schedule is left to `--all`."""
+
 
 def campaign(
     spec: Annotated[
@@ -58,8 +61,8 @@ def campaign(
         str | None,
         typer.Option(
             metavar="NAME",
-            help="What the charts of a sweep show: delivery, survivability, reachable, availability, "
-            "storage_availability, safe or passed.",
+            help="What the charts of a sweep show: scheduled, delivery, survivability, reachable, "
+            "availability, storage_availability, safe or passed.",
         ),
     ] = None,
     workers: WorkersOption = None,
@@ -72,6 +75,7 @@ def campaign(
     out: OutOption = None,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
+    show_all: Annotated[bool, typer.Option("--all", help="Print everything, not only one screen.")] = False,
 ) -> None:
     """Run many seeds and fault schedules, find the worst, and shrink those that fail.
 
@@ -79,6 +83,7 @@ def campaign(
     After an interrupt, the same command makes only the missing runs.
     """
     import topologies
+    from topologies.campaigns import wording
     from topologies.cli.expectations import EXIT_UNMET
     from topologies.cli.settings import parse_settings
     from topologies.cli.tables import print_json
@@ -108,22 +113,44 @@ def campaign(
                 "cells": result.cells,
                 "worst": result.worst,
                 "shrunk": result.shrunk,
+                "leads": result.leads,
+                "answer": wording.answer(result),
+                "left_out": list(wording.left_out(result)),
             }
         )
     else:
-        _print(result)
-        print(f"report: {result.folder / 'report.html'}" if with_report else f"results: {result.folder}")
+        last = f"report: {result.folder / 'report.html'}" if with_report else f"results: {result.folder}"
+        (_print_all if show_all else _print_screen)(result, last)
     if result.counts["failed"]:
         raise typer.Exit(EXIT_UNMET)
 
 
-def _print(result: Campaign) -> None:
+def _print_screen(result: Campaign, last: str) -> None:
+    from topologies.campaigns import wording
+    from topologies.cli.one_screen import one_screen
+
+    first, *notes = wording.notes(result)
+    failures = [
+        text
+        for finding in wording.findings(result)
+        for text in (
+            f"{finding.title}. {finding.sentences[0]}",
+            *(finding.faults if len(finding.faults) <= FAULTS_SHOWN else ()),
+            finding.command,
+        )
+        if text
+    ]
+    rows, warnings = wording.cell_rows(result), list(wording.left_out(result))
+    print(one_screen(rows, [first, *failures, *notes], warnings, wording.answer(result), last))
+
+
+def _print_all(result: Campaign, last: str) -> None:
     from topologies.campaigns import wording
     from topologies.cli.tables import console, rows_table
 
-    print(wording.headline(result))
     console().print(rows_table(wording.cell_rows(result)))
-    print(*wording.notes(result), sep="\n")
+    print(*wording.notes(result), *wording.leads(result), sep="\n")
     console().print(rows_table(wording.worst_rows(result)))
     for finding in wording.findings(result):
         print(finding.title, *finding.sentences, *finding.faults, finding.command, sep="\n  ", end="\n\n")
+    print(*wording.left_out(result), "", *wording.answer(result), last, sep="\n")

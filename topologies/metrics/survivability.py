@@ -9,15 +9,12 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
-from math import sqrt
-from statistics import NormalDist, fmean
+from statistics import fmean
 
 import msgspec
 
 from topologies.metrics.summary import Summary
-from topologies.metrics.survivors import Survivors
-
-CONFIDENCE = 0.95
+from topologies.statistics.estimates import Basis, Estimate, mean_of
 
 
 class SurvivalPoint(msgspec.Struct, frozen=True):
@@ -33,6 +30,14 @@ class SurvivalPoint(msgspec.Struct, frozen=True):
     """Mean share that still had a path to its receiver: the upper bound of `ratio`."""
     weights: tuple[float, ...] = ()
     """The sampling weight of each of `ratios`."""
+    basis: Basis = "sample"
+    """Only a `sample` has an interval."""
+    left_out: int = 0
+    """Runs in which no source survived."""
+
+    @property
+    def estimate(self) -> Estimate:
+        return Estimate(self.ratio, self.low, self.high, self.basis, len(self.ratios))
 
 
 class SurvivalCurve(msgspec.Struct, frozen=True):
@@ -45,45 +50,41 @@ class SurvivalCurve(msgspec.Struct, frozen=True):
 
 
 def survivability(summaries: Iterable[Summary]) -> tuple[SurvivalCurve, ...]:
-    """Compute the curve of each architecture. Runs without a surviving source are ignored."""
-    runs: defaultdict[str, defaultdict[int, list[Survivors]]] = defaultdict(lambda: defaultdict(list))
+    """Compute the curve of each architecture. Runs without a surviving source are counted as left out."""
+    runs: defaultdict[str, defaultdict[int, list[Summary]]] = defaultdict(lambda: defaultdict(list))
     for summary in summaries:
-        if summary.survivors.ratio is not None:
-            runs[summary.run.architecture][summary.survivors.k].append(summary.survivors)
+        runs[summary.run.architecture][summary.survivors.k].append(summary)
     curves = []
     for architecture, by_k in runs.items():
-        points = tuple(_point(k, by_k[k]) for k in sorted(by_k))
-        curves.append(SurvivalCurve(architecture, points, _area(points)))
+        if points := tuple(point for k in sorted(by_k) if (point := _point(k, by_k[k]))):
+            curves.append(SurvivalCurve(architecture, points, _area(points)))
     return tuple(curves)
 
 
-def interval(values: Sequence[float], confidence: float = CONFIDENCE) -> tuple[float, float]:
-    """Wilson's score interval for the mean of shares, with one trial for each value.
+def tries_every_set(summaries: Sequence[Summary]) -> bool:
+    """Whether these runs of one architecture and k cover all sets of victims.
 
-    A share with mean p has a variance of at most p(1 - p), so the interval allows for runs that deliver
-    everything or nothing, even if the sample has not met both kinds.
-
-    >>> [round(bound, 4) for bound in interval([1.0] * 10)]
-    [0.7225, 1.0]
+    Cascades hide who was chosen, so runs in which one killed more devices count as a sample.
     """
-    return wilson(fmean(values), len(values), confidence)
+    runs = [summary.survivors for summary in summaries]
+    tried = {frozenset(run.failed) for run in runs}
+    return all(
+        run.sets == len(tried) and 0 < run.k == len(run.failed) and run.ratio is not None for run in runs
+    )
 
 
-def wilson(mean: float, trials: float, confidence: float = CONFIDENCE) -> tuple[float, float]:
-    """Wilson's score interval. For a weighted mean, `trials` is Kish's effective size, (Σw)² / Σw²."""
-    mean = min(mean, 1.0)  # rounding
-    weight = NormalDist().inv_cdf((1 + confidence) / 2) ** 2 / trials
-    centre = (mean + weight / 2) / (1 + weight)
-    half = sqrt(weight * mean * (1 - mean) + weight**2 / 4) / (1 + weight)
-    return max(0.0, round(centre - half, 12)), min(1.0, round(centre + half, 12))
-
-
-def _point(k: int, runs: Sequence[Survivors]) -> SurvivalPoint:
+def _point(k: int, summaries: Sequence[Summary]) -> SurvivalPoint | None:
+    runs = [summary.survivors for summary in summaries if summary.survivors.ratio is not None]
+    if not runs:
+        return None
     ratios = tuple(run.ratio or 0.0 for run in runs)
-    weights = tuple(run.weight for run in runs)
+    weights, left_out = tuple(run.weight for run in runs), len(summaries) - len(runs)
     reachable = fmean([run.reachable_ratio or 0.0 for run in runs], weights)
-    mean, trials = fmean(ratios, weights), sum(weights) ** 2 / sum(weight**2 for weight in weights)
-    return SurvivalPoint(k, ratios, mean, *wilson(mean, trials), reachable, weights)
+    victims = [frozenset(run.failed) for run in runs]
+    found = mean_of(ratios, weights, share=True, exact=tries_every_set(summaries), victims=victims)
+    return SurvivalPoint(
+        k, ratios, found.mean, found.low, found.high, reachable, weights, found.basis, left_out
+    )
 
 
 def shared_reachability(curves: Sequence[SurvivalCurve]) -> dict[str, dict[int, float]]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
+from math import comb
 
 import msgspec
 import numpy as np
@@ -32,6 +33,8 @@ class Survivors(msgspec.Struct, frozen=True):
     """reachable / expected: the upper bound of `ratio` for any architecture."""
     weight: float = 1.0
     """The run's weight in a mean over runs with the same k."""
+    sets: int | None = None
+    """The number of sets of k victims from which `--kill` chose. None without that option."""
 
 
 def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Survivors:
@@ -64,6 +67,7 @@ def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Surv
             return part / left.expected
         return 0.0 if rows.any() else None
 
+    candidates = sum(device.role not in ("sink", "storage") for device in manifest.devices)
     return Survivors(
         len(since) if manifest.kills is None else manifest.kills,
         tuple(since),
@@ -73,6 +77,7 @@ def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Surv
         reachable,
         share(reachable),
         manifest.weight,
+        None if manifest.kills is None else comb(candidates, manifest.kills),
     )
 
 

@@ -80,7 +80,7 @@ def test_a_sweep_gives_a_heat_map_and_availability_against_mtbf():
     assert often < 0.8 < 0.99 < never
     page = (result.folder / "report.html").read_text()
     assert page.count('aria-label="Availability against MTBF') == 2
-    assert page.count('aria-label="Delivered in time: star') == 1
+    assert page.count('aria-label="On time, of ') == 1
     assert "<i>" not in page
 
 

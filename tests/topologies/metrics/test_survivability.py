@@ -1,13 +1,13 @@
 """Survivability of one run and over many."""
 
-from math import comb
 from pathlib import Path
 
 import pytest
 
+import topologies
+from tests.topologies.campaigns.test_campaign import CALM
 from tests.topologies.made_up_runs import Timed, arrived, broke, made, manifest, write_run
 from topologies.metrics import Summary, summarize, survivability
-from topologies.metrics.survivability import interval
 from underlay.faults import Crash, Restart
 
 
@@ -48,23 +48,16 @@ def test_the_curve_its_area_and_its_intervals(tmp_path: Path) -> None:
     (curve,) = survivability(runs)
     assert {point.k: point.ratio for point in curve.points} == pytest.approx({0: 1.0, 1: 0.6, 2: 0.2})
     assert curve.area == pytest.approx((0.8 + 0.4) / 2)
-    assert (curve.points[1].low, curve.points[1].high) == pytest.approx((0.1316, 0.9369), abs=1e-3)
+    assert [point.basis for point in curve.points] == ["one run", "sample", "one run"]
 
 
-def test_the_interval_narrows_with_runs_and_is_the_same_each_time() -> None:
-    few, many = interval([0.2, 0.8] * 3), interval([0.2, 0.8] * 50)
-    assert few == interval([0.2, 0.8] * 3)
-    assert few[0] < many[0] < 0.5 < many[1] < few[1]
-
-
-@pytest.mark.parametrize("share", [0.02, 0.3, 0.5, 0.9])
-def test_the_interval_covers_the_true_share_of_all_or_nothing_runs(share):
-    """Exact coverage for ten runs. At 0.9, a third of all samples are ten equal outcomes."""
-    covered = 0.0
-    for good in range(11):
-        low, high = interval([1.0] * good + [0.0] * (10 - good))
-        covered += (low <= share <= high) * comb(10, good) * share**good * (1 - share) ** (10 - good)
-    assert covered > 0.92
+@pytest.mark.parametrize(("seeds", "basis"), [(3, "sample"), (4, "exact")])
+def test_a_comparison_that_tries_every_victim_is_exact(tmp_path, seeds, basis):
+    spec = tmp_path / "spec.toml"
+    spec.write_text(CALM)
+    options = {"fabric": "simulation", "workers": 1, "report": False, "out": tmp_path / "out"}
+    (curve,) = topologies.compare(spec, kill=1, seeds=seeds, **options).survivability()
+    assert [(point.ratio, point.basis) for point in curve.points] == [(1, "equal"), (0.75, basis)]
 
 
 def test_survivors_without_a_path_are_not_reachable(tmp_path):

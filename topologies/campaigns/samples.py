@@ -1,0 +1,71 @@
+"""Collects the outcomes of one condition, and hands their figures to the estimator."""
+
+from __future__ import annotations
+
+from array import array
+from math import isnan, nan
+
+from topologies.campaigns.trial import FIGURES, FLAGS, STATES, Outcome
+from topologies.reporting.contenders import SHARE_TIE
+from topologies.statistics.differences import Difference, difference
+from topologies.statistics.estimates import Estimate, mean_of, share_of_runs
+
+
+class Sample:
+    """Runs that differ only in their seeds and victims. If `exact`, they try every set of victims."""
+
+    def __init__(self, seeds: int, exact: bool) -> None:
+        self.counts = dict.fromkeys(("runs", *STATES, "failed", "promises_kept", "invalid"), 0)
+        self._planned, self._exact = seeds, exact
+        self._seeds: list[int] = []
+        self._victims: list[tuple[str, ...]] = []
+        self._weights = array("d")
+        self._values = {name: array("d") for name in FIGURES}
+        """NaN where a run lacks the figure."""
+
+    def add(self, outcome: Outcome) -> None:
+        self.counts["runs"] += 1
+        self.counts[outcome.state] += 1
+        self.counts["failed"] += bool(outcome.failures)
+        self.counts["promises_kept"] += outcome.promises_kept
+        self.counts["invalid"] += outcome.invalid
+        if not outcome.invalid:
+            self._seeds.append(outcome.seed)
+            self._victims.append(outcome.killed)
+            self._weights.append(outcome.weight)
+            for name, values in self._values.items():
+                values.append(outcome.figures.get(name, nan))
+
+    def estimates(self) -> dict[str, Estimate]:
+        """The figures that any valid run has."""
+        found = {}
+        for name in FIGURES:
+            if runs := list(self._having(name).values()):
+                values = [self._values[name][run] for run in runs]
+                weights, victims, exact = self._sampling(runs)
+                found[name] = mean_of(values, weights, share=True, exact=exact, victims=victims)
+                if name in FLAGS:  # exact only if no set of victims has both outcomes
+                    found[name] = share_of_runs(values, weights, exact=found[name].basis == "exact")
+        return found
+
+    def minus(self, other: Sample, figure: str) -> Difference | None:
+        """The difference over the seeds for which both have the figure. None if there is no such seed."""
+        theirs = other._having(figure)
+        pairs = {run: theirs[seed] for seed, run in self._having(figure).items() if seed in theirs}
+        if not pairs:
+            return None
+        weights, victims, exact = self._sampling(list(pairs))
+        a, b = (
+            [self._values[figure][run] for run in pairs],
+            [other._values[figure][run] for run in pairs.values()],
+        )
+        return difference(a, b, weights, negligible=SHARE_TIE, share=True, exact=exact, victims=victims)
+
+    def _having(self, figure: str) -> dict[int, int]:
+        """The position of each run that has the figure, by seed."""
+        return {seed: run for run, seed in enumerate(self._seeds) if not isnan(self._values[figure][run])}
+
+    def _sampling(self, runs: list[int]) -> tuple[list[float], list[tuple[str, ...]], bool]:
+        """Weights and victims. An enumeration that lacks a run is only a sample."""
+        weights, victims = [self._weights[run] for run in runs], [self._victims[run] for run in runs]
+        return weights, victims, self._exact and len(runs) == self._planned
