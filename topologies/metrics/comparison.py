@@ -26,8 +26,8 @@ class Spread(NamedTuple):
     """One metric over the runs of one architecture. `inf` is the time of an event that never happened."""
 
     values: tuple[float, ...]
-    weights: tuple[float, ...] = ()
-    """Sampling weights. Empty if all runs count alike."""
+    sampled: Estimate | None = None
+    """The estimate, if the runs are a weighted sample of sets of victims."""
     missing: int = 0
     """The number of runs that have no value."""
 
@@ -40,9 +40,11 @@ class Spread(NamedTuple):
 
     def estimate(self, *, share: bool = False) -> Estimate:
         """The mean with its 95 % interval. An infinite mean has none."""
+        if self.sampled is not None:
+            return self.sampled
         if inf in self.values:
             return Estimate(inf, inf, inf, "equal", len(self.values))
-        return mean_of(self.values, self.weights or None, share=share)
+        return mean_of(self.values, share=share)
 
     @property
     def mean(self) -> float:
@@ -81,6 +83,8 @@ class Line(NamedTuple):
         mean = self.format(estimate.mean) + (PARTIAL if spread.missing else "")
         if 0 < (infinite := spread.values.count(inf)) < len(spread.values):
             return f"{mean} (in {infinite} of {len(spread.values)})"
+        if estimate.basis == "exact":
+            return f"{mean} (all sets)"
         if self.format(estimate.low) == self.format(estimate.high):
             return mean
         return f"{mean} ({estimate_range(estimate, self.format)})"
@@ -321,7 +325,7 @@ def _survival_lines(curves: Sequence[SurvivalCurve], k: int, groups: Iterable[st
     for curve in curves:
         for point in curve.points:
             if point.k == k:
-                ratios[curve.architecture] = Spread(point.ratios, point.weights)
+                ratios[curve.architecture] = Spread(point.ratios, point.estimate, point.left_out)
                 reachable[curve.architecture] = Spread((point.reachable_ratio,))
     part = "Delivery among survivors"
     if not k:

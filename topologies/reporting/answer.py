@@ -10,10 +10,10 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from topologies.metrics.formats import percent
 from topologies.metrics.verdict import PROMISES
 from topologies.reporting.contenders import (
     MADE,
+    NEVER_MADE,
     REACHABLE,
     SCHEDULED,
     STORAGE_LOST,
@@ -34,13 +34,6 @@ from topologies.reporting.contenders import (
 from topologies.reporting.contest import contest, listed, of_what, ranking, span
 
 __all__ = ["RunRow", "answer"]
-
-NEVER_MADE = Figure(
-    "never made",
-    lambda row: row.get("never_made", 0) / row["scheduled"] if row.get("scheduled") else None,
-    percent,
-    share=True,
-)
 
 
 def answer(rows: Sequence[RunRow]) -> list[str]:
@@ -64,7 +57,7 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
         first, details = "no surviving device observed anything" if k else "nothing was observed", []
     if k:
         first = f"with {'one machine' if k == 1 else f'{k} machines'} down for good, {first}"
-        details += _reachable(contenders)
+        first += _reachable(contenders)
     if len(valid) < len(rows):
         first = f"in the valid runs, {first}"
     harm, harmed = _harm(contenders_of(valid))
@@ -165,9 +158,9 @@ def _held_back(contenders: Sequence[Contender], delivery: Figure, said: str) -> 
     return found
 
 
-def _reachable(contenders: Sequence[Contender]) -> list[str]:
+def _reachable(contenders: Sequence[Contender]) -> str:
     shares = [rank.mean for rank in ranked(contenders, REACHABLE)]
-    return [f"only {span(shares, REACHABLE)} had a path at all"] if shares and min(shares) < 1 else []
+    return f"; only {span(shares, REACHABLE)} had a path at all" if shares and min(shares) < 1 else ""
 
 
 def _harm(contenders: Sequence[Contender]) -> tuple[list[str], str]:

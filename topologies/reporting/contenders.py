@@ -115,6 +115,12 @@ SURVIVORS = share("delivery among survivors", "survivors_delivery_ratio")
 REACHABLE = share("reachable at all", "survivors_reachable_ratio")
 MADE = share("delivery", "delivery_ratio")
 SCHEDULED = share("delivery", "scheduled_ratio")
+NEVER_MADE = Figure(
+    "never made",
+    lambda row: row.get("never_made", 0) / row["scheduled"] if row.get("scheduled") else None,
+    percent,
+    share=True,
+)
 STORAGE_LOST = Figure("loss of stored observations", column("tier_lost"), count)
 HANDOVER = Figure("silence at handovers", column("link_silence_max_s"), seconds)
 STORAGE_DOWN = Figure("storage downtime", column("tier_unavailable_s"), seconds)
@@ -234,12 +240,17 @@ def paired(a: Rank, b: Rank, figure: Figure) -> Difference | None:
 
 
 def main_reason(runs: Iterable[RunRow], key: str = "reason") -> str:
-    """The `reason` or `limit` of the runs that missed the most between them. Empty if no run has one."""
+    """The `reason` or `limit` of the runs that missed the most between them. Empty if no run has one.
+
+    Under `--kill`, a run's reason is skipped if the victims' own silence makes up most of its misses.
+    """
     missed: dict[str, tuple[float, int]] = {}
     for run in runs:
-        if text := run.row.get(key):
+        share_missed = 1 - (run.row.get("scheduled_ratio") or 0.0)
+        victims = run.killed and key == "reason" and 2 * (NEVER_MADE.value(run.row) or 0.0) >= share_missed
+        if (text := run.row.get(key)) and not victims:
             total, times = missed.get(text, (0.0, 0))
-            missed[text] = total + run.weight * (1 - (run.row.get("scheduled_ratio") or 0.0)), times + 1
+            missed[text] = total + run.weight * share_missed, times + 1
     return max(missed, key=missed.__getitem__, default="")
 
 

@@ -117,6 +117,7 @@ def _tie(ranks: Sequence[Rank], delivery: Figure, kinds: dict[str, Figure], swep
     contenders = [rank.contender for rank in ranks]
     runs = [run for each in contenders for run in each.runs]
     everybody = "every setting" if swept else "both" if len(ranks) == 2 else f"all {len(ranks)}"
+    named = everybody if swept or len(ranks) > 3 else _names(ranks)
     amount = f"{_span(ranks, delivery)} {of_what(runs, delivery)}"
     details = _paired(ranks[0], ranks[-1], delivery)
     split = [
@@ -126,7 +127,7 @@ def _tie(ranks: Sequence[Rank], delivery: Figure, kinds: dict[str, Figure], swep
     clause, more = _best_at(ranked(contenders, figure), figure) if figure else ("", [])
     details += more
     if delivery.differs([1.0, ranks[0].mean]):  # what held everybody back matters more than who was cheaper
-        result = f"{everybody} delivered only {amount}"
+        result = f"{named} delivered only {amount}"
         if swept:
             result = f"{listed(swept)} did not change delivery: {result}"
         reasons = {main_reason(each.runs) for each in contenders}
@@ -135,7 +136,7 @@ def _tie(ranks: Sequence[Rank], delivery: Figure, kinds: dict[str, Figure], swep
         return Contest(result, [clause] * bool(clause) + details, figure)
     if clause:
         return Contest(f"{clause}; {everybody} delivered {amount}", details, figure)
-    result = f"{everybody} delivered {amount}"
+    result = f"{named} delivered {amount}"
     if swept:
         result = f"{listed(swept)} changed little: {result}"
     compared = [each.noun for each in _PRICES if _finite(contenders, each)]

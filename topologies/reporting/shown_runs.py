@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
-from math import comb
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,6 +11,7 @@ import msgspec
 
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary, read_summary
+from topologies.metrics.survivability import tries_every_set
 from topologies.reporting.contenders import RunRow
 from topologies.results import CaseRecord, Comparison
 
@@ -45,7 +45,9 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
         name, case = given or manifest.architecture, cases.get(folder)
         summary = read_summary(folder).called(name)
         killed = _victims(manifest, summary, case)
-        architecture, settings = (case.architecture, case.settings) if case and one_comparison else (name, {})
+        architecture, settings = (
+            (case.architecture, case.settings) if case and one_comparison else (name.replace(", ", "/"), {})
+        )
         row = RunRow(architecture, settings, manifest.seed, manifest.weight, summary.row, killed)
         kills = manifest.kills if killed is None else len(killed)
         runs.append(
@@ -62,13 +64,12 @@ def _victims(manifest: Manifest, summary: Summary, case: CaseRecord | None) -> t
 
 
 def _with_exactness(runs: Sequence[ShownRun]) -> list[ShownRun]:
-    sets: defaultdict[tuple[str, int | None], set[frozenset[str]]] = defaultdict(set)
+    groups: defaultdict[tuple[str, int | None], list[Summary]] = defaultdict(list)
     for run in runs:
         if run.row.killed and not run.row.invalid:
-            sets[run.manifest.architecture, run.manifest.kills].add(frozenset(run.row.killed))
-
-    def exact(manifest: Manifest) -> bool:
-        candidates = sum(device.role not in ("sink", "storage") for device in manifest.devices)
-        return len(sets[manifest.architecture, manifest.kills]) == comb(candidates, manifest.kills or 0)
-
-    return [run._replace(row=run.row._replace(exact=exact(run.manifest))) for run in runs]
+            groups[run.manifest.architecture, run.manifest.kills].append(run.summary)
+    exact = {key for key, summaries in groups.items() if tries_every_set(summaries)}
+    return [
+        run._replace(row=run.row._replace(exact=(run.manifest.architecture, run.manifest.kills) in exact))
+        for run in runs
+    ]
