@@ -91,6 +91,19 @@ class Discarded(Event, frozen=True, tag="discarded"):
     reason: str
 
 
+class Copied(Event, frozen=True, tag="copied"):
+    """The device `to` got an observation directly from its source. With QoS 0, it was only sent there."""
+
+    id: str
+    to: str
+
+
+class Evicted(Event, frozen=True, tag="evicted"):
+    """A source's memory was full, so it forgot its oldest observation. That may have arrived long ago."""
+
+    id: str
+
+
 class Served(Event, frozen=True, tag="served"):
     """A cache answered a request."""
 

@@ -7,6 +7,10 @@ missed. Each observation goes to the local dissemination node as `Observed`.
 
 from __future__ import annotations
 
+from functools import partial
+from itertools import count, takewhile
+from operator import gt
+
 import msgspec
 
 from edge.datasets import Pictures, Track, track
@@ -95,6 +99,15 @@ class Sensors(Node):
         """How many observations are due before the device's clock reads `now_s`, if no sensor stops."""
         self._load_tracks(device)
         return sum(self._earlier(j, now_s, -1) for j in range(len(self._sensors)))
+
+    def schedule(self, device: str) -> list[tuple[float, str]]:
+        """The due time on the device's clock and the kind of every observation, in order of sequence."""
+        self._load_tracks(device)
+        due = []
+        for i, sensor in enumerate(self._sensors):
+            times_s = (self._due_s(i, k) for k in count())
+            due += [(due_s, i) for due_s in takewhile(partial(gt, sensor.stop_s), times_s)]
+        return [(due_s, self._sensors[i].kind) for due_s, i in sorted(due)]
 
     def _load_tracks(self, device: str) -> None:
         self._tracks = [sensor.track(device) for sensor in self._sensors]

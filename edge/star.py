@@ -27,7 +27,7 @@ import msgspec
 
 from edge.deduplication import Receipts, SeenIds
 from edge.delivery_queue import RETRY_TIMER, DeliveryQueue
-from edge.events import Delivered, Discarded
+from edge.events import Copied, Delivered, Discarded
 from edge.mqtt.messages import (
     CLIENT,
     NO_MATCHING_SUBSCRIBERS,
@@ -275,6 +275,8 @@ class Publisher:
             entry = self._outbox.acknowledge(ctx.store, message.token)
             if entry is not None and message.reason_code >= REFUSED:
                 ctx.emit(Discarded(entry.id, "refused"))
+            elif entry is not None:
+                ctx.emit(Copied(entry.id, message.broker))
         self._close_if_drained(ctx, message.broker)
 
     def _switch_to(self, ctx: Context, index: int) -> None:

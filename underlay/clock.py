@@ -23,6 +23,14 @@ class DeviceClock(msgspec.Struct, frozen=True):
         """The device's time at global time `t_s`."""
         return self.offset_s + (self.start_s + t_s) * (1.0 + self.drift_ppm * 1e-6)
 
+    def global_s(self, reading_s: float) -> float:
+        """The global time at which the device's clock shows `reading_s`.
+
+        >>> DeviceClock(offset_s=2.0).global_s(10.0)
+        8.0
+        """
+        return self.global_delay(reading_s - self.offset_s) - self.start_s
+
     def error_s(self, t_s: float) -> float:
         """How far the clock is ahead of a perfect one at global time `t_s`.
 

@@ -35,6 +35,8 @@ class DeviceUsage(Event, frozen=True, omit_defaults=True, tag="device-usage"):
     """Datagrams that found the receive buffer full."""
     written_bytes: int = 0
     """See `written_bytes`."""
+    disk_s: float = 0.0
+    """The duration of the commits that the device's nodes began."""
 
 
 def written_bytes(size_bytes: int) -> int:

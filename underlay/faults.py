@@ -203,6 +203,8 @@ class TimedFault(msgspec.Struct, frozen=True, omit_defaults=True):
     """The number of the only fault that this verb ends (see `inverse_of`). None ends all of its kind."""
     stream: int | None = None
     """Selects a simulated link's random stream after a `Degrade`. None is the verb's position in the run."""
+    until_s: float | None = None
+    """When the fault would end, if that is after the run. No verb ends it then, but it is not permanent."""
 
 
 def inverse_of(fault: AnyFault) -> AnyFault | None:

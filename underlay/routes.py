@@ -99,6 +99,13 @@ class Router:
         self._trees.clear()
         self._steps.clear()
 
+    def without(self, down: Collection[str], cut: Collection[tuple[str, str]]) -> Router:
+        """Like `change`, but as a second router that shares the healthy network with this one."""
+        other = Router(Network(()))
+        other._healthy = self._healthy
+        other.change(down, cut)
+        return other
+
     def route(self, source: str, destination: str) -> Route | None:
         """The shortest route, or None without one."""
         search = self._searches.get(destination)

@@ -8,6 +8,7 @@ Higher layers add their own, as in `edge.events`.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from io import BytesIO
 from pathlib import Path
 from typing import Any, Literal, Protocol
 
@@ -18,6 +19,8 @@ from underlay.errors import InputError
 NODES = "nodes"
 """`ProcessEnded.program` for the process that runs a device's nodes and bindings."""
 Cause = Literal["", "killed", "disk-failed", "disk-damaged", "disk-worn-out", "error", "finished"]
+
+_CHUNK_BYTES = 1 << 15
 
 
 class Event(msgspec.Struct, frozen=True, tag_field="event"):
@@ -90,6 +93,8 @@ class FaultApplied(Event, frozen=True, omit_defaults=True, tag="fault-applied"):
     """Why the verb had no effect."""
     stream: int | None = None
     """See `TimedFault.stream`."""
+    until_s: float | None = None
+    """See `TimedFault.until_s`."""
 
 
 class FaultTriggered(Event, frozen=True, tag="fault-triggered"):
@@ -195,9 +200,23 @@ def read_trace(path: Path) -> Iterator[Record]:
 
     A truncated last line, left by a killed run, is ignored.
     """
-    decode = msgspec.json.Decoder(Record).decode
+    decoder, lines_before = msgspec.json.Decoder(Record), 0
     with path.open("rb") as file:
-        for number, line in enumerate(file, 1):
+        while chunk := file.read(_CHUNK_BYTES) + file.readline():
+            try:
+                records = decoder.decode_lines(chunk)
+            except msgspec.DecodeError:
+                yield from _valid_records(chunk, lines_before, path)
+            else:
+                yield from records
+            lines_before += chunk.count(b"\n")
+
+
+def _valid_records(chunk: bytes, lines_before: int, path: Path) -> Iterator[Record]:
+    """Decode line by line, to name the one that is invalid."""
+    decode = msgspec.json.Decoder(Record).decode
+    with BytesIO(chunk) as file:
+        for number, line in enumerate(file, lines_before + 1):
             try:
                 yield decode(line)
             except msgspec.DecodeError as error:

@@ -45,6 +45,8 @@ class Log:
     """A device's newest observations, up to `bytes_max`. They are in memory, so a crash loses them."""
 
     def __init__(self, bytes_max: int) -> None:
+        self.evicted: list[Observation] = []
+        """What the last `append` removed."""
         self._bytes_max = bytes_max
         self._entries: deque[tuple[Observation, int]] = deque()
         """Each with the oldest position at its time. An entry's bytes must never change under its ETag."""
@@ -61,8 +63,10 @@ class Log:
         """Append an observation and return its position."""
         size_bytes = len(observation.payload)
         self._bytes += size_bytes
+        self.evicted = []
         while self._bytes > self._bytes_max and self._entries:
-            self._bytes -= len(self._entries.popleft()[0].payload)
+            self.evicted.append(self._entries.popleft()[0])
+            self._bytes -= len(self.evicted[-1].payload)
             self._oldest += 1
         self._entries.append((observation, self._oldest))
         position = self._oldest + len(self._entries) - 1

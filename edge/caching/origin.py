@@ -27,7 +27,7 @@ from edge.coap.messages import (
     Tuning,
     code_text,
 )
-from edge.events import OriginServed
+from edge.events import Evicted, OriginServed
 from edge.observation import Observation
 from underlay.node import Context
 
@@ -69,6 +69,8 @@ class Origin:
     def on_observed(self, ctx: Context, observation: Observation) -> None:
         """Log a new observation and notify the observers."""
         position = self._log.append(ctx.store, observation)
+        for oldest in self._log.evicted:
+            ctx.emit(Evicted(str(oldest.id)))
         self._latest[observation.kind] = (observation, position)
         for exchange, path in self._observers.items():
             if path in ((LOG,), (observation.kind,)):

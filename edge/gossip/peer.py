@@ -8,12 +8,13 @@ Source: Plumtree (Leitao, Pereira, Rodrigues: Epidemic Broadcast Trees, SRDS 200
 
 from __future__ import annotations
 
+from collections import deque
 from math import ceil
 
 import msgspec
 
 from edge.delivery_queue import RETRY_TIMER, DeliveryQueue
-from edge.events import Delivered, Discarded
+from edge.events import Copied, Delivered, Discarded, Evicted
 from edge.gossip.anti_entropy import AntiEntropy
 from edge.gossip.config import GossipConfig
 from edge.gossip.item_store import Item
@@ -36,6 +37,8 @@ class GossipPeer(AntiEntropy):
 
     def __init__(self, config: GossipConfig) -> None:
         super().__init__(config)
+        self._published: deque[tuple[ItemId, str]] = deque()
+        """The device's own items in memory, oldest first, with the ids of their observations."""
         self._deliveries = (
             DeliveryQueue(config.deliver_to, self._load, may_drop_surplus=True) if config.deliver_to else None
         )
@@ -86,12 +89,18 @@ class GossipPeer(AntiEntropy):
         self._next_number += 1
         for index, chunk in enumerate(chunks):
             self.item_store.add(key, index, len(chunks), chunk, ctx.now)
+        self._published.append((key, str(observation.id)))
+        self._trace_evictions(ctx)
         if len(chunks) == 1:
             self._push(ctx, Gossip(key, 0, 1, 1, True, data), None)
         else:
             self._push(ctx, Offer(key, len(chunks), 1, True), None)
         self._reset_interval(ctx)
         self._send_to_sink(ctx, observation, key)
+
+    def _trace_evictions(self, ctx: Context) -> None:
+        while self._published and self._published[0][0] not in self.item_store.items:
+            ctx.emit(Evicted(self._published.popleft()[1]))
 
     def _on_gossip(self, ctx: Context, peer: str, gossip: Gossip) -> None:
         now, key = ctx.now, gossip.item
@@ -103,6 +112,8 @@ class GossipPeer(AntiEntropy):
                 self._on_redundant(ctx, peer, key)
             return
         whole = self.item_store.add(key, gossip.chunk, gossip.count, gossip.data, now)
+        if self.item_store.evicted:
+            self._trace_evictions(ctx)
         if gossip.count == 1:
             self._on_first_copy(ctx, peer, gossip.eager, gossip.hops)
             if gossip.eager:
@@ -184,6 +195,8 @@ class GossipPeer(AntiEntropy):
             return
         if self.config.subscriber:
             ctx.emit(Delivered(str(observation.id), item.hops))
+        elif item.hops == 1:
+            ctx.emit(Copied(str(observation.id), ctx.device))
         self._send_to_sink(ctx, observation, key)
 
     def _on_unreadable(self, ctx: Context, key: ItemId, reason: str, data: bytes) -> None:

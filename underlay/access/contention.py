@@ -68,6 +68,7 @@ class _Tally:
     packets: int = 0
     packet_bytes: int = 0
     airtime_s: float = 0.0
+    sending_s: float = 0.0
 
 
 @dataclass(slots=True)
@@ -177,6 +178,7 @@ class ContendedChannel(ChannelBase):
                 round(t.airtime_s, 9),
                 t.packets,
                 t.packet_bytes,
+                round(t.sending_s, 6),
             )
             for sender, t in tallies.items()
             if t != _Tally()
@@ -206,7 +208,7 @@ class ContendedChannel(ChannelBase):
                 share = SILENCE_JITTER_RATIO * draw(self._key, station.name, station.queue[0].number)
                 yield station.ready_s + share * station.silence_s
                 continue
-            packet = station.queue.popleft()
+            packet, began_s = station.queue.popleft(), self._agenda.now
             station.queued_bytes -= packet.size_bytes
             try:
                 for fragment in range(packet.spec.fragments(packet.size_bytes)):
@@ -217,6 +219,7 @@ class ContendedChannel(ChannelBase):
             except _PowerCut:
                 packet.missed = dict.fromkeys(packet.hearers, CUT)
             self._decide(station, packet)
+            self._tallies[station.name].sending_s += self._agenda.now - began_s
             station.silence_s = packet.airtime_s * (1.0 / self.duty_cycle_ratio - 1.0)
             station.ready_s = self._agenda.now + station.silence_s
         station.process = None

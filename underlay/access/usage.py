@@ -23,3 +23,5 @@ class AccessUsage(Event, frozen=True, tag="access-usage"):
     """IP packets that were delivered or lost, which a capture holds once each."""
     packet_bytes: int = 0
     """Their size with the channel's framing, without retries."""
+    sending_s: float = 0.0
+    """The time that those packets took, from the first back-off to the last acknowledgement."""

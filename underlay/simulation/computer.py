@@ -133,12 +133,11 @@ class Computer:
         """The use since the last call. None if there was none, or if messages cost this device nothing."""
         disk = self.disk
         self.active = bool(self._busy_s)  # Some of it may fall into the next interval.
-        if not (self._busy_s or (self.service_s and (self.dropped or disk.written_bytes))):
-            self.dropped = disk.written_bytes = 0
-            return None
-        ahead_s = min(self._busy_s, max(0.0, self._busy_until_s - self.events.now))
-        record = DeviceUsage(round(self._busy_s - ahead_s, 6), self.dropped, disk.written_bytes)
-        self._busy_s, self.dropped, disk.written_bytes = ahead_s, 0, 0
+        record, ahead_s = None, min(self._busy_s, max(0.0, self._busy_until_s - self.events.now))
+        if self._busy_s or (self.service_s and (self.dropped or disk.used)):
+            busy_s, disk_s = round(self._busy_s - ahead_s, 6), round(disk.busy_s, 6)
+            record = DeviceUsage(busy_s, self.dropped, disk.written_bytes, disk_s)
+        self._busy_s, self.dropped, disk.written_bytes, disk.busy_s = ahead_s, 0, 0, 0.0
         return record
 
     def pause(self) -> None:

@@ -43,9 +43,28 @@ class Disk:
     """
 
     __slots__ = (
-        "_corrupt", "_damaged", "_defer", "_durable", "_events", "_failed", "_make_rng", "_next", "_rng",
-        "_stops", "_stored_bytes", "_sync_s", "_syncing", "_wear_bytes", "endurance_bytes", "failing", "lost",
-        "size_bytes", "slow_s", "torn", "written_bytes",
+        "_corrupt",
+        "_damaged",
+        "_defer",
+        "_durable",
+        "_events",
+        "_failed",
+        "_make_rng",
+        "_next",
+        "_rng",
+        "_stops",
+        "_stored_bytes",
+        "_sync_s",
+        "_syncing",
+        "_wear_bytes",
+        "busy_s",
+        "endurance_bytes",
+        "failing",
+        "lost",
+        "size_bytes",
+        "slow_s",
+        "torn",
+        "written_bytes",
     )  # fmt: skip
 
     def __init__(
@@ -70,7 +89,8 @@ class Disk:
         self.endurance_bytes = inf
         """Commits fail once this much is written, until the disk is lost and so replaced."""
         self.written_bytes = 0
-        """Since the last usage record."""
+        self.busy_s = 0.0
+        """Both since the last usage record."""
         self._wear_bytes = self._stops = 0
         self._events = events
         self._make_rng = rng
@@ -89,6 +109,11 @@ class Disk:
     @property
     def room_bytes(self) -> float:
         return self.size_bytes - self._stored_bytes() if self.size_bytes < inf else inf
+
+    @property
+    def used(self) -> bool:
+        """Whether there is anything for a usage record."""
+        return bool(self.written_bytes or self.busy_s)
 
     def durable(self, node: str) -> dict[bytes, bytes]:
         """A copy of the node's committed items."""
@@ -149,6 +174,7 @@ class Disk:
         if self._next is commit:
             self._syncing, self._next = commit, None
             sync_s = self._sync_s if self.slow_s is None else self.slow_s
+            self.busy_s += sync_s
             self._events.at(self._events.now + sync_s, self._end, commit)
 
     def _end(self, commit: Commit, _: object) -> None:

@@ -119,16 +119,17 @@ class World:
         number: int | None = None,
         ends: int | None = None,
         stream: int | None = None,
+        until_s: float | None = None,
     ) -> Change:
         """Apply a fault now; raises InputError if the network cannot have it.
 
-        `number`, `ends` and `stream` are those of `TimedFault`.
+        `number`, `ends`, `stream` and `until_s` are those of `TimedFault`.
         """
         self.state.check(fault)
         self._faults += 1
         change = self.state.apply(fault, number, ends)
         change.warning = change.warning or absence(fault, self.plan)
-        self.emit(msgspec.structs.replace(change.event(), stream=stream))
+        self.emit(msgspec.structs.replace(change.event(), stream=stream, until_s=until_s))
         self.carrier.apply(change, self._faults if stream is None else stream)
         if isinstance(fault, DeviceFault) and fault.device in self.hosts:
             self.hosts[fault.device].apply(change)
@@ -170,7 +171,9 @@ class World:
             self.endpoints.update((endpoint.address, endpoint) for endpoint in host.endpoints.values())
 
     def _apply_planned(self, timed: TimedFault, _: object) -> None:
-        self.apply(timed.fault, number=timed.number, ends=timed.ends, stream=timed.stream)
+        self.apply(
+            timed.fault, number=timed.number, ends=timed.ends, stream=timed.stream, until_s=timed.until_s
+        )
 
     def _converge_later(self) -> None:
         """Faults of one moment share one recomputation."""
@@ -205,7 +208,7 @@ class World:
     def _write_usage(self) -> None:
         for usage in self.carrier.media.usage(self.now):
             self.emit(usage)
-        active = [host for host in self.hosts.values() if host.active or host.disk.written_bytes]
+        active = [host for host in self.hosts.values() if host.active or host.disk.used]
         for host in active:
             if (used := host.usage()) is not None:
                 self._trace.write(self.now, used, host.name)

@@ -47,7 +47,8 @@ def applied(records: Iterable[Record]) -> Iterator[TimedFault]:
         if not record.get("warning"):
             fault = msgspec.convert(record["fault"], AnyFault)
             stream = record.get("stream", position)
-            yield TimedFault(record["t"], fault, record.get("number"), record.get("ends"), stream=stream)
+            number, ends, until_s = map(record.get, ("number", "ends", "until_s"))
+            yield TimedFault(record["t"], fault, number, ends, stream, until_s)
 
 
 def tables_of(verbs: Iterable[TimedFault]) -> list[tuple[int | None, FaultSettings]]:
@@ -72,6 +73,8 @@ def tables_of(verbs: Iterable[TimedFault]) -> list[tuple[int | None, FaultSettin
             keys = asdict(parse_request(msgspec.to_builtins(fault)))
             streams = (stream,) if isinstance(fault, Degrade) else None
             keys = {key: value for key, value in keys.items() if value is not None}
+            if timed.until_s is not None:
+                keys["for_s"] = round(timed.until_s - timed.at_s, 9)
             tables.append(FaultSettings(at_s=timed.at_s, streams=streams, **keys))
         for index in (lasting.pop(number) for number in ended if number in lasting):
             table = tables[index]

@@ -38,8 +38,10 @@ class Span(NamedTuple):
 
     def timed(self, number: int, duration_s: float) -> Iterator[TimedFault]:
         """The verb that begins it, and the one that ends it within the run."""
-        yield TimedFault(self.start_s, self.fault, number, stream=self.streams[0])
-        if self.end_s < duration_s and (undo := inverse_of(self.fault)) is not None:
+        undo = inverse_of(self.fault)
+        until_s = self.end_s if undo is not None and duration_s <= self.end_s < inf else None
+        yield TimedFault(self.start_s, self.fault, number, stream=self.streams[0], until_s=until_s)
+        if undo is not None and self.end_s < duration_s:
             yield TimedFault(self.end_s, undo, ends=number, stream=self.streams[-1])
 
 

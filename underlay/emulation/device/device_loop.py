@@ -64,6 +64,7 @@ class DeviceLoop:
         self.clock = incarnation.clock
         self.clock_step_s = 0.0
         self.dropped = self._written_bytes = 0
+        self._disk_s = 0.0
         """For the next `DeviceUsage`."""
         self.listeners: list[Callable[[], None]] = []
         """Called after a turn that leaves the device not busy, to resume reading from external clients."""
@@ -178,7 +179,9 @@ class DeviceLoop:
             self._syncing = self.disk.dirty_stores()
             self._after_sync, self._late = self._late, []
             self.timers.set(("sync",), self._slow_commit_s, self.call, "", self._end_slow_commit)
+        started_s = monotonic()
         self.disk.commit()
+        self._disk_s += max(self._slow_commit_s, monotonic() - started_s)
 
     def _end_slow_commit(self, _token: int) -> None:
         self._early += self._after_sync
@@ -256,9 +259,9 @@ class DeviceLoop:
             )
         self._sent.clear()
         if self.dropped or self._written_bytes:
-            usage = DeviceUsage(dropped=self.dropped, written_bytes=self._written_bytes)
+            usage = DeviceUsage(0.0, self.dropped, self._written_bytes, round(self._disk_s, 6))
             self._trace.write(t_s, usage, self.incarnation.device)
-            self.dropped = self._written_bytes = 0
+            self.dropped, self._written_bytes, self._disk_s = 0, 0, 0.0
         self._trace.flush()
 
     # ---------------------------------------------------------------------------------------------- addresses

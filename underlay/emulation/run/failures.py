@@ -91,7 +91,7 @@ class Failures:
 
     def schedule(self, timed: TimedFault) -> None:
         """Apply a fault at its time."""
-        self._run.at(timed.at_s, lambda: self._apply(timed.fault, timed.number, timed.ends))
+        self._run.at(timed.at_s, lambda: self._apply(timed.fault, timed.number, timed.ends, timed.until_s))
 
     def inject(self, wanted: AnyFault | FaultRequest, for_s: float | None) -> Injected:
         """Apply a user's fault now. Raises InputError before anything changes."""
@@ -133,12 +133,18 @@ class Failures:
             "events": list(self._events),
         }
 
-    def _apply(self, fault: AnyFault, number: int | None = None, ends: int | None = None) -> Change:
+    def _apply(
+        self,
+        fault: AnyFault,
+        number: int | None = None,
+        ends: int | None = None,
+        until_s: float | None = None,
+    ) -> Change:
         t_s = self._run.t()
         change = self._state.apply(fault, number, ends)
         change.warning = change.warning or self._obstacle(fault)
         self._medium.follow(change)  # First, so that peers do not hear a crashed device close its sockets.
-        self._record(change, t_s)
+        self._record(change, t_s, until_s)
         if isinstance(fault, DeviceFault):
             self._follow(self._machines[fault.device], change)
         if change.affects_routes and self._plan.route_convergence_s is not None:
@@ -203,8 +209,8 @@ class Failures:
             self._run.write(usage, name)
         self._run.at(t_s, lambda: self._record_usage(index + 1))
 
-    def _record(self, change: Change, t_s: float) -> None:
-        self._run.write(change.event(), t_s=t_s)
+    def _record(self, change: Change, t_s: float, until_s: float | None) -> None:
+        self._run.write(msgspec.structs.replace(change.event(), until_s=until_s), t_s=t_s)
         event = {"t": round(t_s, 3), **_listed(change.fault)}
         if change.ends is not None:
             if not change.ended:
