@@ -11,6 +11,7 @@ import msgspec
 
 from underlay.energy import Radio
 from underlay.errors import InputError
+from underlay.link import LinkSpec
 from underlay.network import Network
 
 SCHEMA_VERSION = 1
@@ -31,6 +32,8 @@ class DeviceInfo(msgspec.Struct, frozen=True):
     battery_j: float | None = None
     label: str = ""
     """The name as a network file writes it, if that differs."""
+    avoid_transit: bool = False
+    """Whether routes pass through it only if there is no other path."""
 
 
 class LinkInfo(msgspec.Struct, frozen=True):
@@ -52,6 +55,10 @@ class LinkInfo(msgspec.Struct, frozen=True):
     channel: bool = False
     asymmetric: bool = False
     """Whether the direction from b to a has other values."""
+    duty_cycle_ratio: float | None = None
+    """None in older manifests, where the profile's applies."""
+    back: tuple[float | None, float, float] | None = None
+    """`rate_kbps`, `delay_ms` and `loss_ratio` from b to a, if the link is asymmetric."""
 
 
 class Way(msgspec.Struct, frozen=True):
@@ -179,6 +186,7 @@ def device_infos(
             d.radio,
             d.battery_j,
             labels.get(d.name, ""),
+            d.avoid_transit,
         )
         for d in network.devices
     )
@@ -192,11 +200,21 @@ def link_infos(network: Network) -> tuple[LinkInfo, ...]:
         for channel in network.channels
         for a, b in channel.pairs
     ]
-    uneven = {link.name for link in network.links if link.forward != link.backward}
+    back = {
+        link.name: (_rate_kbps(link.backward), link.backward.delay_ms, link.backward.loss_ratio)
+        for link in network.links
+        if link.forward != link.backward
+    }
+    duty = {channel.name: channel.duty_cycle_ratio for channel in network.channels}
     return tuple(
         LinkInfo(
-            name, a, b, profile, None if isinf(spec.rate_kbps) else spec.rate_kbps, spec.delay_ms,
-            spec.jitter_ms, spec.loss_ratio, spec.mtu_bytes, spec.overhead_bytes, channel, name in uneven,
+            name, a, b, profile, _rate_kbps(spec), spec.delay_ms, spec.jitter_ms, spec.loss_ratio,
+            spec.mtu_bytes, spec.overhead_bytes, channel, name in back,
+            min(spec.duty_cycle_ratio, duty.get(name, 1.0)), back.get(name),
         )
         for name, a, b, profile, spec, channel in links
     )  # fmt: skip
+
+
+def _rate_kbps(spec: LinkSpec) -> float | None:
+    return None if isinf(spec.rate_kbps) else spec.rate_kbps

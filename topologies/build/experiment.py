@@ -5,7 +5,6 @@ The workload (sensors, sink or gateways, background traffic, programs) is the sa
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
 from functools import cached_property, partial
 from math import inf
@@ -32,15 +31,15 @@ from topologies.build.gateways import gateways_of, retention_of
 from topologies.build.jobs import aggregation_tree, load_job
 from topologies.build.replays import Replay, load_replay
 from topologies.build.roaming import cells_of
+from topologies.build.sensors import sensors_of
 from topologies.build.timeline import timeline
 from topologies.build.topology import Topology, build_topology
 from topologies.build.traffic import Flow, Traffic
-from topologies.spec.model import Globs, Spec
+from topologies.spec.model import Spec
 from topologies.spec.options import ARCHITECTURES, VARIANTS, Options
 from topologies.spec.profiles import unknown
 from underlay.errors import InputError
 from underlay.faults import TimedFault
-from underlay.network import seeded
 from underlay.node import Context, Node
 from underlay.plan import FIRST_PORT, DevicePlan, NodePlan, ProgramPlan
 
@@ -88,20 +87,8 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         """The sensors of every device that has any."""
         if self.resumed_sources is not None:
             return dict(self.resumed_sources)
-        found: dict[str, list[SensorConfig]] = {}
-        index = {device: n for n, device in enumerate(self.topology.roles)}
-        for n, sensor in enumerate(self.spec.sensor):
-            devices = self._observers(sensor.devices, f"sensor[{n}].devices")
-            if n in self.replays:
-                for device, kind, series in self.replays[n].assigned(devices):
-                    config = self._sensor(device, n, index[device])
-                    found.setdefault(device, []).append(
-                        msgspec.structs.replace(config, kind=kind, series=series)
-                    )
-                continue
-            for device in devices:
-                found.setdefault(device, []).append(self._sensor(device, n, index[device]))
-        return {device: tuple(found[device]) for device in index if device in found}
+        offsets_s = {device.name: device.clock.offset_s for device in self.topology.network.devices}
+        return sensors_of(self.spec, self.topology, self.replays, offsets_s, self.unending)
 
     def node(self, make: Callable[[], Node]) -> NodePlan:
         """The architecture's node for one device. `make` is called at every start and must be picklable."""
@@ -136,38 +123,6 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
         if self.tier is None:
             return SINK
         return SHARE if self.has_several_sinks else GATEWAY
-
-    def _observers(self, patterns: Globs, key: str) -> tuple[str, ...]:
-        roles = self.topology.roles
-        if patterns in ("*", ("*",)):
-            return tuple(name for name, role in roles.items() if role not in ("sink", "storage"))
-        # The default has to suit networks from files too, where it would match nothing or only "cambridge".
-        if patterns == "cam*" and not any(re.match(r"cam(era)?(?![a-z])", name) for name in roles):
-            return self.topology.birdhouses
-        return self.topology.devices(patterns, key)
-
-    def _sensor(self, device: str, n: int, index: int) -> SensorConfig:
-        spec, sensor = self.spec, self.spec.sensor[n]
-        if sensor.pictures != "small" and sensor.kind != "photograph":
-            raise InputError(
-                f"a {sensor.kind} sensor takes no pictures",
-                key=f"sensor[{n}].pictures",
-                hint='remove the key, or set kind = "photograph"',
-            )
-        _, stop_s = (0.0, inf) if self.unending else spec.counted_s
-        # A random phase keeps the sensors from sampling in step.
-        phase_s = sensor.period_s * seeded(spec.seed, "phase", device, n).random()
-        start_s = round(spec.warmup_s / 2 + phase_s, 3)
-        return SensorConfig(
-            sensor.kind,
-            sensor.period_s,
-            start_s,
-            stop_s,
-            index,
-            spec.seed,
-            spec.replay_speed,
-            pictures=sensor.pictures,
-        )
 
 
 def build_experiment(

@@ -16,6 +16,7 @@ from topologies.build.feasibility import warnings_of
 from topologies.build.jobs import aggregation_tree
 from topologies.build.motion.ways import ways_of
 from topologies.build.plan import build_plan
+from topologies.build.run_schedule import schedule_of
 from topologies.job_results import collect
 from topologies.manifest import FabricChoice, Manifest, Verdict, device_infos, link_infos
 from topologies.metrics import summarize
@@ -80,11 +81,12 @@ def run_experiment(
 def record_run(
     experiment: Experiment, plan: Plan, chosen: FabricChoice, folder: Path, **fields: Any
 ) -> Manifest:
-    """Run a plan and write only what metrics need: the trace, and the manifest with these extra `fields`."""
+    """Run a plan and write only what metrics need: trace, schedule, and the manifest with `fields`."""
     run_plan(plan, chosen, folder, pcap=experiment.spec.pcap)
     manifest = manifest_of(experiment, chosen, _verdict(folder, chosen))
     manifest = msgspec.structs.replace(manifest, ports=plan.ports(), **fields)
     manifest.write(folder)
+    schedule_of(experiment).write(folder)
     return manifest
 
 

@@ -1,0 +1,44 @@
+"""`schedule.json` says what a run was meant to do. The ledger holds the trace against it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any, Literal
+
+import msgspec
+
+from underlay.errors import InputError
+
+FILE = "schedule.json"
+
+
+class RunSchedule(msgspec.Struct, frozen=True, kw_only=True):
+    """The observations that the spec schedules, and the settings that decide where they can wait."""
+
+    format: Literal[1] = 1
+    architecture: str = ""
+    """The architecture behind the run's variant, such as `star`."""
+    options: dict[str, Any] = {}
+    route_convergence_s: float | None = 0.0
+    """None is never."""
+    due: dict[str, list[tuple[float, str]]] = {}
+    """By source, the time on the trace's clock and the kind of each observation. The index is its number."""
+    fault_tables: dict[int, str] = {}
+    """The table of each planned fault, such as `fault[2]`, by the first number of a run of faults."""
+    link_tables: dict[str, str] = {}
+    """The table of each link or channel that has its own, such as `link[0]`."""
+    contacts: list[tuple[str, str, list[tuple[float, float]]]] = []
+    """Neighbours that are not always in range, with the periods in which they are."""
+
+    def write(self, folder: Path) -> None:
+        (folder / FILE).write_bytes(msgspec.json.encode(self) + b"\n")
+
+    @staticmethod
+    def read(folder: Path) -> RunSchedule | None:
+        """None for a run from before this file existed. Raises InputError if it is invalid."""
+        try:
+            return msgspec.json.decode((folder / FILE).read_bytes(), type=RunSchedule)
+        except FileNotFoundError:
+            return None
+        except msgspec.DecodeError as error:
+            raise InputError(f"not a valid schedule: {error}", file=folder / FILE) from error
