@@ -2,7 +2,8 @@
 
 Delta(t) = t - max{t_gen delivered by t} (Kaul, Yates, Gruteser: "Real-time status: How often should one
 update?", INFOCOM 2012). Observations of every kind count, including those of the warm-up. Until the first
-arrival, the age runs from the source's first observation. Averages are exact integrals.
+arrival, the age runs from when the source's first observation was due, made or not.
+Averages are exact integrals.
 """
 
 from __future__ import annotations
@@ -99,7 +100,7 @@ class AgeCurve:
 def age_curves(trace: TraceData) -> dict[str, AgeCurve]:
     """Return the age curve of each source at the sink."""
     sink = trace.manifest.sink
-    first_made: dict[str, float] = {}
+    first_made = dict(trace.counted.first_due_s)
     arrivals: defaultdict[str, list[tuple[float, float]]] = defaultdict(list)
     for id_, made in trace.made.items():
         if made.source == sink:

@@ -36,13 +36,12 @@ def convergence(pairs: Pairs, down_at_end: Collection[str]) -> Convergence:
 
 
 def _median_coverage_s(pairs: Pairs, share: float) -> float | None:
-    covered_s = []
-    for made_s, row in zip(pairs.made_s, pairs.arrived_s, strict=True):
-        receivers = np.sort(row[~np.isnan(row)])
-        if len(receivers):
-            reached_s = percentile(receivers, share)
-            covered_s.append(np.inf if reached_s is None else reached_s - made_s)
-    return percentile(sorted(covered_s), 0.5)
+    """The median over observations of the nearest-rank percentile of their arrivals."""
+    receivers = np.count_nonzero(~np.isnan(pairs.arrived_s), axis=1)
+    rows = np.flatnonzero(receivers)
+    ranks = np.maximum(1, np.ceil(np.round(share * receivers[rows], 9))).astype(int)
+    reached_s = np.sort(pairs.arrived_s, axis=1)[rows, ranks - 1]  # nan sorts last
+    return percentile(np.sort(reached_s - pairs.made_s[rows]), 0.5)
 
 
 def _same_set_s(pairs: Pairs, down_at_end: Collection[str]) -> float | None:

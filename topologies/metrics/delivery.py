@@ -14,7 +14,8 @@ from typing import TYPE_CHECKING
 import msgspec
 import numpy as np
 
-from topologies.metrics.trace_data import GeneratedObservation, TraceData
+from topologies.metrics.observations import GeneratedObservation
+from topologies.metrics.trace_data import TraceData
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
@@ -70,8 +71,7 @@ class Pairs:
     @staticmethod
     def of(trace: TraceData, subscribers: Sequence[str]) -> Pairs:
         """The counted observations of a run and their arrivals at `subscribers`."""
-        counted = [(id_, made) for id_, made in trace.made.items() if trace.counts(made)]
-        counted.sort(key=lambda item: item[1].t_s)
+        counted = list(trace.counted.made.items())
         column = {device: i for i, device in enumerate(subscribers)}
         arrived_s = np.full((len(counted), len(subscribers)), np.inf)
         for row, (id_, made) in enumerate(counted):

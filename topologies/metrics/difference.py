@@ -110,7 +110,7 @@ def _changes(a: Summary, b: Summary, across_fabrics: bool) -> tuple[Change, ...]
     before, after = a.row, b.row
     changes = []
     for name, value in before.items():
-        other = after[name]
+        other = after.get(name)
         if isinstance(value, str | bool) or isinstance(other, str | bool) or name == "seed":
             continue
         relative = (other - value) / abs(value) if value and other is not None else None

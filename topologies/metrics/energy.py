@@ -1,20 +1,20 @@
-"""Radio energy per node, its fairness, and the projected battery lifetime.
+"""Radio energy per node in the counted time, its fairness, and the projected battery lifetime.
 
 A crashed device draws no power. On a shared channel, every device in range spends energy on receiving.
+The lifetime is that of a device that keeps running, so neither its crashes nor an idle cool-down lengthen it.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Iterable
 
 import msgspec
 
 from topologies.metrics.balance import jain
-from topologies.metrics.outages import down_times, outages
+from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 from underlay.energy import RadioTime, energy
-from underlay.faults import EmptyBattery, Recharge
 
 
 class NodeEnergy(msgspec.Struct, frozen=True):
@@ -27,7 +27,7 @@ class NodeEnergy(msgspec.Struct, frozen=True):
     sleep_j: float
     battery: bool
     lifetime_s: float | None
-    """Lifetime of a full battery at the mean power while it was not empty. None on mains power."""
+    """Lifetime of a full battery at the mean power while the device ran. None on mains power."""
 
 
 class EnergyShare(msgspec.Struct, frozen=True):
@@ -50,30 +50,24 @@ class EnergyUse(msgspec.Struct, frozen=True):
     by_device: dict[str, NodeEnergy]
 
 
-def energy_use(trace: TraceData, down_s: Mapping[str, float]) -> EnergyUse:
-    """Joules of every device that has a radio; `down_s` is how long a device was without power."""
-    transmit_s: defaultdict[str, float] = defaultdict(float)
-    receive_s: defaultdict[str, float] = defaultdict(float)
-    for kept in (trace.setup, trace.usage):
-        for (_, source, target), usage in kept.items():
-            transmit_s[source] += usage.airtime_s
-            if target != "*":
-                receive_s[target] += usage.received_s
-    duration_s = trace.manifest.duration_s
-    flat_s = down_times(
-        outages(each for each in trace.faults if isinstance(each.fault, EmptyBattery | Recharge)), duration_s
-    )
+def energy_use(trace: TraceData, outages: Iterable[Outage]) -> EnergyUse:
+    """Joules of every device that has a radio."""
+    start_s, stop_s = trace.manifest.warmup_s, trace.manifest.stop_s
+    transmit_s, receive_s = trace.series.radio_times(start_s, stop_s)
+    down_s: defaultdict[str, float] = defaultdict(float)
+    for outage in outages:
+        if outage.kind == "crash":
+            down_s[outage.subject] += max(0.0, outage.until(stop_s) - max(start_s, outage.start_s))
     by_device = {}
     for device in trace.manifest.devices:
         if device.radio is None:
             continue
-        on_s = duration_s - down_s.get(device.name, 0.0)
-        spent = energy(device.radio, RadioTime(on_s, transmit_s[device.name], receive_s[device.name]))
+        on_s = round(stop_s - start_s - down_s[device.name], 9)
+        active_s = (transmit_s[device.name], receive_s[device.name]) if on_s else (0.0, 0.0)
+        spent = energy(device.radio, RadioTime(on_s, *active_s))
         lifetime_s = None
         if device.battery_j is not None and spent.total_j > 0:
-            lifetime_s = round(
-                device.battery_j / spent.total_j * (duration_s - flat_s.get(device.name, 0.0)), 3
-            )
+            lifetime_s = round(device.battery_j / spent.total_j * on_s, 3)
         by_device[device.name] = NodeEnergy(
             total_j=round(spent.total_j, 6),
             transmit_j=round(spent.transmit_j, 6),

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import takewhile
 from math import ceil, inf
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 import numpy as np
@@ -45,7 +45,26 @@ class Outage(msgspec.Struct, frozen=True):
     end_s: float | None
     """None if the outage lasted to the end of the run."""
     detail: str = ""
-    """The service of a `stop-service`, or `empty-battery` for a `crash` with that cause."""
+    """The service or program that was down, or `empty-battery` for a `crash` with that cause."""
+    until_s: float | None = None
+    """When it would have ended, if that was after the run."""
+    numbers: tuple[int, ...] = ()
+    """Those of its faults in the trace."""
+    table: str = ""
+    """Where the spec has its first fault, such as `fault[2]`."""
+
+    @property
+    def permanent(self) -> bool:
+        return self.end_s is None and self.until_s is None
+
+    @property
+    def label(self) -> str:
+        """
+        >>> Outage("stop-service", "hub", 4.0, 6.0, "broker").label
+        'stop-service broker hub at 4.0 s'
+        """
+        what = self.detail if self.kind == "crash" and self.detail else f"{self.kind} {self.detail}".rstrip()
+        return f"{what} {self.subject} at {self.start_s:.1f} s"
 
     def until(self, end_s: float) -> float:
         """Return the end time, capped at `end_s`."""
@@ -98,8 +117,11 @@ class OutageEffect(msgspec.Struct, frozen=True, kw_only=True):
     recovered_late: int
     """Recovered pairs that missed the deadline."""
     lost: int
-    """Pairs generated during the outage and never delivered."""
+    """Pairs that were due during the outage, and were lost or had no path."""
     recovery: Recovery
+    under_way: int = 0
+    """Those that were still under way at the end of the run."""
+    never_made: int = 0
 
 
 class DeliverySeries(msgspec.Struct, frozen=True):
@@ -128,9 +150,10 @@ def outages(
             state.process_died(entry.device, entry.program)
             if entry.cause != "disk-failed" or not tracker.is_open("fail-disk", entry.device):
                 dead[entry.device].append(entry.program)
-                tracker.hold((entry.device, entry.program), ("process-ended", entry.device, 0), entry.t_s)
+                key = "process-ended", entry.device, entry.program
+                tracker.hold((entry.device, entry.program), key, entry.t_s, entry.program)
             continue
-        t_s, fault, number, ends = AppliedFault(*entry)
+        t_s, fault, number, ends, until_s, table = AppliedFault(*entry)
         change = state.apply(fault, number=number, ends=ends)
         for ended in change.ended:
             tracker.release(ended, t_s)
@@ -142,7 +165,8 @@ def outages(
             kind = "crash" if isinstance(fault, verbs.Crash) else tag
             service = fault.service if isinstance(fault, verbs.StopService) else ""
             own = change.number if isinstance(fault, _GRADUAL) else service or 0
-            tracker.hold(change.number, (kind, _subject(fault), own), t_s, service if kind == tag else tag)
+            detail = service if kind == tag else tag
+            tracker.hold(change.number, (kind, _subject(fault), own), t_s, detail, until_s, table)
     return tuple(sorted(tracker.outages(), key=lambda o: (o.start_s, o.until(inf), o.subject, o.kind)))
 
 
@@ -156,21 +180,17 @@ def overlapping(outage: Outage, found: Iterable[Outage]) -> list[Outage]:
     ]
 
 
-def down_times(found: Iterable[Outage], duration_s: float) -> dict[str, float]:
-    """Seconds that each crashed device was without power."""
-    down: dict[str, float] = {}
-    for outage in found:
-        if outage.kind == "crash":
-            down[outage.subject] = down.get(outage.subject, 0.0) + outage.until(duration_s) - outage.start_s
-    return down
-
-
 def effects(
-    found: Sequence[Outage], pairs: Pairs, curves: Mapping[str, AgeCurve], warmup_s: float, stop_s: float
+    found: Sequence[Outage],
+    pairs: Pairs,
+    curves: Mapping[str, AgeCurve],
+    warmup_s: float,
+    stop_s: float,
+    fates: Callable[[float, float], Any],
 ) -> tuple[OutageEffect, ...]:
-    """Measure each outage that began between the warm-up and the stop of the sensors."""
+    """Measure each outage that began in the counted time. `fates` looks up a period in the ledger."""
     return tuple(
-        _effect(outage, found, pairs, curves, warmup_s, stop_s)
+        _effect(outage, found, pairs, curves, warmup_s, stop_s, fates(outage.start_s, outage.until(stop_s)))
         for outage in found
         if warmup_s <= outage.start_s < stop_s
     )
@@ -269,6 +289,7 @@ def _effect(
     curves: Mapping[str, AgeCurve],
     warmup_s: float,
     stop_s: float,
+    fates: Any,
 ) -> OutageEffect:
     start_s, end_s = outage.start_s, outage.until(stop_s)
     ends_before = [other.end_s for other in found if other.end_s is not None and other.end_s <= start_s]
@@ -286,7 +307,9 @@ def _effect(
         through=int(np.count_nonzero(arrived & ~afterwards)),
         recovered=int(np.count_nonzero(afterwards)),
         recovered_late=int(np.count_nonzero(afterwards & ~during.on_time)),
-        lost=int(np.count_nonzero(np.isinf(during.arrived_s))),
+        lost=fates.lost + fates.no_path,
+        under_way=fates.under_way,
+        never_made=fates.never_made,
         recovery=_own_recovery(outage, found, pairs, before.ratio, stop_s),
     )
 
@@ -332,25 +355,42 @@ class _OutageTracker:
 
     def __init__(self) -> None:
         self._key_of: dict[Hashable, _Key] = {}
-        self._open: dict[_Key, tuple[Outage, set[Hashable]]] = {}
+        self._open: dict[_Key, tuple[Outage, dict[Hashable, float], list[int]]] = {}
+        """With the planned end of each holder, and the numbers of all its faults."""
         self._closed: list[Outage] = []
 
-    def hold(self, holder: Hashable, key: _Key, t_s: float, detail: str = "") -> None:
+    def hold(
+        self,
+        holder: Hashable,
+        key: _Key,
+        t_s: float,
+        detail: str,
+        until_s: float | None = None,
+        table: str = "",
+    ) -> None:
         self._key_of[holder] = key
-        self._open.setdefault(key, (Outage(key[0], key[1], t_s, None, detail), set()))[1].add(holder)
+        outage = Outage(key[0], key[1], t_s, None, detail, table=table)
+        _, holders, numbers = self._open.setdefault(key, (outage, {}, []))
+        holders[holder] = inf if until_s is None else until_s
+        if isinstance(holder, int):
+            numbers.append(holder)
 
     def release(self, holder: Hashable, t_s: float) -> None:
         key = self._key_of.pop(holder, None)
         if key is None:
             return
-        outage, holders = self._open[key]
-        holders.remove(holder)
+        outage, holders, numbers = self._open[key]
+        del holders[holder]
         if not holders:
             del self._open[key]
-            self._closed.append(msgspec.structs.replace(outage, end_s=t_s))
+            self._closed.append(msgspec.structs.replace(outage, end_s=t_s, numbers=tuple(numbers)))
 
     def is_open(self, kind: str, subject: str) -> bool:
         return (kind, subject, 0) in self._open
 
-    def outages(self) -> list[Outage]:
-        return self._closed + [outage for outage, _ in self._open.values()]
+    def outages(self) -> Iterator[Outage]:
+        yield from self._closed
+        for outage, holders, numbers in self._open.values():
+            last_s = max(holders.values())
+            until_s = last_s if last_s < inf else None
+            yield msgspec.structs.replace(outage, until_s=until_s, numbers=tuple(numbers))

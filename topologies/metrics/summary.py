@@ -23,6 +23,7 @@ from topologies.metrics.checks.judge import expectations, judge
 from topologies.metrics.convergence import Convergence, convergence
 from topologies.metrics.delivery import Delivery, Pairs, delivery
 from topologies.metrics.energy import EnergyUse, energy_use
+from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.totals import Ledger
 from topologies.metrics.losses import DiskLoss, disk_losses
 from topologies.metrics.outages import (
@@ -30,23 +31,18 @@ from topologies.metrics.outages import (
     Outage,
     OutageEffect,
     delivery_series,
-    down_times,
     effects,
-    outages,
 )
-from topologies.metrics.roaming import Roaming, roaming
+from topologies.metrics.roaming import Roaming
 from topologies.metrics.survivors import Survivors, survivors
 from topologies.metrics.tier import Tier, storage_outages, tier
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.traffic import LinkTraffic, Load, Traffic, link_traffic, load, traffic
 from topologies.metrics.verdict import Expectation, RunVerdict
 from underlay.errors import InputError
-from underlay.faults import LinkUp, Partition
-from underlay.link import LinkSpec
-from underlay.network import Device, Link, Network
 
 SCHEMA_VERSION = 3
-REVISION = 2
+REVISION = 3
 """Raised when a figure is added or corrected, so that stored summaries are computed again."""
 
 
@@ -199,6 +195,12 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
             **self.verdict.row,
             "collisions": sum(each.collisions for each in self.access),
             "link_retries": sum(each.retries for each in self.access),
+            "queue_dropped": self.traffic.queue_dropped,
+            "reordered": self.verdict.reordered,
+            "deadline_s": self.run.deadline_s,
+            "storage_availability": self.tier.availability,
+            **self.ledger.row,
+            **{f"delivery_ratio_of_{kind}": each.ratio for kind, each in self.by_kind.items()},
         }
 
 
@@ -235,7 +237,8 @@ def to_csv(summaries: Iterable[Summary]) -> str:
     if not rows:
         raise InputError("a CSV table needs at least one run")
     text = io.StringIO()
-    writer = csv.DictWriter(text, fieldnames=list(rows[0]), lineterminator="\n")
+    columns = dict.fromkeys(column for row in rows for column in row)  # runs may differ in their kinds
+    writer = csv.DictWriter(text, fieldnames=list(columns), lineterminator="\n")
     writer.writeheader()
     writer.writerows(rows)
     return text.getvalue()
@@ -245,28 +248,28 @@ def summary_of(trace: TraceData) -> Summary:
     """Compute all metrics."""
     manifest = trace.manifest
     start_s, stop_s = manifest.warmup_s, manifest.stop_s
-    everyone = tuple(dict.fromkeys((*manifest.birdhouses, manifest.sink)))
-    to_sink = Pairs.of(trace, (manifest.sink,))
-    pairs = to_sink if manifest.subscribers == "storage" else Pairs.of(trace, everyone)
+    books = Books(trace)
+    pairs, to_sink, found = books.pairs, books.to_sink, books.outages
     curves = age_curves(trace)
-    found = outages(trace.timeline, _graph(trace))
     behind = storage_outages(found, manifest)
+    at_edge = [each for each in found if each not in behind]
+    delivered = delivery(pairs)
     summary = Summary(
         revision=REVISION,
         run=_run(manifest),
-        delivery=delivery(pairs),
-        storage=delivery(to_sink),
-        tier=tier(trace, behind),
+        delivery=delivered,
+        storage=delivered if to_sink is pairs else delivery(to_sink),
+        tier=tier(trace, books.stalls, behind),
         by_kind=_by_kind(pairs),
         age=age(curves, start_s, stop_s, threshold_s=manifest.deadline_s),
         traffic=traffic(trace, pairs),
         links=link_traffic(trace.usage),
         access=trace.access.by_device(),
         load=load(trace),
-        energy=energy_use(trace, down_times(found, manifest.duration_s)),
+        energy=energy_use(trace, found),
         cache=cache_use(trace.answers, trace.origin_requests),
         outages=found,
-        effects=effects([each for each in found if each not in behind], pairs, curves, start_s, stop_s),
+        effects=effects(at_edge, pairs, curves, start_s, stop_s, books.accounts.between),
         survivors=survivors(pairs, found, manifest),
         convergence=convergence(pairs, [o.subject for o in found if o.kind == "crash" and o.end_s is None]),
         series=delivery_series(pairs, start_s, stop_s),
@@ -281,20 +284,11 @@ def summary_of(trace: TraceData) -> Summary:
         ),
         disk_losses=disk_losses(trace),
         dead_letters=dict(sorted(Counter(trace.dead_letters.values()).items())),
-        roaming=roaming(trace),
-        verdict=judge(trace, pairs, to_sink, found),
+        roaming=books.roaming,
+        verdict=judge(books),
+        ledger=books.ledger,
     )
     return msgspec.structs.replace(summary, expectations=expectations(manifest.expect, summary.row))
-
-
-def _graph(trace: TraceData) -> Network | None:
-    """Rebuild the network graph. It is needed only if an explicit `link-up` may have ended a partition."""
-    if not {Partition, LinkUp} <= {type(each.fault) for each in trace.faults if each.ends is None}:
-        return None
-    manifest, wire = trace.manifest, LinkSpec()
-    pairs = dict.fromkeys((min(link.a, link.b), max(link.a, link.b)) for link in manifest.links)
-    devices = tuple(Device(device.name) for device in manifest.devices)
-    return Network(devices, tuple(Link(a, b, wire, wire) for a, b in pairs))
 
 
 def _run(manifest: Manifest) -> Run:

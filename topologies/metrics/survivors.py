@@ -21,7 +21,8 @@ class Survivors(msgspec.Struct, frozen=True):
     """
 
     k: int
-    """Number of devices that crashed and never restarted. With `--kill`, only those that it crashed."""
+    """Number of devices that crashed for good before the cool-down.
+    With `--kill`, only those that it crashed."""
     failed: tuple[str, ...]
     expected: int
     on_time: int
@@ -39,7 +40,8 @@ class Survivors(msgspec.Struct, frozen=True):
 
 def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Survivors:
     """Measure delivery and reachability among the survivors of one run."""
-    since = {o.subject: o.start_s for o in found if o.kind == "crash" and o.end_s is None}
+    crashes = (each for each in found if each.kind == "crash" and each.start_s < manifest.stop_s)
+    since = {each.subject: each.start_s for each in crashes if each.permanent}
     since_s = max(since.values(), default=0.0)
     component = _components(manifest, since)
     # Several gateways count as one receiver, which survives if any of them does.

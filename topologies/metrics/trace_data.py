@@ -1,15 +1,16 @@
 """Reads a run's trace in one pass and keeps only the data that the metrics need.
 
-An observation counts if it was generated in `[warmup_s, stop_s)`. Only its first arrival at a device counts.
+An observation counts if it was due in `[warmup_s, stop_s)`. Only its first arrival at a device counts.
 Traffic before the first counted observation is recorded separately as set-up.
 """
 
 from __future__ import annotations
 
 import re
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Callable
+from functools import cached_property
 from math import inf
 from pathlib import Path
 from typing import Any, NamedTuple
@@ -19,11 +20,15 @@ import msgspec
 from gateway.delivery.routing.routes import STORE
 from gateway.ingest.share import NODE as SHARE
 from gateway.messages import NODE as GATEWAY
+from topologies.build.run_schedule import rebuilt_schedule
 from topologies.manifest import Manifest
 from topologies.metrics.access import AccessTotals
 from topologies.metrics.custody import Custody
-from topologies.metrics.utilisation import BusyTimes
-from underlay.faults import AnyFault
+from topologies.metrics.observations import Counted, GeneratedObservation, counted
+from topologies.metrics.sightings import Sightings
+from topologies.metrics.usage_series import UsageSeries
+from topologies.schedule import RunSchedule
+from underlay.faults import AnyFault, SkewClock
 from underlay.node import device_of
 from underlay.trace import Record, read_trace
 
@@ -33,15 +38,6 @@ _CAUSES = {
     "disk-damaged": "on a damaged disk",
     "disk-worn-out": "on a worn-out disk",
 }
-
-
-class GeneratedObservation(NamedTuple):
-    """A generated observation. `t_s` is on the trace's clock."""
-
-    t_s: float
-    source: str
-    kind: str
-    size_bytes: int
 
 
 class Usage(msgspec.Struct):
@@ -81,6 +77,10 @@ class AppliedFault(NamedTuple):
     fault: AnyFault
     number: int | None = None
     ends: int | None = None
+    until_s: float | None = None
+    """When it would have ended, if that was after the run."""
+    table: str = ""
+    """Where the spec has it, such as `fault[2]`."""
 
 
 class ProcessExit(NamedTuple):
@@ -115,8 +115,9 @@ class TraceData:
         missing: acknowledged observations that the final read-back did not find.
     """
 
-    def __init__(self, manifest: Manifest) -> None:
+    def __init__(self, manifest: Manifest, schedule: RunSchedule) -> None:
         self.manifest = manifest
+        self.schedule = schedule
         self.made: dict[str, GeneratedObservation] = {}
         self.arrived: defaultdict[str, dict[str, float]] = defaultdict(dict)
         self.hops: dict[str, int] = {}
@@ -148,8 +149,8 @@ class TraceData:
         self.views: list[StorageView] = []
         self.views_lost: tuple[str, float] | None = None
         """Where and when the view service halted for lack of its data."""
-        self.busy_links = BusyTimes(manifest.warmup_s, manifest.stop_s)
-        self.busy_devices = BusyTimes(manifest.warmup_s, manifest.stop_s)
+        self.series = UsageSeries()
+        self.sightings = Sightings()
         self.access = AccessTotals()
         self.associations: defaultdict[str, list[Record]] = defaultdict(list)
         """The `associated` and `leaving` records of each station."""
@@ -167,11 +168,14 @@ class TraceData:
         self._sinks = manifest.sinks
         self._starts_s: defaultdict[str, list[float]] = defaultdict(list)
         self._at_destination: set[str] = set()
+        self._triggered_by: dict[int, str] = {}
+        self._first_numbers = sorted(schedule.fault_tables)
 
     @staticmethod
     def of(folder: Path) -> TraceData:
-        """Read `manifest.json` and `trace.jsonl` of a run's folder; raises InputError."""
-        trace = TraceData(Manifest.read(folder))
+        """Read the manifest, schedule and trace in a run's folder; raises InputError."""
+        manifest = Manifest.read(folder)
+        trace = TraceData(manifest, RunSchedule.read(folder) or rebuilt_schedule(folder, manifest))
         handlers: dict[str, Callable[[Record], None]] = {
             "generated": trace._generated,
             "delivered": trace._delivered,
@@ -188,7 +192,7 @@ class TraceData:
             "routed-elsewhere": trace._routed_elsewhere,
             "read-back": trace._read_back,
             "link-usage": trace._link_usage,
-            "access-usage": trace.access.add,
+            "access-usage": trace._access_usage,
             "messages-sent": trace._messages_sent,
             "served": trace._served,
             "origin-served": trace._origin_served,
@@ -201,7 +205,9 @@ class TraceData:
             "associated": lambda record: trace.associations[record["station"]].append(record),
             "leaving": lambda record: trace.associations[record["device"]].append(record),
             "run-ended": trace._run_ended,
-            "device-usage": trace._device_usage,
+            "device-usage": trace.series.on_device_usage,
+            "fault-triggered": trace._fault_triggered,
+            **trace.sightings.handlers(),
             **trace.custody.handlers(),
         }
         find = handlers.get
@@ -228,15 +234,17 @@ class TraceData:
         index = bisect_left(starts_s, t_s)
         return starts_s[index] if index < len(starts_s) else inf
 
-    def counts(self, made: GeneratedObservation) -> bool:
-        """Whether an observation was generated between warm-up and cool-down."""
-        return self.manifest.warmup_s <= made.t_s < self.manifest.stop_s
+    @cached_property
+    def counted(self) -> Counted:
+        """The observations that were due between warm-up and cool-down."""
+        drifting = {each.fault.device for each in self.faults if isinstance(each.fault, SkewClock)}
+        return counted(self.made, self.schedule, self.manifest, drifting)
 
     def _generated(self, record: Record) -> None:
         made = GeneratedObservation(record["t"], record["device"], record["kind"], record["size_bytes"])
         self.made[record["id"]] = made
         self.custody.on_generated(record)
-        self._began = self._began or self.counts(made)
+        self._began = self._began or self.manifest.warmup_s <= made.t_s < self.manifest.stop_s
 
     def _delivered(self, record: Record) -> None:
         id_ = record["id"]
@@ -306,24 +314,25 @@ class TraceData:
         self.missing = [*(self.missing or ()), *record["missing"]]
 
     def _link_usage(self, record: Record) -> None:
+        _, source, target = key = record["link"], record["source"], record["target"]
         kept = self.usage if self._began else self.setup
-        ends = {record["source"], record["target"]}
-        if not self._tier.isdisjoint(ends) or ends <= self._sinks:
+        if source in self._tier or target in self._tier or (source in self._sinks and target in self._sinks):
             kept = self.tier_usage
-        usage = kept[record["link"], record["source"], record["target"]]
-        usage.frames += record["frames"]
-        usage.bytes_on_air += record["bytes_on_air"]
-        usage.data_bytes += record["data_bytes"]
-        usage.airtime_s += record["airtime_s"]
+        usage = kept[key]
         usage.received_s += record["received_s"]
         usage.lost += record["lost"]
-        usage.queue_dropped += record["queue_dropped"]
         usage.cut += record["cut"]
-        name = record["link"] if record["target"] == "*" else f"{record['source']} → {record['target']}"
-        self.busy_links.add(name, record["t"], record["airtime_s"])
+        if record["airtime_s"] or record["frames"] or record["queue_dropped"]:  # not just a hearer's record
+            usage.frames += record["frames"]
+            usage.bytes_on_air += record["bytes_on_air"]
+            usage.data_bytes += record["data_bytes"]
+            usage.airtime_s += record["airtime_s"]
+            usage.queue_dropped += record["queue_dropped"]
+        self.series.on_link_usage(key, record)
 
-    def _device_usage(self, record: Record) -> None:
-        self.busy_devices.add(record["device"], record["t"], record.get("busy_s", 0.0))
+    def _access_usage(self, record: Record) -> None:
+        self.access.add(record)
+        self.series.on_access_usage(record)
 
     def _messages_sent(self, record: Record) -> None:
         if not self._began or record["device"] in self._tier or record.get("node") in (GATEWAY, SHARE):
@@ -349,14 +358,26 @@ class TraceData:
         fault: Any = msgspec.convert(record["fault"], AnyFault)
         if record.get("warning"):  # it had no effect
             self.warnings.append(f"at {record['t']:.1f} s: {record['warning']}")
-        else:
-            self.timeline.append(AppliedFault(record["t"], fault, record.get("number"), record.get("ends")))
+            return
+        number, ends, until_s = map(record.get, ("number", "ends", "until_s"))
+        self.timeline.append(AppliedFault(record["t"], fault, number, ends, until_s, self._table_of(number)))
+
+    def _fault_triggered(self, record: Record) -> None:
+        self._triggered_by |= dict.fromkeys(record["numbers"], record["table"])
+
+    def _table_of(self, number: int | None) -> str:
+        if number in self._triggered_by:
+            return self._triggered_by[number]
+        index = bisect_right(self._first_numbers, number or 0)
+        return self.schedule.fault_tables[self._first_numbers[index - 1]] if index else ""
 
     def _discarded(self, record: Record) -> None:
         self.discarded[record["reason"]] += 1
+        self.sightings.on_discarded(record)
 
     def _session_changed(self, record: Record) -> None:
         self.disconnects += record["state"] == "disconnected"
+        self.sightings.on_session_changed(record)
 
     def _malformed(self, record: Record) -> None:
         self.malformed += 1

@@ -97,7 +97,7 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
     }
     transmissions = sum(each.transmissions for each in messages.values())
     payload_transmissions = sum(each.transmissions for each in messages.values() if each.payload)
-    hops = [trace.hops[id_] for id_, made in trace.made.items() if id_ in trace.hops and trace.counts(made)]
+    hops = [trace.hops[id_] for id_ in trace.counted.made if id_ in trace.hops]
 
     def per_delivered(amount: float) -> float | None:
         return round(amount / delivered, 4) if delivered else None

@@ -6,12 +6,12 @@ from typing import Literal
 
 import msgspec
 
-State = Literal["safe", "degraded", "broken"]
-STATES: tuple[State, ...] = ("safe", "degraded", "broken")
-"""From best to worst."""
+State = Literal["safe", "degraded", "broken", "not judged"]
+STATES: tuple[State, ...] = ("safe", "degraded", "broken", "not judged")
+"""From best to worst. A run that is INVALID is not judged."""
 Result = Literal["passed", "degraded", "broken", "unknown", "not applicable"]
-PROMISES = ("lost", "stored_twice", "out_of_order", "stale", "not_linearizable")
-"""The checks that can find a run broken. `unavailable` and `missed_deadline` can only find it degraded."""
+PROMISES = ("lost", "stored_twice", "out_of_order", "stale", "not_linearizable", "not_recovered")
+"""The checks that can find a run broken. The others can only find it degraded."""
 EVIDENCE_MAX = 10
 
 
@@ -55,11 +55,13 @@ class RunVerdict(msgspec.Struct, frozen=True):
     sentence: str = "The run was not checked."
     checks: dict[str, Check] = {}
     unavailable_s: dict[str, float] = {}
-    """Total time by subject: `storage`, or a source whose observations did not reach the sink."""
+    """Total time by subject: `storage`, or a source whose observations were not on time at the sink."""
     reordered: int = 0
     """Observations that reached the sink after a later one of their sensor, which every design allows."""
     busiest_link: Bottleneck | None = None
     busiest_device: Bottleneck | None = None
+    unavailable_max_s: float | None = None
+    """The longest single period of `unavailable_s`."""
 
     def named(self, *results: Result) -> tuple[str, ...]:
         """The names of the checks with one of these results."""
@@ -68,7 +70,7 @@ class RunVerdict(msgspec.Struct, frozen=True):
     @property
     def causes(self) -> tuple[str, ...]:
         """The checks that decided the state. Empty for a safe run."""
-        return self.named("broken") or self.named("degraded", "unknown")
+        return self.named("broken") or (*self.named("degraded"), *self.named("unknown"))
 
     @property
     def promises_kept(self) -> bool:
@@ -78,12 +80,11 @@ class RunVerdict(msgspec.Struct, frozen=True):
     @property
     def row(self) -> dict[str, float | str | None]:
         """The verdict's columns of `summary.csv`."""
-        link, device, silence = self.busiest_link, self.busiest_device, self.checks.get("unavailable")
-        lasted_s = [round(each.end_s - each.start_s, 6) for each in silence.evidence] if silence else []
+        link, device = self.busiest_link, self.busiest_device
         return {
             "verdict": self.state,
             **{name: self.checks[name].count if name in self.checks else None for name in PROMISES},
-            "unavailable_max_s": max(lasted_s, default=0.0) if silence else None,
+            "unavailable_max_s": self.unavailable_max_s,
             "link_utilisation_max": link.utilisation if link else None,
             "device_utilisation_max": device.utilisation if device else None,
         }

@@ -23,9 +23,13 @@ NUMBERS = (
     "dead_letters", "lost", "stored_twice", "out_of_order", "stale", "not_linearizable", "unavailable_max_s",
     "link_utilisation_max", "device_utilisation_max",
     "handovers", "link_silence_max_s", "application_pause_max_s", "collisions", "link_retries",
+    "not_recovered", "queue_dropped", "reordered", "availability", "storage_availability", "scheduled",
+    "scheduled_ratio", "late", "under_way", "lost_on_the_way", "no_path", "never_made", "unknown_ratio",
 )  # fmt: skip
+BY_KIND = ("delivery_ratio_of_", "scheduled_ratio_of_")
+"""These figures end in a kind of observation."""
 WORDS = {
-    "verdict": ("safe", "degraded", "broken"),
+    "verdict": ("safe", "degraded", "broken", "not judged"),
     "validity": ("valid", "not verified", "invalid"),
     "fabric": ("simulation", "mininet"),
 }
@@ -61,7 +65,7 @@ def parse_expectations(table: Mapping[str, float | str]) -> dict[str, tuple[Cond
     ['> 0', '<= 0.5']
     """
     for figure in table:
-        if figure not in NUMBERS and figure not in WORDS:
+        if figure not in NUMBERS and figure not in WORDS and not figure.startswith(BY_KIND):
             known = [*WORDS, *NUMBERS]
             near = nearest(figure, known)
             hint = f"did you mean {near!r}?" if near else f"one of {', '.join(known)}"
@@ -88,6 +92,6 @@ def _condition(figure: str, text: str) -> Condition:
         raise invalid('use a number or a comparison such as ">= 0.9", with a decimal point') from None
     if not isfinite(number):
         raise invalid("the number must be finite")
-    if re.search("_ratio|_share|_utilisation", figure) and not 0 <= number <= 1:
+    if re.search("_ratio|_share|_utilisation|availability", figure) and not 0 <= number <= 1:
         raise invalid("a ratio lies between 0 and 1")
     return Condition(sign, number)

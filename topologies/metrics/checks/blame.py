@@ -1,24 +1,18 @@
-"""Finds the faults that can explain a finding, and those that go beyond what a design tolerates."""
+"""Finds the faults around a wrong answer or a loss in storage, and those beyond what a design tolerates."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 
 from kv.paxos import Settings
 from topologies.metrics.checks.redundancy import excess_losses
+from topologies.metrics.ledger.suspects import CUTS, Timeline
 from topologies.metrics.losses import DiskLoss, disk_losses
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 
 BLAMED_MAX = 3
-BYSTANDER_WEIGHT = 0.25
-"""Another birdhouse is less likely to be on a source's path than a relay, the hub or the sink."""
-OWN_WEIGHT = 2.0
-KIND_WEIGHTS = {
-    **dict.fromkeys(("degrade", "corrupt-frames", "slow-device", "slow-disk"), 0.4),
-    **dict.fromkeys(("skew-clock", "duplicate-frames", "reorder-frames"), 0.02),
-}
-"""How likely a fault is to stop data, relative to a crash or a cut. All weights are assumptions."""
+_STOPPING = ("crash", "pause", "stop-service", "process-ended", "fail-disk", *CUTS)
 
 
 class Blame:
@@ -26,40 +20,30 @@ class Blame:
 
     def __init__(self, trace: TraceData, outages: Sequence[Outage]) -> None:
         self._trace = trace
-        self._outages = outages
+        self._outages = Timeline(outages)
         self._losses = disk_losses(trace)
         self._hosts = {each.name for each in trace.manifest.devices if each.role == "storage"}
-        self._birdhouses = set(trace.manifest.birdhouses)
         self.storage = self._hosts | trace.manifest.sinks
         self.edge = {each.name for each in trace.manifest.devices} - self._hosts
 
     def during(
         self, start_s: float, end_s: float, devices: Collection[str], own: str = ""
     ) -> tuple[str, ...]:
-        """The outages of `devices` that best overlap an interval. `own` is the source that suffered."""
+        """The outages that stopped or cut off some of `devices` in an interval.
 
-        def overlap(from_s: float, until_s: float) -> float:
-            spanned_s = max(end_s, until_s) - min(start_s, from_s)
-            return (min(end_s, until_s) - max(start_s, from_s)) / (spanned_s or 1)
+        Those of `own` come first, then those that cover the most of it.
+        """
 
-        return self._ranked(start_s, end_s, devices, own, overlap)
+        def rank(outage: Outage) -> tuple[bool, float, str]:
+            covered_s = outage.until(end_s) - max(start_s, outage.start_s)
+            return own not in outage.devices, -covered_s, outage.subject
 
-    def on_the_way(self, made_s: float, due_s: float, source: str) -> tuple[str, ...]:
-        """The outages that an observation met first. It was probably gone before the later ones began."""
-        return self._ranked(
-            made_s, due_s, self.edge, source, lambda from_s, _: 1 / (1 + max(0, from_s - made_s))
-        )
-
-    def wrong_clocks(self, t_s: float, source: str) -> tuple[str, ...]:
-        """The clock faults of a source and the gateways. No other fault makes an observation invalid."""
-        manifest = self._trace.manifest
-        return tuple(
-            _outage_text(outage)
-            for outage in self._outages
-            if outage.kind == "skew-clock"
-            and (outage.subject == source or outage.subject in manifest.sinks)
-            and outage.start_s <= t_s <= outage.until(manifest.duration_s)
-        )[:BLAMED_MAX]
+        found = [
+            outage
+            for outage in self._outages.during(start_s, end_s)
+            if outage.kind in _STOPPING and any(device in devices for device in outage.devices)
+        ]
+        return tuple(outage.label for outage in sorted(found, key=rank)[:BLAMED_MAX])
 
     def in_storage(self, start_s: float, end_s: float) -> tuple[str, ...]:
         """Lost disks and outages of gateways and storage hosts in an interval."""
@@ -84,33 +68,6 @@ class Blame:
             for t_s, fault, *_ in self._trace.faults
             if getattr(fault, "device", "") in self._hosts and abs(getattr(fault, "drift_ppm", 0)) > limit_ppm
         )[:BLAMED_MAX]
-
-    def _ranked(
-        self,
-        start_s: float,
-        end_s: float,
-        devices: Collection[str],
-        own: str,
-        match: Callable[[float, float], float],
-    ) -> tuple[str, ...]:
-        ranked = []
-        for outage in self._outages:
-            until_s = outage.until(self._trace.manifest.duration_s)
-            if max(start_s, outage.start_s) <= min(end_s, until_s) and any(
-                d in devices for d in outage.devices
-            ):
-                weight = KIND_WEIGHTS.get(outage.kind, 1.0)
-                if own in outage.devices:
-                    weight *= OWN_WEIGHT
-                elif not self._birdhouses.isdisjoint(outage.devices):
-                    weight *= BYSTANDER_WEIGHT
-                ranked.append((-weight * match(outage.start_s, until_s), -weight, _outage_text(outage)))
-        return tuple(text for *_, text in sorted(ranked)[:BLAMED_MAX])
-
-
-def _outage_text(outage: Outage) -> str:
-    what = (outage.detail or "crash") if outage.kind == "crash" else f"{outage.kind} {outage.detail}".rstrip()
-    return f"{what} {outage.subject} at {outage.start_s:.1f} s"
 
 
 def _loss_text(loss: DiskLoss) -> str:

@@ -2,50 +2,71 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from statistics import mode
 from typing import Any
 
+from topologies.manifest import Manifest
 from topologies.metrics.checks import service, stored_data
 from topologies.metrics.checks.blame import Blame
+from topologies.metrics.checks.recovery import not_recovered
 from topologies.metrics.checks.store_history import not_linearizable
-from topologies.metrics.delivery import Pairs
+from topologies.metrics.ledger.books import Books
+from topologies.metrics.ledger.totals import Limit
 from topologies.metrics.outages import Outage
-from topologies.metrics.trace_data import TraceData
-from topologies.metrics.verdict import Check, Expectation, RunVerdict, State
+from topologies.metrics.verdict import Bottleneck, Check, Expectation, RunVerdict, State
 from topologies.spec.expectations import parse_expectations
 
+_TIMED = ("not_recovered", "missed_deadline", "unavailable")
+"""The checks that a late machine can fail through no fault of the protocol."""
+_INVALID = "The run is INVALID, so it says nothing about the protocol."
+_NOT_JUDGED = Check("unknown", "The links did not behave as specified.")
 
-def judge(trace: TraceData, pairs: Pairs, to_sink: Pairs, outages: Sequence[Outage]) -> RunVerdict:
-    """Run every check. `pairs` covers all subscribers."""
-    blame = Blame(trace, outages)
-    periods = service.unavailability(trace, to_sink, outages)
-    reordered = service.reordered(to_sink)
+
+def judge(books: Books) -> RunVerdict:
+    """Run every check."""
+    trace, accounts, outages, limits = books.trace, books.accounts, books.outages, books.ledger.limits
+    blame, victims = Blame(trace, outages), _victims(trace.manifest, outages)
+    gaps = service.gaps_of(books, victims)
+    reordered = service.reordered(books.to_sink)
     checks = {
         "lost": stored_data.lost(trace, blame),
         "stored_twice": stored_data.stored_twice(trace, blame),
         "out_of_order": stored_data.out_of_order(trace, blame, reordered),
         "not_linearizable": not_linearizable(trace, blame),
-        "unavailable": service.unavailable(periods, trace.manifest.deadline_s, blame),
-        "missed_deadline": service.missed_deadline(trace, pairs, blame),
+        "not_recovered": not_recovered(books, blame),
+        "missed_deadline": service.missed_deadline(accounts, victims),
+        "unavailable": service.unavailable(gaps, accounts, victims),
         "stale": service.stale(trace, blame),
+        "died": service.died(trace, outages),
     }
     state, sentence = _conclusion(checks)
+    if trace.manifest.verdict.validity == "invalid":
+        checks |= {name: _NOT_JUDGED for name in _TIMED if checks[name].result != "not applicable"}
+        broken = [check.sentence for check in checks.values() if check.result == "broken"]
+        state, sentence = "not judged", " ".join([_INVALID, *broken])
+    unavailable_s: defaultdict[str, float] = defaultdict(float)
+    for gap in gaps:
+        unavailable_s[gap.subject] += gap.end_s - gap.start_s
     return RunVerdict(
         state=state,
         sentence=sentence,
         checks=checks,
-        unavailable_s={name: round(sum(b - a for a, b in each), 6) for name, each in periods.items()},
+        unavailable_s={subject: round(total_s, 6) for subject, total_s in sorted(unavailable_s.items())},
+        unavailable_max_s=round(gaps[0].end_s - gaps[0].start_s, 6) if gaps else 0.0,
         reordered=reordered,
-        busiest_link=trace.busy_links.busiest(),
-        busiest_device=trace.busy_devices.busiest(),
+        busiest_link=_busiest(limits, "link", "channel", "duty-cycle"),
+        busiest_device=_busiest(limits, "processor"),
     )
 
 
 def expectations(table: Mapping[str, float | str], row: Mapping[str, Any]) -> tuple[Expectation, ...]:
     """Compare a row of `summary.csv` with a spec's `[expect]`."""
     return tuple(
-        Expectation(name, ", ".join(map(str, wanted)), row[name], all(c.holds(row[name]) for c in wanted))
+        Expectation(
+            name, ", ".join(map(str, wanted)), row.get(name), all(c.holds(row.get(name)) for c in wanted)
+        )
         for name, wanted in parse_expectations(table).items()
     )
 
@@ -58,3 +79,17 @@ def _conclusion(checks: dict[str, Check]) -> tuple[State, str]:
     blamed = mode([each.blame[0] for each in check.evidence if each.blame] or [""])
     sentence = f"{check.sentence.removesuffix('.')} ({blamed})." if blamed else check.sentence
     return "broken" if check.result == "broken" else "degraded", sentence
+
+
+def _victims(manifest: Manifest, outages: Sequence[Outage]) -> frozenset[str]:
+    """The devices that `--kill` chose. Its crashes replace the spec's faults, so their numbers come first."""
+    chosen = range(1, (manifest.kills or 0) + 1)
+    return frozenset(each.subject for each in outages if any(number in chosen for number in each.numbers))
+
+
+def _busiest(limits: Sequence[Limit], *resources: str) -> Bottleneck | None:
+    for limit in limits:
+        if limit.resource in resources:
+            name = limit.name if limit.resource in ("link", "processor") else limit.text.removeprefix("the ")
+            return Bottleneck(name, limit.utilisation, limit.peak_utilisation, limit.peak_at_s)
+    return None

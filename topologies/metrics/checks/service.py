@@ -1,25 +1,40 @@
-"""Checks what the users of the network noticed: stale answers, silence, and missed deadlines."""
+"""Checks what the users of the network noticed. All but `stale` and `died` are views of the ledger."""
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Collection, Iterator, Sequence
 from math import inf
+from typing import NamedTuple
 
-import numpy as np
-
-from topologies.metrics.checks.blame import Blame
+from topologies.intervals import length, within
+from topologies.metrics.checks.blame import BLAMED_MAX, Blame
 from topologies.metrics.delivery import Pairs
+from topologies.metrics.ledger.accounts import Accounts, Miss
+from topologies.metrics.ledger.books import Books
+from topologies.metrics.ledger.reasons import clause, faults_of, ranked_faults, reasons
+from topologies.metrics.ledger.suspects import stops
+from topologies.metrics.ledger.totals import FATE_WORDS, Fates
+from topologies.metrics.naming import abridged_list
 from topologies.metrics.outages import Outage
-from topologies.metrics.tier import UNAVAILABLE_AFTER_S, unavailable_periods, union
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
+from underlay.trace import NODES
 
 ON_TIME_RATIO_MIN = 0.95
+"""Of all scheduled pairs, and of those of each kind."""
+AVAILABLE_RATIO_MIN = 0.5
 STORAGE = "storage"
-Periods = dict[str, list[tuple[float, float]]]
-"""Start and end times by subject."""
+
+
+class Gap(NamedTuple):
+    """A part of the counted time in which a source or storage was unavailable."""
+
+    subject: str
+    start_s: float
+    end_s: float
+    too_long: bool
+    blame: tuple[str, ...]
 
 
 def stale(trace: TraceData, blame: Blame) -> Check:
@@ -46,88 +61,139 @@ def stale(trace: TraceData, blame: Blame) -> Check:
     return Check("passed", f"{sentence}.", 0)
 
 
-def unavailability(trace: TraceData, to_sink: Pairs, outages: Sequence[Outage]) -> Periods:
-    """When storage kept writes waiting, and when a source was down or had data of which none arrived."""
-    manifest = trace.manifest
-    noticed_s = min(manifest.deadline_s, max(UNAVAILABLE_AFTER_S, manifest.deadline_s / 10))
-    periods: Periods = defaultdict(list)
-    heard_s: defaultdict[str, list[float]] = defaultdict(list)
-    for row in np.argsort(to_sink.arrived_s[:, 0]):
-        heard_s[to_sink.made[row].source].append(float(to_sink.arrived_s[row, 0]))
-    for made in to_sink.made:
-        arrivals_s = heard_s[made.source]
-        next_s = arrivals_s[bisect_left(arrivals_s, made.t_s, hi=len(arrivals_s) - 1)]
-        end_s = manifest.stop_s if next_s == inf else next_s
-        if end_s - made.t_s > noticed_s:
-            periods[made.source].append((made.t_s, end_s))
-    sources = {*manifest.birdhouses, *heard_s}
-    for outage in outages:
-        if outage.kind in ("crash", "pause") and outage.subject in sources:
-            periods[outage.subject].append(
-                (max(outage.start_s, manifest.warmup_s), outage.until(manifest.stop_s))
-            )
-    periods[STORAGE] += unavailable_periods(trace)
-    return {subject: merged for subject, each in sorted(periods.items()) if (merged := union(each))}
+def gaps_of(books: Books, victims: Collection[str]) -> list[Gap]:
+    """The longest first. A source's gap is too long if the observations that it misses span a deadline."""
+    accounts, stalls, storage = books.accounts, books.stalls, books.storage
+    manifest, found = books.trace.manifest, []
+    misses: defaultdict[str, list[Miss]] = defaultdict(list)
+    for miss in accounts.misses:
+        if miss.receiver in ("", manifest.sink):
+            misses[miss.source].append(miss)
+    for source, periods in accounts.unavailable.items():
+        rest = misses[source][::-1] if source not in victims else []
+        for start_s, end_s in periods if rest else ():
+            inside = []
+            while rest and rest[-1].due_s < end_s:
+                inside.append(rest.pop())
+            too_long = bool(inside) and inside[-1].due_s - inside[0].due_s > manifest.deadline_s
+            found.append(Gap(source, start_s, end_s, too_long, labels(ranked_faults(inside))))
+    for period in stalls.periods:
+        for start_s, end_s in within([period], manifest.warmup_s, manifest.stop_s):
+            # Waiting for a deadline after the counted time is within the run, whatever its cool-down.
+            too_long = min(period[1], manifest.stop_s + manifest.deadline_s) - period[0] > manifest.deadline_s
+            found.append(Gap(STORAGE, start_s, end_s, too_long, labels(faults_of(storage.of_stall(*period)))))
+    return sorted(found, key=lambda gap: gap.start_s - gap.end_s)
 
 
-def unavailable(periods: Periods, deadline_s: float, blame: Blame) -> Check:
-    """Counts the periods that exceed the deadline. The evidence lists the longest, even if none does."""
-    ranked = sorted(
-        (
-            (end_s - start_s, name, start_s, end_s)
-            for name, each in periods.items()
-            for start_s, end_s in each
-        ),
-        reverse=True,
+def unavailable(gaps: Sequence[Gap], accounts: Accounts, victims: Collection[str]) -> Check:
+    """Counts the sources, or storage, that were gone for good, most of the time, or for over a deadline."""
+    manifest = accounts.trace.manifest
+    counted_s = manifest.stop_s - manifest.warmup_s
+    by_subject: defaultdict[str, list[Gap]] = defaultdict(list)
+    for gap in gaps:
+        by_subject[gap.subject].append(gap)
+    totals_s = {subject: length(gap[1:3] for gap in each) for subject, each in by_subject.items()}
+    dead = {source: outage for source, outage in _dead_for_good(accounts) if source not in victims}
+    mostly = [
+        subject for subject, total_s in totals_s.items() if total_s > (1 - AVAILABLE_RATIO_MIN) * counted_s
+    ]
+    too_long = list(dict.fromkeys(gap.subject for gap in gaps if gap.too_long))
+    failing = dict.fromkeys((*dead, *mostly, *too_long))
+    shown = [
+        Evidence(
+            gap.subject,
+            round(gap.start_s, 6),
+            round(gap.end_s, 6),
+            f"unavailable for {gap.end_s - gap.start_s:.1f} s",
+            gap.blame,
+        )
+        for gap in sorted(gaps, key=lambda gap: gap.subject not in failing)[:EVIDENCE_MAX]
+    ]
+    if dead:
+        sentence = f"{_subjects(list(dead))} gone for good."
+        shown = shown or [
+            Evidence(source, outage.start_s, manifest.stop_s, "gone for good", (outage.label,))
+            for source, outage in list(dead.items())[:EVIDENCE_MAX]
+        ]
+    elif failing or gaps:
+        subjects = sorted(mostly or too_long or totals_s, key=lambda subject: -totals_s[subject])
+        up_to = "up to " if len(subjects) > 1 else ""
+        sentence = (
+            f"{_subjects(subjects)} unavailable for {up_to}{totals_s[subjects[0]]:.1f} s "
+            f"of the counted {counted_s:g} s"
+        )
+        beyond = (
+            f", for over the deadline of {manifest.deadline_s:g} s at a time"
+            if too_long and not mostly
+            else ""
+        )
+        sentence += f"{beyond}."
+    else:
+        sentence = "Nothing was unavailable."
+    return Check("degraded" if failing else "passed", sentence, len(failing), tuple(shown))
+
+
+def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
+    """Counts the scheduled pairs that are not on time. The evidence is spread evenly over them."""
+    by_kind = accounts.by("kind", victims)
+    scheduled, on_time = (
+        sum(getattr(each, key) for each in by_kind.values()) for key in ("scheduled", "on_time")
     )
-    if not ranked:
-        return Check("passed", "Nothing was unavailable.", 0)
+    if not scheduled:
+        return Check("unknown", "No observation was due in the counted time.")
+    among = " among the survivors" if victims else ""
+    sentence = f"{on_time} of {scheduled} scheduled deliveries{among} were on time."
+    misses = [each for each in accounts.misses if each.source not in victims and each.receiver not in victims]
+    if not _too_few(Fates(scheduled, on_time)):
+        kind, worst = min(by_kind.items(), key=lambda item: item[1].ratio or 0.0)
+        if not _too_few(worst):
+            return Check("passed", sentence, scheduled - on_time)
+        sentence = f"{worst.on_time} of {worst.scheduled} scheduled deliveries of {kind}{among} were on time."
+        misses = [each for each in misses if each.kind == kind]
+    deadline_s = accounts.trace.manifest.deadline_s
     shown = tuple(
         Evidence(
-            name,
-            round(start_s, 6),
-            round(end_s, 6),
-            f"unavailable for {lasted_s:.1f} s",
-            blame.during(start_s - UNAVAILABLE_AFTER_S, end_s, blame.storage)
-            if name == STORAGE
-            else blame.during(start_s, end_s, blame.edge, name),
+            each.id,
+            each.due_s,
+            round(each.due_s + deadline_s, 6),
+            describe(each),
+            labels(faults_of(each.finding)),
         )
-        for lasted_s, name, start_s, end_s in ranked[:EVIDENCE_MAX]
+        for each in misses[:: -(-len(misses) // EVIDENCE_MAX)]
     )
-    too_long = [name for lasted_s, name, _, _ in ranked if lasted_s > deadline_s]
-    longest_s, name, *_ = ranked[0]
-    others = len(set(too_long) or periods) - 1
-    subject = "Storage" if name == STORAGE else f"Source {name}"
-    what = f"and {others} more were unavailable for up to" if others else "was unavailable for"
-    limit = f"{'beyond' if too_long else 'within'} the deadline of {deadline_s:g} s"
-    sentence = f"{subject} {what} {longest_s:.1f} s, {limit}."
-    return Check("degraded" if too_long else "passed", sentence, len(too_long), shown)
+    if not any(each.blame for each in shown):
+        sentence = f"{sentence.removesuffix('.')}: {reasons(misses)[0].text}."
+    return Check("degraded", f"Only {sentence}", scheduled - on_time, shown)
 
 
-def missed_deadline(trace: TraceData, pairs: Pairs, blame: Blame) -> Check:
-    """Counts the pairs that were late or never arrived. The evidence is spread evenly over them."""
-    if not pairs.expected:
-        return Check("unknown", "No observation was made in the counted time.")
-    rows, columns = np.nonzero(~pairs.on_time & ~np.isnan(pairs.arrived_s))
-    ratio = (pairs.expected - len(rows)) / pairs.expected
-    sentence = f"{pairs.expected - len(rows)} of {pairs.expected} deliveries were on time."
-    if ratio >= ON_TIME_RATIO_MIN:
-        return Check("passed", sentence, len(rows))
-    ids = {made: id_ for id_, made in trace.made.items()}
-    shown = []
-    for n in range(0, len(rows), -(-len(rows) // EVIDENCE_MAX)):
-        made, arrived_s = pairs.made[rows[n]], float(pairs.arrived_s[rows[n], columns[n]])
-        receiver, due_s = pairs.subscribers[columns[n]], round(made.t_s + pairs.deadline_s, 6)
-        if arrived_s < inf:
-            detail = f"reached {receiver} after {arrived_s - made.t_s:.1f} s"
-            blamed = blame.during(made.t_s, due_s, blame.edge, made.source)
-        elif receiver == trace.manifest.sink and ids[made] in trace.dead_letters:
-            detail = f"the gateway refused it: {trace.dead_letters[ids[made]]}"
-            blamed = blame.wrong_clocks(made.t_s, made.source)
-        else:
-            detail, blamed = f"never reached {receiver}", blame.on_the_way(made.t_s, due_s, made.source)
-        shown.append(Evidence(ids[made], made.t_s, due_s, detail, blamed))
-    return Check("degraded", f"Only {sentence}", len(rows), tuple(shown))
+def died(trace: TraceData, outages: Sequence[Outage]) -> Check:
+    """Counts the processes that ended by themselves. One that a `fail-disk` stopped is a planned fault."""
+    ended = [outage for outage in outages if outage.kind == "process-ended"]
+    count = len(ended) if trace.deaths else len(trace.ended_processes)  # older traces have only the texts
+    if not count:
+        return Check("passed", "No process died.", 0)
+    shown = tuple(
+        Evidence(each.subject, each.start_s, each.until(trace.manifest.duration_s), f"{each.detail} was dead")
+        for each in ended[:EVIDENCE_MAX]
+    )
+    names = list(dict.fromkeys(f"{each.detail} on {each.subject}" for each in ended)) or trace.ended_processes
+    processes = "A process" if count == 1 else f"{count} processes"
+    return Check("degraded", f"{processes} died: {abridged_list(names, 2)}.", count, shown)
+
+
+def describe(miss: Miss) -> str:
+    """The fate of a pair and its reason, as a clause."""
+    fate = {
+        "late": f"reached {miss.receiver} after {miss.arrived_s - miss.due_s:.1f} s",
+        "under_way": f"still at {miss.place} on its way to {miss.receiver}",
+        "no_path": f"no path from {miss.place} to {miss.receiver}",
+        "lost": f"lost on its way to {miss.receiver}",
+    }.get(miss.fate, FATE_WORDS[miss.fate])
+    return f"{fate}: {clause([miss.finding])}"
+
+
+def labels(faults: Sequence[Outage]) -> tuple[str, ...]:
+    return tuple(fault.label for fault in faults[:BLAMED_MAX])
 
 
 def reordered(to_sink: Pairs) -> int:
@@ -139,3 +205,24 @@ def reordered(to_sink: Pairs) -> int:
         count += later_s < arrived_s < inf
         first_s[made.source, made.kind] = min(later_s, arrived_s)
     return count
+
+
+def _too_few(fates: Fates) -> bool:
+    return fates.on_time < round(ON_TIME_RATIO_MIN * fates.scheduled, 9)
+
+
+def _dead_for_good(accounts: Accounts) -> Iterator[tuple[str, Outage]]:
+    """The sources that a permanent fault has stopped or cut off by the end of the counted time."""
+    stop_s = accounts.trace.manifest.stop_s
+    for source in accounts.unavailable:
+        for outage in accounts.suspects.at(source).during(stop_s, stop_s):
+            if outage.permanent and stops(outage, NODES):
+                yield source, outage
+    for miss in accounts.misses:
+        if miss.fate == "no_path" and miss.receiver == accounts.trace.manifest.sink:
+            yield from ((miss.source, each) for each in miss.finding.faults[:1] if each.start_s < stop_s)
+
+
+def _subjects(names: Sequence[str]) -> str:
+    first = "Storage" if names[0] == STORAGE else f"Source {names[0]}"
+    return f"{first} and {len(names) - 1} more were" if names[1:] else f"{first} was"

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Literal, get_args
 
 import msgspec
 
+from topologies.metrics.formats import percent
+
+LIMIT_RATIO = 0.9
+"""A resource that is busy for this share of the time is at its limit."""
 Fate = Literal["on_time", "late", "under_way", "lost", "no_path", "never_made"]
 FATES: tuple[Fate, ...] = get_args(Fate)
 FATE_WORDS = {
@@ -31,6 +36,10 @@ class Fates(msgspec.Struct, frozen=True):
     lost: int = 0
     no_path: int = 0
     never_made: int = 0
+
+    @staticmethod
+    def sum(parts: Iterable[Fates]) -> Fates:
+        return Fates(*map(sum, zip(*map(msgspec.structs.astuple, parts), strict=True)))
 
     @property
     def ratio(self) -> float | None:
@@ -97,3 +106,28 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
     """The busiest first."""
     schedule_known: bool = True
     """False for an old run whose schedule cannot be rebuilt. Then only what was made is accounted for."""
+
+    @property
+    def main_reason(self) -> Reason | None:
+        """The most frequent reason, in the network or in storage."""
+        return max((*self.reasons[:1], *self.storage_reasons[:1]), key=lambda each: each.count, default=None)
+
+    @property
+    def row(self) -> dict[str, float | str | None]:
+        """The ledger's columns of `summary.csv`."""
+        fates, reason = self.fates, self.main_reason
+        at_limit = (each for each in self.limits if each.utilisation >= LIMIT_RATIO)
+        return {
+            "scheduled": fates.scheduled,
+            "scheduled_ratio": fates.ratio,
+            "late": fates.late,
+            "under_way": fates.under_way,
+            "lost_on_the_way": fates.lost,
+            "no_path": fates.no_path,
+            "never_made": fates.never_made,
+            "unknown_ratio": self.unknown / fates.scheduled if fates.scheduled else None,
+            "availability": self.availability,
+            "reason": reason.text if reason else "",
+            "limit": next((f"{each.text}, {percent(each.utilisation)} busy" for each in at_limit), ""),
+            **{f"scheduled_ratio_of_{kind}": each.ratio for kind, each in self.by_kind.items()},
+        }

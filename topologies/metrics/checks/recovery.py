@@ -1,0 +1,93 @@
+"""Checks that delivery and storage come back once the last fault has ended."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from math import inf
+
+from topologies.metrics.checks.blame import Blame
+from topologies.metrics.checks.service import STORAGE, labels
+from topologies.metrics.ledger.accounts import Accounts, Miss
+from topologies.metrics.ledger.books import Books
+from topologies.metrics.ledger.reasons import faults_of, ranked_faults
+from topologies.metrics.ledger.ways import Host, Leg
+from topologies.metrics.naming import abridged_list
+from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
+
+STORAGE_PATIENCE_S = 15.0
+"""Many times an election and the longest back-off of a gateway's writer."""
+LOSS_RATIO_MAX = 0.1
+"""On a way that loses more, a long silence can be bad luck."""
+_HARMLESS = ("skew-clock", "duplicate-frames")
+_UNEXPLAINED = {"fault", "not-back", "unknown", "no-connection"}
+"""The causes that leave a silence unexplained once the faults are over. An overloaded network is no bug."""
+
+
+def not_recovered(books: Books, blame: Blame) -> Check:
+    """Counts the sources, or storage, that stayed silent for longer than their timers can explain."""
+    accounts, stalls, storage, manifest = books.accounts, books.stalls, books.storage, books.trace.manifest
+    outages = [each for each in accounts.suspects.all.outages if each.kind not in _HARMLESS]
+    if not any(each.kind not in ("handover", "out-of-range") for each in outages):
+        return Check("not applicable", "Nothing failed.")
+    ended_s = max(each.until(inf) for each in outages)
+    if ended_s == inf:
+        return Check("not applicable", "A fault lasted to the end of the run.")
+    silent = list(_silent_sources(accounts, ended_s))
+    halted = [period for period in stalls.periods[-1:] if period[1] >= manifest.duration_s]
+    shown = [
+        Evidence(
+            STORAGE, start_s, end_s, "no write succeeded", labels(faults_of(storage.of_stall(start_s, end_s)))
+        )
+        for start_s, end_s in halted
+        if end_s - max(start_s, ended_s) > STORAGE_PATIENCE_S
+    ]
+    excused = bool(shown) and bool(blame.too_many_disks() or accounts.trace.views_lost)
+    patience_s = accounts.journeys.obstacles.aftermath_s
+    if manifest.duration_s - ended_s > patience_s and not halted:
+        shown += silent
+    if not shown:
+        if silent or halted:
+            wait_s = STORAGE_PATIENCE_S if halted else patience_s
+            sentence = (
+                f"Service was not back at the end, but its timers can take {wait_s:g} s after the last fault."
+            )
+            return Check("not applicable", sentence)
+        return Check("passed", f"Service came back after the last fault had ended at {ended_s:.1f} s.", 0)
+    names = [each.subject for each in shown]
+    what = "Storage" if names == [STORAGE] else f"Delivery from {abridged_list(names, 2)}"
+    sentence = f"{what} did not come back, although the last fault ended at {ended_s:.1f} s"
+    if excused:
+        return Check(
+            "degraded", "Storage did not come back: it lost more disks than it can spare.", 1, tuple(shown)
+        )
+    return Check("broken", f"{sentence}.", len(shown), tuple(shown[:EVIDENCE_MAX]))
+
+
+def _silent_sources(accounts: Accounts, ended_s: float) -> Iterator[Evidence]:
+    """Those that delivered before the faults, made observations after them, and got nothing through."""
+    trace, journeys = accounts.trace, accounts.journeys
+    sink, end_s = trace.manifest.sink, trace.manifest.duration_s
+    routed_s = ended_s + (0.0 if accounts.ways.convergence_s == inf else accounts.ways.convergence_s)
+    misses: defaultdict[str, list[Miss]] = defaultdict(list)
+    for miss in accounts.misses:
+        if miss.receiver == sink:
+            misses[miss.source].append(miss)
+    heard_s: dict[str, float] = {}
+    for id_, made in trace.made.items() if misses else ():
+        if (arrived_s := trace.arrived.get(id_, {}).get(sink)) is not None:
+            heard_s[made.source] = max(arrived_s, heard_s.get(made.source, 0.0))
+    for source, found in misses.items():
+        since = [miss for miss in found if miss.due_s > routed_s]
+        if not since or heard_s.get(source, inf) > ended_s:
+            continue
+        legs = tuple(Leg(Host(source), Host(target)) for target in journeys.targets(sink))
+        lossy = any(each.loss_ratio > LOSS_RATIO_MAX for each in accounts.ways.at(legs, end_s).hops.values())
+        if not lossy and all(_unexplained(miss) for miss in since):
+            yield Evidence(source, heard_s[source], end_s, "nothing arrived", labels(ranked_faults(found)))
+
+
+def _unexplained(miss: Miss) -> bool:
+    """A lost frame explains a lost datagram, but not why a protocol that repeats itself stays silent."""
+    finding = miss.finding.behind or miss.finding
+    return finding.cause in _UNEXPLAINED or (finding.cause == "air" and miss.fate == "under_way")

@@ -1,0 +1,213 @@
+"""Gives every scheduled pair its fate, and every pair that is not on time its reason."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from functools import cached_property
+from math import inf
+from typing import TYPE_CHECKING, NamedTuple
+
+import numpy as np
+
+from topologies.intervals import Period
+from topologies.metrics.delivery import Pairs
+from topologies.metrics.ledger.architectures import journeys_of
+from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
+from topologies.metrics.ledger.flows import Case, Flows
+from topologies.metrics.ledger.journeys import Place
+from topologies.metrics.ledger.obstacles import Blockage, blocks
+from topologies.metrics.ledger.reachability import Reachability
+from topologies.metrics.ledger.resources import Resource, Resources
+from topologies.metrics.ledger.suspects import Suspects, stops
+from topologies.metrics.ledger.totals import FATES, Fate, Fates
+from topologies.metrics.ledger.ways import Host, Leg, Ways
+from topologies.metrics.observations import PUNCTUAL_S, GeneratedObservation
+from topologies.metrics.outages import Outage
+from topologies.metrics.roaming import Roaming
+from topologies.metrics.trace_data import TraceData
+from underlay.trace import NODES
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
+
+OWN = len(FATES)
+"""In place of a fate: the subscriber is the source."""
+_ON_TIME, _NEVER_MADE = FATES.index("on_time"), FATES.index("never_made")
+
+
+class Miss(NamedTuple):
+    """A pair that is not on time. One that was never made stands for all its subscribers."""
+
+    id: str
+    source: str
+    kind: str
+    due_s: float
+    receiver: str
+    fate: str
+    finding: Finding
+    place: str = ""
+    """Where it waits or was lost."""
+    arrived_s: float = inf
+    pairs: int = 1
+
+
+class Accounts:
+    """The whole ledger of a run.
+
+    Attributes:
+        ids, observations: what was due in the counted time, in order of time.
+        fates: an index into `FATES` for each of them and each subscriber, or `OWN`.
+        misses: the pairs that are not on time, in order of time.
+    """
+
+    def __init__(self, trace: TraceData, pairs: Pairs, outages: Sequence[Outage], roaming: Roaming) -> None:
+        self.trace = trace
+        self.subscribers = pairs.subscribers
+        self.resources = Resources(trace)
+        self.suspects = Suspects(trace, outages, roaming)
+        self.ways = Ways(
+            Reachability(trace), self.suspects, self.resources, trace.schedule.route_convergence_s
+        )
+        self.journeys = journeys_of(trace, self.ways)
+        self._cuts: dict[tuple[str, tuple[str, ...]], Finding] = {}
+        made_fates = np.where(np.isnan(pairs.arrived_s), OWN, _ON_TIME).astype(np.int8)
+        self.misses = list(self._misses(pairs, made_fates))
+
+        never_made = trace.counted.never_made
+        columns = {name: column for column, name in enumerate(pairs.subscribers)}
+        unmade_fates = np.full((len(never_made), len(columns)), _NEVER_MADE, np.int8)
+        for row, (id_, (due_s, source, kind, _)) in enumerate(never_made.items()):
+            if source in columns:
+                unmade_fates[row, columns[source]] = OWN
+            finding, count = self._why_not_made(source, due_s), len(columns) - (source in columns)
+            self.misses.append(Miss(id_, source, kind, due_s, "", "never_made", finding, source, pairs=count))
+        self.misses.sort(key=lambda miss: miss.due_s)
+
+        ids, observations = [*trace.counted.made, *never_made], [*pairs.made, *never_made.values()]
+        times_s = np.array([each.t_s for each in observations], float)
+        order = np.argsort(times_s, kind="stable")
+        self.ids: list[str] = [ids[row] for row in order.tolist()]
+        self.observations: list[GeneratedObservation] = [observations[row] for row in order.tolist()]
+        self.fates: NDArray[np.int8] = np.concatenate((made_fates, unmade_fates))[order]
+        self._due_s = times_s[order]
+
+    def between(self, start_s: float, end_s: float) -> Fates:
+        """The fates of the observations that were due in `[start_s, end_s)`."""
+        first, last = np.searchsorted(self._due_s, (start_s, max(start_s, end_s)))
+        return _fates(self.fates[first:last])
+
+    def by(self, field: str, without: Collection[str] = ()) -> dict[str, Fates]:
+        """The fates by `source` or `kind`, leaving out some devices as sources and as subscribers."""
+        fates = self.fates[:, [name not in without for name in self.subscribers]]
+        groups = self._rows_of_sources if field == "source" else _rows_by(self.observations, field)
+        if without:
+            kept = np.array([each.source not in without for each in self.observations], bool)
+            groups = {name: rows[kept[rows]] for name, rows in groups.items()}
+        return {name: _fates(fates[rows]) for name, rows in groups.items() if len(rows)}
+
+    def of(self, ids: Iterable[str]) -> dict[str, Fates]:
+        """The fates of some observations, by kind."""
+        wanted = set(ids)
+        kept = np.array([id_ in wanted for id_ in self.ids], bool)
+        groups = {kind: rows[kept[rows]] for kind, rows in _rows_by(self.observations, "kind").items()}
+        return {kind: _fates(self.fates[rows]) for kind, rows in groups.items() if len(rows)}
+
+    @cached_property
+    def unavailable(self) -> dict[str, list[Period]]:
+        """By source: from each observation that does not reach the sink on time until the next that does.
+
+        The first observation also stands for the counted time before it.
+        """
+        manifest, found = self.trace.manifest, {}
+        missed = self.fates[:, self.subscribers.index(manifest.sink)] != _ON_TIME
+        for source, rows in self._rows_of_sources.items():
+            times_s = np.clip(
+                [manifest.warmup_s, *self._due_s[rows[1:]], inf], manifest.warmup_s, manifest.stop_s
+            )
+            changes = np.flatnonzero(np.diff(missed[rows], prepend=False, append=False))
+            edges_s = times_s[changes].tolist()
+            found[source] = [(a, b) for a, b in zip(edges_s[::2], edges_s[1::2], strict=True) if a < b]
+        return found
+
+    @cached_property
+    def _rows_of_sources(self) -> dict[str, NDArray[np.intp]]:
+        return _rows_by(self.observations, "source")
+
+    def _misses(self, pairs: Pairs, fates: NDArray[np.int8]) -> Iterator[Miss]:
+        rows, columns = np.nonzero(~pairs.on_time & (fates != OWN))
+        if not len(rows):
+            return
+        ids, flows = list(self.trace.counted.made), Flows(pairs)
+        arrivals_s = pairs.arrived_s[rows, columns].tolist()
+        for row, column, arrived_s in zip(rows.tolist(), columns.tolist(), arrivals_s, strict=True):
+            made_s, source, kind, size_bytes = pairs.made[row]
+            receiver = pairs.subscribers[column]
+            case = Case(
+                ids[row], source, kind, size_bytes, receiver, made_s, arrived_s, flows.of(source, column)
+            )
+            fate, finding, place = self._fate(case)
+            fates[row, column] = FATES.index(fate)
+            yield Miss(case.id, source, kind, made_s, receiver, fate, finding, place, arrived_s)
+
+    def _fate(self, case: Case) -> tuple[Fate, Finding, str]:
+        journeys = self.journeys
+        if case.arrived_s < inf:
+            return "late", journeys.held_back(case), ""
+        place = journeys.place(case)
+        targets = journeys.targets(case.receiver)
+        cut_off_s = self.ways.reachability.cut_off_s(place.device, targets)
+        if cut_off_s < place.lost_s and place.device not in targets:
+            return "no_path", self._why_cut_off(place, targets, cut_off_s), place.device
+        fate: Fate = "under_way" if place.lost_s == inf else "lost"
+        return fate, place.loss or journeys.held_back(case), place.device
+
+    def _why_cut_off(self, place: Place, targets: tuple[str, ...], cut_off_s: float) -> Finding:
+        """The permanent fault that took the last path, and those on the route of the healthy network."""
+        key = place.device, targets
+        if key not in self._cuts:
+            legs = tuple(Leg(Host(place.device), Host(target), answered=False) for target in targets)
+            way = self.ways.at(legs, -inf, cut_off_s + min(self.ways.convergence_s, 1e9) - 1e-6)
+            on_way = [each for line in way.timelines for each in line.outages if blocks(each, way)]
+            found = [each for each in dict.fromkeys(on_way) if each.permanent and each.start_s <= cut_off_s]
+            found = found or [
+                each for each in self.suspects.all.during(cut_off_s, cut_off_s) if each.permanent
+            ]
+            found.sort(key=lambda each: -each.start_s)
+            finding = by_fault(*found) if found else UNKNOWN
+            if found and found[0].kind == "out-of-range":
+                finding = self.journeys.obstacles.blamed(Blockage(0.0, found[0], True), way)
+            self._cuts[key] = finding
+        return self._cuts[key]
+
+    def _why_not_made(self, source: str, due_s: float) -> Finding:
+        """An outage of the source counts until its nodes have started again."""
+        timeline = self.suspects.at(source)
+        before = next((each for each in timeline.during(0.0, due_s + PUNCTUAL_S) if stops(each, NODES)), None)
+        active = [each for each in timeline.during(due_s, due_s) if stops(each, NODES)]
+        if active:
+            return by_fault(active[-1])
+        if (
+            before
+            and before.kind != "pause"
+            and due_s < self.trace.next_start_s(source, before.start_s) + PUNCTUAL_S
+        ):
+            return by_fault(before)
+        processor, end_s = Resource("processor", source), self.trace.manifest.duration_s
+        limits = {each: periods for each, periods in self.resources.at_limit.items() if each == processor}
+        if limit := self.journeys.obstacles.limit(limits, due_s - 1, due_s + 1):
+            return limit[1]
+        clock = next((each for each in timeline.during(0.0, end_s) if each.kind == "skew-clock"), None)
+        return by_fault(clock) if clock else UNKNOWN
+
+
+def _rows_by(observations: Sequence[GeneratedObservation], field: str) -> dict[str, NDArray[np.intp]]:
+    rows: dict[str, list[int]] = {}
+    index = GeneratedObservation._fields.index(field)
+    for row, each in enumerate(observations):
+        rows.setdefault(str(each[index]), []).append(row)
+    return {name: np.array(rows[name]) for name in sorted(rows)}
+
+
+def _fates(fates: NDArray[np.int8]) -> Fates:
+    counts = np.bincount(fates.ravel(), minlength=OWN + 1)[:OWN].tolist()
+    return Fates(sum(counts), *counts)

@@ -1,0 +1,22 @@
+"""What the ledger knows about each built-in architecture: where it keeps an observation, and why it waits."""
+
+from __future__ import annotations
+
+from topologies.metrics.ledger.architectures.caching import CachingJourneys
+from topologies.metrics.ledger.architectures.gossip import GossipJourneys
+from topologies.metrics.ledger.architectures.star import StarJourneys
+from topologies.metrics.ledger.architectures.unconfirmed import UnconfirmedJourneys
+from topologies.metrics.ledger.journeys import Journeys
+from topologies.metrics.ledger.ways import Ways
+from topologies.metrics.trace_data import TraceData
+
+_JOURNEYS: dict[str, type[Journeys]] = {
+    "star": StarJourneys,
+    "caching": CachingJourneys,
+    "gossip": GossipJourneys,
+    "unconfirmed": UnconfirmedJourneys,
+}
+
+
+def journeys_of(trace: TraceData, ways: Ways) -> Journeys:
+    return _JOURNEYS.get(trace.schedule.architecture, Journeys)(trace, ways)

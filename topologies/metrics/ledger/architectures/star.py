@@ -1,0 +1,226 @@
+"""The star: an observation waits in its source's queue until the broker has it, and then at the broker."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import cached_property
+from heapq import heappop, heappush
+from math import inf
+
+from edge.mqtt.model_broker import BrokerConfig
+from edge.mqtt.model_client import SILENCE_KEEPALIVES
+from edge.mqtt.packets import BROKER
+from edge.mqtt.session import SessionConfig
+from edge.star import PublishConfig
+from topologies.intervals import Period, gaps, length, union, within
+from topologies.metrics.ledger.causes import Finding
+from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.journeys import Journeys, Place
+from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
+from topologies.metrics.losses import wipes
+from topologies.metrics.outages import Outage
+from topologies.metrics.trace_data import TraceData
+
+_BROKER, _SESSION, _PUBLISH = BrokerConfig(), SessionConfig(), PublishConfig()
+
+
+class StarJourneys(Journeys):
+    relayed = False
+
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        super().__init__(trace, ways)
+        # A client notices a dead connection, fails one attempt, and waits for the next.
+        silence_s = SILENCE_KEEPALIVES * self.options["keepalive_s"]
+        self.patience_s = silence_s + _SESSION.connect_timeout_s + _SESSION.backoff_max_s
+        roles = {
+            role: [d.name for d in trace.manifest.devices if d.role == role] for role in ("hub", "relay")
+        }
+        self._brokers = roles["hub"][:1] + roles["relay"][: self.options["standby"]]
+        self._offline: dict[str, list[Period]] = {}
+        self._backlogs: dict[str, dict[str, int]] = {}
+
+    def legs(self, case: Case) -> tuple[Leg, ...]:
+        """The leg to the broker, or the one from it, whichever took more of the deadline."""
+        brokers = [Host(name, BROKER, len(self._brokers) > 1) for name in self._brokers]
+        copied_s, broker = self._copy(case)
+        first = tuple(Leg(Host(case.source), each) for each in brokers)
+        ends = [leg.end for leg in super().legs(case)]
+        second = tuple(Leg(each, end) for each in brokers if broker in ("", each.device) for end in ends)
+        if not self._traces_copies or (self.options["qos"] == 0 and copied_s < inf):
+            return first + second
+        if min(copied_s, case.arrived_s) - case.made_s < self.deadline_s / 2:
+            return second
+        return first + second if self._without_subscriber(case) else first
+
+    def kept_at(self, case: Case) -> Place:
+        if not self._traces_copies:
+            return super().kept_at(case)
+        copied_s, broker = self._copy(case)
+        if not broker:
+            return self._at_source(case)
+        backlog = self._backlog(case.receiver).get(case.id, 0)
+        overtaken = self._overtaken(case, broker)
+        room = _BROKER.max_queued + (0 if overtaken else _BROKER.max_in_flight)
+        if backlog >= room and len(self.targets(case.receiver)) == 1 and self.options["qos"]:
+            finding = Finding("broker-queue", broker, keys=("sensor.period_s",), behind=self.held_back(case))
+            return Place(broker, copied_s, finding)
+        if overtaken and self.options["qos"] == 0:
+            finding = Finding("sent-once", case.source, keys=("star.qos",), behind=self.held_back(case))
+            return Place(broker, copied_s, finding)
+        crash = self._broker_crash(case, broker, copied_s)
+        if crash and crash.start_s < case.flow.overtaken_s(case.made_s):
+            return self.forgotten(case, crash)
+        if overtaken or crash:
+            keys = ("star.qos",) if self.options["persistent"] else ("star.persistent",)
+            return Place(broker, copied_s, Finding("no-session", broker, (), keys, self.held_back(case)))
+        return Place(broker)
+
+    def discarded(self, case: Case, device: str, t_s: float, reason: str) -> Place:
+        place = super().discarded(case, device, t_s, reason)
+        assert place.loss is not None
+        keys = ("star.queue_bytes", "sensor.period_s") if device == case.source else ("star.qos",)
+        return place._replace(loss=place.loss._replace(keys=keys))
+
+    def own_findings(self, case: Case, way: Way, until_s: float) -> Iterator[Finding]:
+        full_s = self.trace.sightings.spool_full_s
+        if case.source not in way.hosts and bisect_right(full_s, until_s) > bisect_right(full_s, case.made_s):
+            yield Finding("spool", case.receiver, keys=("gateway.spool_bytes",))
+        rates = self._rates
+        window, rate = _PUBLISH.in_flight_max, rates[case.source]
+        if case.source not in way.hosts:
+            window, rate = _BROKER.max_in_flight, sum(rates.values()) / len(self.targets(case.receiver))
+        if self.options["qos"] and rate * way.round_trip_s * self.options["qos"] >= 0.8 * window:
+            place = case.source if case.source in way.hosts else case.receiver
+            yield Finding("window", place, keys=("star.qos", "sensor.period_s"))
+        if 2 * way.round_trip_s >= _SESSION.connect_timeout_s or case.made_s < _SESSION.connect_timeout_s:
+            yield from self._no_connection(case, until_s)
+
+    def findings(
+        self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float
+    ) -> Iterator[Finding | None]:
+        yield from super().findings(case, legs, way, until_s)
+        yield from self._no_connection(case, until_s)
+
+    def remedies(self, outage: Outage) -> tuple[str, ...]:
+        return ("star.standby",) if [outage.subject] == self._brokers else ()
+
+    def waits_for(self, kind: str, name: str) -> bool:
+        """A sink acknowledges after its commit, and the broker sends only a window ahead."""
+        if kind != "disk":
+            return True
+        return bool(self.options["qos" if name in self.trace.manifest.sinks else "durable_queue"])
+
+    @cached_property
+    def _traces_copies(self) -> bool:
+        """Older runs do not say when the broker had an observation."""
+        return bool(self.trace.sightings.copies or not self.trace.arrived)
+
+    @cached_property
+    def _rates(self) -> dict[str, float]:
+        """Observations a second, by source."""
+        manifest, rates = self.trace.manifest, defaultdict[str, float](float)
+        for made in self.trace.counted.made.values():
+            rates[made.source] += 1 / (manifest.stop_s - manifest.warmup_s)
+        return rates
+
+    def _copy(self, case: Case) -> tuple[float, str]:
+        """When a broker last acknowledged it, and which."""
+        return self.trace.sightings.copies.get(case.id, [(inf, "")])[-1]
+
+    def _at_source(self, case: Case) -> Place:
+        if not self.options["durable_queue"]:
+            return self.in_memory(case, ("star.durable_queue",))
+        if wiped_s := [t_s for t_s in self._wipes.get(case.source, ()) if t_s > case.made_s]:
+            losses = (each for each in self.ways.suspects.disk_losses.during(0.0, min(wiped_s)))
+            faults = [each for each in losses if each.subject == case.source][:1]
+            return Place(case.source, min(wiped_s), Finding("disk-lost", case.source, tuple(faults)))
+        place = self.in_memory(case)  # a crash before the commit loses it too
+        return place if case.flow.overtaken_s(case.made_s) < inf else Place(case.source)
+
+    @cached_property
+    def _wipes(self) -> dict[str, list[float]]:
+        return wipes(self.trace)
+
+    def _broker_crash(self, case: Case, broker: str, copied_s: float) -> Outage | None:
+        """The first crash after the broker had the observation, unless it had saved its state since."""
+        crashes = self.ways.suspects.memory_losses(broker, BROKER)
+        in_flight_s = self.ways.at((Leg(Host(case.source), Host(broker)),), copied_s).round_trip_s
+        crash = crashes.first_after(max(case.made_s, copied_s - in_flight_s))
+        if self.options["qos"] == 0:  # it may have been sent to a broker that was already gone
+            crash = next(crashes.during(copied_s, copied_s), crash)
+        if crash is None:
+            return None
+        started_s = next((each.end_s or 0.0 for each in crashes.during(0.0, case.made_s)), 0.0)
+        saves = [(t_s - started_s) // _BROKER.autosave_interval_s for t_s in (copied_s, crash.start_s)]
+        return None if saves[1] > max(saves[0], 0) else crash
+
+    def _overtaken(self, case: Case, broker: str) -> bool:
+        """Whether a later observation arrived through the same broker, which keeps their order."""
+        return self._last_through.get((case.source, broker, case.receiver), -inf) > self._copy(case)[0]
+
+    @cached_property
+    def _last_through(self) -> dict[tuple[str, str, str], float]:
+        """By source, broker and subscriber: when the last observation that arrived was acknowledged."""
+        found: dict[tuple[str, str, str], float] = {}
+        for id_, copies in self.trace.sightings.copies.items():
+            (t_s, broker), source = copies[-1], id_.rpartition(":")[0]
+            for receiver in self.trace.arrived.get(id_, ()):
+                found[source, broker, receiver] = max(t_s, found.get((source, broker, receiver), 0.0))
+        return found
+
+    def _backlog(self, receiver: str) -> dict[str, int]:
+        """By id: how many observations a broker held for the subscriber when this one came."""
+        if receiver not in self._backlogs:
+            found = self._backlogs[receiver] = {}
+            queues: defaultdict[str, list[float]] = defaultdict(list)
+            copies = self.trace.sightings.copies
+            for id_, (t_s, broker) in sorted(
+                ((id_, each[-1]) for id_, each in copies.items()), key=lambda e: e[1]
+            ):
+                queue = queues[broker]
+                while queue and queue[0] <= t_s:
+                    heappop(queue)
+                found[id_] = len(queue)
+                arrived_s = self.trace.arrived.get(id_, {}).get(receiver, inf)
+                if arrived_s == inf:
+                    source = id_.rpartition(":")[0]
+                    crash = self.ways.suspects.memory_losses(broker, BROKER).first_after(t_s)
+                    dropped = (
+                        source == receiver or self._last_through.get((source, broker, receiver), -inf) > t_s
+                    )
+                    full = len(queue) >= _BROKER.max_queued + _BROKER.max_in_flight
+                    arrived_s = t_s if dropped or full else crash.start_s if crash else inf
+                heappush(queue, arrived_s)
+        return self._backlogs[receiver]
+
+    def _without_subscriber(self, case: Case) -> bool:
+        """Whether the source may have waited because the broker answered "no matching subscribers"."""
+        return len(self.targets(case.receiver)) > 1 or self._offline_s(case.receiver, case) >= self.least_s
+
+    def _no_connection(self, case: Case, until_s: float) -> Iterator[Finding]:
+        for device in (case.source, case.receiver):
+            if self._offline_s(device, case) >= self.least_s and len(self.targets(device)) == 1:
+                keys = ("warmup_s", "star.keepalive_s", "links.radio.delay_ms")
+                yield Finding("no-connection", device, keys=keys)
+
+    def _offline_s(self, device: str, case: Case) -> float:
+        """For how much of a pair's deadline a device had no connection to any broker."""
+        if device not in self._offline:
+            end_s, online, since_s = self.trace.manifest.duration_s, [], dict[str, float]()
+            crashes = self.ways.suspects.memory_losses
+            for t_s, connected, broker in (
+                *self.trace.sightings.sessions[device],
+                *((end_s, False, b) for b in self._brokers),
+            ):
+                if (start_s := since_s.pop(broker, None)) is not None:
+                    ends = (
+                        crashes(device).first_after(start_s),
+                        crashes(broker, BROKER).first_after(start_s),
+                    )
+                    online.append((start_s, min([t_s, *(each.start_s for each in ends if each)])))
+                if connected:
+                    since_s[broker] = t_s
+            self._offline[device] = gaps(union(online), 0.0, end_s)
+        return length(within(self._offline[device], case.made_s, case.made_s + self.deadline_s))

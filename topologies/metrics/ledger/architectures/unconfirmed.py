@@ -1,0 +1,114 @@
+"""Unconfirmed: an observation is one datagram. It is lost unless it still waits in a send queue."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import Counter
+from collections.abc import Iterator
+from math import ceil, inf
+from operator import itemgetter
+
+from topologies.intervals import Period, union
+from topologies.metrics.ledger.causes import UNKNOWN, Finding
+from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.journeys import Journeys, Place
+from topologies.metrics.ledger.obstacles import Blockage, blocks
+from topologies.metrics.ledger.resources import Resource
+from topologies.metrics.ledger.ways import Leg, Way, Ways
+from topologies.metrics.trace_data import TraceData
+from underlay.access.contention import SILENCE_JITTER_RATIO
+
+_SLACK_S = 0.05
+"""For jitter, access to the medium, and real programs."""
+
+
+class UnconfirmedJourneys(Journeys):
+    patience_s = 0.0
+    relayed = False
+
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        super().__init__(trace, ways)
+        self._spread_s: float = self.options.get("spread_s", 0.0)
+        self._backlogs: dict[Resource, list[Period]] = {}
+        self._charged: Counter[tuple[str, int]] = Counter()
+        """The pairs that were put down to the drops of a queue in one second."""
+
+    def legs(self, case: Case) -> tuple[Leg, ...]:
+        return tuple(leg._replace(answered=False) for leg in super().legs(case))
+
+    def own_findings(self, case: Case, way: Way, until_s: float) -> Iterator[Finding]:
+        if self._spread_s >= self.least_s:
+            yield Finding("spread", case.source, keys=("unconfirmed.spread_s",))
+
+    def kept_at(self, case: Case) -> Place:
+        legs, end_s = self.legs(case), self.trace.manifest.duration_s
+        way = self.ways.at(legs, case.made_s)
+        due_s = case.made_s + self._spread_s + way.transit(case.size_bytes)[0] + _SLACK_S
+        overtaken_s = case.flow.overtaken_s(case.made_s)
+        waited_s = self._queued_until_s(way, due_s)
+        latest_s = max(due_s, min(waited_s, overtaken_s))
+        loss = self._outage(case, legs, way, due_s) or self._overflow(case, way, due_s, overtaken_s < inf)
+        if loss is None and overtaken_s == inf and (latest_s >= end_s or self._receiver_paused(legs)):
+            return Place(case.source)
+        obstacles = self.obstacles
+        loss = (
+            loss
+            or obstacles.loss(way.hops, case.made_s, latest_s + 1)
+            or obstacles.link_fault(way, case.made_s, latest_s, inf)
+            or self._outage(case, legs, self.ways.at(legs, case.made_s, latest_s, inf), latest_s)
+            or obstacles.overflow(way, case.made_s, latest_s)
+            or obstacles.loss(self.hops_around(way), case.made_s, latest_s + 1)
+        )
+        return Place(case.source, case.made_s, loss or UNKNOWN)
+
+    def _outage(self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float) -> Finding | None:
+        """An outage on the route, or one after which the routers had not found a route again."""
+        lag_s = self.ways.convergence_s
+        start_s = case.made_s if self.ways.connected(legs, case.made_s - lag_s) else case.made_s - lag_s
+        outages = [
+            each
+            for line in way.timelines
+            for each in line.during(start_s, until_s)
+            if each.kind != "pause" and blocks(each, way)
+        ]
+        if not outages:
+            return None
+        first = min(outages, key=lambda each: each.start_s)
+        needed = first.subject in way.hosts or not self.ways.connected(legs, max(first.start_s, start_s))
+        return self.obstacles.blamed(Blockage(0.0, first, needed), way)
+
+    def _overflow(self, case: Case, way: Way, due_s: float, certain: bool) -> Finding | None:
+        """Unless a later datagram has arrived, a queue's drops explain only as many pairs as it dropped."""
+        finding = self.obstacles.overflow(way, case.made_s, due_s)
+        if finding is None or certain or finding.cause != "link-queue":
+            return finding
+        key = finding.place, ceil(case.made_s)
+        queues = (
+            (source, "*" if way.hops[source, target].channel else target) for source, target in way.hops
+        )
+        series = self.trace.series.queue_dropped.get(
+            next(each for each in queues if each[0] == finding.place)
+        )
+        self._charged[key] += 1
+        return finding if self._charged[key] <= self.obstacles.count(series, case.made_s, due_s) else None
+
+    def _queued_until_s(self, way: Way, t_s: float) -> float:
+        """The end of the backlogs that a datagram can have met from `t_s` on."""
+        for resource in way.limits:
+            if resource not in self._backlogs:
+                # A sender leaves up to a tenth of its silence unused, and its records are a second apart.
+                periods = way.limits[resource]
+                self._backlogs[resource] = union(
+                    (a, b + 1 + SILENCE_JITTER_RATIO * (b - a)) for a, b in periods
+                )
+            index = bisect_right(self._backlogs[resource], t_s, key=itemgetter(0))
+            t_s = max(t_s, self._backlogs[resource][index - 1][1] if index else 0.0)
+        return t_s
+
+    def _receiver_paused(self, legs: tuple[Leg, ...]) -> bool:
+        end_s = self.trace.manifest.duration_s
+        return any(
+            each.kind == "pause"
+            for leg in legs
+            for each in self.ways.suspects.at(leg.end.device).during(end_s, end_s)
+        )

@@ -1,0 +1,67 @@
+"""Opens all parts of a run's ledger, and sums them up for `summary.json`."""
+
+from __future__ import annotations
+
+from functools import cached_property
+from math import inf
+from statistics import fmean
+
+from topologies.intervals import length
+from topologies.metrics.delivery import Pairs
+from topologies.metrics.ledger.accounts import Accounts, Miss
+from topologies.metrics.ledger.reachability import network_of
+from topologies.metrics.ledger.reasons import reasons
+from topologies.metrics.ledger.stalls import Stalls
+from topologies.metrics.ledger.storage import StorageCauses
+from topologies.metrics.ledger.totals import Ledger
+from topologies.metrics.outages import outages
+from topologies.metrics.roaming import roaming
+from topologies.metrics.trace_data import TraceData
+from underlay.faults import LinkUp, Partition
+
+
+class Books:
+    """All that delivery, availability, the effects of outages, the verdict and `why` are views of.
+
+    Attributes:
+        pairs, to_sink: the arrivals at all subscribers, and at the sink alone.
+        accounts: the fate of every scheduled pair.
+        stalls, storage: when storage was unavailable, and why.
+    """
+
+    def __init__(self, trace: TraceData) -> None:
+        self.trace = trace
+        manifest = trace.manifest
+        self.pairs = self.to_sink = Pairs.of(trace, (manifest.sink,))
+        if manifest.subscribers == "all":
+            self.pairs = Pairs.of(trace, tuple(dict.fromkeys((*manifest.birdhouses, manifest.sink))))
+        # The network is needed only if an explicit `link-up` may have ended a partition.
+        needed = {Partition, LinkUp} <= {type(each.fault) for each in trace.faults if each.ends is None}
+        self.outages = outages(trace.timeline, network_of(manifest) if needed else None)
+        self.roaming = roaming(trace)
+        self.accounts = Accounts(trace, self.pairs, self.outages, self.roaming)
+        self.stalls = Stalls(trace, self.accounts.suspects)
+        self.storage = StorageCauses(self.accounts, self.stalls)
+
+    @cached_property
+    def storage_misses(self) -> list[Miss]:
+        return list(self.storage.misses())
+
+    @cached_property
+    def ledger(self) -> Ledger:
+        accounts, manifest = self.accounts, self.trace.manifest
+        found = reasons(accounts.misses)
+        down = [
+            length(each) / (manifest.stop_s - manifest.warmup_s) for each in accounts.unavailable.values()
+        ]
+        return Ledger(
+            fates=accounts.between(-inf, inf),
+            by_kind=accounts.by("kind"),
+            by_source=accounts.by("source"),
+            reasons=found,
+            storage_reasons=reasons(self.storage_misses),
+            unknown=sum(reason.count for reason in found if reason.cause == "unknown"),
+            availability=round(1 - fmean(down), 6) if down else None,
+            limits=accounts.resources.limits(),
+            schedule_known=self.trace.counted.schedule_known,
+        )

@@ -1,0 +1,62 @@
+"""The causes that the ledger can name, and how each is put into words."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from topologies.metrics.ledger.resources import PHRASES
+from topologies.metrics.outages import Outage
+
+CAUSES: dict[str, str] = {
+    "fault": "{}",
+    "not-back": "delivery did not resume after {}",
+    "out-of-range": "{} was out of range",
+    "handover": "{} was between access points",
+    **{kind: f"{phrase} was at its limit" for kind, phrase in PHRASES.items()},
+    "air": "frames were lost on the link {}",
+    "collisions": "frames of {} collided",
+    "link-queue": "the send queue of {} was full",
+    "receive-buffer": "the receive buffer of {} was full",
+    "delay": "the path was too slow for the deadline, most of all the link {}",
+    "round-trips": "a large observation from {} needs a round trip for each block of 1024 bytes",
+    "polling": "{} had to wait for Max-Age before the next poll",
+    "spread": "{} had to wait a random time before sending",
+    "no-connection": "{} had no connection to the broker, and an attempt times out after 5 s",
+    "window": "MQTT's window of unacknowledged messages to or from {} was full",
+    "spool": "the spool of {} was full",
+    "queue-full": "the queue of {} overflowed",
+    "broker-queue": "the broker on {} dropped what exceeded its queue of 1000 messages",
+    "no-session": "the broker on {} had no session for the subscriber",
+    "sent-once": "QoS 0 does not repeat what {} has sent",
+    "evicted": "the memory of {} was full",
+    "too-large": "the observation was too large for the protocol on {}",
+    "refused": "the broker refused the observation of {}",
+    "memory": "the memory of {} was lost",
+    "disk-lost": "the disk of {} was lost",
+    "dead-letter": "the gateway refused it as a dead letter: {}",
+    "dropped-oldest": "a drop-oldest route of {} was full",
+    "missing": "{} acknowledged it and no longer has it",
+    "machine": "this machine could not keep up with the emulation",
+    "unknown": "the trace does not tell why",
+}
+"""The clause for each cause. `{}` stands for its places."""
+
+
+class Finding(NamedTuple):
+    """Why one pair was not on time."""
+
+    cause: str
+    place: str = ""
+    faults: tuple[Outage, ...] = ()
+    """A lost disk is an outage of no length."""
+    keys: tuple[str, ...] = ()
+    behind: Finding | None = None
+    """For a loss: why the observation was still waiting there."""
+
+
+UNKNOWN = Finding("unknown")
+
+
+def by_fault(*faults: Outage, keys: tuple[str, ...] = (), cause: str = "fault") -> Finding:
+    tables = tuple(fault.table for fault in faults if fault.table)
+    return Finding(cause, faults[0].subject, faults, (*tables, *keys))

@@ -1,0 +1,67 @@
+"""The observations of one source on their way to one subscriber."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from math import inf
+from typing import NamedTuple
+
+import numpy as np
+
+from topologies.metrics.delivery import Pairs
+
+
+class Case(NamedTuple):
+    """A pair that was made and is not on time."""
+
+    id: str
+    source: str
+    kind: str
+    size_bytes: int
+    receiver: str
+    made_s: float
+    arrived_s: float
+    """inf if it never arrived."""
+    flow: Flow
+
+
+class Flow:
+    """The counted observations of a source, and when each reached a subscriber."""
+
+    def __init__(self, made_s: list[float], arrived_s: list[float], deadline_s: float) -> None:
+        self.made_s = made_s
+        self.arrived_s = arrived_s
+        self._deadline_s = deadline_s
+        self._first_s = [*np.minimum.accumulate(arrived_s[::-1])[::-1].tolist(), inf]
+
+    def resumed_s(self, t_s: float) -> float:
+        """The first arrival of an observation that was made from `t_s` on; inf if there is none."""
+        return float(self._first_s[bisect_left(self.made_s, t_s)])
+
+    def overtaken_s(self, made_s: float) -> float:
+        """The first arrival of an observation that was made later."""
+        return float(self._first_s[bisect_right(self.made_s, made_s)])
+
+    def was_healthy(self, t_s: float) -> bool:
+        """Whether the last observation whose deadline passed before `t_s` met it. True if there is none."""
+        index = bisect_right(self.made_s, t_s - self._deadline_s) - 1
+        return index < 0 or self.arrived_s[index] <= self.made_s[index] + self._deadline_s
+
+
+class Flows:
+    """Makes each flow when it is first needed. A run in which all is on time needs none."""
+
+    def __init__(self, pairs: Pairs) -> None:
+        self._pairs = pairs
+        self._rows: defaultdict[str, list[int]] = defaultdict(list)
+        self._flows: dict[tuple[str, int], Flow] = {}
+        for row, made in enumerate(pairs.made):
+            self._rows[made.source].append(row)
+
+    def of(self, source: str, column: int) -> Flow:
+        if (source, column) not in self._flows:
+            pairs, rows = self._pairs, self._rows[source]
+            times_s = pairs.made_s[rows].tolist(), pairs.arrived_s[rows, column].tolist()
+            self._flows[source, column] = Flow(*times_s, pairs.deadline_s)
+        return self._flows[source, column]

@@ -1,0 +1,214 @@
+"""Explains a pair that is not on time: where it is, and what held it back.
+
+`Journeys` knows only what holds for any protocol. A subclass for each built-in architecture adds where that
+keeps an observation, and its own reasons to wait.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+from math import inf
+from typing import NamedTuple
+
+from topologies.manifest import LinkInfo
+from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
+from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.obstacles import Blockage, Obstacles
+from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
+from topologies.metrics.outages import Outage
+from topologies.metrics.trace_data import TraceData
+
+SHARE_MIN = 0.25
+"""An obstacle that takes this share of the deadline is a cause. A shorter one needs more evidence."""
+PATIENCE_S = 90.0
+"""Caching and gossip retry a dead neighbour after 60 s at most, and then need time to fetch."""
+
+
+class Place(NamedTuple):
+    """Where an observation that never arrived is, or where it was lost."""
+
+    device: str
+    lost_s: float = inf
+    loss: Finding | None = None
+    """None for a loss that is explained by what held the observation back."""
+
+
+class Journeys:
+    """For a protocol that the ledger knows nothing about."""
+
+    patience_s = PATIENCE_S
+    """The longest that the protocol's timers take to notice a repair."""
+    relayed = True
+    """Whether devices on the way handle observations. They may then take other ways than the shortest."""
+
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        self.trace = trace
+        self.ways = ways
+        self.options = trace.schedule.options
+        self.deadline_s = trace.manifest.deadline_s
+        self.least_s = SHARE_MIN * self.deadline_s
+        self._sinks = tuple(sorted(trace.manifest.sinks))
+        self._previous: dict[tuple[str, str], tuple[Case, Finding]] = {}
+
+    @cached_property
+    def obstacles(self) -> Obstacles:
+        return Obstacles(self.trace, self.ways, self.patience_s)
+
+    def targets(self, receiver: str) -> tuple[str, ...]:
+        """The devices that stand for a subscriber."""
+        return self._sinks if receiver == self.trace.manifest.sink else (receiver,)
+
+    def legs(self, case: Case) -> tuple[Leg, ...]:
+        """The leg on which the pair spent its time, once for each device that could have ended it."""
+        targets = self.targets(case.receiver)
+        ends = (Host(target, replaceable=len(targets) > 1) for target in targets)
+        return tuple(Leg(Host(case.source), end, self.relayed) for end in ends)
+
+    def place(self, case: Case) -> Place:
+        """Where a pair that never arrived has stayed."""
+        trace = self.trace
+        if case.id in trace.dead_letters and case.receiver == trace.manifest.sink:
+            clocks = (self.ways.suspects.at(device) for device in (case.source, *self._sinks))
+            during = (each for line in clocks for each in line.during(case.made_s, case.made_s))
+            faults = tuple(each for each in during if each.kind == "skew-clock")
+            keys = tuple(fault.table for fault in faults if fault.table) or ("gateway.route",)
+            return Place(
+                case.receiver, case.made_s, Finding("dead-letter", trace.dead_letters[case.id], faults, keys)
+            )
+        for device in (case.source, *self.targets(case.receiver)):
+            if discard := trace.sightings.discards.get((case.id, device)):
+                return self.discarded(case, device, *discard)
+        return self.kept_at(case)
+
+    def discarded(self, case: Case, device: str, t_s: float, reason: str) -> Place:
+        if reason in ("too-large", "refused"):
+            return Place(device, t_s, Finding(reason, device, keys=("sensor.pictures",)))
+        return Place(device, t_s, Finding("queue-full", device, behind=self.held_back(case)))
+
+    def kept_at(self, case: Case) -> Place:
+        """For any protocol, a pair is lost if a later one arrived over a deadline before the end."""
+        overtaken = case.flow.overtaken_s(case.made_s) + self.deadline_s < self.trace.manifest.duration_s
+        return Place(case.source, case.made_s if overtaken else inf)
+
+    def in_memory(self, case: Case, keys: tuple[str, ...] = ()) -> Place:
+        """For an observation that only its source has."""
+        if crash := self.ways.suspects.memory_losses(case.source).first_after(case.made_s):
+            return self.forgotten(case, crash, keys)
+        return Place(case.source)
+
+    def forgotten(self, case: Case, crash: Outage, keys: tuple[str, ...] = ()) -> Place:
+        waited = crash.start_s - case.made_s > self.least_s
+        behind = self.held_back(case, crash.start_s - 1e-3) if waited else None
+        finding = by_fault(crash, keys=keys, cause="memory")._replace(behind=behind)
+        return Place(crash.subject, crash.start_s, finding)
+
+    def held_back(self, case: Case, until_s: float = inf) -> Finding:
+        """The first finding of `findings`. Call it for the pairs of a flow in order of time."""
+        until_s = min(until_s, case.made_s + self.deadline_s)
+        legs = self.legs(case)
+        way = self.ways.at(legs, case.made_s, until_s)
+        finding = next(filter(None, self.findings(case, legs, way, until_s)), UNKNOWN)
+        self._previous[case.source, case.receiver] = case, finding
+        return finding
+
+    def findings(
+        self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float
+    ) -> Iterator[Finding | None]:
+        """What may have held the pair back between its making and `until_s`, the strongest evidence first."""
+        obstacles, start_s = self.obstacles, case.made_s
+        least_s = min(self.least_s, SHARE_MIN * (until_s - start_s))
+        blockage = obstacles.blockage(case, legs, way, until_s)
+        limits = {
+            each: periods for each, periods in way.limits.items() if self.waits_for(each.kind, each.name)
+        }
+        limit_s, limit = obstacles.limit(limits, start_s, until_s) or (0.0, None)
+        if blockage and blockage.seconds >= least_s:
+            overloaded = limit_s >= least_s and not case.flow.was_healthy(blockage.outage.start_s)
+            if not overloaded and (blockage.needed or 2 * blockage.seconds >= limit_s):
+                yield self._blamed(blockage, way)
+        yield limit if limit_s >= least_s else None
+        yield obstacles.link_fault(way, start_s, until_s, self.least_s)
+        transit_s, slowest = way.transit(case.size_bytes)
+        yield self.too_slow(way, slowest) if transit_s >= self.deadline_s else None
+        yield from self.own_findings(case, way, until_s)
+        if blockage and blockage.outage.kind != "pause":  # it destroyed packets, however short it was
+            yield self._blamed(blockage, way)
+        yield self._elsewhere(case, legs, way, until_s)
+        yield obstacles.overflow(way, start_s, until_s)
+        if 2 * transit_s >= self.deadline_s:
+            yield self.too_slow(way, slowest)
+        yield obstacles.loss(way.hops, start_s, until_s)
+        yield self._queued_behind(case)
+        yield self.too_slow(way, slowest) if transit_s + way.round_trip_s >= self.least_s else None
+        yield limit
+        yield self._blamed(blockage, way) if blockage else None
+        yield obstacles.loss(way.hops, start_s - obstacles.aftermath_s, until_s)
+        if self.relayed or self.trace.schedule.contacts:  # the real way may have been another
+            anywhere = obstacles.limit(self.ways.resources.at_limit, start_s, until_s)
+            yield anywhere[1] if anywhere and anywhere[0] >= least_s else None
+            yield obstacles.loss(self.hops_around(way), start_s, until_s)
+        yield (
+            Finding("machine", keys=("fabric.default",))
+            if self.trace.manifest.verdict.validity == "invalid"
+            else None
+        )
+
+    def own_findings(self, case: Case, way: Way, until_s: float) -> Iterator[Finding]:
+        """The protocol's own reasons to wait."""
+        yield from ()
+
+    def remedies(self, outage: Outage) -> tuple[str, ...]:
+        """The keys with which the architecture would withstand an outage."""
+        return ()
+
+    def waits_for(self, kind: str, name: str) -> bool:
+        """Whether a resource can delay an arrival. A disk does so only where the protocol waits for it."""
+        return kind != "disk"
+
+    def too_slow(self, way: Way, hop: tuple[str, str] | None) -> Finding | None:
+        if hop is None:
+            return None
+        table = self.ways.resources.table_of(way.hops[hop])
+        return Finding(
+            "delay", " → ".join(hop), keys=("deadline_s", f"{table}.delay_ms", f"{table}.rate_kbps")
+        )
+
+    def _blamed(self, blockage: Blockage, way: Way) -> Finding:
+        return self.obstacles.blamed(blockage, way, self.remedies(blockage.outage))
+
+    def _elsewhere(self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float) -> Finding | None:
+        """The failure of a relay or link beside the shortest route, if the flow fell silent with it."""
+        if not self.relayed:
+            return None
+        neighbours = self.ways.reachability.neighbours
+        near = {peer for device in way.hosts for peer in neighbours[device] if len(neighbours[peer]) > 1}
+        outages = (
+            each
+            for each in self.ways.suspects.all.during(case.made_s - self.obstacles.aftermath_s, until_s)
+            if each.kind in ("crash", "pause", "stop-service", "link-down", "one-way-cut", "partition")
+            and not near.isdisjoint(each.devices)
+            and case.flow.was_healthy(each.start_s)
+        )
+        blockage = self.obstacles.worst(case, legs, way, outages, until_s)
+        return by_fault(blockage.outage) if blockage and blockage.seconds >= 2 * self.least_s else None
+
+    def _queued_behind(self, case: Case) -> Finding | None:
+        """The cause of the pair before, if that was still on its way when this one was made."""
+        before, finding = self._previous.get((case.source, case.receiver), (None, UNKNOWN))
+        if before is None or finding is UNKNOWN or before.arrived_s <= case.made_s:
+            return None
+        if before.arrived_s == inf and case.flow.overtaken_s(before.made_s) < case.made_s:
+            return None
+        if (
+            finding.cause == "fault"
+            and finding.faults[0].until(inf) + self.obstacles.aftermath_s < case.made_s
+        ):
+            silent = case.flow.resumed_s(finding.faults[0].start_s) > case.made_s
+            return finding._replace(cause="not-back") if silent else finding
+        return finding
+
+    def hops_around(self, way: Way) -> dict[tuple[str, str], LinkInfo]:
+        reachability = self.ways.reachability
+        hops = ((device, peer) for device in way.hosts for peer in reachability.neighbours[device])
+        return {hop: reachability.media[hop] for a, b in hops for hop in ((a, b), (b, a))}

@@ -1,0 +1,195 @@
+"""The evidence that something held a pair back: an outage, a resource at its limit, or lost frames.
+
+Each method looks for one kind of evidence on a way, within the time that the pair had. `journeys` decides in
+which order the kinds are believed.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Mapping
+from itertools import accumulate
+from math import ceil, inf
+from typing import NamedTuple
+
+from topologies.intervals import Period, length, within
+from topologies.manifest import LinkInfo
+from topologies.metrics.ledger.causes import Finding, by_fault
+from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.resources import Resource
+from topologies.metrics.ledger.suspects import CUTS, stops
+from topologies.metrics.ledger.ways import Leg, Way, Ways
+from topologies.metrics.outages import Outage
+from topologies.metrics.trace_data import TraceData
+from topologies.metrics.usage_series import Series
+from underlay.faults import CorruptFrames, Degrade, ReorderFrames
+from underlay.network_state import Pair
+
+BRIEF_S = 1.0
+"""A shorter cut costs a retransmission or two, but no connection."""
+_SLOWING = {"processor": "slow-device", "disk": "slow-disk"}
+_CAPACITY_KEYS = {"rate_kbps", "duty_cycle_ratio", "queue_bytes", "overhead_bytes"}
+
+
+class Blockage(NamedTuple):
+    """An outage, and for how long it kept a pair from arriving."""
+
+    seconds: float
+    outage: Outage
+    needed: bool
+    """Whether it hit a process or the only path, so that no route could help."""
+
+
+class Obstacles:
+    def __init__(self, trace: TraceData, ways: Ways, patience_s: float) -> None:
+        """`patience_s` is the longest that the architecture's timers take to notice a repair."""
+        self._trace = trace
+        self._ways = ways
+        self._lag_s = 0.0 if ways.convergence_s == inf else ways.convergence_s
+        self.aftermath_s = patience_s + self._lag_s
+        self._counts: dict[int, tuple[list[int], list[float]]] = {}
+
+    def blockage(self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float) -> Blockage | None:
+        """The outage on the way that blocked the pair for the longest time before `until_s`."""
+        during = (
+            each for line in way.timelines for each in line.during(case.made_s - self.aftermath_s, until_s)
+        )
+        return self.worst(case, legs, way, (each for each in during if blocks(each, way)), until_s)
+
+    def worst(
+        self, case: Case, legs: tuple[Leg, ...], way: Way, outages: Iterable[Outage], until_s: float
+    ) -> Blockage | None:
+        """An outage blocks a flow from its start until something that was made since then arrives.
+
+        This needs no model of the protocol's recovery, and an outage that the flow sailed past blocks it for
+        no time at all. But a flow can also be silent for other reasons. So the blockage ends at the latest
+        when the protocol's timers must have noticed the repair or found another route. It ends sooner if
+        the outage was brief or the flow was already failing.
+        """
+        found = None
+        for outage in outages:
+            start_s, end_s = outage.start_s, outage.until(inf)
+            host = way.hosts.get(outage.subject)
+            needed = (host is not None and not host.replaceable) or not self._ways.connected(
+                legs, max(start_s, min(case.made_s, end_s - 1e-6))
+            )
+            if not needed and self._ways.convergence_s < inf:
+                end_s = min(end_s, start_s + self._lag_s + (self.aftermath_s if host else 0.0))
+            lasted_s = outage.until(inf) - start_s
+            brief = outage.kind == "pause" or (lasted_s < BRIEF_S and (host is None or outage.kind in CUTS))
+            after_s = self.aftermath_s
+            if brief or not case.flow.was_healthy(start_s):
+                after_s = min(after_s, 2 * lasted_s + (self._lag_s if lasted_s > self._lag_s else 0.0))
+            end_s = min(end_s + after_s, case.flow.resumed_s(start_s), until_s)
+            seconds = round(end_s - max(start_s, case.made_s), 3)
+            if seconds > 0 and (found is None or _rank(seconds, outage, needed) > _rank(*found)):
+                found = Blockage(seconds, outage, needed)
+        return found
+
+    def blamed(self, blockage: Blockage, way: Way, keys: tuple[str, ...] = ()) -> Finding:
+        outage = blockage.outage
+        if outage.kind == "handover":
+            return Finding("handover", outage.subject, keys=("roaming.controller",))
+        if outage.kind == "out-of-range":
+            moving = (each.device for each in self._trace.manifest.ways if len(each.points) > 1)
+            place = next((device for device in moving if device in outage.devices), outage.subject)
+            return Finding("out-of-range", place, keys=("device.track", "channel.signal.tx_power_dbm"))
+        rerouted = not blockage.needed and outage.subject not in way.hosts
+        return by_fault(outage, keys=("route_convergence_s",) if rerouted else keys)
+
+    def limit(
+        self, limits: Mapping[Resource, list[Period]], start_s: float, end_s: float
+    ) -> tuple[float, Finding] | None:
+        """The resource that was at its limit for the longest part of a period, and for how long."""
+        if not limits:
+            return None
+        seconds = {resource: length(within(periods, start_s, end_s)) for resource, periods in limits.items()}
+        # A radio that waits for its duty cycle is not busy, so a tie means that the duty cycle is the cause.
+        resource = max(seconds, key=lambda each: (round(seconds[each], 3), each.kind == "duty-cycle"))
+        if not seconds[resource]:
+            return None
+        faults = tuple(self._slowing(resource, start_s, end_s))
+        keys = (*(fault.table for fault in faults if fault.table), *self._ways.resources.keys(resource))
+        return seconds[resource], Finding(resource.kind, resource.name, faults, keys)
+
+    def link_fault(self, way: Way, start_s: float, end_s: float, least_s: float) -> Finding | None:
+        """A fault that corrupts frames on the way, or delays them by `least_s` or more."""
+        for outage in (each for line in way.timelines for each in line.during(start_s, end_s)):
+            match self._ways.suspects.verb(outage):
+                case CorruptFrames():
+                    return by_fault(outage)
+                case ReorderFrames(delay_ms=delay_ms) | Degrade(changes={"delay_ms": float(delay_ms)}):
+                    if delay_ms / 1000 >= least_s:
+                        return by_fault(outage)
+        return None
+
+    def overflow(self, way: Way, start_s: float, end_s: float) -> Finding | None:
+        """A send queue or receive buffer on the way that dropped packets in a period."""
+        series, resources = self._trace.series, self._ways.resources
+        for (source, target), medium in way.hops.items():
+            if self.count(
+                series.queue_dropped.get((source, "*" if medium.channel else target)), start_s, end_s
+            ):
+                needed = resources.of_hop(medium, source, target)
+                limits = {each: resources.at_limit[each] for each in needed if each in resources.at_limit}
+                limit = self.limit(limits, start_s - 1, end_s + 1)
+                keys = (f"{resources.table_of(medium)}.queue_bytes",)
+                return Finding("link-queue", source, keys=keys, behind=limit and limit[1])
+        for device in way.hosts:
+            if self.count(series.dropped.get(device), start_s, end_s):
+                return Finding("receive-buffer", device, keys=("device.cpu_share",))
+        return None
+
+    def loss(self, hops: Mapping[Pair, LinkInfo], start_s: float, end_s: float) -> Finding | None:
+        """The hop that lost the most frames in a period."""
+        series = self._trace.series
+        lost = {hop: self.count(series.lost[hop], start_s, end_s) for hop in hops if hop in series.lost}
+        if not any(lost.values()):
+            return None
+        source, target = hop = max(lost, key=lost.__getitem__)
+        table = self._ways.resources.table_of(hops[hop])
+        if self.count(series.collisions.get((hops[hop].name, source)), start_s, end_s):
+            return Finding("collisions", source, keys=("sensor.period_s", f"{table}.access"))
+        for outage in self._ways.suspects.at(hop).during(start_s, end_s):
+            verb = self._ways.suspects.verb(outage)
+            if isinstance(verb, Degrade) and verb.changes.get("loss_ratio", 0.0) > 2 * hops[hop].loss_ratio:
+                return by_fault(outage)
+        key = "loss_ratio" if hops[hop].loss_ratio or not hops[hop].channel else "signal.tx_power_dbm"
+        return Finding("air", f"{source} → {target}", keys=(f"{table}.{key}",))
+
+    def count(self, series: Series | None, start_s: float, end_s: float) -> float:
+        """The sum of the records that cover a period."""
+        if not series:
+            return 0.0
+        if id(series) not in self._counts:
+            seconds = sorted(series)
+            self._counts[id(series)] = seconds, [0.0, *accumulate(map(series.__getitem__, seconds))]
+        seconds, sums = self._counts[id(series)]
+        return sums[bisect_right(seconds, ceil(end_s))] - sums[bisect_left(seconds, start_s)]
+
+    def _slowing(self, resource: Resource, start_s: float, end_s: float) -> Iterable[Outage]:
+        """The faults that took capacity from a resource."""
+        suspects = self._ways.suspects
+        if resource.kind == "link":
+            source, target = resource.name.split(" → ")
+            for outage in suspects.at((source, target)).during(start_s, end_s):
+                verb = suspects.verb(outage)
+                if isinstance(verb, Degrade) and not _CAPACITY_KEYS.isdisjoint(verb.changes):
+                    yield outage
+        elif kind := _SLOWING.get(resource.kind):
+            yield from (
+                each for each in suspects.at(resource.name).during(start_s, end_s) if each.kind == kind
+            )
+
+
+def blocks(outage: Outage, way: Way) -> bool:
+    """Whether an outage on a way stops it entirely. A paused router, for one, still forwards."""
+    if outage.kind in ("crash", "handover", *CUTS):
+        return True
+    host = way.hosts.get(outage.subject)
+    return host is not None and stops(outage, host.process)
+
+
+def _rank(seconds: float, outage: Outage, needed: bool) -> tuple[float, bool, bool, float]:
+    """Of outages that block equally long, the first one that could not be avoided is the cause."""
+    return seconds, outage.kind == "handover", needed, -outage.start_s

@@ -1,0 +1,191 @@
+"""Replays a run's faults and motion, to tell which route two devices had at any time."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator
+from functools import cached_property, lru_cache
+from itertools import groupby
+from math import inf
+from operator import attrgetter
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from topologies.intervals import gaps
+from topologies.manifest import LinkInfo, Manifest
+from topologies.metrics.trace_data import AppliedFault, TraceData
+from underlay.faults import Crash, LinkDown, OneWayCut, Partition
+from underlay.link import LinkSpec
+from underlay.network import Device, Link, Network
+from underlay.network_state import NetworkState, Pair
+from underlay.routes import Router, hop_weight
+
+Route = tuple[str, ...]
+"""The devices from one end to the other. Empty if there is no path."""
+_Failed = tuple[tuple[str, ...], tuple[Pair, ...]]
+"""The devices without power, and the hops that pass nothing."""
+_ROUTERS_KEPT = 64
+_SEPARATING = Crash, LinkDown, OneWayCut, Partition
+
+
+class _RangeChange(NamedTuple):
+    t_s: float
+    hop: Pair
+    in_range: bool
+
+
+class Reachability:
+    """An *epoch* is a period in which no hop opens or closes. Routes are computed only when asked for."""
+
+    def __init__(self, trace: TraceData) -> None:
+        self._trace = trace
+        self._routes: dict[tuple[int, str, str], Route] = {}
+        self._last_routes: dict[tuple[int, str, str], Route] = {}
+        self._cut_off_s: dict[tuple[str, tuple[str, ...]], float] = {}
+        self._epoch_router = lru_cache(_ROUTERS_KEPT)(self._new_epoch_router)
+        self._permanent_router = lru_cache(_ROUTERS_KEPT)(self._new_permanent_router)
+
+    @cached_property
+    def network(self) -> Network:
+        return network_of(self._trace.manifest)
+
+    @cached_property
+    def media(self) -> dict[Pair, LinkInfo]:
+        """The link or channel of each hop, with the values of that direction."""
+        return media_of(self._trace.manifest)
+
+    @cached_property
+    def neighbours(self) -> dict[str, tuple[str, ...]]:
+        return self.network.neighbours()
+
+    def route(self, source: str, target: str, t_s: float) -> Route:
+        """The shortest route at a time. Before the start of the run, it is that of the healthy network."""
+        return self._route(bisect_right(self._epochs[0], t_s) - 1, source, target)
+
+    def last_route(self, source: str, target: str, t_s: float) -> Route:
+        """The route at a time, or else the last one before."""
+        epoch = last = bisect_right(self._epochs[0], t_s) - 1
+        while not (
+            found := self._last_routes.get((epoch, source, target)) or self._route(epoch, source, target)
+        ):
+            if not epoch:
+                break
+            epoch -= 1
+        self._last_routes[last, source, target] = found
+        return found
+
+    def cut_off_s(self, source: str, targets: tuple[str, ...]) -> float:
+        """Since when permanent faults alone leave `source` no path to any target; inf if they never do."""
+        if (source, targets) not in self._cut_off_s:
+            times_s = self._permanent_times_s
+
+            def separated(t_s: float) -> bool:
+                router = self._permanent_router(t_s)
+                return not any(router.route(source, target) for target in targets)
+
+            index = bisect_left(times_s, True, key=separated)
+            self._cut_off_s[source, targets] = times_s[index] if index < len(times_s) else inf
+        return self._cut_off_s[source, targets]
+
+    def _route(self, epoch: int, source: str, target: str) -> Route:
+        key = epoch, source, target
+        if key not in self._routes:
+            self._routes[key] = tuple(self._epoch_router(epoch).path(source, target) or ())
+        return self._routes[key]
+
+    @cached_property
+    def _healthy(self) -> Router:
+        return Router(self.network)
+
+    def _new_epoch_router(self, epoch: int) -> Router:
+        return self._healthy.without(*self._epochs[1][epoch])
+
+    def _new_permanent_router(self, t_s: float) -> Router:
+        down, cut = ([part for part, since_s in each.items() if since_s <= t_s] for each in self._permanent)
+        return self._healthy.without(down, cut)
+
+    @cached_property
+    def _permanent_times_s(self) -> list[float]:
+        return sorted({since_s for each in self._permanent for since_s in each.values()})
+
+    @cached_property
+    def _permanent(self) -> tuple[dict[Any, float], dict[Any, float]]:
+        """Since when each device and hop has failed, of those that no repair is planned for."""
+        faults = self._trace.faults
+        state, ended = NetworkState(self.network), set[int]()
+        for each in faults:
+            ended.update(state.apply(each.fault, each.number, each.ends).ended)
+        down: dict[Any, float] = {}
+        cut: dict[Any, float] = {
+            hop: 0.0 for a, b, near in self._trace.schedule.contacts if not near for hop in ((a, b), (b, a))
+        }
+        finally_cut, lasting = set(state.cut), NetworkState(self.network)
+        for each in faults:
+            if each.until_s is None and each.number not in ended and isinstance(each.fault, _SEPARATING):
+                lasting.apply(each.fault)
+                down = dict.fromkeys(lasting.down, each.t_s) | down
+                cut = {hop: each.t_s for hop in lasting.cut if hop in finally_cut} | cut
+        return down, cut
+
+    @cached_property
+    def _epochs(self) -> tuple[list[float], list[_Failed]]:
+        """The start of each epoch and what has failed in it. The first is the healthy network."""
+        starts_s: list[float] = [-inf]
+        failed: list[_Failed] = [((), ())]
+        state, apart = NetworkState(self.network), dict[Pair, None]()
+        changes: list[AppliedFault | _RangeChange] = [*self._trace.faults, *self._range_changes()]
+        for t_s, simultaneous in groupby(sorted(changes, key=attrgetter("t_s")), attrgetter("t_s")):
+            for change in simultaneous:
+                if isinstance(change, AppliedFault):
+                    state.apply(change.fault, change.number, change.ends)
+                elif change.in_range:
+                    del apart[change.hop]
+                else:
+                    apart[change.hop] = None
+            now = state.down, (*state.cut, *apart)
+            if now != failed[-1]:
+                starts_s.append(t_s)
+                failed.append(now)
+        return starts_s, failed
+
+    def _range_changes(self) -> Iterator[_RangeChange]:
+        duration_s = self._trace.manifest.duration_s
+        for a, b, near in self._trace.schedule.contacts:
+            for start_s, end_s in gaps(near, 0.0, duration_s):
+                for hop in ((a, b), (b, a)):
+                    yield _RangeChange(start_s, hop, False)
+                    if end_s < duration_s:
+                        yield _RangeChange(end_s, hop, True)
+
+
+def media_of(manifest: Manifest) -> dict[Pair, LinkInfo]:
+    """Of several media between two devices, the one that routes prefer."""
+    found: dict[Pair, LinkInfo] = {}
+    for link in manifest.links:
+        back = link
+        if link.back is not None:
+            back = replace(link, rate_kbps=link.back[0], delay_ms=link.back[1], loss_ratio=link.back[2])
+        for hop, medium in (((link.a, link.b), link), ((link.b, link.a), back)):
+            if hop not in found or hop_weight(spec_of(medium)) < hop_weight(spec_of(found[hop])):
+                found[hop] = medium
+    return found
+
+
+def network_of(manifest: Manifest) -> Network:
+    """The graph of a run. Each pair of a channel becomes a link."""
+    media = media_of(manifest)
+    devices = tuple(Device(each.name, avoid_transit=each.avoid_transit) for each in manifest.devices)
+    links = (Link(a, b, spec_of(media[a, b]), spec_of(media[b, a])) for a, b in media if a < b)
+    return Network(devices, tuple(links))
+
+
+def spec_of(medium: LinkInfo) -> LinkSpec:
+    return _spec(
+        medium.rate_kbps, medium.delay_ms, medium.loss_ratio, medium.mtu_bytes, medium.overhead_bytes
+    )
+
+
+@lru_cache(maxsize=1024)
+def _spec(rate_kbps: float | None, delay_ms: float, loss: float, mtu_bytes: int, overhead: int) -> LinkSpec:
+    return LinkSpec(rate_kbps or inf, delay_ms, loss_ratio=loss, mtu_bytes=mtu_bytes, overhead_bytes=overhead)

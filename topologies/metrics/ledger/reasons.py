@@ -1,0 +1,129 @@
+"""Groups the findings on single pairs into ranked reasons, and puts them into words."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Iterable, Sequence
+
+from msgspec.structs import replace
+
+from topologies.metrics.ledger.accounts import Miss
+from topologies.metrics.ledger.causes import CAUSES, Finding
+from topologies.metrics.ledger.totals import Reason
+from topologies.metrics.naming import abridged_list, describe_outage, with_article
+from topologies.metrics.outages import Outage
+
+LISTED_MAX = 5
+"""Places, faults and keys that a reason keeps."""
+_NAMED_MAX = 2
+
+
+def reasons(misses: Iterable[Miss]) -> tuple[Reason, ...]:
+    """The most frequent first."""
+    groups: dict[Hashable, list[Miss]] = {}
+    for miss in misses:
+        groups.setdefault(_group(miss.finding, miss), []).append(miss)
+    return tuple(sorted(map(_reason, groups.values()), key=lambda reason: -reason.count))
+
+
+def ranked_faults(misses: Iterable[Miss]) -> list[Outage]:
+    """The faults that are blamed, for the most pairs first."""
+    counts: Counter[Outage] = Counter()
+    for finding, pairs in _counted(misses).items():
+        for fault in faults_of(finding):
+            counts[fault] += pairs
+    return [fault for fault, _ in counts.most_common()]
+
+
+def faults_of(finding: Finding) -> tuple[Outage, ...]:
+    return tuple(dict.fromkeys((*finding.faults, *(faults_of(finding.behind) if finding.behind else ()))))
+
+
+def clause(findings: Sequence[Finding]) -> str:
+    """The words for findings with one cause, the most frequent first."""
+    first = findings[0]
+    if first.cause in ("fault", "not-back"):
+        text = CAUSES[first.cause].format(_faults([fault for each in findings for fault in each.faults]))
+    else:
+        places = list(dict.fromkeys(each.place for each in findings))
+        text = _agreeing(CAUSES[first.cause].format(_named(places)), places)
+    behind = [each.behind for each in findings if each.behind and each.behind.cause != "unknown"]
+    return f"{text} while {clause(behind)}" if behind else text
+
+
+def _faults(faults: Sequence[Outage]) -> str:
+    """Faults of the first two kinds, such as `cam1 and cam2 were down and the hub was paused`."""
+    kinds: dict[tuple[str, str], list[Outage]] = {}
+    for fault in faults:
+        kinds.setdefault((fault.kind, fault.detail), []).append(fault)
+    clauses = []
+    for alike in list(kinds.values())[:2]:
+        subjects = list(dict.fromkeys(each.subject for each in alike))[
+            : 1 if alike[0].kind == "partition" else None
+        ]
+        clauses.append(_agreeing(describe_outage(replace(alike[0], subject=_named(subjects))), subjects))
+    return " and ".join(clauses)
+
+
+def _named(places: Sequence[str]) -> str:
+    """
+    >>> _named(["cam2", "hub", "cam1"]), _named(["hub", "cam2", "cam1", "cam3"])
+    ('cam1, cam2 and the hub', 'the hub, cam2 and 2 more')
+    """
+    if len(places) > _NAMED_MAX + 1:
+        return abridged_list([with_article(place) for place in places], _NAMED_MAX)
+    *first, last = map(with_article, sorted(places))
+    return f"{', '.join(first)} and {last}" if first else last
+
+
+def _agreeing(text: str, places: Sequence[str]) -> str:
+    """Put the verb into the plural if several places are the subject."""
+    subject = _named(places)
+    return (
+        text.replace(f"{subject} was ", f"{subject} were ", 1)
+        if places[1:] and text.startswith(subject)
+        else text
+    )
+
+
+def _group(finding: Finding, miss: Miss) -> Hashable:
+    """One reason for each cause. Faults differ by kind and place, unless they hit the pair's own ends."""
+    fault: Hashable = None
+    if finding.cause in ("fault", "not-back", "memory"):
+        first = finding.faults[0]
+        own = miss.source in first.devices or (first.subject == miss.receiver and first.subject != "sink")
+        fault = first.kind, first.detail, "" if own else first.subject
+    return finding.cause, fault, finding.behind and _group(finding.behind, miss)
+
+
+def _counted(misses: Iterable[Miss]) -> Counter[Finding]:
+    counts: Counter[Finding] = Counter()
+    for miss in misses:
+        counts[miss.finding] += miss.pairs
+    return counts
+
+
+def _reason(misses: Sequence[Miss]) -> Reason:
+    fates, kinds, places, waiting_at = (Counter[str]() for _ in range(4))
+    for miss in misses:
+        fates[miss.fate] += miss.pairs
+        kinds[miss.kind] += miss.pairs
+        places[miss.finding.place] += miss.pairs
+        if miss.fate == "under_way":
+            waiting_at[miss.place] += 1
+    findings = [finding for finding, _ in _counted(misses).most_common()]
+    keys = (key for each in findings for key in (*each.keys, *(each.behind.keys if each.behind else ())))
+    return Reason(
+        cause=findings[0].cause,
+        text=clause(findings),
+        count=fates.total(),
+        fates=dict(fates.most_common()),
+        kinds=dict(kinds.most_common()),
+        places={place: count for place, count in places.most_common(LISTED_MAX) if place},
+        waiting_at=dict(waiting_at.most_common(LISTED_MAX)),
+        faults=tuple(fault.label for fault in ranked_faults(misses)[:LISTED_MAX]),
+        keys=tuple(dict.fromkeys(keys))[:LISTED_MAX],
+        start_s=misses[0].due_s,
+        end_s=misses[-1].due_s,
+        example=misses[len(misses) // 2].id,
+    )

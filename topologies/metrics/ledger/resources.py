@@ -1,0 +1,188 @@
+"""The resources that can hold observations back, how busy each was, and when it was at its limit.
+
+- A *link* is one direction between two devices.
+- A *channel* with collisions is a separate resource at each device, because distant senders do not disturb
+  each other. It is busy while that device sends or hears a frame, or waits for its turn to send.
+  A channel on which senders take ideal turns is one resource.
+- A *duty cycle* is used up for the airtime divided by its ratio: at 1 %, a frame of 0.2 s takes 20 s.
+- A *processor* is busy for its time divided by its share, and a *disk* during commits.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from functools import cached_property
+from heapq import nlargest
+from math import ceil
+from typing import Literal, NamedTuple
+
+from topologies.intervals import Period, length, union, within
+from topologies.manifest import LinkInfo
+from topologies.metrics.ledger.totals import LIMIT_RATIO, Limit
+from topologies.metrics.naming import with_article
+from topologies.metrics.trace_data import TraceData
+from topologies.metrics.usage_series import Series, total
+from topologies.spec.profiles import link_profiles
+
+PEAK_WINDOW_S = 5
+_CANDIDATES = 4
+"""Work that waits moves to later seconds, so the largest sum need not be the busiest resource."""
+
+Kind = Literal["link", "channel", "duty-cycle", "processor", "disk"]
+PHRASES: dict[str, str] = {
+    "link": "the link {}",
+    "channel": "the radio channel at {}",
+    "duty-cycle": "the duty cycle of {}",
+    "processor": "the processor of {}",
+    "disk": "the disk of {}",
+}
+ALL_MEMBERS = "all its members"
+
+
+class Resource(NamedTuple):
+    kind: Kind
+    name: str
+    """A device, or `a → b`."""
+    channel: str = ""
+
+
+class Resources:
+    """The resources of one run."""
+
+    def __init__(self, trace: TraceData) -> None:
+        self._trace = trace
+        self._birdhouses = set(trace.manifest.birdhouses)
+        self._media = {link.name: link for link in trace.manifest.links}
+        self._work_s: defaultdict[Resource, Series] = defaultdict(dict)
+        self._medium_of: dict[Resource, LinkInfo] = {}
+        series = trace.series
+        for (name, source, target), sent_s in series.sent_s.items():
+            if (medium := self._media.get(name)) is not None:
+                for resource in self._sender(medium, source, target):
+                    ratio = _duty_cycle_ratio(medium) if resource.kind == "duty-cycle" else 1.0
+                    self._add(resource, medium, sent_s, 1 / ratio)
+        for (name, target), received_s in series.received_s.items():
+            if name in series.contended:
+                self._add(Resource("channel", target, name), self._media[name], received_s)
+        for (name, source), sending_s in series.sending_s.items():
+            work_s = self._work_s[Resource("channel", source, name)]
+            work_s |= {second: each for second, each in sending_s.items() if each > work_s.get(second, 0.0)}
+        self._work_s |= {Resource("processor", name): each for name, each in series.processor_s.items()}
+        self._work_s |= {Resource("disk", name): each for name, each in series.disk_s.items()}
+
+    def of_hop(self, medium: LinkInfo, source: str, target: str) -> Iterator[Resource]:
+        """What a packet needs to cross one hop."""
+        yield from self._sender(medium, source, target)
+        if medium.name in self._trace.series.contended:
+            yield Resource("channel", target, medium.name)
+
+    @cached_property
+    def at_limit(self) -> dict[Resource, list[Period]]:
+        """The resources that were ever at their limit, with those periods."""
+        return {
+            resource: union(
+                (start_s, max(end_s, start_s + 1) if work_s >= LIMIT_RATIO else end_s)
+                for start_s, end_s, work_s, waited in self._bursts(resource)
+                if work_s >= LIMIT_RATIO or waited
+            )
+            for resource, series in self._work_s.items()
+            if max(series.values(), default=0.0) >= LIMIT_RATIO
+        }
+
+    def limits(self, device: str = "") -> tuple[Limit, ...]:
+        """The busiest resource of each kind, the busiest first. `device` selects those of one.
+
+        The counted time is rounded to whole seconds, because usage is recorded once a second.
+        """
+        start_s, stop_s = int(self._trace.manifest.warmup_s), ceil(self._trace.manifest.stop_s)
+        sums: defaultdict[str, list[tuple[float, Resource]]] = defaultdict(list)
+        for resource, series in self._work_s.items():
+            if not device or device in resource.name.split(" → "):
+                sums[resource.kind].append((total(series, start_s, stop_s), resource))
+        found = []
+        for candidates in sums.values():
+            busy = {
+                resource: within(union(each[:2] for each in self._bursts(resource)), start_s, stop_s)
+                for _, resource in nlargest(_CANDIDATES, candidates)
+            }
+            resource, periods = max(busy.items(), key=lambda item: length(item[1]))
+            if periods:
+                found.append(self._limit(resource, periods, start_s, stop_s))
+        return tuple(sorted(found, key=lambda limit: -limit.utilisation))
+
+    def keys(self, resource: Resource) -> tuple[str, ...]:
+        """The spec keys that would relieve a resource."""
+        if resource.kind in ("processor", "disk"):
+            return ("device.cpu_share" if resource.kind == "processor" else "device.disk", "sensor.period_s")
+        key = "duty_cycle_ratio" if resource.kind == "duty-cycle" else "rate_kbps"
+        return f"{self.table_of(self._medium_of[resource])}.{key}", "sensor.period_s"
+
+    def table_of(self, medium: LinkInfo) -> str:
+        """The table of the spec that sets a link or channel."""
+        if table := self._trace.schedule.link_tables.get(medium.name):
+            return table
+        if medium.name in ("radio", "backhaul"):  # a whole class that is shared
+            return f"links.{medium.name}"
+        return "links.backhaul" if self._birdhouses.isdisjoint((medium.a, medium.b)) else "links.radio"
+
+    def _sender(self, medium: LinkInfo, source: str, target: str) -> Iterator[Resource]:
+        if not medium.channel:
+            yield Resource("link", f"{source} → {target}")
+        else:
+            contended = medium.name in self._trace.series.contended
+            yield Resource("channel", source if contended else ALL_MEMBERS, medium.name)
+        if _duty_cycle_ratio(medium) < 1:  # one budget for all links of a device, and one for each channel
+            yield Resource("duty-cycle", source, medium.name if medium.channel else "")
+
+    def _add(self, resource: Resource, medium: LinkInfo, series: Series, factor: float = 1.0) -> None:
+        self._medium_of[resource] = medium
+        work_s = self._work_s[resource]
+        if not work_s and factor == 1:
+            work_s |= series
+            return
+        for second, amount in series.items():
+            work_s[second] = work_s.get(second, 0.0) + factor * amount
+
+    def _bursts(self, resource: Resource) -> Iterator[tuple[float, float, float, bool]]:
+        """Each second's work as a period, with its amount and whether it waited for earlier work.
+
+        Most work is recorded when it is queued, so a second can have more than a second of it, and the rest
+        is done later. Frames on a channel with collisions are recorded when they end, and do not queue.
+        """
+        overlaps = resource.kind == "channel" and resource.name != ALL_MEMBERS
+        free_s = 0.0
+        for second, work_s in sorted(self._work_s[resource].items()):
+            if overlaps:
+                start_s = second - max(1.0, work_s)
+                yield start_s, start_s + work_s, work_s, False
+            else:
+                start_s = max(free_s, second - 1.0)
+                free_s = start_s + work_s
+                yield start_s, free_s, work_s, start_s >= second
+
+    def _limit(self, resource: Resource, periods: list[Period], start_s: int, stop_s: int) -> Limit:
+        starts_s = {first_s - (first_s - start_s) % PEAK_WINDOW_S for first_s, _ in periods}
+        shares = {}
+        for at_s in sorted(
+            {round(each) + later for each in sorted(starts_s) for later in (0, PEAK_WINDOW_S)}
+        ):
+            if (end_s := min(at_s + PEAK_WINDOW_S, stop_s)) > at_s:
+                shares[at_s] = round(length(within(periods, at_s, end_s)) / (end_s - at_s), 6)
+        peak_s = max(shares, key=shares.__getitem__)
+        return Limit(
+            resource=resource.kind,
+            name=resource.name,
+            text=PHRASES[resource.kind].format(with_article(resource.name)),
+            utilisation=round(length(periods) / (stop_s - start_s), 6),
+            peak_utilisation=shares[peak_s],
+            peak_at_s=float(peak_s),
+            keys=self.keys(resource),
+        )
+
+
+def _duty_cycle_ratio(medium: LinkInfo) -> float:
+    if medium.duty_cycle_ratio is not None:
+        return medium.duty_cycle_ratio
+    profile = link_profiles().get(medium.profile)
+    return profile.duty_cycle_ratio if profile else 1.0

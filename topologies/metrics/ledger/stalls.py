@@ -1,0 +1,87 @@
+"""When storage was unavailable: from the first write that stalls to the first that succeeds."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterator
+from math import inf
+
+from topologies.intervals import Period, gaps, union
+from topologies.metrics.delivery import percentile
+from topologies.metrics.ledger.suspects import Suspects, stops
+from topologies.metrics.losses import lost_observations
+from topologies.metrics.trace_data import TraceData
+from underlay.trace import NODES
+
+STALL_FACTOR, STALL_S_MIN, STALL_S_MAX = 5.0, 0.2, 1.0
+"""A write stalls when none succeeds for five times as long as a quick write takes, within these bounds."""
+
+
+class Stalls:
+    """Storage also counts as unavailable while no gateway runs, because no write can then reach it.
+
+    Attributes:
+        given_s: by id, when each observation that is bound for storage first reached the sink.
+        stall_s: the wait without any success that counts as a stall.
+        periods: the stalls of the whole run, each with its full length.
+    """
+
+    def __init__(self, trace: TraceData, suspects: Suspects) -> None:
+        self._trace = trace
+        manifest = trace.manifest
+        self.given_s = {
+            id_: arrivals[manifest.sink]
+            for id_, arrivals in trace.arrived.items()
+            if manifest.sink in arrivals and id_ not in trace.elsewhere
+        }
+        stored_s = trace.stored
+        waits_s = [
+            stored_s[id_] - t_s
+            for id_, t_s in self.given_s.items()
+            if stored_s.get(id_, inf) < manifest.stop_s
+        ]
+        quick_s = percentile(sorted(waits_s), 0.1)
+        self.stall_s = (
+            STALL_S_MAX if quick_s is None else min(max(STALL_FACTOR * quick_s, STALL_S_MIN), STALL_S_MAX)
+        )
+        self._successes_s = sorted(stored_s.values())
+        self.periods = union([*self._stalled(), *self._without_gateway(suspects)])
+
+    def last_success_s(self, t_s: float) -> float:
+        index = bisect_right(self._successes_s, t_s)
+        return self._successes_s[index - 1] if index else 0.0
+
+    def _stalled(self) -> Iterator[Period]:
+        """Each device's observations go to one shard, so a sharded store must make progress for each."""
+        trace, manifest = self._trace, self._trace.manifest
+        lost_s, sharded = lost_observations(trace) or {}, manifest.storage == "sharded"
+        waits: defaultdict[str, list[Period]] = defaultdict(list)
+        successes_s: defaultdict[str, list[float]] = defaultdict(list)
+        for id_, given_s in self.given_s.items():
+            queue, stored_s = id_.rpartition(":")[0] if sharded else "", trace.stored.get(id_, inf)
+            successes_s[queue].append(stored_s)
+            if stored_s - given_s > self.stall_s:
+                # A wait also ends when the observation is lost, or the sink restarts without it.
+                forgotten_s = (
+                    trace.next_start_s(manifest.sink, given_s) if manifest.storage == "sink" else inf
+                )
+                waits[queue].append(
+                    (given_s, min(stored_s, lost_s.get(id_, inf), forgotten_s, manifest.duration_s))
+                )
+        for queue, periods in waits.items():
+            times_s = sorted(successes_s[queue])
+            for start_s, end_s in union(periods):
+                inside_s = times_s[bisect_right(times_s, start_s) : bisect_right(times_s, end_s)]
+                for from_s, to_s in zip([start_s, *inside_s], [*inside_s, end_s], strict=True):
+                    if to_s - from_s > self.stall_s:
+                        yield from_s, to_s
+
+    def _without_gateway(self, suspects: Suspects) -> list[Period]:
+        end_s, running = self._trace.manifest.duration_s, []
+        for sink in sorted(self._trace.manifest.sinks):
+            down = (
+                (each.start_s, each.until(end_s)) for each in suspects.at(sink).outages if stops(each, NODES)
+            )
+            running += gaps(union(down), 0.0, end_s)
+        return gaps(union(running), 0.0, end_s)

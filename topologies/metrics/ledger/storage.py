@@ -1,0 +1,110 @@
+"""Explains stalls of storage, and the observations that reached the sink but were not stored in time."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterator
+from functools import cache
+from math import inf
+from operator import itemgetter
+
+from topologies.metrics.ledger.accounts import Accounts, Miss
+from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
+from topologies.metrics.ledger.stalls import Stalls
+from topologies.metrics.ledger.suspects import CUTS, stops
+from topologies.metrics.losses import lost_observations
+from topologies.metrics.outages import Outage
+from underlay.trace import NODES
+
+SETTLING_S = 2.0
+"""An election and the client's retry can outlast the fault that caused them by this long."""
+_SLOWING = ("slow-disk", "slow-device", "degrade", "corrupt-frames", "reorder-frames")
+
+
+class StorageCauses:
+    def __init__(self, accounts: Accounts, stalls: Stalls) -> None:
+        self._accounts = accounts
+        self._stalls = stalls
+        manifest = accounts.trace.manifest
+        self._hosts = {each.name for each in manifest.devices if each.role == "storage"}
+        self._devices = self._hosts | manifest.sinks
+        self._limits = {
+            resource: periods
+            for resource, periods in accounts.resources.at_limit.items()
+            if self._devices.issuperset(resource.name.split(" → "))
+        }
+        self.of_stall = cache(self._of_stall)
+
+    def misses(self) -> Iterator[Miss]:
+        """The counted observations that arrived, and were lost afterwards or waited for over a deadline."""
+        trace, periods = self._accounts.trace, self._stalls.periods
+        manifest, lost_s = trace.manifest, lost_observations(trace) or {}
+        for id_, (due_s, source, kind, _) in trace.counted.made.items():
+            if (given_s := self._stalls.given_s.get(id_)) is None:
+                continue
+            stored_s = trace.stored.get(id_, inf)
+            if id_ in lost_s:
+                fate, finding = "not_stored", self._of_loss(id_, lost_s[id_])
+            elif min(stored_s, manifest.duration_s) - given_s > manifest.deadline_s:
+                fate = "stored_late" if stored_s < inf else "not_stored"
+                index = bisect_right(periods, given_s + manifest.deadline_s, key=itemgetter(0)) - 1
+                recent = index >= 0 and periods[index][1] > given_s
+                finding = self.of_stall(*periods[index]) if recent else self._slow(given_s, stored_s)
+            else:
+                continue
+            yield Miss(id_, source, kind, due_s, manifest.sink, fate, finding, manifest.sink, stored_s)
+
+    def _of_stall(self, start_s: float, end_s: float) -> Finding:
+        """The faults in force when the first write stalled, and those that took over from them.
+
+        A fault that begins when all of these have ended cannot be the cause, even if the stall goes on. A
+        lost disk never ends, so it comes first if the stall outlasts the others.
+        """
+        suspects, noticed_s = self._accounts.suspects, start_s + self._stalls.stall_s
+        since_s = min(self._stalls.last_success_s(start_s), start_s)
+        found: list[Outage] = []
+        covered_s = noticed_s
+        for outage in reversed(list(suspects.all.during(since_s, end_s))):
+            takes_over = outage.start_s <= covered_s < outage.until(inf)
+            if self._stops_storage(outage) and (outage.start_s <= noticed_s or takes_over):
+                found.append(outage)
+                covered_s = max(covered_s, outage.until(inf))
+        # The fault just before the stall is the likeliest cause. Storage may have withstood older ones.
+        found.sort(key=lambda each: (each.start_s > noticed_s, abs(noticed_s - each.start_s) // SETTLING_S))
+        if end_s > covered_s + SETTLING_S or end_s >= self._accounts.trace.manifest.duration_s:
+            losses = suspects.disk_losses.during(0.0, min(covered_s, end_s))
+            lost = [each for each in losses if each.subject in self._hosts]
+            found = found + lost if covered_s == inf else lost + found
+        slow = self._slow(start_s, end_s)
+        if not found or (slow.faults and all(each.start_s < slow.faults[0].start_s for each in found)):
+            return slow
+        return by_fault(*found, keys=("storage.kind",))
+
+    def _stops_storage(self, outage: Outage) -> bool:
+        if outage.kind == "partition":
+            return not self._devices.isdisjoint(outage.devices) and bool(self._hosts)
+        return self._devices.issuperset(outage.devices) and (outage.kind in CUTS or stops(outage, NODES))
+
+    def _slow(self, start_s: float, end_s: float) -> Finding:
+        accounts = self._accounts
+        end_s = min(end_s, start_s + accounts.trace.manifest.deadline_s)
+        if limit := accounts.journeys.obstacles.limit(self._limits, start_s, end_s):
+            return limit[1]
+        for outage in accounts.suspects.all.during(start_s, start_s + self._stalls.stall_s):
+            if outage.kind in _SLOWING and self._devices.issuperset(outage.devices):
+                return by_fault(outage)
+        media = accounts.ways.reachability.media
+        hops = {hop: media[hop] for hop in accounts.trace.series.lost if self._devices.issuperset(hop)}
+        return accounts.journeys.obstacles.loss(hops, start_s, end_s) or UNKNOWN
+
+    def _of_loss(self, id_: str, lost_s: float) -> Finding:
+        trace = self._accounts.trace
+        if id_ in trace.evicted:
+            return Finding("dropped-oldest", trace.manifest.sink, keys=("gateway.route",))
+        owners = self._hosts if self._hosts and id_ in trace.stored else trace.manifest.sinks
+        losses = [
+            each for each in self._accounts.suspects.disk_losses.during(0.0, lost_s) if each.subject in owners
+        ]
+        if not losses:
+            return Finding("missing", "storage")
+        return Finding("disk-lost", losses[0].subject, tuple(losses), ("storage.kind",))

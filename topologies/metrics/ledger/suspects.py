@@ -1,0 +1,132 @@
+"""Looks up the outages of a device or a hop by time, and says which processes each of them stops."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import accumulate
+from math import inf
+
+from msgspec.structs import replace
+
+from edge.mqtt.packets import BROKER
+from topologies.intervals import gaps
+from topologies.metrics.outages import Outage
+from topologies.metrics.roaming import Roaming
+from topologies.metrics.trace_data import TraceData
+from underlay.faults import AnyFault, LoseDisk, RotDisk
+from underlay.trace import NODES
+
+CUTS = ("link-down", "one-way-cut", "partition", "out-of-range")
+"""The kinds of outage that close a hop."""
+_PROCESSES = {"broker": BROKER, "gateway": NODES}
+"""The process behind each service whose name differs."""
+
+
+class Timeline:
+    """Some outages, searchable by time."""
+
+    def __init__(self, outages: Iterable[Outage]) -> None:
+        self.outages = sorted(outages, key=lambda outage: outage.start_s)
+        self._starts_s = [outage.start_s for outage in self.outages]
+        self._reach_s = list(accumulate((outage.until(inf) for outage in self.outages), max))
+
+    def during(self, start_s: float, end_s: float) -> Iterator[Outage]:
+        """Those that touch a period, the latest first."""
+        for index in reversed(range(bisect_right(self._starts_s, end_s))):
+            if self._reach_s[index] < start_s:
+                return
+            if self.outages[index].until(inf) >= start_s:
+                yield self.outages[index]
+
+    def first_after(self, t_s: float) -> Outage | None:
+        index = bisect_right(self._starts_s, t_s)
+        return self.outages[index] if index < len(self.outages) else None
+
+
+class Suspects:
+    """The outages of a run, with motion and handovers as outages of the kinds `out-of-range` and `handover`.
+
+    A failing disk does nothing until a commit fails, so it stands here as the death of the nodes' process.
+    """
+
+    def __init__(self, trace: TraceData, outages: Sequence[Outage], roaming: Roaming) -> None:
+        self._verbs = {each.number: each.fault for each in trace.faults}
+        by_place: defaultdict[str | tuple[str, str], list[Outage]] = defaultdict(list)
+        self._partitions: list[tuple[Outage, dict[str, int]]] = []
+        effective = [*_effective(trace, outages), *_motion(trace, roaming)]
+        for outage in effective:
+            names = outage.devices
+            if outage.kind == "partition":
+                groups = enumerate(outage.subject.split(" | "))
+                self._partitions.append(
+                    (outage, {name: n for n, each in groups for name in each.split(", ")})
+                )
+            elif len(names) == 1:
+                by_place[names[0]].append(outage)
+            else:
+                by_place[names[0], names[1]].append(outage)
+                if outage.kind != "one-way-cut":
+                    by_place[names[1], names[0]].append(outage)
+        self.all = Timeline(effective)
+        self.disk_losses = Timeline(
+            Outage(str(fault.__struct_config__.tag), fault.device, t_s, t_s)
+            for t_s, fault, *_ in trace.faults
+            if isinstance(fault, LoseDisk | RotDisk)
+        )
+        self._by_place = by_place
+        self._timelines: dict[str | tuple[str, str], Timeline] = {}
+        self._restarts: dict[tuple[str, str], Timeline] = {}
+
+    def at(self, place: str | tuple[str, str]) -> Timeline:
+        """The outages of a device, or of a hop from one device to the next."""
+        if place not in self._timelines:
+            found = self._by_place.get(place, [])
+            if isinstance(place, tuple):
+                a, b = place
+                found = found + [each for each, group in self._partitions if group.get(a) != group.get(b)]
+            self._timelines[place] = Timeline(found)
+        return self._timelines[place]
+
+    def memory_losses(self, device: str, process: str = NODES) -> Timeline:
+        """The outages that end a process, and with it all that it has not written to disk."""
+        if (device, process) not in self._restarts:
+            ending = (
+                each for each in self.at(device).outages if each.kind != "pause" and stops(each, process)
+            )
+            self._restarts[device, process] = Timeline(ending)
+        return self._restarts[device, process]
+
+    def verb(self, outage: Outage) -> AnyFault | None:
+        """The fault with its parameters."""
+        return self._verbs.get(outage.numbers[0]) if outage.numbers else None
+
+
+def stops(outage: Outage, process: str) -> bool:
+    """Whether an outage of a device keeps one of its processes from running."""
+    if outage.kind in ("stop-service", "process-ended"):
+        return _PROCESSES.get(outage.detail, outage.detail) == process
+    return outage.kind in ("crash", "pause") or (outage.kind == "fail-disk" and process == NODES)
+
+
+def _effective(trace: TraceData, outages: Sequence[Outage]) -> Iterator[Outage]:
+    failed_s: defaultdict[str, list[float]] = defaultdict(list)
+    for death in trace.deaths:
+        if death.cause == "disk-failed":
+            failed_s[death.device].append(death.t_s)
+    for outage in outages:
+        if outage.kind != "fail-disk":
+            yield outage
+        elif died_s := [t_s for t_s in failed_s[outage.subject] if outage.start_s <= t_s < outage.until(inf)]:
+            yield replace(outage, start_s=died_s[0])
+
+
+def _motion(trace: TraceData, roaming: Roaming) -> Iterator[Outage]:
+    duration_s = trace.manifest.duration_s
+    for a, b, near in trace.schedule.contacts:
+        for start_s, end_s in gaps(near, 0.0, duration_s):
+            yield Outage("out-of-range", f"{a} – {b}", start_s, end_s if end_s < duration_s else None)
+    for station, journey in roaming.stations.items():
+        for each in journey.handovers:
+            yield Outage("handover", station, each.start_s, each.start_s + each.silence_s)

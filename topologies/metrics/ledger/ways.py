@@ -1,0 +1,130 @@
+"""What lies on the way of a pair: the processes that must run, and the routes between them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import cached_property
+from itertools import pairwise
+from math import inf
+from typing import NamedTuple
+
+from topologies.intervals import Period
+from topologies.manifest import LinkInfo
+from topologies.metrics.ledger.reachability import Reachability, Route, spec_of
+from topologies.metrics.ledger.resources import Resource, Resources
+from topologies.metrics.ledger.suspects import Suspects, Timeline
+from underlay.network_state import Pair
+from underlay.trace import NODES
+
+
+class Host(NamedTuple):
+    """A process that handles the observation."""
+
+    device: str
+    process: str = NODES
+    replaceable: bool = False
+    """Whether another can take over, as among several gateways."""
+
+
+class Leg(NamedTuple):
+    """A part of the journey, from one process to the next."""
+
+    start: Host
+    end: Host
+    relayed: bool = False
+    """Whether the devices in between handle the observation too, and do not just forward packets."""
+    answered: bool = True
+    """Whether anything has to travel back."""
+
+
+class Way:
+    """The hosts and hops of some legs, on the routes that they had."""
+
+    def __init__(self, legs: Iterable[tuple[Leg, Route]], ways: Ways) -> None:
+        self._ways = ways
+        self.hosts: dict[str, Host] = {}
+        self.forward: dict[Pair, LinkInfo] = {}
+        self.hops: dict[Pair, LinkInfo] = {}
+        """`forward`, and the hops back where answers matter."""
+        self._legs = list(legs)
+        media = ways.reachability.media
+        for leg, route in self._legs:
+            self.hosts |= {host.device: host for host in (leg.start, leg.end)}
+            for device in route[1:-1] if leg.relayed else ():
+                self.hosts.setdefault(device, Host(device, replaceable=True))
+            for a, b in pairwise(route):
+                self.forward[a, b] = self.hops[a, b] = media[a, b]
+                if leg.answered:
+                    self.hops[b, a] = media[b, a]
+
+    @cached_property
+    def timelines(self) -> list[Timeline]:
+        """The outages of each device and hop that ever had any."""
+        devices = dict.fromkeys((*self.hosts, *(device for hop in self.hops for device in hop)))
+        places: list[str | Pair] = [*devices, *self.hops]
+        return [timeline for timeline in map(self._ways.suspects.at, places) if timeline.outages]
+
+    @cached_property
+    def limits(self) -> dict[Resource, list[Period]]:
+        """The resources on the way that were ever at their limit, with those periods."""
+        resources = self._ways.resources
+        needed = [each for hop, medium in self.hops.items() for each in resources.of_hop(medium, *hop)]
+        needed += [Resource(kind, device) for device in self.hosts for kind in ("processor", "disk")]
+        return {each: resources.at_limit[each] for each in needed if each in resources.at_limit}
+
+    @cached_property
+    def round_trip_s(self) -> float:
+        """Of a small packet on the first leg's route."""
+        media = self._ways.reachability.media
+        return sum(_hop_s(media[a, b], 100) + _hop_s(media[b, a], 100) for a, b in pairwise(self._legs[0][1]))
+
+    def transit(self, size_bytes: int) -> tuple[float, Pair | None]:
+        """The time that an observation needs on the first leg's idle route, and the slowest hop."""
+        hops = {hop: self.forward[hop] for hop in pairwise(self._legs[0][1])}
+        if not hops:
+            return 0.0, None
+        delay_s = sum(medium.delay_ms for medium in hops.values()) / 1000
+        sending_s = max(spec_of(medium).airtime_s(size_bytes) for medium in hops.values())
+        return delay_s + sending_s, max(hops, key=lambda hop: _hop_s(hops[hop], size_bytes))
+
+
+class Ways:
+    """Finds the way of legs in a period. Equal ways are one object, so each is worked out once."""
+
+    def __init__(
+        self,
+        reachability: Reachability,
+        suspects: Suspects,
+        resources: Resources,
+        convergence_s: float | None,
+    ) -> None:
+        self.reachability = reachability
+        self.suspects = suspects
+        self.resources = resources
+        self.convergence_s = inf if convergence_s is None else convergence_s
+        self._known: dict[tuple[tuple[Leg, Route], ...], Way] = {}
+
+    def at(self, legs: tuple[Leg, ...], *times_s: float) -> Way:
+        """The routes that the routers used at these times, which lag behind the faults."""
+        last_route, lag_s = self.reachability.last_route, self.convergence_s
+        routes = (
+            (leg, last_route(leg.start.device, leg.end.device, t_s - lag_s))
+            for t_s in times_s
+            for leg in legs
+        )
+        key = tuple(dict.fromkeys(routes))
+        if key not in self._known:
+            self._known[key] = Way(key, self)
+        return self._known[key]
+
+    def connected(self, legs: tuple[Leg, ...], t_s: float) -> bool:
+        """Whether any of the legs had a path in both directions that it needs."""
+        route = self.reachability.route
+        return any(
+            route(start.device, end.device, t_s) and (not answered or route(end.device, start.device, t_s))
+            for start, end, _, answered in legs
+        )
+
+
+def _hop_s(medium: LinkInfo, size_bytes: int) -> float:
+    return medium.delay_ms / 1000 + spec_of(medium).airtime_s(size_bytes)

@@ -1,0 +1,72 @@
+"""Holds the observations in a trace against the schedule: which count, and which were never made."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import NamedTuple
+
+from topologies.manifest import Manifest
+from topologies.schedule import RunSchedule
+
+PUNCTUAL_S = 0.25
+"""Real timers fire this late at most, unless their device is paused or saturated."""
+
+
+class GeneratedObservation(NamedTuple):
+    """An observation. `t_s` is on the trace's clock."""
+
+    t_s: float
+    source: str
+    kind: str
+    size_bytes: int
+
+
+class Counted(NamedTuple):
+    """The observations that were due in the counted time, by id and in order of time."""
+
+    made: dict[str, GeneratedObservation]
+    """One that its device made late has the time at which it was due: its deadline runs from then."""
+    never_made: dict[str, GeneratedObservation]
+    first_due_s: dict[str, float]
+    """By source, including the warm-up."""
+    schedule_known: bool
+
+    @property
+    def sources(self) -> set[str]:
+        return {*self.first_due_s} or {each.source for each in self.made.values()}
+
+
+def counted(
+    made: Mapping[str, GeneratedObservation],
+    schedule: RunSchedule,
+    manifest: Manifest,
+    drifting: Collection[str],
+) -> Counted:
+    """Without a schedule that fits the trace, the observations that were made are taken for all.
+
+    The clocks of `drifting` devices were changed by a fault, so their timers' errors are no delay.
+    """
+    start_s, stop_s = manifest.warmup_s, manifest.stop_s
+    inside, never_made, matched = {}, {}, 0
+    for source, due in schedule.due.items():
+        exempt = source in drifting
+        for number, (due_s, kind) in enumerate(due):
+            id_ = f"{source}:{number}"
+            found = made.get(id_)
+            if found is not None:
+                matched += found.kind == kind and (exempt or found.t_s > due_s - PUNCTUAL_S)
+            if not start_s <= due_s < stop_s:
+                continue
+            if found is None:
+                never_made[id_] = GeneratedObservation(due_s, source, kind, 0)
+            else:
+                inside[id_] = found if exempt or found.t_s < due_s + PUNCTUAL_S else found._replace(t_s=due_s)
+    if not schedule.due or matched < len(made):
+        inside = {id_: each for id_, each in made.items() if start_s <= each.t_s < stop_s}
+        return Counted(_by_time(inside), {}, {}, schedule_known=False)
+    first_due_s = {source: due[0][0] for source, due in schedule.due.items() if due}
+    return Counted(_by_time(inside), _by_time(never_made), first_due_s, schedule_known=True)
+
+
+def _by_time(found: Mapping[str, GeneratedObservation]) -> dict[str, GeneratedObservation]:
+    return dict(sorted(found.items(), key=lambda item: item[1].t_s))

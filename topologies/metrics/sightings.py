@@ -1,0 +1,46 @@
+"""The records that tell where an observation was between its source and a subscriber."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable
+
+from underlay.trace import Record
+
+
+class Sightings:
+    """Times are on the trace's clock.
+
+    Attributes:
+        copies: by id, when and to which devices it was copied from its source.
+        discards: by id and device, when and why it was dropped.
+        evicted_s: by id, when its source forgot it for lack of memory.
+        spool_full_s: when a gateway refused an observation for lack of space.
+        sessions: by device, when its connection to a broker began (True) or ended (False), and to which.
+    """
+
+    def __init__(self) -> None:
+        self.copies: dict[str, list[tuple[float, str]]] = {}
+        self.discards: dict[tuple[str, str], tuple[float, str]] = {}
+        self.evicted_s: dict[str, float] = {}
+        self.spool_full_s: list[float] = []
+        self.sessions: defaultdict[str, list[tuple[float, bool, str]]] = defaultdict(list)
+
+    def handlers(self) -> dict[str, Callable[[Record], None]]:
+        """By event. The reader also calls `on_discarded` and `on_session_changed`."""
+        return {"copied": self._on_copied, "evicted": self._on_evicted, "spool-full": self._on_spool_full}
+
+    def on_discarded(self, record: Record) -> None:
+        self.discards[record["id"], record["device"]] = record["t"], record["reason"]
+
+    def on_session_changed(self, record: Record) -> None:
+        self.sessions[record["device"]].append((record["t"], record["state"] == "connected", record["peer"]))
+
+    def _on_copied(self, record: Record) -> None:
+        self.copies.setdefault(record["id"], []).append((record["t"], record["to"]))
+
+    def _on_evicted(self, record: Record) -> None:
+        self.evicted_s[record["id"]] = record["t"]
+
+    def _on_spool_full(self, record: Record) -> None:
+        self.spool_full_s.append(record["t"])

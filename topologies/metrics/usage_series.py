@@ -1,0 +1,86 @@
+"""The trace's usage records as series by second. `resources` turns them into utilisations."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+from underlay.trace import Record
+
+Series = dict[int, float]
+"""The amount recorded for the second that ends at each whole time."""
+
+
+class UsageSeries:
+    """Seconds of work, and numbers of packets dropped. On a channel, a sender's target is `*`.
+
+    Attributes:
+        sent_s: airtime by (link or channel, source, target).
+        received_s: by (link or channel, receiver), from all senders.
+        sending_s, collisions: by (channel, sender), on channels with collisions.
+        lost, queue_dropped: by (source, target).
+        processor_s, disk_s, dropped: by device.
+    """
+
+    def __init__(self) -> None:
+        self.sent_s: defaultdict[tuple[str, str, str], Series] = defaultdict(dict)
+        self.received_s: defaultdict[tuple[str, str], Series] = defaultdict(dict)
+        self.sending_s: defaultdict[tuple[str, str], Series] = defaultdict(dict)
+        self.collisions: defaultdict[tuple[str, str], Series] = defaultdict(dict)
+        self.lost: defaultdict[tuple[str, str], Series] = defaultdict(dict)
+        self.queue_dropped: defaultdict[tuple[str, str], Series] = defaultdict(dict)
+        self.processor_s: defaultdict[str, Series] = defaultdict(dict)
+        self.disk_s: defaultdict[str, Series] = defaultdict(dict)
+        self.dropped: defaultdict[str, Series] = defaultdict(dict)
+        self.contended: set[str] = set()
+        """The channels with collisions."""
+
+    def on_link_usage(self, key: tuple[str, str, str], record: Record) -> None:
+        second = round(record["t"])
+        if amount := record["received_s"]:  # `_add`, inlined: most records of a channel have only this
+            series = self.received_s[key[0], key[2]]
+            series[second] = series.get(second, 0.0) + amount
+        if amount := record["airtime_s"]:
+            _add(self.sent_s[key], second, amount)
+        if amount := record["lost"]:
+            _add(self.lost[key[1:]], second, amount)
+        if amount := record["queue_dropped"]:
+            _add(self.queue_dropped[key[1:]], second, amount)
+
+    def on_access_usage(self, record: Record) -> None:
+        key, second = (record["channel"], record["source"]), round(record["t"])
+        self.contended.add(key[0])
+        if amount := record.get("sending_s"):
+            _add(self.sending_s[key], second, amount)
+        if amount := record["collisions"]:
+            _add(self.collisions[key], second, amount)
+
+    def on_device_usage(self, record: Record) -> None:
+        device, second = record["device"], round(record["t"])
+        for field, kept in (("busy_s", self.processor_s), ("disk_s", self.disk_s), ("dropped", self.dropped)):
+            if amount := record.get(field):
+                _add(kept[device], second, amount)
+
+    def radio_times(self, start_s: float, end_s: float) -> tuple[dict[str, float], dict[str, float]]:
+        """The seconds in a period that each device spent on transmitting, and on receiving."""
+        transmit_s: defaultdict[str, float] = defaultdict(float)
+        receive_s: defaultdict[str, float] = defaultdict(float)
+        for (_, source, _), series in self.sent_s.items():
+            transmit_s[source] += total(series, start_s, end_s)
+        for (_, target), series in self.received_s.items():
+            receive_s[target] += total(series, start_s, end_s)
+        return transmit_s, receive_s
+
+
+def total(series: Series, start_s: float, end_s: float) -> float:
+    """The sum over a period. A second that lies partly inside counts in proportion.
+
+    >>> total({1: 4.0, 2: 2.0, 3: 8.0}, 0.5, 2.25)
+    6.0
+    """
+    first, last = int(start_s) + 1, int(end_s) + 1
+    whole = sum([amount for second, amount in series.items() if first <= second <= last])
+    return whole - series.get(first, 0.0) * (start_s % 1) - series.get(last, 0.0) * (1 - end_s % 1)
+
+
+def _add(series: Series, second: int, amount: float) -> None:
+    series[second] = series.get(second, 0.0) + amount
