@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 
+from topologies.explaining.why import Why
 from topologies.manifest import Manifest
 from topologies.metrics import Summary, SurvivalCurve, read_summary, survivability
 from topologies.metrics.verdict import RunVerdict
@@ -60,6 +61,15 @@ class Run:
         if baseline is None:
             return RunGroup({}, (name,), (self,))
         return RunGroup({}, (name, f"{name}-no-controller"), (self, baseline))
+
+    def why(self, subject: str | None = None, *, test: bool = False) -> Why:
+        """Why observations were late or missing: all, those of a device, or one such as `cam3:17`.
+
+        `test` simulates the run again without each suspected fault. Raises InputError.
+        """
+        from topologies.explaining.inquiry import why  # imports the simulation
+
+        return why(self.folder, subject, test=test)
 
     def trace(self) -> Iterator[Record]:
         """Every record, in order of time."""

@@ -13,7 +13,7 @@ from typing import Annotated
 
 import typer
 
-from topologies.cli import campaign, data, job, kv, lifetime, live, routes, timeline
+from topologies.cli import campaign, data, job, kv, lifetime, live, routes, timeline, why
 from topologies.cli.group import Commands
 from topologies.cli.live import RunOption
 from topologies.cli.options import (
@@ -281,6 +281,7 @@ def compare(
     exit_if_unmet(comparison.runs)
 
 
+app.command()(why.why)
 app.command()(campaign.campaign)
 app.command()(lifetime.lifetime)
 

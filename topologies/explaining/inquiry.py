@@ -1,0 +1,184 @@
+"""Answers `why` for a run, a device or an observation, from the run's ledger."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from math import inf
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from topologies.explaining.repeats import repeats
+from topologies.explaining.why import Why
+from topologies.intervals import length, within
+from topologies.metrics.checks.service import describe
+from topologies.metrics.formats import percent, seconds
+from topologies.metrics.ledger.accounts import Miss
+from topologies.metrics.ledger.books import Books
+from topologies.metrics.ledger.causes import Finding
+from topologies.metrics.ledger.reasons import clause, faults_of, ranked_faults, reasons
+from topologies.metrics.ledger.totals import FATE_WORDS, Fates
+from topologies.metrics.naming import with_article
+from topologies.metrics.trace_data import TraceData
+from topologies.spec.profiles import unknown
+from underlay.errors import InputError
+
+EVENTS_MAX = 8
+
+
+def why(folder: Path, subject: str | None = None, *, test: bool = False) -> Why:
+    """`subject` is a device or an observation's id. Raises InputError."""
+    books = Books(TraceData.of(folder))
+    accounts, manifest = books.accounts, books.trace.manifest
+    misses, in_storage = accounts.misses, books.storage_misses
+    device, events = _device_of(books, subject), list(_stalls(books))
+    by_kind = accounts.by("kind")
+    if subject and ":" in subject:
+        subject = f"{device}:{_number_of(books, device, subject)}"
+        misses, in_storage = (
+            [each for each in found if each.id == subject] for found in (misses, in_storage)
+        )
+        by_kind, events = accounts.of([subject]), list(_story(books, subject, misses))
+    elif device in books.trace.counted.sources:
+        misses, in_storage = (
+            [each for each in found if each.source == device] for found in (misses, in_storage)
+        )
+        by_kind, events = accounts.of(id_ for id_ in accounts.ids if id_.rpartition(":")[0] == device), []
+    elif device:
+        misses, in_storage = (
+            [each for each in found if _involves(each, device)] for found in (misses, in_storage)
+        )
+    result = Why(
+        run=str(folder),
+        subject=subject if subject and ":" in subject else device,
+        answer="",
+        window_s=(manifest.warmup_s, manifest.stop_s),
+        deadline_s=manifest.deadline_s,
+        fates=Fates.sum(by_kind.values()),
+        by_kind=by_kind,
+        reasons=reasons(misses),
+        storage_reasons=reasons(in_storage),
+        limits=() if subject and ":" in subject else accounts.resources.limits(device),
+        events=tuple(events),
+        notes=tuple(_notes(books)),
+    )
+    result = replace(result, answer=_answer(books, result))
+    if not test:
+        return result
+    stalled = [] if subject else [faults_of(books.storage.of_stall(*each)) for each in books.stalls.periods]
+    suspects = dict.fromkeys([*ranked_faults([*misses, *in_storage]), *(f for each in stalled for f in each)])
+    own = result.subject if device in books.trace.counted.sources else ""
+    found, notes = repeats(folder, books, list(suspects), own)
+    return replace(result, repeats=found, notes=(*result.notes, *notes))
+
+
+def _answer(books: Books, result: Why) -> str:
+    fates, subject = result.fates, result.subject
+    main = max((*result.reasons[:1], *result.storage_reasons[:1]), key=lambda each: each.count, default=None)
+    if ":" in subject:
+        if not fates.scheduled:
+            return f"{subject} was due outside the counted time, so no figure includes it."
+        if main is None:
+            return f"{subject} was on time."
+        some = f" for {main.count} of {fates.scheduled} subscribers" if fates.scheduled > 1 else ""
+        return (
+            f"{subject}: {' or '.join(FATE_WORDS[fate] for fate in main.fates)}{some}, because {main.text}."
+        )
+    if subject and subject not in books.trace.counted.sources:
+        held = sum(each.count for each in (*result.reasons, *result.storage_reasons))
+        if main is None:
+            return f"No delivery was late or missing because of {with_article(subject)}."
+        return f"{held:,} deliveries were held back at {with_article(subject)}; the main reason: {main.text}."
+    if not fates.scheduled:
+        return "No observation was due in the counted time."
+    whose, share = f" from {subject}" if subject else "", percent(fates.ratio or 0.0)
+    said = [f"{fates.on_time:,} of {fates.scheduled:,} deliveries{whose} were on time ({share})."]
+    if result.reasons:
+        missed, first = fates.scheduled - fates.on_time, result.reasons[0]
+        which = "The reason" if first.count == missed else f"The main reason, for {first.count:,} of the rest"
+        said.append(f"{which}: {first.text}.")
+    if result.storage_reasons:
+        cause = result.storage_reasons[0].text
+        count, mostly = (
+            sum(each.count for each in result.storage_reasons),
+            "mostly " * bool(result.storage_reasons[1:]),
+        )
+        said.append(f"Storage was too late for {count:,} or lost them, {mostly}because {cause}.")
+    elif not subject and (stalled_s := length(within(books.stalls.periods, *result.window_s))):
+        said.append(f"Storage was unavailable for {seconds(stalled_s)}.")
+    return " ".join(said)
+
+
+def _notes(books: Books) -> Iterator[str]:
+    trace = books.trace
+    if trace.manifest.verdict.validity == "invalid":
+        yield f"The run is INVALID, so the true reason may be this machine: {trace.manifest.verdict.reason}"
+    if not trace.counted.schedule_known:
+        yield "The run's schedule is not known, so observations that were never made are not counted."
+    if not trace.complete:
+        yield "The trace is incomplete: it ends before the run did."
+
+
+def _stalls(books: Books) -> Iterator[str]:
+    manifest = books.trace.manifest
+    counted = [each for each in books.stalls.periods if within([each], manifest.warmup_s, manifest.stop_s)]
+    longest = sorted(counted, key=lambda period: period[0] - period[1])[:EVENTS_MAX]
+    for start_s, end_s in sorted(longest):
+        lasted = "until the end" if end_s >= manifest.duration_s else f"for {seconds(end_s - start_s)}"
+        finding = books.storage.of_stall(start_s, end_s)
+        faults = f" ({'; '.join(each.label for each in finding.faults[:3])})" if finding.faults else ""
+        yield f"{start_s:.2f} s: storage stalled {lasted}: {clause([finding])}{faults}"
+    if len(counted) > len(longest):
+        yield f"and {len(counted) - len(longest)} shorter stalls"
+
+
+def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
+    trace = books.trace
+    source, _, number = id_.rpartition(":")
+    steps: list[tuple[float, str]] = []
+    if trace.counted.schedule_known:
+        due_s, kind = trace.schedule.due[source][int(number)]
+        steps.append((due_s, f"{kind} due on {source}"))
+    if made := trace.made.get(id_):
+        steps.append((max(made.t_s, steps[0][0] if steps else 0.0), f"made, {made.size_bytes:,} bytes"))
+    steps += [(t_s, f"copied to {device}") for t_s, device in trace.sightings.copies.get(id_, ())]
+    steps += [(t_s, f"reached {device}") for device, t_s in trace.arrived.get(id_, {}).items()]
+    steps += [(trace.stored[id_], "stored")] if id_ in trace.stored else []
+    lines = [f"{t_s:.3f} s: {what}" for t_s, what in sorted(steps, key=lambda step: step[0])]
+    lines = lines if len(lines) <= 2 * EVENTS_MAX else [*lines[:EVENTS_MAX], "...", *lines[-EVENTS_MAX:]]
+    yield from lines
+    yield from [describe(miss) for miss in misses if miss.arrived_s == inf][:EVENTS_MAX]
+
+
+def _device_of(books: Books, subject: str | None) -> str:
+    if not subject:
+        return ""
+    devices = books.trace.manifest.devices
+    names = {each.label: each.name for each in devices if each.label} | {
+        each.name: each.name for each in devices
+    }
+    name = subject.rpartition(":")[0] if ":" in subject else subject
+    if name not in names:
+        raise unknown("device", name, list(names), "DEVICE")
+    return names[name]
+
+
+def _number_of(books: Books, device: str, subject: str) -> int:
+    trace, text = books.trace, subject.rpartition(":")[2]
+    scheduled = len(trace.schedule.due.get(device, ())) if trace.counted.schedule_known else 0
+    if text.isascii() and text.isdecimal() and len(text) < 20:
+        number = int(text)
+        if number < scheduled or f"{device}:{number}" in trace.made:
+            return number
+    hint = f"use {device}:0 to {device}:{scheduled - 1}" if scheduled else "name one that the trace has"
+    raise InputError(f"there is no observation {subject!r}", key="OBSERVATION", hint=hint)
+
+
+def _involves(miss: Miss, device: str) -> bool:
+    def names(finding: Finding | None) -> bool:
+        if finding is None:
+            return False
+        faulty = any(device in fault.devices for fault in finding.faults)
+        return faulty or device in finding.place.split(" → ") or names(finding.behind)
+
+    return miss.place == device or names(miss.finding)

@@ -1,0 +1,117 @@
+"""Tests blame by experiment: simulates a run again without each suspected fault."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Sequence
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from msgspec.structs import replace
+
+from topologies.build.experiment import Experiment, build_experiment
+from topologies.build.faults.explicit import applied, tables_of, with_faults
+from topologies.build.plan import build_plan
+from topologies.build.run_schedule import schedule_of
+from topologies.build.timeline import timeline
+from topologies.explaining.why import Repeat
+from topologies.intervals import length, within
+from topologies.manifest import Manifest
+from topologies.metrics.ledger.books import Books
+from topologies.metrics.ledger.totals import Fates
+from topologies.metrics.outages import Outage
+from topologies.metrics.trace_data import TraceData
+from topologies.spec.faults import FaultSettings
+from topologies.spec.model import Spec
+from topologies.spec.reader import errors_in_file, load_spec
+from underlay.errors import InputError
+from underlay.simulation import Simulation
+from underlay.trace import read_trace
+
+SUSPECTS_MAX = 8
+
+
+def repeats(
+    folder: Path, books: Books, suspects: Sequence[Outage], subject: str
+) -> tuple[tuple[Repeat, ...], list[str]]:
+    """The run as it was, without each suspect, and without any fault; and notes on them. Raises InputError.
+
+    All other faults keep their times, even those that a trigger or cascade began. Faults of one kind at one
+    place are one suspect. `subject` limits the counts to a source or an observation.
+    """
+    manifest = books.trace.manifest
+    records = (each for each in read_trace(folder / "trace.jsonl") if each["event"] == "fault-applied")
+    tables = tables_of(applied(records))
+    if not tables:
+        return (), ["The run has no fault, so there is nothing to leave out."]
+    spec = with_faults(load_spec(folder / "spec.toml"), (table for _, table in tables))
+    experiment = _experiment(spec, folder, manifest)
+    groups: dict[tuple[str, str, str], list[Outage]] = {}
+    for outage in suspects:
+        if outage.kind != "process-ended":
+            groups.setdefault((outage.kind, outage.detail, outage.subject), []).append(outage)
+
+    def repeat(name: str, kept: Sequence[FaultSettings]) -> Repeat:
+        changed = with_faults(spec, kept)
+        again = replace(experiment, spec=changed, faults=timeline(changed, experiment.topology))
+        return _counted(name, _simulated(again, manifest), subject)
+
+    found, notes = [repeat("nothing", spec.fault)], []
+    if found[0] != _counted("nothing", books, subject):
+        why = (
+            "This run was on Mininet"
+            if manifest.chosen.fabric == "mininet"
+            else "The run does not repeat exactly"
+        )
+        notes.append(f"{why}, so the repeats are compared with its simulation: {found[0].on_time:,} on time.")
+    for outages in list(groups.values())[:SUSPECTS_MAX]:
+        name = outages[0].label + (f" and {len(outages) - 1} more like it" if outages[1:] else "")
+        kept = [table for number, table in tables if not _is_among(number, table, outages)]
+        found.append(repeat(name, kept))
+    if len(groups) > SUSPECTS_MAX:
+        notes.append(f"Only the first {SUSPECTS_MAX} of {len(groups)} suspects were left out singly.")
+    if len(groups) != 1 or not all(_is_among(*each, *groups.values()) for each in tables):
+        found.append(repeat("any fault", ()))
+    return tuple(found), notes
+
+
+def _experiment(spec: Spec, folder: Path, manifest: Manifest) -> Experiment:
+    """A run folder has no copy of the files that its spec names. They are sought beside the original spec."""
+    named = [Path(word).parent for word in shlex.split(manifest.command) if word.endswith(".toml")]
+    errors = []
+    for place in dict.fromkeys((*named, Path(), folder)):
+        try:
+            with errors_in_file(folder / "spec.toml"):
+                return build_experiment(spec, manifest.architecture, place)
+        except InputError as error:
+            errors.append(error)
+    errors[0].add_note("`why --test` needs the files that the spec names; call it in the spec's folder")
+    raise errors[0]
+
+
+def _is_among(number: int | None, table: FaultSettings, outages: Collection[Outage]) -> bool:
+    """A lost disk has no number, because it does not end."""
+    if number is not None:
+        return any(number in outage.numbers for outage in outages)
+    return any(
+        (each.kind, each.subject, each.start_s) == (table.kind, table.device, table.at_s) for each in outages
+    )
+
+
+def _simulated(experiment: Experiment, manifest: Manifest) -> Books:
+    with TemporaryDirectory(prefix="birdhouse-") as name:
+        folder = Path(name)
+        Simulation().run(build_plan(experiment), folder)
+        manifest.write(folder)
+        schedule_of(experiment).write(folder)
+        return Books(TraceData.of(folder))
+
+
+def _counted(name: str, books: Books, subject: str) -> Repeat:
+    def wanted(id_: str) -> bool:
+        return subject in ("", id_, id_.rpartition(":")[0])
+
+    manifest = books.trace.manifest
+    on_time = Fates.sum(books.accounts.of(filter(wanted, books.accounts.ids)).values()).on_time
+    stalled_s = length(within(books.stalls.periods, manifest.warmup_s, manifest.stop_s))
+    return Repeat(name, on_time, sum(wanted(each.id) for each in books.storage_misses), round(stalled_s, 6))
