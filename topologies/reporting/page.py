@@ -12,20 +12,10 @@ import jinja2
 
 from topologies.captures import CaptureAnalysis, protocol_rows
 from topologies.manifest import Manifest
-from topologies.metrics.comparison import (
-    Line,
-    architectures,
-    counted,
-    joules,
-    left_out,
-    lines,
-    percent,
-    seconds,
-    size,
-    uncounted,
-    unshared_outages,
-)
+from topologies.metrics.comparison import architectures, counted, uncounted, unshared_outages
+from topologies.metrics.comparison_rows import Line, left_out, lines
 from topologies.metrics.failed_machines import failed_machine_notes
+from topologies.metrics.formats import joules, percent, seconds, size
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
 from topologies.reporting import charts, drawing, page_tables

@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from statistics import fmean
 from typing import NamedTuple
 
-from topologies.metrics.comparison import PARTIAL, architectures
+from topologies.metrics.comparison import architectures
+from topologies.metrics.comparison_rows import PARTIAL
 from topologies.metrics.formats import count, percent
 from topologies.metrics.ledger.totals import FATE_WORDS, FATES, Fates, Limit, Reason
 from topologies.metrics.summary import Summary

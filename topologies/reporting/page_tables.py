@@ -7,8 +7,6 @@ from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
 from topologies.metrics.comparison import (
-    Line,
-    Spread,
     architectures,
     describe_outage,
     effect_of,
@@ -16,6 +14,7 @@ from topologies.metrics.comparison import (
     shared_outages,
     span,
 )
+from topologies.metrics.comparison_rows import Line, Spread
 from topologies.metrics.failed_machines import abridged_list
 from topologies.metrics.formats import age, percent, seconds
 from topologies.metrics.outages import OutageEffect, Window, overlapping
@@ -35,7 +34,9 @@ class FailureRow(NamedTuple):
     through: str
     recovered: str
     late: str
+    under_way: str
     lost: str
+    never_made: str
     recovery: str
 
 
@@ -67,7 +68,9 @@ def _failure_row(architecture: str, effects: Sequence[OutageEffect]) -> FailureR
         through=_sum(effect.through for effect in effects),
         recovered=_sum(effect.recovered for effect in effects),
         late=_sum(effect.recovered_late for effect in effects),
+        under_way=_sum(effect.under_way for effect in effects),
         lost=_sum(effect.lost for effect in effects),
+        never_made=_sum(effect.never_made for effect in effects),
         recovery=cell((recovered_after(effect) for effect in effects), seconds),
     )
 

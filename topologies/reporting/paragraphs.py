@@ -7,15 +7,10 @@ from statistics import fmean
 from typing import NamedTuple
 
 from topologies.metrics.comparison import (
-    Spread,
-    age,
     architectures,
-    count,
     describe_outage,
     effect_of,
     or_infinity,
-    percent,
-    seconds,
     shared_outages,
     shared_storage_outages,
     span,
@@ -23,6 +18,8 @@ from topologies.metrics.comparison import (
     tier_kinds,
     with_article,
 )
+from topologies.metrics.comparison_rows import Spread
+from topologies.metrics.formats import age, count, percent, seconds
 from topologies.metrics.outages import RECOVERED_SHARE, Outage, OutageEffect, overlapping
 from topologies.metrics.summary import Summary
 
@@ -92,30 +89,29 @@ def _gap(summaries: Sequence[Summary], outage: Outage) -> float:
 def _outage_paragraph(runs: Sequence[Summary], outage: Outage) -> str:
     """Counts are sums over the seeds."""
     found = [effect_of(run, outage) for run in runs]
-    expected, through, recovered, late, lost = (
-        sum(values)
-        for values in zip(
-            *((e.during.expected, e.through, e.recovered, e.recovered_late, e.lost) for e in found),
-            strict=True,
-        )
-    )
+    expected, through = sum(e.during.expected for e in found), sum(e.through for e in found)
+    recovered, late = sum(e.recovered for e in found), sum(e.recovered_late for e in found)
+    lost, under_way = sum(e.lost for e in found), sum(e.under_way for e in found)
     things = "observations" if runs[0].run.subscribers == "storage" else "copies"
     over = f" in {len(runs)} runs" if len(runs) > 1 else ""
-    after = _after(outage)
+    unmade = sum(e.never_made for e in found)
+    silent = f"{unmade} that {_were(unmade)} due {_were(unmade)} never made." if unmade else ""
     if not expected:
-        return "nothing was observed during the outage."
-    sentence = f"{_of(through, expected)} {things} made during the outage{over} arrived before {after}"
+        return f"nothing was observed during the outage. {silent}".strip()
+    clauses = [
+        f"{_of(through, expected)} {things} made during the outage{over} arrived before {_after(outage)}"
+    ]
     if outage.end_s is not None and recovered:
         tardy = f"{_so_many(late, recovered)} too late" if late else "in time"
-        sentence += f"; {recovered} {_were(recovered)} recovered afterwards, {tardy}"
-    elif outage.end_s is not None and lost:
-        sentence += "; nothing was recovered afterwards"
-    if in_storage := sum(run.tier.lost or 0 for run in runs):
-        sentence += f"; {lost} never arrived." if lost else "."
-        sentence += f" Over the whole run, storage lost {in_storage} that had arrived."
-    else:
-        sentence += f"; {lost} {_were(lost)} permanently lost." if lost else "; nothing was lost."
-    return f"{sentence} {_age(found)} {_recovery(found, outage)}".strip()
+        clauses.append(f"{recovered} {_were(recovered)} recovered afterwards, {tardy}")
+    if under_way:
+        clauses.append(f"{under_way} {_were(under_way)} still under way when the run ended")
+    if lost:
+        clauses.append(f"{lost} {_were(lost)} lost or had no path")
+    in_storage = sum(run.tier.lost or 0 for run in runs)
+    stored = f"Over the whole run, storage lost {in_storage} that had arrived." if in_storage else ""
+    sentences = ["; ".join(clauses) + ".", silent, stored, _age(found), _recovery(found)]
+    return " ".join(filter(None, sentences))
 
 
 def _after(outage: Outage) -> str:
@@ -132,7 +128,7 @@ def _age(found: Sequence[OutageEffect]) -> str:
     return f"The mean age at the sink was {age(fmean(during))}, and {age(fmean(before))} before the outage."
 
 
-def _recovery(found: Sequence[OutageEffect], outage: Outage) -> str:
+def _recovery(found: Sequence[OutageEffect]) -> str:
     if any(effect.recovery.state == "not back" for effect in found):
         return "On-time delivery did not recover before the sensors stopped."
     times = [effect.recovery.after_s for effect in found if effect.recovery.after_s is not None]
@@ -142,7 +138,7 @@ def _recovery(found: Sequence[OutageEffect], outage: Outage) -> str:
     if worst == 0:
         unharmed = all(effect.during.ratio == 1.0 for effect in found)
         if unharmed:
-            return "All of them were on time."
+            return "All that were made were on time."
         return f"On-time delivery stayed at {percent(RECOVERED_SHARE)} or more of its earlier level."
     at_most = "at most " if len(found) > 1 else ""
     return f"On-time delivery was normal again {at_most}{seconds(worst)} after the failure."

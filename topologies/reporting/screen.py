@@ -18,7 +18,7 @@ from rich.console import Console
 from rich.text import Text
 
 from topologies.job_results import read_jobs
-from topologies.metrics.comparison import PARTIAL
+from topologies.metrics.comparison_rows import PARTIAL
 from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.formats import seconds
 from topologies.metrics.incidents import incidents_by_run

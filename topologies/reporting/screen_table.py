@@ -10,7 +10,7 @@ from typing import NamedTuple
 from rich.cells import cell_len
 from rich.text import Text
 
-from topologies.metrics.comparison import PARTIAL, estimate_range
+from topologies.metrics.comparison_rows import PARTIAL, estimate_range
 from topologies.metrics.formats import age, count
 from topologies.metrics.verdict import STATES
 from topologies.reporting import contenders as figures

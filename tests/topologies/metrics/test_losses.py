@@ -6,7 +6,7 @@ import topologies
 from gateway.events import DeadLettered
 from tests.topologies.made_up_runs import arrived, made, manifest, write_run
 from topologies.metrics import summarize
-from topologies.metrics.comparison import lines
+from topologies.metrics.comparison_rows import lines
 from topologies.metrics.incidents import incidents
 from topologies.reporting.answer import RunRow, answer
 

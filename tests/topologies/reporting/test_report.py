@@ -60,7 +60,7 @@ def test_the_paragraphs_describe_the_most_decisive_outage(tmp_path: Path) -> Non
     assert title == "While relay9 was down, 50–55 s"
     assert star.text.startswith("none of the 5 observations made during the outage arrived before relay9")
     assert gossip.text.startswith("all 5 observations made during the outage arrived before relay9")
-    assert gossip.text.endswith("All of them were on time.")
+    assert gossip.text.endswith("All that were made were on time.")
 
 
 def test_only_kill_separates_runs_by_their_failures(tmp_path: Path) -> None:

@@ -78,7 +78,7 @@ def test_every_mean_is_the_mean_of_the_runs_files(tmp_path, monkeypatch):
     """In some seeds the hub is still down at the end, which once removed them from the means."""
     text = birdhouse("compare -a star --seeds 6", SPEC + FLAKY, tmp_path, monkeypatch)
     files = [json.loads(path.read_text()) for path in tmp_path.glob("out/*/summary.json")]
-    assert len({each["survivors"]["k"] for each in files}) == 2
+    assert {any(o["end_s"] is None for o in each["outages"]) for each in files} == {True, False}
     share = percent(fmean(each["delivery"]["ratio"] for each in files))
     assert row(text, "on time, of those made") == [share]
     assert row(text, "bytes on air / delivered") == [

@@ -8,7 +8,8 @@ from rich.console import Console
 from tests.topologies.made_up_runs import arrived, broke, comparison, made, manifest, write_run
 from topologies.manifest import FabricChoice, Verdict
 from topologies.metrics import summarize
-from topologies.metrics.comparison import estimate_range, seconds
+from topologies.metrics.comparison_rows import estimate_range
+from topologies.metrics.formats import seconds
 from topologies.reporting.table import comparison as comparison_table
 from topologies.statistics.estimates import mean_of
 from underlay.faults import Crash, Partition, Restart
@@ -65,9 +66,9 @@ def test_a_run_with_a_permanent_failure_counts_in_every_mean_or_is_named(tmp_pat
     harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")])
     text = shown([calm, harmed])
     assert row(text, "within 10 s, of those made")[0].startswith("50 %")
-    assert row(text, "delivered within 10 s") == ["0 %†"]
+    assert row(text[text.index("Worst outage") :], "within 10 s, of those made") == ["0 %†"]
     words = " ".join(text.split())
-    assert "delivered within 10 s: only some runs have this figure (star 1 of 2)" in words
+    assert "of those made: only some runs have this figure (star 1 of 2)" in words
     assert "1 of the 2 runs had outages that other runs did not have" in words
 
 
@@ -82,7 +83,7 @@ def test_many_outages_share_the_lines_of_the_worst(tmp_path: Path) -> None:
     assert "Worst of 5 outages" in text
     assert "While cam2 was down" not in text
     after = text[text.index("5 outages") :]
-    assert row(after, "delivered within 10 s") == ["0 %"]
+    assert row(after, "within 10 s, of those made") == ["0 %"]
     assert "delivery normal again" not in after, "the first never fell, but the others are unknown"
 
 
