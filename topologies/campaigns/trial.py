@@ -148,18 +148,15 @@ def planned_schedule(spec: Spec) -> Schedule:
 
 def _finished(trial: Trial, summary: Summary) -> Outcome:
     verdict = summary.verdict
-    failures = verdict.named("broken") or tuple(f"expect.{each.figure}" for each in summary.unmet)
-    stale = summary.age.share_above
-    stored = 1 - summary.tier.unavailable_s / summary.run.duration_s
+    broken = verdict.named("broken") if verdict.state == "broken" else ()  # an INVALID run is not judged
+    failures = broken or tuple(f"expect.{each.figure}" for each in summary.unmet)
     figures = {
         "scheduled": summary.ledger.fates.ratio,
         "delivery": summary.delivery.ratio,
         "survivability": summary.survivors.ratio,
         "reachable": summary.survivors.reachable_ratio,
-        "availability": summary.row.get("availability", None if stale is None else max(0.0, 1 - stale)),
-        "storage_availability": summary.row.get(
-            "storage_availability", None if summary.tier.kind == "sink" else max(0.0, stored)
-        ),
+        "availability": summary.ledger.availability,
+        "storage_availability": summary.tier.availability,
         "safe": verdict.state == "safe",
         "passed": not failures,
     }
@@ -169,7 +166,7 @@ def _finished(trial: Trial, summary: Summary) -> Outcome:
         state=verdict.state,
         sentence=" ".join([verdict.sentence, *(f"The spec {each}." for each in summary.unmet)]),
         failures=failures,
-        promises_kept=verdict.promises_kept,
+        promises_kept=verdict.promises_kept and verdict.state != "not judged",
         figures={name: float(value) for name, value in figures.items() if value is not None},
         row=summary.row,
     )

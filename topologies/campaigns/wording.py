@@ -102,7 +102,7 @@ def notes(campaign: Campaign) -> Iterator[str]:
         yield "One seed gives no interval."
     else:
         rare = f"up to {percent(unseen_share(seeds))} of all seeds"
-        yield f"{text}An outage or a broken promise that hits {rare} may not show in {seeds:,}."
+        yield f"{text}{seeds:,} seeds can miss an outage or a broken promise that hits {rare}."
     if "exact" in bases:
         yield '"All sets" is exact over the victims. Another seed would still lose other packets.'
     if unchecked := counts["safe"] + counts["degraded"] - counts["promises_kept"]:

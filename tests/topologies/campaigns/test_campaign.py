@@ -7,6 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
+from statistics import fmean
 
 import pytest
 from msgspec.structs import replace
@@ -15,7 +16,7 @@ from typer.testing import CliRunner
 import topologies
 from edge.sink import Sink
 from tests.topologies.build.test_triggers import of, simulate
-from topologies.campaigns import execution, extension, probing, trial
+from topologies.campaigns import execution, extension, probing, trial, wording
 from topologies.campaigns.journal import locked
 from topologies.campaigns.time_limit import TimedOut, call_within
 from topologies.cli.app import app
@@ -64,6 +65,72 @@ def test_a_star_survives_unless_its_hub_fails(seeds):
     assert seeds != 2 or 'aria-label="Survivability"' in (result.folder / "report.html").read_text()
 
 
+def test_only_a_campaign_that_tries_every_set_is_exact():
+    for seeds, bases in ((4, ["equal", "exact", "sample"]), (6, ["equal", "exact", "exact"])):
+        assert [
+            cell.figures["survivability"].basis for cell in campaign(CALM, kill=2, seeds=seeds).cells
+        ] == bases
+
+
+def test_pairing_finds_a_lead_that_overlapping_intervals_hide():
+    lossy = (
+        CALM + 'random_fault = [{ devices = "cam*", mtbf_s = 8, mttr_s = 8 }]\nlinks.radio.loss_ratio = 0.06'
+    )
+    lossy += '\nsensor = [{ kind = "temperature", period_s = 0.25 }]'
+    result = campaign(lossy, architectures=["unconfirmed", "star"], seeds=12, report=True)
+    worse, better = (cell.figures["scheduled"] for cell in result.cells)
+    assert worse.high > better.low
+    assert better.mean == pytest.approx(fmean(row["scheduled_ratio"] for row in result.table()[1::2]))
+    (lead,) = result.leads
+    assert (lead.best.architecture, lead.difference.conclusion) == ("star", "better")
+    assert lead.difference.mean == pytest.approx(better.mean - worse.mean)
+    assert "<h1>Star " in (result.folder / "report.html").read_text()
+
+
+def edited(result, edit):
+    """The campaign after `edit` has changed its first outcome in the journal."""
+    first, *others = (json.loads(line) for line in (result.folder / "runs.jsonl").read_text().splitlines())
+    first["figures"] = dict.fromkeys(first["figures"], 0.0)
+    edit(first)
+    (result.folder / "runs.jsonl").write_text("".join(json.dumps(each) + "\n" for each in (first, *others)))
+    return topologies.Campaign(result.folder)
+
+
+@pytest.mark.parametrize(
+    ("edit", "line"),
+    [
+        (lambda run: run.update(state="error", figures={}, row={}), "1 run that ended in an error"),
+        (
+            lambda run: run.update(state="not judged") or run["row"].update(validity="invalid"),
+            "1 INVALID run",
+        ),
+        (lambda run: run["figures"].pop("availability"), '"availability": 1 run without'),
+        (lambda run: run["row"].pop("scheduled"), "Those availabilities are left out"),
+    ],
+    ids=["an error", "invalid", "no figure", "an earlier definition"],
+)
+def test_a_run_is_left_out_of_a_mean_only_with_a_line(edit, line):
+    whole = campaign(CALM)
+    assert not list(wording.left_out(whole))
+    result = edited(whole, edit)
+    found = result.cells[0].figures["availability"]
+    assert (found.mean, found.runs, result.counts["runs"]) == (1, 2, 3)
+    assert line in " ".join(wording.left_out(result))
+
+
+def test_availability_counts_birdhouses_that_died_before_their_first_reading():
+    faults = ", ".join(f'{{ at_s = 0, kind = "crash", device = "cam{n}" }}' for n in (1, 2))
+    figures = campaign(CALM + f"fault = [{faults}]").cells[0].figures
+    assert [figures[name].mean for name in ("delivery", "availability")] == pytest.approx(
+        [1, 1 / 3], abs=1e-5
+    )
+
+
+def test_victims_are_not_held_against_a_protocol():
+    result = campaign(CALM, kill=1, seeds=4)
+    assert {each.killed for each in result.outcomes() if each.state != "safe"} <= {("hub",)}
+
+
 def test_ten_clean_runs_still_allow_a_quarter_to_fail():
     (cell,) = campaign(CALM, seeds=10).cells
     assert (cell.counts["safe"], cell.figures["passed"].low) == (10, pytest.approx(0.7225, abs=1e-4))
@@ -80,7 +147,7 @@ def test_a_sweep_gives_a_heat_map_and_availability_against_mtbf():
     assert often < 0.8 < 0.99 < never
     page = (result.folder / "report.html").read_text()
     assert page.count('aria-label="Availability against MTBF') == 2
-    assert page.count('aria-label="On time, of ') == 1
+    assert page.count('aria-label="On time, of scheduled: star') == 1
     assert "<i>" not in page
 
 
