@@ -13,6 +13,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
+from math import inf
 from typing import TYPE_CHECKING, Generic, Protocol, TypeVar
 
 import msgspec
@@ -100,6 +102,7 @@ class Client(Generic[Ctx]):
         self._statuses: dict[int, Callable[[Ctx, Status | None], None]] = {}
         self._leaders: dict[str, Address] = {}
         self._heard_s: dict[Address, float] = {}
+        self._probed_s: dict[Address, float] = {}
         self._refresh_number = 0
         self._refreshed_s: float | None = None
         self._turn = 0
@@ -186,6 +189,8 @@ class Client(Generic[Ctx]):
         elif kind == "again":
             call.hint, call.asking, call.hops = "", False, 0
             self._ask(ctx, call)
+        elif kind == "probe":
+            self._probe(ctx, call)
         else:
             self._on_timeout(ctx, call)
         return True
@@ -246,6 +251,42 @@ class Client(Generic[Ctx]):
             self._forget_leader(call, replica)
         self._retry_later(ctx, call)
 
+    def _probe(self, ctx: Ctx, call: _Call[Ctx]) -> None:
+        """Ask the other replicas of a silent one for their status. Calls that wait together share a probe."""
+        silent, interval_s = call.replica, call.try_s / 2 / self.patience.probes
+        if not silent:  # the attempt has failed in another way
+            return
+        if ctx.now + 1.5 * interval_s < call.asked_s + call.try_s:
+            ctx.set_timer((self._name, "probe", call.number), interval_s)
+        if self._is_silent(ctx, call) and ctx.now - self._probed_s.get(silent, -inf) > 0.9 * interval_s:
+            self._probed_s[silent] = ctx.now
+            for other in self.directory.replicas(silent.partition("/")[2]):
+                if other != silent:
+                    self.status(ctx, other, partial(self._on_probed, silent, other))
+
+    def _on_probed(self, silent: Address, other: Address, ctx: Ctx, status: Status | None) -> None:
+        """If the other replica leads, treat the silent attempts as timed out and repeat them there.
+
+        Only a replica's word about itself counts, because a follower may name a leader that is long gone. A
+        wrong claim costs time but no safety: the retry has the same session and sequence number.
+        """
+        if status is None or status.leader != other:
+            return
+        waiting = [
+            call for call in self._calls.values() if call.replica == silent and self._is_silent(ctx, call)
+        ]
+        if waiting:
+            ctx.give_up(silent)
+            self._leaders[other.partition("/")[2]] = other
+        for call in waiting:
+            call.silent.add(silent)
+            self._follow_redirect(ctx, call, other)
+
+    def _is_silent(self, ctx: Ctx, call: _Call[Ctx]) -> bool:
+        """Whether the call needs a leader, and its replica has sent nothing for half an attempt."""
+        heard_s = self._heard_s.get(call.replica, -inf)
+        return not call.to and not call.stale and heard_s + call.try_s / 2 <= ctx.now
+
     def _forget_leader(self, call: _Call[Ctx], replica: Address) -> None:
         group = replica.partition("/")[2]
         if self._leaders.get(group) == replica:
@@ -275,6 +316,8 @@ class Client(Generic[Ctx]):
         operation = Operation(call.command, call.session, call.sequence)
         ctx.cancel_timer((self._name, "again", call.number))
         ctx.set_timer((self._name, "try", call.number), call.try_s)
+        if self.patience.probes:
+            ctx.set_timer((self._name, "probe", call.number), call.try_s / 2)
         ctx.send(replica, Submit(number, (operation,), stale=call.stale, asking=call.asking))
 
     def _replica(self, ctx: Ctx, call: _Call[Ctx]) -> Address:
@@ -325,7 +368,7 @@ class Client(Generic[Ctx]):
         del self._calls[call.number]
         for number in call.numbers:
             del self._asked[number]
-        for kind in ("deadline", "try", "again"):
+        for kind in ("deadline", "try", "again", "probe"):
             ctx.cancel_timer((self._name, kind, call.number))
         if reply.replica and not call.stale:
             self._leaders[reply.replica.partition("/")[2]] = reply.replica

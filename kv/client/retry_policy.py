@@ -26,6 +26,12 @@ class RetryPolicy(msgspec.Struct, frozen=True):
     """Maximum delay. A client may see an outage for this much longer than it lasts."""
     hops_max: int = 4
     """Number of redirects followed without a delay."""
+    probes: int = 0
+    """How often the other replicas are asked who leads, during the second half of a silent attempt.
+
+    A crashed leader sends nothing, so without probes a call waits for the whole of `try_s`, however quick the
+    election is. More probes find the new leader sooner, and add traffic while a leader is merely slow.
+    """
 
     def __post_init__(self) -> None:
         if not 0.0 < self.deadline_s <= DEADLINE_S_MAX:

@@ -25,7 +25,7 @@ from gateway.mapreduce.in_network import Combine
 from gateway.mapreduce.model.job import JobSource
 from gateway.messages import NODE as GATEWAY
 from gateway.node import Gateway, GatewayConfig
-from kv.client import Client
+from kv.client import Client, RetryPolicy
 from kv.tiers import Tier, tier
 from topologies.build.gateways import gateways_of, retention_of
 from topologies.build.jobs import aggregation_tree, load_job
@@ -49,6 +49,8 @@ PORTS = {name: FIRST_PORT + n for n, name in enumerate((SENSORS, SINK, TRAFFIC, 
 SHARDS_PER_GATEWAY = 2
 READ_BACK_S = 2.0
 """How long before the end of a run sinks and gateways read back what is stored."""
+_RETRIES = RetryPolicy(probes=10)
+"""A gateway finds a new leader within 50 ms, so a stall shows the election and not the client's timeout."""
 
 
 class Experiment(msgspec.Struct, frozen=True, dict=True):
@@ -214,7 +216,7 @@ def _read_back_at_s(experiment: Experiment, device: str) -> float | None:
 
 
 def _recording_client_of(storage: Tier, lanes: int) -> Client[Context]:
-    return RecordingClient(storage.directory(), lanes=lanes)
+    return RecordingClient(storage.directory(), _RETRIES, lanes=lanes)
 
 
 def _flows(experiment: Experiment) -> list[Flow]:
@@ -248,4 +250,4 @@ def _programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
 
 
 def client_of(storage: Tier, lanes: int) -> Client[Context]:
-    return Client(storage.directory(), lanes=lanes)
+    return Client(storage.directory(), _RETRIES, lanes=lanes)

@@ -303,3 +303,52 @@ def test_try_again_is_tried_again(sharded: Tested, world: World) -> None:
     assert len(world.sent) == sent
     pass_time(sharded, world, world.now + 0.2)
     assert len(world.sent) == sent + 1
+
+
+def probes(world: World) -> list[tuple[Address, AskStatus]]:
+    return [(peer, message) for peer, message in world.sent if isinstance(message, AskStatus)]
+
+
+def tell_leader(client: Tested, world: World, leader: Address | None = None) -> Address:
+    """The replica that got the last probe names a leader, by default itself. Returns that replica."""
+    peer, probe = probes(world)[-1]
+    status = Status(probe.number, "g1", "", leader or peer, "", (), 0, 0, 0, 0, 0, ())
+    client.on_message(world, peer, status)
+    return peer
+
+
+def test_a_probe_moves_a_write_to_the_new_leader_before_its_timeout(world: World) -> None:
+    client: Tested = Client(Static(GROUP), RetryPolicy(probes=5))
+    call(client, world, SET)
+    silent, first = last(world)
+    pass_time(client, world, 0.55)
+    leader = tell_leader(client, world)
+    peer, second = last(world)
+    assert (peer, second.operations, world.given_up) == (leader, first.operations, [silent])
+    answer(client, world, OK)
+    assert world.replies == [Reply(OK, 7, leader)]
+
+
+def test_a_probe_does_not_follow_what_one_replica_says_of_another(world: World) -> None:
+    client: Tested = Client(Static(GROUP), RetryPolicy(probes=5))
+    call(client, world, SET)
+    pass_time(client, world, 0.55)
+    tell_leader(client, world, leader=probes(world)[0][0])
+    assert sum(isinstance(message, Submit) for _, message in world.sent) == 1
+
+
+@pytest.mark.parametrize(("answers", "count"), [(False, 10), (True, 0)], ids=["silent", "slow"])
+def test_calls_share_their_probes_and_only_silence_causes_any(
+    world: World, answers: bool, count: int
+) -> None:
+    client: Tested = Client(Static(GROUP), RetryPolicy(probes=5), lanes=3)
+    call(client, world, SET)
+    answer(client, world, OK)
+    for _ in range(3):
+        call(client, world, SET)
+    for question, until_s in ((1, 0.4), (2, 0.8)):
+        pass_time(client, world, until_s)
+        if answers:
+            answer(client, world, OK, question)
+    pass_time(client, world, 0.99)
+    assert len(probes(world)) == count
