@@ -32,6 +32,8 @@ MODULES = {
         ".aggregates", ".errors", ".faults", ".link", ".messages", ".node", ".simulation", ".store", ".trace",
     ),
 }  # fmt: skip
+"""The modules that were public in 0.1.0. Names that they gained later are public only through `birdhouse`."""
+PACKAGES = (*MODULES, "edge")
 JSON_COMMANDS = (
     "doctor",
     "check garden.toml",
@@ -41,6 +43,12 @@ JSON_COMMANDS = (
     "diff run comparison/gossip",
     "routes explain garden.toml @observation.json",
     "job explain hourly --input readings.csv",
+)
+STUDY_COMMANDS = (
+    "campaign flaky.toml --seeds 4 --workers 1 --no-report --out campaign",
+    "lifetime years.toml --workers 1 --no-report --out lifetime",
+    "run walk.toml -a star --fabric simulation --no-report --out run",
+    "data look readings.csv",
 )
 JOBS = ("typed.py --set below=3", "raw.py", "hourly", "devices", "gaps", "percentiles")
 BOUNDS = ("minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "minItems", "maxItems", "pattern")
@@ -55,20 +63,31 @@ def broken(released, current):
 
 
 def released(part):
-    return (RELEASED / f"{part}.txt").read_text(encoding="utf-8").splitlines()
+    """The facts of all releases."""
+    files = RELEASED.rglob(f"{part}.txt")
+    return [fact for file in files for fact in file.read_text(encoding="utf-8").splitlines()]
 
 
 def python_names():
     for path in (package + module for package, modules in MODULES.items() for module in modules):
-        module = importlib.import_module(path)
-        own = [name for name, it in vars(module).items() if getattr(it, "__module__", "") == module.__name__]
-        for name in _public(getattr(module, "__all__", own)):
-            value = getattr(module, name)
-            yield from signature(f"{path}.{name}", value)
-            for base in getattr(value, "__mro__", ()):
-                if base.__module__.partition(".")[0] in MODULES:
-                    for member in _public(vars(base)):
-                        yield from signature(f"{path}.{name}.{member}", getattr(value, member))
+        yield from _names_in(path, importlib.import_module(path))
+
+
+def public_names():
+    package = importlib.import_module("birdhouse")
+    yield from _names_in("birdhouse", package)
+    yield from _names_in("birdhouse.kv", package.kv)
+
+
+def _names_in(path, module):
+    own = [name for name, it in vars(module).items() if getattr(it, "__module__", "") == module.__name__]
+    for name in _public(getattr(module, "__all__", own)):
+        value = getattr(module, name)
+        yield from signature(f"{path}.{name}", value)
+        for base in getattr(value, "__mro__", ()):
+            if base.__module__.partition(".")[0] in PACKAGES:
+                for member in _public(vars(base)):
+                    yield from signature(f"{path}.{name}.{member}", getattr(value, member))
 
 
 def signature(name, value):
@@ -97,11 +116,25 @@ def commands(path=(), command=None):
         if argument.required:
             yield f"{name}{REQUIRES}argument {position}"
     for option in (p for p in command.params if p.param_type_name == "option"):
-        yield from (f"{name} takes {flag}" for flag in option.opts if flag in shown)
+        flags = [flag for flag in (*option.opts, *option.secondary_opts) if flag in shown]
+        yield from (f"{name} takes {flag}" for flag in flags)
+        if flags:
+            yield from _option(f"{name} {max(option.opts, key=len)}", option)
         if option.required:
             yield f"{name}{REQUIRES}{option.opts[0]}"
     for word, subcommand in getattr(command, "commands", {}).items():
         yield from commands((*path, word), subcommand)
+
+
+def _option(name, option):
+    yield f"{name} is a switch" if option.is_flag else f"{name} takes a value"
+    yield from (f"{name} accepts {choice}" for choice in option.type_descriptor.choices or ())
+    if option.multiple:
+        yield f"{name} can be repeated"
+    if option.envvar:
+        yield f"{name} reads {option.envvar}"
+    if isinstance(option.default, int | float | str | Path):
+        yield f"{name} defaults to {option.default}"
 
 
 def spec_keys():
@@ -155,6 +188,21 @@ def outputs():
     return facts
 
 
+def study_outputs():
+    """The keys of `--json` and of the files, for the commands and the kinds of run that came after 0.1.0."""
+    facts = []
+    with tempfile.TemporaryDirectory() as folder, chdir(shutil.copytree(INPUTS, Path(folder, "inputs"))):
+        for command in STUDY_COMMANDS:
+            name = command.split()[0]
+            facts += keys(f"{name}: ", json.loads(birdhouse(*command.split(), "--json", codes=(0, 3))))
+            for file in Path(name).glob("*.json"):
+                facts += keys(f"{name}/{file.name}: ", json.loads(file.read_text()))
+            for file in Path(name).glob("*.csv"):
+                columns = file.read_text().partition("\n")[0].split(",")
+                facts += (f"{name}/{file.name}: {column}" for column in columns)
+    return facts
+
+
 def keys(name, value):
     """The paths of a JSON document, with the kind of each value that is not null."""
     if isinstance(value, dict):
@@ -178,4 +226,7 @@ def _public(names):
     return [name for name in names if not name.startswith("_")]
 
 
-PARTS = {part.__name__: part for part in (python_names, commands, spec_keys, http_routes, outputs)}
+PARTS = {
+    part.__name__: part
+    for part in (python_names, public_names, commands, spec_keys, http_routes, outputs, study_outputs)
+}

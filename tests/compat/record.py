@@ -1,41 +1,58 @@
-"""Writes `released/`. Copy this package into a checkout of the release and run it there, as root."""
+"""Writes `released/NAME/`. Copy this package into a checkout of the release and run it there, as root:
+
+    python -m tests.compat.record NAME
+
+Of the interface, only the facts that no earlier release has are written.
+"""
 
 import json
+import os
 import shutil
+import signal
+import sys
 import tarfile
 import tempfile
+from contextlib import chdir
 from pathlib import Path
 
+import msgspec
 from redis.cluster import RedisCluster
 
-import topologies
-from tests.compat.interface import INPUTS, PARTS, RELEASED, keys
+import birdhouse as api
+from tests.compat.interface import INPUTS, PARTS, RELEASED, birdhouse, keys, released
 from tests.topologies.cli.test_kv import done, free_ports, serving
+from tests.topologies.running.test_up import await_, up
 
 STORES = ("primary-backup", "paxos", "sharded")
 VALUES = {b"key:\xff%d" % n: b"\0value" * n for n in range(40)} | {b"large": bytes(range(256)) * 400}
 INCREMENTS = 1200
 """Enough for a checkpoint and some log entries after it."""
 YEAR_2100_S = 4_102_444_800
+LAST_TRANSACTION = {b"{last}a": b"1", b"{last}b": b"2"}
+"""Written just before the hosts are killed, so that only their journals have it."""
+MOVED_SLOTS = [0, 99]
+"""The first and the last of the slots that a sharded store has moved to `g2`."""
+RUNS_BEFORE_INTERRUPT = 3
 
 
-def main():
+def main(release):
+    target = RELEASED / release
+    target.mkdir()
     for name, part in PARTS.items():
-        write_facts(name, part())
-    with tempfile.TemporaryDirectory() as scratch:
+        if name != "python_names":  # closed since 0.1.0
+            write_facts(target, name, part())
+    with tempfile.TemporaryDirectory() as scratch, chdir(shutil.copytree(INPUTS, Path(scratch, "inputs"))):
         for kind in STORES:
-            record_store(Path(scratch, kind))
-        spec = INPUTS / "garden.toml"
-        topologies.compare(spec, fabric="simulation", out=Path(scratch, "comparison"))
-        topologies.run(spec, "gossip", fabric="mininet", out=Path(scratch, "mininet"))
-        shutil.rmtree(Path(scratch, "mininet", "logs"))
-        for name in (*STORES, "comparison", "mininet"):
-            with tarfile.open(RELEASED / f"{name}.tar.xz", "w:xz") as archive:
-                archive.add(Path(scratch, name), name, filter=without_pictures)
+            record_store(Path(kind), target)
+        record_studies()
+        record_kept(Path("kept").absolute())
+        for name in (*STORES, "backup", "campaign", "interrupted", "lifetime", "walk", "kept"):
+            with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
+                archive.add(name, filter=only_data)
 
 
-def record_store(folder):
-    port = free_ports(5)
+def record_store(folder, target):
+    port = free_ports(8)
     with serving(folder, "--kind", folder.name, "--port", str(port)), RedisCluster("127.0.0.1", port) as kv:
         for _ in range(INCREMENTS):
             kv.incr("counter")
@@ -45,7 +62,67 @@ def record_store(folder):
         kv.set("deleted", "soon")
         kv.delete("deleted")
         if folder.name == "sharded":
-            write_facts("kv_status", status_keys(folder))
+            done("move", "-".join(map(str, MOVED_SLOTS)), "g2", "--dir", folder)
+            write_facts(target, "kv_status", status_keys(folder))
+    # A restart moves the data into RocksDB's tables.
+    with serving(folder, "--port", str(port)) as store, RedisCluster("127.0.0.1", port) as kv:
+        with kv.pipeline(transaction=True) as transaction:
+            for key, value in LAST_TRANSACTION.items():
+                transaction.set(key, value)
+            transaction.execute()
+        if folder.name == "sharded":
+            done("backup", "backup", "--dir", folder)
+        for host in sorted(folder.glob("store*")):
+            os.kill(store.pid_of(host.name), signal.SIGKILL)
+
+
+def record_studies():
+    birdhouse("campaign", "flaky.toml", "--seeds", 4, "--workers", 1, "--out", "campaign", codes=(3,))
+    # What an interrupt leaves: the plan, and a line for each finished run.
+    Path("interrupted").mkdir()
+    shutil.copy("campaign/campaign.json", "interrupted")
+    lines = Path("campaign/runs.jsonl").read_text().splitlines(keepends=True)
+    Path("interrupted/runs.jsonl").write_text("".join(lines[:RUNS_BEFORE_INTERRUPT]))
+    Path("campaign/read.json").write_text(json.dumps(campaign_as_read("campaign")))
+    birdhouse("lifetime", "years.toml", "--workers", 1, "--out", "lifetime")
+    birdhouse("run", "walk.toml", "-a", "star", "--fabric", "simulation", "--out", "walk")
+    for file in ("campaign/campaign.json", "interrupted/campaign.json", "lifetime/lifetime.json"):
+        Path(file).write_text(Path(file).read_text().replace(f"{Path.cwd()}/", ""))
+
+
+def record_kept(folder):
+    folder.mkdir()
+    with up(folder, "--keep", "data", spec=(INPUTS / "live.toml").read_text()) as system:
+        await_(lambda: len(observations(system)) >= 5)
+        with RedisCluster("127.0.0.1", system.port("redis-store1")) as kv:
+            kv.set("expiring", "later", exat=YEAR_2100_S)
+        (folder / "observations.json").write_text(json.dumps(observations(system)))
+    for name in ("said", "errors", "small.toml"):
+        (folder / name).unlink()
+
+
+def observations(system):
+    """What a live network has stored of cam1."""
+    with system.http() as http:
+        answer = http.get("/api/v1/devices/cam1/temperature/observations", params={"format": "ndjson"})
+    return [json.loads(line) for line in answer.text.splitlines()] if answer.is_success else []
+
+
+def campaign_as_read(folder):
+    campaign = api.Campaign(Path(folder))
+    return plain(
+        {
+            "counts": campaign.counts,
+            "cells": campaign.cells,
+            "table": campaign.table(),
+            "shrunk": campaign.shrunk,
+            "missing": list(campaign.missing()),
+        }
+    )
+
+
+def plain(value):
+    return json.loads(msgspec.json.encode(value, enc_hook=str))
 
 
 def status_keys(folder):
@@ -53,13 +130,17 @@ def status_keys(folder):
     return [fact for fact in keys("", status) if " is " not in fact]
 
 
-def write_facts(name, facts):
-    (RELEASED / f"{name}.txt").write_text("\n".join(sorted(set(facts))) + "\n", encoding="utf-8")
+def write_facts(target, name, facts):
+    if new := sorted(set(facts) - set(released(name))):
+        (target / f"{name}.txt").write_text("\n".join(new) + "\n", encoding="utf-8")
 
 
-def without_pictures(member):
-    return None if member.name.endswith((".html", ".svg")) else member
+def only_data(member):
+    """Leave out pictures, logs for people, and the files that each start writes again."""
+    name = Path(member.name).name
+    made_again = name.endswith((".html", ".svg", ".conf")) or name.startswith(("LOG", "ballast"))
+    return None if made_again or name in ("log", "logs") else member
 
 
 if __name__ == "__main__":
-    main()
+    main(sys.argv[1])

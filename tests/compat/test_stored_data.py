@@ -1,9 +1,8 @@
-"""What the release stored opens whole: key-value stores, run folders, the spool and the job log."""
+"""What the releases stored opens whole: key-value stores, a backup, runs, the spool and the job log."""
 
 import csv
 import io
 import json
-import subprocess
 from contextlib import closing
 from types import SimpleNamespace
 
@@ -15,9 +14,17 @@ from edge.observation import Observation
 from gateway.delivery.spool import END, PREFIX, Spool
 from gateway.mapreduce.engine.job_log import JobStore
 from tests.compat.corrected import changed
-from tests.compat.interface import RELEASED, birdhouse, broken, released
-from tests.compat.record import INCREMENTS, STORES, VALUES, YEAR_2100_S, status_keys
-from tests.topologies.cli.test_kv import free_ports, serving
+from tests.compat.interface import birdhouse, broken, released
+from tests.compat.record import (
+    INCREMENTS,
+    LAST_TRANSACTION,
+    MOVED_SLOTS,
+    STORES,
+    VALUES,
+    YEAR_2100_S,
+    status_keys,
+)
+from tests.topologies.cli.test_kv import done, free_ports, serving
 from topologies.metrics import read_summary, summarize, to_csv
 from underlay.emulation.device.store_log import Disk
 from underlay.trace import read_trace
@@ -25,27 +32,36 @@ from underlay.trace import read_trace
 pytestmark = pytest.mark.timeout(180)
 
 
-@pytest.fixture
-def stored(tmp_path):
-    def unpack(name):
-        subprocess.run(["tar", "xf", RELEASED / f"{name}.tar.xz", "-C", tmp_path], check=True)
-        return tmp_path / name
-
-    return unpack
-
-
 @pytest.mark.parametrize("kind", STORES)
 def test_a_store_has_every_key_and_takes_writes(stored, kind):
     folder, port = stored(kind), free_ports(5)
     with serving(folder, "--port", str(port)), RedisCluster("127.0.0.1", port) as kv:
-        assert {key: kv.get(key) for key in VALUES} == VALUES
-        assert kv.get("counter") == b"%d" % INCREMENTS
-        assert kv.expiretime("expiring") == YEAR_2100_S
-        assert kv.get("deleted") is None
-        kv.set("new", "value")
-        assert kv.get("new") == b"value"
+        check_keys(kv)
+
+
+@pytest.mark.parametrize("kind", STORES)
+def test_a_killed_store_on_rocksdb_has_its_keys_revisions_and_slots(stored, kind):
+    folder, port = stored(f"ba9c77e/{kind}"), free_ports(8)
+    with serving(folder, "--port", str(port)), RedisCluster("127.0.0.1", port) as kv:
+        check_keys(kv, LAST_TRANSACTION)
+        node = kv.get_node_from_key("counter")
+        version = kv.execute_command("BH.VERSION", "counter", target_nodes=node)
+        before = kv.execute_command("BH.GETAT", "counter", version - 1, target_nodes=node)
+        assert before == b"%d" % (INCREMENTS - 1)
+        # A replica that cannot read its disk copies its group's data, and a client would notice nothing.
+        status = json.loads(done("status", "--json", "--dir", folder))
+        assert {replica["damage_count"] for replica in status["replicas"]} == {0}
+        assert not {replica["role"] for replica in status["replicas"]} & {"silent", "fenced"}
         if kind == "sharded":
+            assert MOVED_SLOTS in next(each["ranges"] for each in status["groups"] if each["group"] == "g2")
             assert broken(released("kv_status"), status_keys(folder)) == []
+
+
+def test_a_backup_is_restored(stored, tmp_path):
+    folder, port = tmp_path / "restored", free_ports(8)
+    done("restore", stored("ba9c77e/backup"), "--dir", folder)
+    with serving(folder, "--port", str(port)), RedisCluster("127.0.0.1", port) as kv:
+        check_keys(kv, LAST_TRANSACTION)
 
 
 @pytest.mark.parametrize("read", [read_summary, summarize])
@@ -87,6 +103,16 @@ def test_the_job_log_has_the_finished_job(stored):
         log.recall(SimpleNamespace(store=disk.store("jobs")))
     (job,) = log
     assert (job.log.source.name, job.log.state) == ("hourly", "done")
+
+
+def check_keys(kv, more=None):
+    values = VALUES | (more or {})
+    assert {key: kv.get(key) for key in values} == values
+    assert kv.get("counter") == b"%d" % INCREMENTS
+    assert kv.expiretime("expiring") == YEAR_2100_S
+    assert kv.get("deleted") is None
+    kv.set("new", "value")
+    assert kv.get("new") == b"value"
 
 
 def figures(text):

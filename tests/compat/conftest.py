@@ -1,0 +1,18 @@
+"""Copies of what the releases stored."""
+
+import subprocess
+
+import pytest
+
+from tests.compat.interface import RELEASED
+
+
+@pytest.fixture
+def stored(tmp_path):
+    """A function that unpacks an archive of `released/`, such as `ba9c77e/paxos`, and returns its copy."""
+
+    def unpack(name):
+        subprocess.run(["tar", "xf", RELEASED / f"{name}.tar.xz", "-C", tmp_path], check=True)
+        return tmp_path / name.rpartition("/")[2]
+
+    return unpack

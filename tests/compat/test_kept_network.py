@@ -1,0 +1,33 @@
+"""`birdhouse up --keep` goes on in a folder of ba9c77e."""
+
+import json
+import time
+
+import pytest
+from redis.cluster import RedisCluster
+
+from tests.compat.corrected import changed
+from tests.compat.interface import INPUTS
+from tests.compat.record import YEAR_2100_S, observations
+from tests.topologies.running.test_up import await_, up
+
+pytestmark = [pytest.mark.emulation, pytest.mark.patient]
+
+
+def test_observations_keys_numbers_and_the_clock_go_on(stored, tmp_path):
+    folder = stored("ba9c77e/kept")
+    then = json.loads((folder / "observations.json").read_text())
+    stopped = json.loads((folder / "data/network.json").read_text())["checkpoint"]
+    clock_s = stopped["clock_s"] + max(0, time.time() - stopped["unix_s"])
+    with up(tmp_path, "--keep", str(folder / "data"), spec=(INPUTS / "live.toml").read_text()) as system:
+        now = []
+
+        def has_new_observations():
+            now[:] = observations(system)
+            return any(each["t_gen"] >= clock_s for each in now)
+
+        await_(has_new_observations)
+        with RedisCluster("127.0.0.1", system.port("redis-store1")) as kv:
+            assert (kv.get("expiring"), kv.expiretime("expiring")) == (b"later", YEAR_2100_S)
+    assert changed(then, now[: len(then)]) == []
+    assert len({each["sequence"] for each in now}) == len(now) > len(then)
