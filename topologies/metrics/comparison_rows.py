@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from math import inf
 from typing import Any, Literal, NamedTuple
 
@@ -28,6 +29,19 @@ from topologies.statistics.estimates import Estimate, mean_of
 
 PARTIAL = "†"
 """Marks a mean over only those runs that have the figure."""
+FATE_LABELS = {
+    "late": "late",
+    "under_way": "still under way at the end",
+    "lost_on_the_way": "lost on the way",
+    "no_path": "without a path",
+    "never_made": "never made: device down",
+}
+"""By column of `summary.csv`."""
+EVENT_LABELS = {
+    "collisions": "collisions",
+    "queue_dropped": "packets dropped at a full queue",
+    "reordered": "arrivals out of order",
+}
 _RECOVERY = "delivery normal again after"
 
 
@@ -112,6 +126,7 @@ def lines(
     groups = architectures(summaries)
     judged = all(summary.run.validity != "invalid" for summary in summaries)
     deadline = seconds(summaries[0].run.deadline_s) if summaries else ""
+    rows = [summary.row for summary in summaries]
     found: list[Line] = []
 
     def add(
@@ -129,8 +144,20 @@ def lines(
         _add_tier(add, tier_kinds(summaries), summaries)
     part = "Delivery"
     add(part, f"within {deadline}, of scheduled", lambda s: s.ledger.fates.ratio, percent, "more")
+    if len(kinds := sorted({kind for summary in summaries for kind in summary.ledger.by_kind})) > 1:
+        for kind in kinds:
+            add(
+                part,
+                f"of scheduled {kind} data",
+                partial(_column, f"scheduled_ratio_of_{kind}"),
+                percent,
+                "more",
+            )
     add(part, f"within {deadline}, of those made", lambda s: s.delivery.ratio, percent, "more")
     add(part, "by the end, of those made", lambda s: s.delivery.ratio_ever, percent, "more")
+    for key, label in FATE_LABELS.items():
+        if any(row[key] for row in rows):
+            add(part, label, partial(_column, key), count, "less")
     if any(summary.dead_letters for summary in summaries):
         add(part, "refused as dead letters", lambda s: sum(s.dead_letters.values()), count, "less")
     if any(summary.tier.lost for summary in summaries):
@@ -142,12 +169,9 @@ def lines(
         add(part, f"to the sink, within {deadline}", lambda s: s.storage.ratio, percent, "more")
     if not killed and any(summary.survivors.k for summary in summaries):
         add(part, f"among survivors, within {deadline}", lambda s: s.survivors.ratio, percent, "more")
-    if any(summary.verdict.reordered for summary in summaries):
-        add(part, "arrivals out of order", lambda s: s.verdict.reordered, count, "less")
-    if any(summary.row["queue_dropped"] for summary in summaries):
-        add(part, "packets dropped at a full queue", lambda s: s.row["queue_dropped"], count, "less")
-    if any(summary.row["collisions"] for summary in summaries):
-        add(part, "collisions", lambda s: s.row["collisions"], count, "less")
+    for key, label in EVENT_LABELS.items():
+        if any(row[key] for row in rows):
+            add(part, label, partial(_column, key), count, "less")
     part = "Roaming"
     add(part, "handovers", lambda s: s.roaming.handovers, count, None)
     add(part, "of which steered", lambda s: s.roaming.steered, count, None)
@@ -201,13 +225,13 @@ def left_out(found: Iterable[Line]) -> list[str]:
     """One sentence for each row whose mean lacks some runs. Its cells are marked with `PARTIAL`."""
     notes = []
     for line in found:
-        partial = [
+        having = [
             f"{name} {len(spread.values)} of {len(spread.values) + spread.missing}"
             for name, spread in line.spreads.items()
             if spread is not None and spread.missing
         ]
-        if partial:
-            runs = ", ".join(partial)
+        if having:
+            runs = ", ".join(having)
             notes.append(f"{PARTIAL} {line.part}, {line.label}: only some runs have this figure ({runs}).")
     return notes
 
@@ -236,6 +260,10 @@ def _survival_lines(curves: Sequence[SurvivalCurve], k: int, groups: Iterable[st
         Line(f"{k} failed", "more", percent, ratios, part),
         Line(f"{k} failed, reachable at all", None, percent, reachable, part),
     ]
+
+
+def _column(key: str, summary: Summary) -> float | None:
+    return summary.row.get(key)
 
 
 def _outage_fates(summaries: Sequence[Summary]) -> OutageFates:

@@ -8,7 +8,7 @@ trust the result: broken promises, devices that were down, runs that were left o
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 from topologies.metrics.verdict import PROMISES
 from topologies.reporting.contenders import (
@@ -25,6 +25,7 @@ from topologies.reporting.contenders import (
     delivery_figure,
     grouped,
     label,
+    main_limit,
     main_reason,
     ranked,
     swept_keys,
@@ -144,18 +145,18 @@ def _held_back(contenders: Sequence[Contender], delivery: Figure, said: str) -> 
     """The main reasons of the worst and the best contender, and what was at its limit."""
     ranks = ranked(contenders, delivery)
     found: list[str] = []
+
+    def where(text: str, of: Callable[[Sequence[RunRow]], str]) -> str:
+        sharing = [rank.name for rank in reversed(ranks) if of(rank.contender.runs) == text]
+        return "" if len(sharing) == len(contenders) else f" in {listed(sharing, 3)}"
+
     for rank in (ranks[-1], ranks[0]):
         reason = main_reason(rank.contender.runs)
         if reason and reason not in said and delivery.differs([1.0, rank.mean]):
-            sharing = [each.name for each in contenders if main_reason(each.runs) == reason]
-            who = "all" if len(sharing) == len(contenders) else listed(sharing, 3)
-            found.append(f"the main reason for misses in {who}: {reason}")
+            found.append(f"the main reason for misses{where(reason, main_reason)}: {reason}")
             said += reason
-    for rank in reversed(ranks):
-        if limit := main_reason(rank.contender.runs, "limit"):
-            where = f" in {rank.name}" * (len(contenders) > 1)
-            return [*found, f"at its limit{where}: {limit}"]
-    return found
+    limits = [limit for rank in reversed(ranks) if (limit := main_limit(rank.contender.runs))]
+    return found + [f"at its limit{where(limit, main_limit)}: {limit}" for limit in limits[:1]]
 
 
 def _reachable(contenders: Sequence[Contender]) -> str:

@@ -6,7 +6,7 @@ A contender is an architecture, a combination of swept settings, or both. This m
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from math import inf, isinf
 from statistics import fmean
@@ -150,12 +150,14 @@ def differing_kinds(contenders: Sequence[Contender], overall: Figure) -> dict[st
     means = [[m for kind in kinds.values() if (m := each.mean(kind)) is not None] for each in contenders]
     if not any(map(overall.differs, means)):
         return {}
+    order = sorted(kinds, key=lambda kind: departure(contenders, kinds[kind], overall), reverse=True)
+    return {kind: kinds[kind] for kind in order}
 
-    def departure(kind: str) -> float:
-        ranks = ranked(contenders, kinds[kind])
-        return max((abs(rank.mean - (rank.contender.mean(overall) or 0.0)) for rank in ranks), default=0.0)
 
-    return {kind: kinds[kind] for kind in sorted(kinds, key=departure, reverse=True)}
+def departure(contenders: Sequence[Contender], kind: Figure, overall: Figure) -> float:
+    """How far the share of one kind lies from the overall share, for the contender where it is farthest."""
+    ranks = ranked(contenders, kind)
+    return max((abs(rank.mean - (rank.contender.mean(overall) or 0.0)) for rank in ranks), default=0.0)
 
 
 def grouped(runs: Iterable[RunRow], name: Callable[[RunRow], str]) -> list[Contender]:
@@ -239,19 +241,24 @@ def paired(a: Rank, b: Rank, figure: Figure) -> Difference | None:
     )
 
 
-def main_reason(runs: Iterable[RunRow], key: str = "reason") -> str:
-    """The `reason` or `limit` of the runs that missed the most between them. Empty if no run has one.
+def main_reason(runs: Iterable[RunRow]) -> str:
+    """The reason that the runs with most of the misses have in common. Empty if there is none.
 
-    Under `--kill`, a run's reason is skipped if the victims' own silence makes up most of its misses.
+    Under `--kill`, a run is skipped if the victims' own silence makes up most of its misses.
     """
-    missed: dict[str, tuple[float, int]] = {}
+    missed: defaultdict[str, float] = defaultdict(float)
     for run in runs:
         share_missed = 1 - (run.row.get("scheduled_ratio") or 0.0)
-        victims = run.killed and key == "reason" and 2 * (NEVER_MADE.value(run.row) or 0.0) >= share_missed
-        if (text := run.row.get(key)) and not victims:
-            total, times = missed.get(text, (0.0, 0))
-            missed[text] = total + run.weight * share_missed, times + 1
-    return max(missed, key=missed.__getitem__, default="")
+        if not (run.killed and 2 * (NEVER_MADE.value(run.row) or 0.0) >= share_missed):
+            missed[run.row.get("reason") or ""] += run.weight * share_missed
+    reason = max(sorted(missed, reverse=True), key=missed.__getitem__, default="")
+    return reason if 2 * missed[reason] >= sum(missed.values()) else ""
+
+
+def main_limit(runs: Iterable[RunRow]) -> str:
+    """The resource at its limit in the worst run that has one. Empty if there is none."""
+    limited = [run.row for run in runs if run.row.get("limit")]
+    return str(min(limited, key=lambda row: row.get("scheduled_ratio") or 0.0)["limit"]) if limited else ""
 
 
 def _sampling(runs: Sequence[RunRow]) -> dict[str, Any]:

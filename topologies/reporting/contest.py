@@ -20,6 +20,7 @@ from topologies.reporting.contenders import (
     Figure,
     Rank,
     RunRow,
+    departure,
     differing_kinds,
     main_reason,
     paired,
@@ -54,10 +55,13 @@ def contest(contenders: Sequence[Contender], delivery: Figure, swept: Sequence[s
         found = _won(ranks, delivery, kinds, swept)
     else:
         found = _tie(ranks, delivery, kinds, swept)
-    if len(ranks) > 1:
-        found.details[:0] = [
+    if len(ranks) > 1 and kinds:  # a kind that makes up most of the data only repeats the first sentence
+        gaps = {kind: departure(contenders, figure, delivery) for kind, figure in kinds.items()}
+        at = len(found.details) if len(contenders[0].runs) > 1 else 0  # after the paired differences
+        found.details[at:at] = [
             f"for {kind} data: {ranking(ranked(contenders, figure), figure)}"
             for kind, figure in list(kinds.items())[:KINDS_MAX]
+            if 2 * gaps[kind] >= max(gaps.values())
         ]
     return found
 
@@ -132,7 +136,7 @@ def _tie(ranks: Sequence[Rank], delivery: Figure, kinds: dict[str, Figure], swep
             result = f"{listed(swept)} did not change delivery: {result}"
         reasons = {main_reason(each.runs) for each in contenders}
         if len(reasons) == 1 and (reason := min(reasons)):
-            result += f", mainly because {reason}"
+            result += f"; the main reason: {reason}"
         return Contest(result, [clause] * bool(clause) + details, figure)
     if clause:
         return Contest(f"{clause}; {everybody} delivered {amount}", details, figure)
@@ -243,4 +247,4 @@ def _span(ranks: Sequence[Rank], figure: Figure) -> str:
 
 
 def _names(ranks: Sequence[Rank]) -> str:
-    return listed([rank.name for rank in ranks], 3)
+    return listed([rank.name for rank in ranks])

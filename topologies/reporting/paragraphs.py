@@ -19,7 +19,7 @@ from topologies.metrics.comparison import (
     with_article,
 )
 from topologies.metrics.comparison_rows import Spread
-from topologies.metrics.formats import age, count, percent, seconds
+from topologies.metrics.formats import age, count, seconds
 from topologies.metrics.outages import RECOVERED_SHARE, Outage, OutageEffect, overlapping
 from topologies.metrics.summary import Summary
 
@@ -139,9 +139,9 @@ def _recovery(found: Sequence[OutageEffect]) -> str:
         unharmed = all(effect.during.ratio == 1.0 for effect in found)
         if unharmed:
             return "All that were made were on time."
-        return f"On-time delivery stayed at {percent(RECOVERED_SHARE)} or more of its earlier level."
+        return f"On-time delivery stayed at {100 * RECOVERED_SHARE:g} % or more of its earlier level."
     at_most = "at most " if len(found) > 1 else ""
-    return f"On-time delivery was normal again {at_most}{seconds(worst)} after the failure."
+    return f"On-time delivery was normal again {at_most}{seconds(worst)} after the failure began."
 
 
 def _of(part: int, whole: int) -> str:

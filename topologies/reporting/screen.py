@@ -25,8 +25,10 @@ from topologies.metrics.incidents import incidents_by_run
 from topologies.reporting.answer import answer
 from topologies.reporting.contenders import (
     Contender,
+    RunRow,
     contenders_of,
     delivery_figure,
+    main_limit,
     main_reason,
     naming,
     ranked,
@@ -168,10 +170,10 @@ def _explanations(
     said, summaries = " ".join(sentences), [run.summary for run in runs]
     for name, found in incidents_by_run(summaries):
         yield from (Note(f"{name}: {what}", 2) for what in found if not what.startswith("storage lost"))
-    for key, words in (("reason", "main reason"), ("limit", "at its limit")):
+    for words, of in (("main reason", _reason), ("at its limit", main_limit)):
         sharing: dict[str, list[str]] = {}
         for each in contenders:
-            if text := main_reason((run for run in each.runs if not run.invalid), key):
+            if text := of([run for run in each.runs if not run.invalid]):
                 sharing.setdefault(text, []).append(each.name)
         for text, names in sharing.items():
             if text not in said:
@@ -184,6 +186,15 @@ def _explanations(
         notes = failed_machine_notes([(run.manifest, run.summary) for run in runs])
         yield from (Note(note, 1 if note.startswith("Never") else 6) for note in notes)
     yield from _jobs(runs)
+
+
+def _reason(runs: Sequence[RunRow]) -> str:
+    """If the seeds have no reason in common, that of the worst stands for them."""
+    explained = [run for run in runs if run.row.get("reason") and run.killed is None]
+    if (common := main_reason(runs)) or not explained:
+        return common
+    worst = min(explained, key=lambda run: run.row.get("scheduled_ratio") or 0.0)
+    return f"{worst.row['reason']} (seed {worst.seed}; the seeds differ)"
 
 
 def _jobs(runs: Sequence[ShownRun]) -> Iterable[Note]:

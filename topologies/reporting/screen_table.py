@@ -10,7 +10,7 @@ from typing import NamedTuple
 from rich.cells import cell_len
 from rich.text import Text
 
-from topologies.metrics.comparison_rows import PARTIAL, estimate_range
+from topologies.metrics.comparison_rows import EVENT_LABELS, FATE_LABELS, PARTIAL, estimate_range
 from topologies.metrics.formats import age, count
 from topologies.metrics.verdict import STATES
 from topologies.reporting import contenders as figures
@@ -18,19 +18,10 @@ from topologies.reporting.contenders import Contender, Figure, column, differing
 
 KINDS_MAX = 4
 _GAP = 2
-_FATES = {
-    "late": "late",
-    "under_way": "still under way at the end",
-    "lost_on_the_way": "lost on the way",
-    "no_path": "without a path",
-    "never_made": "never made: device down",
-}
 _INCIDENTS = {
     "tier_lost": "arrived, then lost in storage",
     "dead_letters": "refused as dead letters",
-    "collisions": "collisions",
-    "queue_dropped": "packets dropped at a full queue",
-    "reordered": "arrivals out of order",
+    **EVENT_LABELS,
 }
 
 
@@ -66,9 +57,10 @@ def entries(contenders: Sequence[Contender]) -> list[Entry]:
         for kind, figure in list(differing_kinds(contenders, delivery).items())[:KINDS_MAX]:
             found += _entry(f"  {textwrap.shorten(kind, 24, placeholder='…')}", contenders, figure, 2)
         if scheduled:
-            found += _entry("on time, of those made", contenders, figures.MADE, 1)
+            unmade = any(each.mean(figures.NEVER_MADE) for each in contenders)
+            found += _entry("on time, of those made", contenders, figures.MADE, 1 if unmade else 4)
     found += _entry("scheduled", contenders, Figure("", column("scheduled"), count), 4, judged=False)
-    found += _counts(contenders, {key: f"  {label}" for key, label in _FATES.items()}, 3)
+    found += _counts(contenders, FATE_LABELS, 2)
     found += _entry("latency p50", contenders, figures.LATENCY, 2)
     found += _entry("latency p99", contenders, figures.TAIL_LATENCY, 5)
     found += _entry("mean age at the sink", contenders, Figure("", column("age_mean_s"), age), 7)

@@ -30,6 +30,8 @@ class WorstRun(NamedTuple):
     which: str
     """Empty if the architecture has one run."""
     verdict: RunVerdict
+    reason: str
+    """Its main reason for misses, or empty."""
     busiest: list[str]
     """The busiest resource of each kind."""
     expectations: list[tuple[bool, str]]
@@ -42,7 +44,7 @@ def worst_runs(summaries: Sequence[Summary]) -> list[WorstRun]:
         worst = max(runs, key=_badness)
         which = f"seed {worst.run.seed}, the worst of {len(runs)} runs" if len(runs) > 1 else ""
         busiest = [limit_text(limit) for limit in worst.ledger.limits]
-        found.append(WorstRun(name, which, worst.verdict, busiest, _expectations(runs)))
+        found.append(WorstRun(name, which, worst.verdict, worst.row["reason"], busiest, _expectations(runs)))
     return found
 
 
@@ -55,7 +57,7 @@ def tally(runs: Sequence[Summary]) -> str:
 
 
 def verdict_lines(summaries: Sequence[Summary]) -> list[str]:
-    """A sentence for each architecture. A single one also gets its evidence and its bottlenecks."""
+    """A sentence for each architecture. A single one also gets its evidence and all its limits."""
     lines, runs = [], worst_runs(summaries)
     for run in runs:
         verdict, which = run.verdict, f" ({run.which})" if run.which else ""
@@ -68,7 +70,9 @@ def verdict_lines(summaries: Sequence[Summary]) -> list[str]:
                 ]
                 said = [] if name == verdict.causes[0] and example else [check.sentence]
                 lines.append(" ".join([f"- {name} ({check.result}):", *said, *example]))
-            lines += (f"- {each}" for each in run.busiest)
+        if run.reason:
+            lines.append(f"- main reason: {run.reason}")
+        lines += (f"- {each}" for each in run.busiest[: None if len(runs) == 1 else 1])
         lines += (f"- {'met' if met else 'NOT MET'}: {text}" for met, text in run.expectations)
     return lines
 
@@ -78,7 +82,7 @@ def _badness(run: Summary) -> tuple[int, bool, float]:
     return (
         STATES.index(run.verdict.state) if judged else -1,
         not run.verdict.promises_kept,
-        -(run.delivery.ratio or 0.0),
+        -(run.ledger.fates.ratio or 0.0),
     )
 
 

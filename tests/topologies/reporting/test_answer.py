@@ -104,7 +104,7 @@ def test_a_key_that_changes_nothing_is_explained():
     why = {"reason": "the sink was busy", "limit": "the processor of the sink, 100 %"}
     text = answer([run("star", 0.74, settings={"storage.hosts": n}, **why) for n in (3, 6)])
     assert text[0].startswith("storage.hosts did not change delivery")
-    assert text[0].endswith("mainly because the sink was busy.")
+    assert text[0].endswith("the main reason: the sink was busy.")
     assert "the processor of the sink, 100 %" in text[1]
 
 
@@ -146,6 +146,15 @@ def test_kill_compares_the_survivors_of_the_most_victims_by_weight():
     rows += [run("star", 0.0, seed=1, killed=("hub",), weight=0.5, scheduled_ratio=0.2)]
     rows += [run("star", 1.0, seed=2, killed=("cam1",), weight=1.5, scheduled_ratio=0.8)]
     assert answer(rows)[0].startswith("With one machine down for good, star delivered 75 % of the survivors’")
+
+
+def test_a_reason_of_one_seed_among_many_is_not_the_main_reason():
+    rows = [run("star", 0.5, seed=n, reason=f"cam{n} was down") for n in range(3)]
+    assert "was down" not in " ".join(answer(rows))
+    assert (
+        "the hub was down"
+        in answer([*rows, *(run("star", 0, seed=n, reason="the hub was down") for n in (3, 4))])[0]
+    )
 
 
 def test_invalid_runs_judge_nobody():

@@ -129,3 +129,18 @@ def test_users_names_stay_text_and_fit(tmp_path, monkeypatch):
     names = ["[/red]", "鳥" * 70, "x" * 200]
     text = text_of([made_up(here / str(n), name, n == 0) for n, name in enumerate(names)])
     assert "[/red] delivered the most" in fitting(text)
+
+
+def test_the_ledger_of_the_report_adds_up_and_agrees_with_the_screen(tmp_path, monkeypatch):
+    dead = CRASH.replace("]", ', { at_s = 6, kind = "crash", device = "cam1" }]')
+    text = birdhouse("run", SPEC + dead, tmp_path, monkeypatch)
+    page = (tmp_path / "out/report.html").read_text().replace("\u00a0", " ")
+    fates, reasons = re.findall("<tbody>(.*?)</tbody>", page[page.index('id="why"') :], re.DOTALL)[:2]
+    table = [re.findall("<td[^>]*>(.*?)</td>", line)[2:] for line in fates.strip().splitlines()]
+    total, *kinds = ([int(cell.replace("·", "0")) for cell in cells[:-1]] for cells in table)
+    assert total == [sum(column) for column in zip(*kinds, strict=True)]
+    assert total[0] == sum(total[1:])
+    assert sum(map(int, re.findall(r'"share">(\d+)</td>', reasons))) == total[0] - total[1]
+    assert row(text, "never made: device down") == [str(total[-1])]
+    assert row(text, "on time, of scheduled") == [table[0][-1]] != row(text, "on time, of those made")
+    assert "<code>fault[0]" in reasons
