@@ -58,7 +58,9 @@ def survival_table(comparison: Comparison) -> Table:
     for heading in (*(f"k = {k}" for k in numbers), "area"):
         table.add_column(heading, justify="right", overflow="fold")
     for curve in curves:
-        cells = {p.k: f"{p.ratio:.1%}\n{p.estimate.interval}" for p in curve.points}
+        cells = {
+            p.k: f"{p.ratio:.1%}\n{p.estimate.interval}" + " %" * (p.basis == "sample") for p in curve.points
+        }
         area = "-" if curve.area is None else f"{curve.area:.3f}"
         table.add_row(escape(curve.architecture), *(cells.get(k, "-") for k in numbers), area)
     for label, row in shared_reachability(curves).items():

@@ -10,12 +10,13 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-from topologies.metrics.verdict import PROMISES
 from topologies.reporting.contenders import (
     MADE,
     NEVER_MADE,
     REACHABLE,
     SCHEDULED,
+    STORAGE_AVAILABLE,
+    STORAGE_DOWN,
     STORAGE_LOST,
     SURVIVORS,
     Contender,
@@ -36,6 +37,16 @@ from topologies.reporting.contest import contest, listed, of_what, ranking, span
 
 __all__ = ["RunRow", "answer"]
 
+BROKEN_PROMISES = {
+    "lost": "acknowledged data was lost",
+    "stored_twice": "data was stored twice",
+    "out_of_order": "data was stored out of order",
+    "stale": "a cache served stale data",
+    "not_linearizable": "the store was not linearizable",
+    "not_recovered": "service did not come back after the last fault",
+}
+"""By column of `summary.csv`."""
+
 
 def answer(rows: Sequence[RunRow]) -> list[str]:
     """Return whole sentences. The first is the answer, and the others explain and qualify it.
@@ -53,6 +64,11 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
     if ranked(contenders, delivery):
         first, *details = _compare(runs, delivery)
         said = " ".join([first, *details])
+        stalled, grave = _storage(contenders, delivery) if STORAGE_DOWN.noun not in first else ("", False)
+        if grave:
+            first += f"; {stalled}"
+        elif stalled:
+            details.append(stalled)
         details += [*_never_made(contenders, delivery), *_held_back(contenders, delivery, said)]
     else:
         first, details = "no surviving device observed anything" if k else "nothing was observed", []
@@ -93,6 +109,9 @@ def _architectures_by_setting(runs: Sequence[RunRow], delivery: Figure, keys: Se
             f"no architecture clearly led at any setting of {listed(keys)}; "
             f"they delivered {span(means, delivery)} {of_what(runs, delivery)}"
         )
+        highest = {each[0].name if len(tied(each, delivery)) == 1 else "" for each in ranks.values()}
+        if len(highest) == 1 and (name := min(highest)):
+            first += f"; {name} always had the highest mean, but more seeds are needed"
     elif always:
         means = [rank.mean for each in ranks.values() for rank in each if rank.name in always]
         others = [rank.mean for each in ranks.values() for rank in each if rank.name not in always]
@@ -141,6 +160,18 @@ def _never_made(contenders: Sequence[Contender], delivery: Figure) -> list[str]:
     return [f"{text}; of the rest, {span(made, MADE)} arrived on time" if made else text]
 
 
+def _storage(contenders: Sequence[Contender], delivery: Figure) -> tuple[str, bool]:
+    """A clause if storage was unavailable, and whether that spoils the result of the best contender."""
+    shares = [rank.mean for rank in ranked(contenders, STORAGE_AVAILABLE)]
+    if not STORAGE_AVAILABLE.differs([1.0, *shares]):
+        return "", False
+    best = ranked(contenders, delivery)[0]
+    available = best.contender.mean(STORAGE_AVAILABLE)
+    unsafe = any(run.row.get("verdict") != "safe" for run in best.contender.runs)
+    grave = unsafe and available is not None and available < best.mean
+    return f"storage was available for {span(shares, STORAGE_AVAILABLE)} of the time", grave
+
+
 def _held_back(contenders: Sequence[Contender], delivery: Figure, said: str) -> list[str]:
     """The main reasons of the worst and the best contender, and what was at its limit."""
     ranks = ranked(contenders, delivery)
@@ -180,15 +211,10 @@ def _harm(contenders: Sequence[Contender]) -> tuple[list[str], str]:
     ]
     if broken:
         names = list(dict.fromkeys(name for name, _ in broken))
-        checks = [check for check in PROMISES if any(run.row.get(check) for _, run in broken)]
-        total = sum(len(each.runs) for each in contenders)
-        how_many = (
-            "the run is"
-            if total == 1
-            else f"{len(broken)} of {total} runs {'is' if len(broken) == 1 else 'are'}"
-        )
-        clauses.append(f"{how_many} broken" + (f", with findings for {listed(checks)}" if checks else ""))
-        warning += f"; a promise was broken{whose(names)}"
+        what = [text for key, text in BROKEN_PROMISES.items() if any(run.row.get(key) for _, run in broken)]
+        warning += f"; a promise was broken{whose(names)}" + (f": {listed(what, 2)}" if what else "")
+        if (total := sum(len(each.runs) for each in contenders)) > len(contenders):
+            clauses.append(f"broken: {len(broken)} of {total} runs")
     return clauses, warning
 
 

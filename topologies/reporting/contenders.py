@@ -121,6 +121,7 @@ NEVER_MADE = Figure(
     percent,
     share=True,
 )
+STORAGE_AVAILABLE = share("storage availability", "storage_availability")
 STORAGE_LOST = Figure("loss of stored observations", column("tier_lost"), count)
 HANDOVER = Figure("silence at handovers", column("link_silence_max_s"), seconds)
 STORAGE_DOWN = Figure("storage downtime", column("tier_unavailable_s"), seconds)

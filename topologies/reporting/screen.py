@@ -80,7 +80,7 @@ def screen(runs: Sequence[ShownRun], folder: Path) -> list[Text]:
         if not upright:
             table = _cut(table, order, rows_max)
         remarks = [line for note in notes for line in wrapped[note]]
-        remarks += [Text(f"and {hidden} more {'note' if hidden == 1 else 'notes'} with --all")] * bool(hidden)
+        remarks += [Text(f"{hidden} more {'note' if hidden == 1 else 'notes'} with --all")] * bool(hidden)
         parts = [top, table, remarks, [line for each in said for line in each], bottom]
         lines = [line for part in parts if part for line in (Text(), *part)][1:]
         if sum(max(1, ceil(line.cell_len / WIDTH)) for line in lines) <= HEIGHT:

@@ -8,7 +8,8 @@ from random import Random
 
 import pytest
 
-from topologies.reporting.answer import RunRow, answer
+from topologies.metrics.verdict import PROMISES
+from topologies.reporting.answer import BROKEN_PROMISES, RunRow, answer
 
 NAMES = ("alpha", "bravo", "charlie")
 
@@ -171,9 +172,15 @@ def test_a_run_without_a_figure_is_named():
 
 
 def test_a_winner_that_broke_a_promise_is_not_praised_without_a_word():
-    first, second, *_ = answer([run("star", 0.5), run("gossip", 1.0, verdict="broken", stored_twice=2)])
-    assert first.endswith("a promise was broken in gossip.")
-    assert "stored_twice" in second
+    first, *_ = answer([run("star", 0.5), run("gossip", 1.0, verdict="broken", stored_twice=2)])
+    assert first.endswith("a promise was broken in gossip: data was stored twice.")
+    assert tuple(BROKEN_PROMISES) == PROMISES
+
+
+@pytest.mark.parametrize(("verdict", "sentence"), [("degraded", 0), ("safe", 1)])
+def test_full_delivery_does_not_hide_a_store_that_was_down(verdict, sentence):
+    text = answer([run("star", 1.0, storage_availability=0.11, verdict=verdict)])
+    assert text[sentence].endswith("torage was available for 11 % of the time.")
 
 
 def test_rows_of_old_journals_have_an_answer():
