@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from math import inf
 from typing import NamedTuple
 
 from topologies.manifest import Manifest
@@ -41,10 +42,13 @@ def counted(
     schedule: RunSchedule,
     manifest: Manifest,
     drifting: Collection[str],
+    paused_s: Mapping[str, float],
 ) -> Counted:
     """Without a schedule that fits the trace, the observations that were made are taken for all.
 
     The clocks of `drifting` devices were changed by a fault, so their timers' errors are no delay.
+    `paused_s` has the start of each pause that ends after the run. A device makes up for what was due while
+    it was paused, so that is only delayed.
     """
     start_s, stop_s = manifest.warmup_s, manifest.stop_s
     inside, never_made, matched = {}, {}, 0
@@ -57,7 +61,9 @@ def counted(
                 matched += found.kind == kind and (exempt or found.t_s > due_s - PUNCTUAL_S)
             if not start_s <= due_s < stop_s:
                 continue
-            if found is None:
+            if found is None and due_s >= paused_s.get(source, inf):
+                inside[id_] = GeneratedObservation(due_s, source, kind, 0)
+            elif found is None:
                 never_made[id_] = GeneratedObservation(due_s, source, kind, 0)
             else:
                 inside[id_] = found if exempt or found.t_s < due_s + PUNCTUAL_S else found._replace(t_s=due_s)

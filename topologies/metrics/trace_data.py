@@ -28,7 +28,8 @@ from topologies.metrics.observations import Counted, GeneratedObservation, count
 from topologies.metrics.sightings import Sightings
 from topologies.metrics.usage_series import UsageSeries
 from topologies.schedule import RunSchedule
-from underlay.faults import AnyFault, SkewClock
+from underlay.faults import AnyFault, Pause, SkewClock
+from underlay.network_state import NetworkState
 from underlay.node import device_of
 from underlay.trace import Record, read_trace
 
@@ -238,7 +239,15 @@ class TraceData:
     def counted(self) -> Counted:
         """The observations that were due between warm-up and cool-down."""
         drifting = {each.fault.device for each in self.faults if isinstance(each.fault, SkewClock)}
-        return counted(self.made, self.schedule, self.manifest, drifting)
+        state = NetworkState()
+        for each in self.faults:
+            state.apply(each.fault, each.number, each.ends)
+        paused_s = {
+            each.fault.device: each.t_s
+            for each in reversed(self.faults)
+            if isinstance(each.fault, Pause) and each.until_s is not None and each.number in state.holds
+        }
+        return counted(self.made, self.schedule, self.manifest, drifting, paused_s)
 
     def _generated(self, record: Record) -> None:
         made = GeneratedObservation(record["t"], record["device"], record["kind"], record["size_bytes"])

@@ -9,7 +9,9 @@ from underlay.faults import Crash
 
 CAMS = tuple(f"cam{i}" for i in range(1, 5))
 RUN = manifest(
-    subscribers="all", birdhouses=CAMS, devices=tuple(DeviceInfo(name, "", "") for name in (*CAMS, "sink"))
+    subscribers="all",
+    birdhouses=CAMS,
+    devices=tuple(DeviceInfo(name, "", "") for name in (*CAMS, "hub", "sink")),
 )
 
 

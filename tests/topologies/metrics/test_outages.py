@@ -3,6 +3,7 @@
 from math import inf
 from pathlib import Path
 
+import msgspec
 import numpy as np
 import pytest
 
@@ -71,7 +72,7 @@ from underlay.faults import (
     ],
 )
 def test_pairing(timeline: list[tuple[float, AnyFault]], expected: list[Outage]) -> None:
-    assert list(outages(timeline)) == expected
+    assert [msgspec.structs.replace(each, numbers=()) for each in outages(timeline)] == expected
 
 
 def test_what_the_star_recovered_after_its_hub_came_back(tmp_path: Path) -> None:
@@ -86,7 +87,7 @@ def test_what_the_star_recovered_after_its_hub_came_back(tmp_path: Path) -> None
             records.append(arrived(61.0, id_))
     summary = summarize(write_run(tmp_path, records))
     (effect,) = summary.effects
-    assert effect.outage == Outage("crash", "hub", 40.0, 60.0)
+    assert effect.outage == Outage("crash", "hub", 40.0, 60.0, numbers=(1,))
     assert (effect.before.expected, effect.before.ratio) == (30, 1.0)
     # Made at 51 or later: in time at 61.
     assert (effect.during.expected, effect.during.on_time) == (20, 9)
@@ -164,7 +165,16 @@ def test_a_device_is_down_until_the_last_of_its_crashes_ends():
         AppliedFault(3, Restart("a"), ends=2),
         AppliedFault(9, Restart("a"), ends=1),
     ]
-    assert outages(timeline) == (Outage("crash", "a", 1, 9),)
+    assert outages(timeline) == (Outage("crash", "a", 1, 9, numbers=(1, 2)),)
+
+
+def test_a_crash_whose_repair_falls_after_the_run_is_not_permanent():
+    later, for_good = AppliedFault(1, Crash("a"), 1, until_s=500), AppliedFault(2, Crash("a"), 2)
+    assert [outages(each)[0].permanent for each in ([later], [for_good], [later, for_good])] == [
+        False,
+        True,
+        True,
+    ]
 
 
 def test_a_dead_process_is_an_outage_until_its_restart():
@@ -173,10 +183,15 @@ def test_a_dead_process_is_an_outage_until_its_restart():
         ProcessExit(2, "a", "broker", "error"),
         AppliedFault(5, Restart("a")),
     ]
-    assert outages(timeline) == (Outage("process-ended", "a", 1, 5),)
+    assert outages(timeline) == (
+        Outage("process-ended", "a", 1, 5, "nodes"),
+        Outage("process-ended", "a", 2, 5, "broker"),
+    )
 
 
 def test_a_partition_ends_when_its_last_link_is_brought_up(tmp_path):
     records = [broke(20, Partition((("cam1", "cam2"),)))]
     records += [broke(30, LinkUp("cam1", "hub")), broke(40, LinkUp("hub", "cam2"))]
-    assert summarize(write_run(tmp_path, records)).outages == (Outage("partition", "cam1, cam2", 20, 40),)
+    assert summarize(write_run(tmp_path, records)).outages == (
+        Outage("partition", "cam1, cam2", 20, 40, numbers=(1,)),
+    )

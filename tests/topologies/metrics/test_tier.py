@@ -41,19 +41,19 @@ def test_what_was_kept_and_how_long_it_took(tmp_path: Path) -> None:
     tier = summary(tmp_path, [*records, (99.0, "sink", ReadBack(100, ("cam1:7", "cam1:9")))]).tier
     assert (tier.given, tier.kept, tier.lost) == (100, 100, 2)
     assert (tier.p50_s, tier.p99_s) == (0.01, 3.0)
-    assert tier.unavailable_s == pytest.approx(2.5)  # from 1 s after the first slow one to the last's end
-    assert tier.longest_s == pytest.approx(2.5)
+    assert tier.unavailable_s == pytest.approx(3.5)  # from the first slow one to the last one's end
+    assert tier.longest_s == pytest.approx(3.5)
 
 
 def test_unacknowledged_observations_have_infinite_latency(tmp_path: Path) -> None:
     tier = summary(tmp_path, handed(1, 20.0, None)).tier
     assert (tier.given, tier.kept, tier.lost) == (1, 0, None)
     assert tier.p50_s is None
-    assert tier.longest_s == pytest.approx(79.0)
+    assert tier.longest_s == pytest.approx(70.0)  # until the end of the counted time
 
 
 def test_a_failure_counts_what_came_meanwhile_and_its_own_time(tmp_path: Path) -> None:
-    """The tier is away from 21 to 26 s, but the host is down until 24 s."""
+    """The tier is away from 20 to 26 s, but the host is down until 24 s."""
     records = [
         *handed(1, 15.0, 0.01),
         broke(20.0, Crash("store1")),
@@ -67,9 +67,9 @@ def test_a_failure_counts_what_came_meanwhile_and_its_own_time(tmp_path: Path) -
     first, second = summary(tmp_path, records).tier.effects
     assert (first.outage.kind, first.outage.subject) == ("crash", "store1")
     assert first.given == 2
-    assert [first.unavailable_s, first.longest_s] == pytest.approx([3.0, 6.0])
+    assert [first.unavailable_s, first.longest_s] == pytest.approx([4.0, 6.0])
     assert (second.given, second.longest_s) == (1, None)
-    assert second.unavailable_s == pytest.approx(58.0)
+    assert second.unavailable_s == pytest.approx(49.0)
 
 
 @pytest.mark.parametrize(

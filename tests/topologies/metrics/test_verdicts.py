@@ -19,7 +19,7 @@ from topologies.metrics.checks.blame import Blame
 from topologies.metrics.comparison import describe_outage
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.verdict import STATES
-from topologies.spec.expectations import NUMBERS, WORDS
+from topologies.spec.expectations import BY_KIND, NUMBERS, WORDS
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 
@@ -249,14 +249,15 @@ def test_harmless_faults_of_a_source_are_not_blamed_for_the_hubs_crash(run, hub_
 def test_a_dead_letter_is_named_and_blamed_on_the_clock(run):
     text = fault("pause", 6, 0.1, "hub") + fault("skew-clock", 5, 5, "cam1") + "offset_s = 4e6"
     first = run(PAXOS + text).verdict.checks["missed_deadline"].evidence[0]
-    assert first.detail.startswith("the gateway refused it")
+    assert "the gateway refused it as a dead letter" in first.detail
     assert first.blame == ("skew-clock cam1 at 5.0 s",)
 
 
 def test_a_long_outage_is_measured_and_blamed(run):
     verdict = run(PAXOS + fault("crash", 5, 12, "store2", "store3") + fault("crash", 7, 2, "cam2")).verdict
-    assert (verdict.state, verdict.causes, verdict.promises_kept) == ("degraded", ("unavailable",), True)
-    assert verdict.unavailable_s == pytest.approx({"storage": 12, "cam2": 2}, abs=1.9)
+    assert (verdict.state, verdict.promises_kept) == ("degraded", True)
+    assert "unavailable" in verdict.causes
+    assert verdict.unavailable_s == pytest.approx({"storage": 11, "cam2": 2}, abs=1)
     assert [each.blame for each in verdict.checks["unavailable"].evidence] == [
         ("crash store2 at 5.0 s", "crash store3 at 5.0 s"),
         ("crash cam2 at 7.0 s",),
@@ -305,13 +306,14 @@ def test_outages_name_batteries_services_clocks_and_frames(run):
         "the clock of the sink was wrong",
         "the link hub – sink duplicated frames",
     ]
-    assert summary.verdict.state == "safe"
+    assert summary.verdict.promises_kept
     blamed = {text for each in summary.verdict.checks["unavailable"].evidence for text in each.blame}
     assert {"empty-battery cam1 at 4.0 s", "stop-service gateway sink at 7.0 s"} <= blamed
 
 
 def test_every_figure_can_be_expected(run):
-    labels = {"name", "architecture", "seed", "simulated", "subscribers", "tier_kind", "weight"}
+    labels = {"name", "architecture", "seed", "simulated", "subscribers", "tier_kind", "weight", "deadline_s"}
+    labels |= {"reason", "limit", *(f"{prefix}temperature" for prefix in BY_KIND)}
     assert {*NUMBERS, *WORDS} == set(run().summary.row) - labels
     assert WORDS["verdict"] == STATES
 

@@ -136,7 +136,7 @@ class Journeys:
             yield self._blamed(blockage, way)
         yield self._elsewhere(case, legs, way, until_s)
         yield obstacles.overflow(way, start_s, until_s)
-        if 2 * transit_s >= self.deadline_s:
+        if 2 * transit_s >= max(self.deadline_s, (case.arrived_s - start_s) / 2):
             yield self.too_slow(way, slowest)
         yield obstacles.loss(way.hops, start_s, until_s)
         yield self._queued_behind(case)

@@ -7,7 +7,7 @@ which order the kinds are believed.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping
 from itertools import accumulate
 from math import ceil, inf
 from typing import NamedTuple
@@ -21,7 +21,6 @@ from topologies.metrics.ledger.suspects import CUTS, stops
 from topologies.metrics.ledger.ways import Leg, Way, Ways
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
-from topologies.metrics.usage_series import Series
 from underlay.faults import CorruptFrames, Degrade, ReorderFrames
 from underlay.network_state import Pair
 
@@ -47,7 +46,7 @@ class Obstacles:
         self._ways = ways
         self._lag_s = 0.0 if ways.convergence_s == inf else ways.convergence_s
         self.aftermath_s = patience_s + self._lag_s
-        self._counts: dict[int, tuple[list[int], list[float]]] = {}
+        self._sums: dict[tuple[str, Hashable], tuple[list[int], list[float]]] = {}
 
     def blockage(self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float) -> Blockage | None:
         """The outage on the way that blocked the pair for the longest time before `until_s`."""
@@ -125,30 +124,28 @@ class Obstacles:
 
     def overflow(self, way: Way, start_s: float, end_s: float) -> Finding | None:
         """A send queue or receive buffer on the way that dropped packets in a period."""
-        series, resources = self._trace.series, self._ways.resources
+        resources = self._ways.resources
         for (source, target), medium in way.hops.items():
-            if self.count(
-                series.queue_dropped.get((source, "*" if medium.channel else target)), start_s, end_s
-            ):
+            if self._count("queue_dropped", (source, "*" if medium.channel else target), start_s, end_s):
                 needed = resources.of_hop(medium, source, target)
                 limits = {each: resources.at_limit[each] for each in needed if each in resources.at_limit}
                 limit = self.limit(limits, start_s - 1, end_s + 1)
                 keys = (f"{resources.table_of(medium)}.queue_bytes",)
                 return Finding("link-queue", source, keys=keys, behind=limit and limit[1])
         for device in way.hosts:
-            if self.count(series.dropped.get(device), start_s, end_s):
+            if self._count("dropped", device, start_s, end_s):
                 return Finding("receive-buffer", device, keys=("device.cpu_share",))
         return None
 
     def loss(self, hops: Mapping[Pair, LinkInfo], start_s: float, end_s: float) -> Finding | None:
         """The hop that lost the most frames in a period."""
         series = self._trace.series
-        lost = {hop: self.count(series.lost[hop], start_s, end_s) for hop in hops if hop in series.lost}
+        lost = {hop: self._count("lost", hop, start_s, end_s) for hop in hops if hop in series.lost}
         if not any(lost.values()):
             return None
         source, target = hop = max(lost, key=lost.__getitem__)
         table = self._ways.resources.table_of(hops[hop])
-        if self.count(series.collisions.get((hops[hop].name, source)), start_s, end_s):
+        if self._count("collisions", (hops[hop].name, source), start_s, end_s):
             return Finding("collisions", source, keys=("sensor.period_s", f"{table}.access"))
         for outage in self._ways.suspects.at(hop).during(start_s, end_s):
             verb = self._ways.suspects.verb(outage)
@@ -157,14 +154,15 @@ class Obstacles:
         key = "loss_ratio" if hops[hop].loss_ratio or not hops[hop].channel else "signal.tx_power_dbm"
         return Finding("air", f"{source} → {target}", keys=(f"{table}.{key}",))
 
-    def count(self, series: Series | None, start_s: float, end_s: float) -> float:
-        """The sum of the records that cover a period."""
+    def _count(self, counter: str, key: Hashable, start_s: float, end_s: float) -> float:
+        """The sum of the records of one of the trace's series that cover a period."""
+        series = getattr(self._trace.series, counter).get(key)
         if not series:
             return 0.0
-        if id(series) not in self._counts:
+        if (counter, key) not in self._sums:
             seconds = sorted(series)
-            self._counts[id(series)] = seconds, [0.0, *accumulate(map(series.__getitem__, seconds))]
-        seconds, sums = self._counts[id(series)]
+            self._sums[counter, key] = seconds, [0.0, *accumulate(map(series.__getitem__, seconds))]
+        seconds, sums = self._sums[counter, key]
         return sums[bisect_right(seconds, ceil(end_s))] - sums[bisect_left(seconds, start_s)]
 
     def _slowing(self, resource: Resource, start_s: float, end_s: float) -> Iterable[Outage]:

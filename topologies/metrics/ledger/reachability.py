@@ -113,16 +113,15 @@ class Reachability:
     def _permanent(self) -> tuple[dict[Any, float], dict[Any, float]]:
         """Since when each device and hop has failed, of those that no repair is planned for."""
         faults = self._trace.faults
-        state, ended = NetworkState(self.network), set[int]()
-        for each in faults:
-            ended.update(state.apply(each.fault, each.number, each.ends).ended)
+        state = NetworkState(self.network)
+        numbers = [state.apply(each.fault, each.number, each.ends).number for each in faults]
         down: dict[Any, float] = {}
         cut: dict[Any, float] = {
             hop: 0.0 for a, b, near in self._trace.schedule.contacts if not near for hop in ((a, b), (b, a))
         }
         finally_cut, lasting = set(state.cut), NetworkState(self.network)
-        for each in faults:
-            if each.until_s is None and each.number not in ended and isinstance(each.fault, _SEPARATING):
+        for each, number in zip(faults, numbers, strict=True):
+            if each.until_s is None and number in state.holds and isinstance(each.fault, _SEPARATING):
                 lasting.apply(each.fault)
                 down = dict.fromkeys(lasting.down, each.t_s) | down
                 cut = {hop: each.t_s for hop in lasting.cut if hop in finally_cut} | cut

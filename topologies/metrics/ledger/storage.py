@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator
-from functools import cache
+from functools import cache, cached_property
 from math import inf
 from operator import itemgetter
 
+from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.accounts import Accounts, Miss
 from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
 from topologies.metrics.ledger.stalls import Stalls
 from topologies.metrics.ledger.suspects import CUTS, stops
 from topologies.metrics.losses import lost_observations
 from topologies.metrics.outages import Outage
+from underlay.network_state import Pair
 from underlay.trace import NODES
 
 SETTLING_S = 2.0
@@ -93,9 +95,12 @@ class StorageCauses:
         for outage in accounts.suspects.all.during(start_s, start_s + self._stalls.stall_s):
             if outage.kind in _SLOWING and self._devices.issuperset(outage.devices):
                 return by_fault(outage)
-        media = accounts.ways.reachability.media
-        hops = {hop: media[hop] for hop in accounts.trace.series.lost if self._devices.issuperset(hop)}
-        return accounts.journeys.obstacles.loss(hops, start_s, end_s) or UNKNOWN
+        return accounts.journeys.obstacles.loss(self._hops, start_s, end_s) or UNKNOWN
+
+    @cached_property
+    def _hops(self) -> dict[Pair, LinkInfo]:
+        media = self._accounts.ways.reachability.media
+        return {hop: medium for hop, medium in media.items() if self._devices.issuperset(hop)}
 
     def _of_loss(self, id_: str, lost_s: float) -> Finding:
         trace = self._accounts.trace

@@ -1,9 +1,9 @@
-"""Reference figures of traffic, load, energy and caches."""
+"""Reference figures of traffic, load and caches."""
 
 from collections import Counter
 from math import inf
 
-from tests.topologies.metrics.reference.run import finite, mean, over, rank, total
+from tests.topologies.metrics.reference.run import finite, mean, rank, total
 
 
 def usage(run, *, with_setup=False):
@@ -76,49 +76,6 @@ def load(run):
         "by_device": by_device,
         "max_over_mean": max(values) / mean(values),
         "gini": mean([abs(a - b) for a in values for b in values]) / (2 * mean(values)),
-    }
-
-
-def energy(run, outages):
-    used, nodes = usage(run, with_setup=True), {}
-    for device in run.manifest["devices"]:
-        name, radio, battery_j = device["name"], device["radio"], device["battery_j"]
-        if radio is None:
-            continue
-        crashes = [o for o in outages if (o["kind"], o["subject"]) == ("crash", name)]
-        seconds = {
-            "transmit": sum(r["airtime_s"] for r in used if r["source"] == name),
-            "receive": sum(r["received_s"] for r in used if r["target"] == name),
-        }
-        down = sum((o["end_s"] or run.end) - o["start_s"] for o in crashes)
-        idle = max(0, run.end - down - sum(seconds.values()))
-        seconds |= {"listen": idle * radio["listen_ratio"], "sleep": idle * (1 - radio["listen_ratio"])}
-        joules = {
-            f"{state}_j": radio["volts"] * radio[f"{state}_ma"] / 1000 * s for state, s in seconds.items()
-        }
-        watts = sum(joules.values()) / run.end
-        nodes[name] = joules | {
-            "total_j": sum(joules.values()),
-            "battery": battery_j is not None,
-            "lifetime_s": battery_j and round(battery_j / watts, 3),
-        }
-
-    def group(members):
-        spent = [node["total_j"] for node in members]
-        return {
-            "nodes": len(spent),
-            "total_j": sum(spent),
-            "mean_j": mean(spent),
-            "max_j": max(spent, default=None),
-            "jain": over(sum(spent) ** 2, len(spent) * sum(each**2 for each in spent)),
-        }
-
-    on_battery = [node for node in nodes.values() if node["battery"]]
-    return {
-        "all": group(nodes.values()),
-        "battery": group(on_battery),
-        "lifetime_s": min((node["lifetime_s"] for node in on_battery), default=None),
-        "by_device": nodes,
     }
 
 

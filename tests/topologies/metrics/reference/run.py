@@ -14,15 +14,14 @@ class Pair(NamedTuple):
     receiver: str
     made: float
     arrived: float
-    on_time: bool
 
 
 class Run:
     def __init__(self, folder):
         self.manifest = manifest = json.loads((folder / "manifest.json").read_text())
         self.records = [json.loads(line) for line in (folder / "trace.jsonl").read_text().splitlines()]
-        self.start, self.stop, self.end = manifest["warmup_s"], manifest["stop_s"], manifest["duration_s"]
-        self.sink, self.deadline = manifest["sink"], manifest["deadline_s"]
+        self.start, self.stop = manifest["warmup_s"], manifest["stop_s"]
+        self.sink = manifest["sink"]
         self.sinks = {d["name"] for d in manifest["devices"] if d["role"] == "sink"}
         self.hosts = {d["name"] for d in manifest["devices"] if d["role"] == "storage"}
         self.subscribers = [self.sink, *(manifest["birdhouses"] if manifest["subscribers"] == "all" else [])]
@@ -50,17 +49,13 @@ class Run:
     def counted(self, event):
         return [r for r in self.after_setup if r["event"] == event]
 
-    def between(self, start, end):
-        return [p for p in self.pairs if start <= p.made < end]
-
     def of_the_tier(self, usage):
         ends = [usage["source"], usage["target"]]
         return any(end in self.hosts for end in ends) or all(end in self.sinks for end in ends)
 
     def _pair(self, r, receiver):
         arrived = self.arrivals.get((r["id"], receiver), inf)
-        on_time = round(arrived - r["t"], 6) <= self.deadline
-        return Pair(r["id"], r["device"], r["kind"], r["size_bytes"], receiver, r["t"], arrived, on_time)
+        return Pair(r["id"], r["device"], r["kind"], r["size_bytes"], receiver, r["t"], arrived)
 
 
 def stored_by(record):
@@ -89,7 +84,3 @@ def mean(values):
 
 def total(rows, key):
     return sum(row[key] for row in rows)
-
-
-def steps(start, end, step):
-    return [start + n * step for n in range(int(end - start) + 2) if start + n * step < end - 1e-9]

@@ -13,17 +13,19 @@ class GossipJourneys(Journeys):
     def kept_at(self, case: Case) -> Place:
         """The trace names the neighbours and subscribers that got it. Others may have it too."""
         own, evicted_s = self.in_memory(case), self.trace.sightings.evicted_s.get(case.id, inf)
-        if evicted_s < own.lost_s:  # all have the same memory, so its neighbours forget it too
-            keys = ("gossip.memory_bytes",)
-            return Place(
-                case.source, evicted_s, Finding("evicted", case.source, (), keys, self.held_back(case))
-            )
-        if own.lost_s == inf:
-            return own
         holders = [
             *self.trace.sightings.copies.get(case.id, ()),
             *((t_s, device) for device, t_s in self.trace.arrived.get(case.id, {}).items()),
         ]
+        if evicted_s < own.lost_s:
+            # All have the same memory. Once newer items have come through, the others have forgotten it too.
+            way = self.ways.at(self.legs(case), evicted_s)
+            if case.flow.resumed_s(evicted_s) == inf and (holders or way.limits):
+                return Place(holders[-1][1] if holders else case.source)
+            finding = Finding("evicted", case.source, (), ("gossip.memory_bytes",), self.held_back(case))
+            return Place(case.source, evicted_s, finding)
+        if own.lost_s == inf:
+            return own
         if not holders:
             return own
         memory_losses = self.ways.suspects.memory_losses

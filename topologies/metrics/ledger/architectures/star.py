@@ -58,6 +58,10 @@ class StarJourneys(Journeys):
         if not self._traces_copies:
             return super().kept_at(case)
         copied_s, broker = self._copy(case)
+        if not broker and (
+            others_s := self.trace.arrived.get(case.id)
+        ):  # only the acknowledgement is missing
+            copied_s, broker = min(others_s.values()), self._brokers[0]
         if not broker:
             return self._at_source(case)
         backlog = self._backlog(case.receiver).get(case.id, 0)

@@ -5,6 +5,8 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator
+from functools import cached_property
+from itertools import product
 from math import ceil, inf
 from operator import itemgetter
 
@@ -30,7 +32,7 @@ class UnconfirmedJourneys(Journeys):
         super().__init__(trace, ways)
         self._spread_s: float = self.options.get("spread_s", 0.0)
         self._backlogs: dict[Resource, list[Period]] = {}
-        self._charged: Counter[tuple[str, int]] = Counter()
+        self._charged: Counter[tuple[tuple[str, str], int]] = Counter()
         """The pairs that were put down to the drops of a queue in one second."""
 
     def legs(self, case: Case) -> tuple[Leg, ...]:
@@ -41,14 +43,21 @@ class UnconfirmedJourneys(Journeys):
             yield Finding("spread", case.source, keys=("unconfirmed.spread_s",))
 
     def kept_at(self, case: Case) -> Place:
+        if (made := self.trace.made.get(case.id)) is None:  # its device is still paused
+            return Place(case.source)
+        overtaken_s = case.flow.overtaken_s(case.made_s)
+        case = case._replace(made_s=made.t_s)  # when it was really sent
         legs, end_s = self.legs(case), self.trace.manifest.duration_s
         way = self.ways.at(legs, case.made_s)
         due_s = case.made_s + self._spread_s + way.transit(case.size_bytes)[0] + _SLACK_S
-        overtaken_s = case.flow.overtaken_s(case.made_s)
         waited_s = self._queued_until_s(way, due_s)
         latest_s = max(due_s, min(waited_s, overtaken_s))
-        loss = self._outage(case, legs, way, due_s) or self._overflow(case, way, due_s, overtaken_s < inf)
-        if loss is None and overtaken_s == inf and (latest_s >= end_s or self._receiver_paused(legs)):
+        waiting = overtaken_s == inf and (latest_s >= end_s or self._receiver_paused(legs))
+        loss = self._outage(case, legs, way, due_s)
+        if waiting and loss and case.source not in (name for each in loss.faults for name in each.devices):
+            loss = None  # it may get there only after the repair
+        loss = loss or self._overflow(case, way, due_s, not waiting)
+        if loss is None and waiting:
             return Place(case.source)
         obstacles = self.obstacles
         loss = (
@@ -78,19 +87,31 @@ class UnconfirmedJourneys(Journeys):
         return self.obstacles.blamed(Blockage(0.0, first, needed), way)
 
     def _overflow(self, case: Case, way: Way, due_s: float, certain: bool) -> Finding | None:
-        """Unless a later datagram has arrived, a queue's drops explain only as many pairs as it dropped."""
+        """A queue on the way that dropped packets. The trace counts them, and does not say which.
+
+        If it is not `certain` that the pair is lost, only its source's queue counts, and only if that holds
+        nothing of other sources. Its drops then explain as many pairs as it dropped packets.
+        """
         finding = self.obstacles.overflow(way, case.made_s, due_s)
-        if finding is None or certain or finding.cause != "link-queue":
+        if finding is None or certain:
             return finding
-        key = finding.place, ceil(case.made_s)
-        queues = (
-            (source, "*" if way.hops[source, target].channel else target) for source, target in way.hops
-        )
-        series = self.trace.series.queue_dropped.get(
-            next(each for each in queues if each[0] == finding.place)
-        )
+        hop, medium = next(iter(way.forward.items()))
+        queue = case.source, "*" if medium.channel else hop[1]
+        if finding.place != case.source or case.source in self._forwarding:
+            return None
+        key = queue, ceil(case.made_s)
         self._charged[key] += 1
-        return finding if self._charged[key] <= self.obstacles.count(series, case.made_s, due_s) else None
+        dropped = self.trace.series.queue_dropped.get(queue, {}).get(key[1], 0)
+        return finding if self._charged[key] <= dropped else None
+
+    @cached_property
+    def _forwarding(self) -> set[str]:
+        """The devices that lie between two others at the start or the end of the run."""
+        manifest, route = self.trace.manifest, self.ways.reachability.route
+        if manifest.subscribers == "all":
+            return {name for name, peers in self.ways.reachability.neighbours.items() if len(peers) > 1}
+        ends = product(sorted(self.trace.counted.sources), sorted(manifest.sinks), (0.0, manifest.duration_s))
+        return {device for source, sink, t_s in ends for device in route(source, sink, t_s)[1:-1]}
 
     def _queued_until_s(self, way: Way, t_s: float) -> float:
         """The end of the backlogs that a datagram can have met from `t_s` on."""

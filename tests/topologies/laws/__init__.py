@@ -1,0 +1,1 @@
+"""Laws that every run must obey, over random specs."""

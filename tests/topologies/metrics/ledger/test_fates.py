@@ -1,0 +1,237 @@
+"""Runs whose fates, reasons and verdicts are known by arithmetic."""
+
+import numpy as np
+import pytest
+import tomli_w
+from msgspec.structs import replace
+
+import topologies
+from edge.star import Subscriber
+from tests.topologies.laws.random_specs import simulate
+from tests.topologies.made_up_runs import arrived, made, write_run
+from topologies.manifest import Verdict
+from topologies.metrics import summarize
+from topologies.metrics.ledger.totals import Fates
+from underlay.trace import ProcessEnded
+
+BASE = {
+    "duration_s": 30,
+    "warmup_s": 5,
+    "deadline_s": 5,
+    "network": {"shape": "star", "birdhouses": 4},
+    "links": {"radio": {"profile": "wifi-good", "loss_ratio": 0}},
+    "sensor": [{"kind": "temperature", "period_s": 1}],
+}
+"""Eighty observations are due. Only cam4 has a link to the sink beside the hub."""
+PAXOS = {"kind": "paxos", "hosts": 3}
+SHORT_SENSOR = [{"kind": "temperature", "period_s": 0.1}]
+HASTY_SENSOR = [{"kind": "humidity", "period_s": 0.02}]
+CAMERA = [{"kind": "photograph", "period_s": 10}]
+HUB_GONE = {"kind": "crash", "at_s": 6, "device": "hub"}
+SLOW_DISK = {"kind": "slow-disk", "at_s": 0, "device": "sink", "commit_ms": 500}
+SLOW_SINK = {"devices": "sink", "cpu_share": 0.004}
+
+
+def fault(kind, at_s, device, **keys):
+    return {"kind": kind, "at_s": at_s, "devices": device, **keys}
+
+
+def radio(**keys):
+    return {"radio": BASE["links"]["radio"] | keys}
+
+
+@pytest.fixture
+def run(tmp_path):
+    def run(architecture="star", **keys):
+        folder = tmp_path / str(len(list(tmp_path.iterdir())))
+        return simulate(BASE | {"architectures": [architecture]} | keys, folder)
+
+    return run
+
+
+@pytest.mark.parametrize("architecture", ["star", "caching", "gossip", "unconfirmed"])
+def test_cameras_that_die_for_good_never_make_the_rest(run, architecture):
+    result = run(architecture, fault=[fault("crash", 10, "cam*")])
+    ledger = result.summary.ledger
+    assert ledger.fates == Fates(80, on_time=20, never_made=60)
+    assert (result.summary.delivery.ratio, result.verdict.state) == (1.0, "degraded")
+    assert (ledger.reasons[0].keys, ledger.reasons[0].count) == (("fault[0]",), 60)
+
+
+def test_cameras_that_are_dead_from_the_start_are_unavailable(run):
+    assert run(fault=[fault("crash", 1, "cam[1-3]")]).summary.ledger.availability == 0.25
+
+
+@pytest.mark.parametrize(("lasting", "fate"), [({}, "no_path"), ({"for_s": 100}, "under_way")])
+def test_a_camera_that_is_cut_off_has_no_path_only_if_that_is_for_good(run, lasting, fate):
+    result = run(
+        network={"shape": "star", "birdhouses": 24}, fault=[fault("partition", 0, "cam7", **lasting)]
+    )
+    assert result.summary.ledger.fates == Fates(480, on_time=460, **{fate: 20})
+    assert (result.verdict.state, result.verdict.causes) == ("degraded", ("unavailable",))
+
+
+@pytest.mark.parametrize(
+    ("architecture", "options", "lost"),
+    [("star", {}, 5), ("star", {"durable_queue": True}, 0), ("caching", {}, 5), ("gossip", {}, 5)],
+)
+def test_a_crash_loses_what_only_the_camera_had(run, architecture, options, lost):
+    faults = [fault("partition", 10, "cam1", for_s=6), fault("crash", 15, "cam1", for_s=1)]
+    ledger = run(
+        architecture, fault=faults, duration_s=60, cooldown_s=35, **{architecture: options}
+    ).summary.ledger
+    assert (ledger.fates.lost, ledger.fates.never_made, ledger.fates.under_way) == (lost, 1, 0)
+    assert sum(each.count for each in ledger.reasons if each.cause == "memory") == lost
+
+
+def test_gossip_survives_the_crash_of_a_camera_whose_neighbour_has_its_data(run):
+    faults = [fault("partition", 10, "sink", for_s=100), fault("crash", 15, "cam1")]
+    assert run("gossip", fault=faults).summary.ledger.by_source["cam1"] == Fates(
+        20, 5, under_way=5, never_made=10
+    )
+
+
+def test_a_broker_that_crashes_loses_what_it_had_acknowledged(run):
+    faults = [fault("partition", 10, "sink", for_s=6), fault("crash", 15, "hub", for_s=1)]
+    reasons = run(fault=faults, star={"retain": False}, duration_s=60, cooldown_s=35).summary.ledger.reasons
+    (loss,) = (each for each in reasons if "lost" in each.fates)
+    assert (loss.cause, loss.places, loss.fates) == ("memory", {"hub": 20}, {"lost": 20})
+
+
+def test_a_paused_camera_delivers_late(run):
+    fates = run(fault=[fault("pause", 10, "cam1", for_s=10)]).summary.ledger.fates
+    assert fates == Fates(80, on_time=75, late=5)
+
+
+def test_a_clock_that_is_an_hour_ahead_stops_no_sensor(run):
+    assert run(device=[{"devices": "cam1", "clock_offset_s": 3600}]).summary.ledger.fates == Fates(80, 80)
+
+
+@pytest.mark.parametrize(
+    ("architecture", "keys", "cause", "key"),
+    [
+        ("unconfirmed", {"links": radio(loss_ratio=0.3)}, "air", "links.radio.loss_ratio"),
+        ("unconfirmed", {"links": radio(rate_kbps=0.4)}, "link", "links.radio.rate_kbps"),
+        ("unconfirmed", {"links": radio(delay_ms=6000)}, "delay", "links.radio.delay_ms"),
+        ("unconfirmed", {"unconfirmed": {"spread_s": 15}}, "spread", "unconfirmed.spread_s"),
+        ("star", {"links": {"radio": {"profile": "lora-sf7"}}}, "duty-cycle", "links.radio.duty_cycle_ratio"),
+        ("star", {"links": radio(delay_ms=1400)}, "no-connection", "links.radio.delay_ms"),
+        ("star", {"links": radio(delay_ms=400), "sensor": HASTY_SENSOR}, "window", "star.qos"),
+        ("star", {"fault": [SLOW_DISK], "sensor": SHORT_SENSOR}, "disk", "device.disk"),
+        ("star", {"device": [SLOW_SINK], "sensor": SHORT_SENSOR}, "processor", "device.cpu_share"),
+        ("star", {"fault": [HUB_GONE], "star": {"queue_bytes": 100}}, "queue-full", "star.queue_bytes"),
+        ("star", {"fault": [HUB_GONE | {"for_s": 12}]}, "fault", "star.standby"),
+        ("caching", {"caching": {"observe": False, "max_age_s": 10}}, "polling", "caching.observe"),
+        ("caching", {"links": radio(delay_ms=300), "sensor": CAMERA}, "round-trips", "sensor.pictures"),
+    ],
+)  # fmt: skip
+def test_the_first_reason_is_the_one_that_was_planted(run, architecture, keys, cause, key):
+    ledger = run(architecture, **keys).summary.ledger
+    assert (ledger.reasons[0].cause, ledger.unknown) == (cause, 0)
+    assert key in ledger.reasons[0].keys
+
+
+def test_a_brief_fault_is_not_blamed_for_an_overloaded_link(run):
+    faults = [fault("pause", 12, "hub", for_s=0.1), fault("link-down", 15, "cam2", for_s=0.01)]
+    reasons = run(links=radio(rate_kbps=0.8), fault=faults).summary.ledger.reasons
+    assert [each.faults for each in reasons if each.faults] == []
+
+
+def test_a_walker_is_out_of_range(run):
+    members = {"name": "air", "profile": "wifi-good", "members": ["hub", "cam*"], "signal": {"exponent": 3.2}}
+    places = [
+        {"devices": name, "position_m": [n, 0]} for n, name in enumerate(("hub", "cam2", "cam3", "cam4"))
+    ]
+    walker = {"devices": "cam1", "track": [[0, 10, 0], [8, 10, 0], [9, 5000, 0]]}
+    (reason,) = run(channel=[members], device=[*places, walker]).summary.ledger.reasons
+    assert (reason.cause, reason.places, reason.fates) == ("out-of-range", {"cam1": 17}, {"under_way": 17})
+
+
+def test_a_kind_that_mostly_fails_is_not_safe(run):
+    sensors = SHORT_SENSOR + CAMERA
+    result = run("caching", links=radio(delay_ms=300), sensor=sensors)
+    assert result.summary.delivery.ratio > 0.95
+    assert result.verdict.state == "degraded"
+    assert "of photograph" in result.verdict.sentence
+
+
+def test_a_process_that_died_is_not_safe(tmp_path):
+    records = [
+        made(20.0, "cam1:0"),
+        arrived(21.0, "cam1:0"),
+        (30.0, "cam2", ProcessEnded("mine", 1, cause="error")),
+    ]
+    check = summarize(write_run(tmp_path, records)).verdict.checks["died"]
+    assert (check.result, check.sentence) == ("degraded", "A process died: mine on cam2.")
+
+
+def test_an_invalid_run_is_not_judged(run):
+    result = run(fault=[fault("crash", 6, "hub")])
+    replace(result.manifest, verdict=Verdict("invalid", "the ether was late")).write(result.folder)
+    verdict = summarize(result.folder).verdict
+    assert (verdict.state, verdict.named("degraded", "broken")) == ("not judged", ())
+
+
+def test_the_victims_of_kill_are_not_held_against_a_protocol(tmp_path):
+    (tmp_path / "s.toml").write_text(tomli_w.dumps(BASE | {"route_convergence_s": 0.5}))
+    runs = topologies.compare(
+        tmp_path / "s.toml", architectures=["gossip"], kill=1, seeds=5, fabric="simulation", workers=1,
+        out=tmp_path / "out", report=False,
+    ).runs  # fmt: skip
+    states = {each.summary.survivors.failed: each.verdict.state for each in runs}
+    assert (states["cam1",], states["hub",]) == ("safe", "degraded"), "without the hub, three have no path"
+
+
+@pytest.mark.parametrize(("cooldown_s", "result"), [(5, "not applicable"), (30, "broken")])
+def test_a_subscriber_that_stays_deaf_is_broken_once_its_timers_have_run_out(
+    run, monkeypatch, cooldown_s, result
+):
+    subscribe = Subscriber.on_connected
+    monkeypatch.setattr(
+        Subscriber, "on_connected", lambda self, ctx, m: ctx.now < 5 and subscribe(self, ctx, m)
+    )
+    verdict = run(
+        fault=[fault("crash", 10, "hub", for_s=1)], duration_s=25 + cooldown_s, cooldown_s=cooldown_s
+    ).verdict
+    assert verdict.checks["not_recovered"].result == result
+
+
+def test_a_store_that_halts_is_broken_and_blamed_on_what_began_it(run):
+    faults = [
+        fault("pause", 4.9, "store2", for_s=0.6),
+        fault("lose-disk", 5.35, "store1"),
+        fault("crash", 5.36, "store1", for_s=0.3),
+        {"kind": "link-down", "at_s": 20, "between": ["store2", "store3"], "for_s": 2},
+    ]
+    result = run(storage={"kind": "primary-backup", "hosts": 3}, fault=faults, duration_s=40)
+    (reason,) = result.summary.ledger.storage_reasons
+    assert [each.split()[0] for each in reason.faults] == ["lose-disk", "pause", "crash"]
+    assert result.verdict.causes == ("not_recovered",)
+
+
+@pytest.mark.parametrize("disk", ["ssd", "hdd"])
+def test_a_failover_counts_from_the_first_write_that_stalls(run, disk):
+    crash = {"kind": "crash", "at_s": 8, "when": {"leader": "*"}, "for_s": 4}
+    result = run(
+        storage=PAXOS, sensor=SHORT_SENSOR, fault=[crash], device=[{"devices": "store*", "disk": disk}]
+    )
+    stored_s = [each["t"] for each in result.trace() if each["event"] == "stored"]
+    assert result.summary.tier.unavailable_s == pytest.approx(max(np.diff(stored_s)), abs=0.1)
+
+
+def test_storage_is_unavailable_without_its_only_gateway(run):
+    tier = run(storage=PAXOS, fault=[fault("crash", 10, "sink", for_s=12)]).summary.tier
+    assert tier.availability == pytest.approx(0.4, abs=0.03)
+
+
+def test_a_repair_after_the_run_is_no_permanent_failure(run):
+    assert run(fault=[fault("crash", 20, "hub", for_s=60)]).summary.survivors.k == 0
+
+
+def test_a_run_without_its_schedule_gets_it_from_its_spec(run):
+    result = run(fault=[fault("crash", 10, "cam*")])
+    (result.folder / "schedule.json").unlink()
+    assert summarize(result.folder).ledger.fates == Fates(80, on_time=20, never_made=60)
+    (result.folder / "spec.toml").unlink()
+    ledger = summarize(result.folder).ledger
+    assert (ledger.fates, ledger.schedule_known) == (Fates(20, 20), False)
