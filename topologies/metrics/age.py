@@ -12,10 +12,15 @@ from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from math import ceil, inf
+from typing import TYPE_CHECKING
 
 import msgspec
+import numpy as np
 
 from topologies.metrics.trace_data import TraceData
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
 
 SERIES_POINTS_MAX = 480
 
@@ -135,14 +140,41 @@ def age(curves: Mapping[str, AgeCurve], start_s: float, end_s: float, threshold_
     )
 
 
-def mean_age(curves: Mapping[str, AgeCurve], start_s: float, end_s: float) -> float | None:
-    """Average the age over `[start_s, end_s)` and over the sources. None if there is no data."""
-    means = [
-        curve.mean(max(start_s, curve.starts_s[0]), end_s)
-        for curve in curves.values()
-        if max(start_s, curve.starts_s[0]) < end_s
-    ]
-    return sum(means) / len(means) if means else None
+class AgeWindows:
+    """The age of all sources in any period. A run with many outages asks for thousands of periods."""
+
+    def __init__(self, curves: Mapping[str, AgeCurve]) -> None:
+        counts = [len(curve.starts_s) for curve in curves.values()]
+        self._first_s = np.array([curve.starts_s[0] for curve in curves.values()])
+        self._starts_s = np.array([t_s for curve in curves.values() for t_s in curve.starts_s])
+        self._newest_s = np.array([t_s for curve in curves.values() for t_s in curve.newest_s])
+        # NumPy orders complex numbers by their real part first: here by source, then by time.
+        self._keys = np.repeat(np.arange(len(counts)), counts) + 1j * self._starts_s
+        ends_s = np.array([t for curve in curves.values() for t in (*curve.starts_s[1:], curve.starts_s[-1])])
+        self._peaks_s = np.where(ends_s > self._starts_s, ends_s - self._newest_s, 0.0)
+        areas = np.split(self._area(np.arange(len(ends_s)), ends_s), np.cumsum(counts[:-1], dtype=int))
+        self._before = np.concatenate([np.cumsum(each) - each for each in areas])
+
+    def between(self, start_s: float, end_s: float) -> tuple[float | None, float | None]:
+        """The mean over time and sources, and the peak. Both are None if no source has begun by then."""
+        sources = np.flatnonzero(np.maximum(self._first_s, start_s) < end_s)
+        if not len(sources):
+            return None, None
+        from_s = np.maximum(self._first_s[sources], start_s)
+        first = np.searchsorted(self._keys, sources + 1j * from_s, "right") - 1
+        last = np.searchsorted(self._keys, sources + 1j * end_s, "left") - 1
+        area = self._before[last] + self._area(last, end_s) - self._before[first] - self._area(first, from_s)
+        whole_s = np.maximum.reduceat(self._peaks_s, np.column_stack((first, last)).ravel())[::2]
+        peak_s = max(end_s - self._newest_s[last].min(), whole_s[first < last].max(initial=0.0))
+        return float(np.mean(area / (end_s - from_s))), float(peak_s)
+
+    def _area(self, teeth: NDArray[np.intp], until_s: NDArray[np.float64] | float) -> NDArray[np.float64]:
+        """Under some teeth of the sawtooth, from their start."""
+        starts_s = self._starts_s[teeth]
+        area: NDArray[np.float64] = (
+            (until_s - starts_s) * (until_s + starts_s - 2 * self._newest_s[teeth]) / 2
+        )
+        return area
 
 
 def _series(curves: Mapping[str, AgeCurve], start_s: float, end_s: float) -> AgeSeries:

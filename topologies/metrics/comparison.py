@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from math import inf
 
-from topologies.metrics.failed_machines import abridged_list
+from topologies.metrics.effects import OutageEffect
 from topologies.metrics.formats import age, count, joules, percent, plain, seconds, size
-from topologies.metrics.outages import Outage, OutageEffect
+from topologies.metrics.outages import Outage
 from topologies.metrics.summary import Summary
 from topologies.metrics.tier import TierEffect
 
 __all__ = ["age", "count", "joules", "percent", "plain", "seconds", "size"]  # also imported from here
-
-GROUPS_LETTERS_MAX = 32
 
 
 def counted(summaries: Sequence[Summary]) -> list[Summary]:
@@ -61,69 +59,6 @@ def tier_effect_of(summary: Summary, outage: Outage) -> TierEffect:
 def tier_kinds(summaries: Iterable[Summary]) -> list[str]:
     """Return the distinct kinds of storage, in order of first appearance."""
     return list(dict.fromkeys(summary.tier.kind for summary in summaries))
-
-
-def describe_outage(outage: Outage) -> str:
-    """Describe an outage as a clause.
-
-    >>> describe_outage(Outage("crash", "hub", 40.0, 65.0))
-    'the hub was down'
-    """
-    subject = outage.subject
-    match outage.kind:
-        case "crash" if outage.detail:
-            return f"the battery of {with_article(subject)} was empty"
-        case "crash":
-            return f"{with_article(subject)} was down"
-        case "pause":
-            return f"{with_article(subject)} was paused"
-        case "link-down":
-            return f"the link {subject} was cut"
-        case "one-way-cut":
-            return f"the direction {subject} was cut"
-        case "slow-disk":
-            return f"the disk of {with_article(subject)} was slow"
-        case "fail-disk":
-            return f"the disk of {with_article(subject)} was failing"
-        case "partition":
-            return f"the network was split ({_groups(subject)})"
-        case "slow-device":
-            return f"{with_article(subject)} was slow"
-        case "skew-clock":
-            return f"the clock of {with_article(subject)} was wrong"
-        case "stop-service":
-            return f"the {outage.detail} service on {with_article(subject)} was down"
-        case "duplicate-frames":
-            return f"the link {subject} duplicated frames"
-        case "reorder-frames":
-            return f"the link {subject} reordered frames"
-        case "corrupt-frames":
-            return f"the link {subject} corrupted frames"
-        case "process-ended":
-            return f"a process on {with_article(subject)} was dead"
-    return f"the link {subject} was degraded"
-
-
-def _groups(subject: str) -> str:
-    """The groups of a partition, short enough for a heading.
-
-    >>> _groups(", ".join(f"cam{n}" for n in range(10)) + " | hub")
-    'cam0 and 9 more | hub'
-    """
-    groups = subject.split(" | ")
-    abridged = " | ".join(abridged_list(group.split(", "), 1) for group in groups)
-    fitting = (text for text in (subject, abridged) if len(text) <= GROUPS_LETTERS_MAX)
-    devices = sum(len(group.split(", ")) for group in groups)
-    return next(fitting, f"{devices} machines apart" if devices > 1 else "one machine apart")
-
-
-def with_article(device: str) -> str:
-    """Add an article if the device is named after its role.
-
-    >>> with_article("hub"), with_article("cam3")
-    ('the hub', 'cam3')
-    """
-    return f"the {device}" if device in ("hub", "sink", "cache") else device
 
 
 def unshared_outages(summaries: Sequence[Summary]) -> list[str]:

@@ -10,7 +10,6 @@ from typing import Any, Literal, NamedTuple
 from topologies.metrics.comparison import (
     architectures,
     counted,
-    describe_outage,
     effect_of,
     or_infinity,
     recovered_after,
@@ -20,8 +19,10 @@ from topologies.metrics.comparison import (
     tier_effect_of,
     tier_kinds,
 )
+from topologies.metrics.effects import OutageEffect
 from topologies.metrics.formats import age, count, joules, percent, plain, seconds, size
-from topologies.metrics.outages import Outage, OutageEffect
+from topologies.metrics.naming import describe_outage
+from topologies.metrics.outages import Outage
 from topologies.metrics.summary import Summary
 from topologies.metrics.survivability import SurvivalCurve, survivability
 from topologies.metrics.tier import TierEffect

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from topologies.manifest import Manifest
+from topologies.metrics.naming import abridged_list
 from topologies.metrics.summary import Summary
 
 SETS_MAX = 10
@@ -30,16 +31,6 @@ def failed_machine_notes(runs: Sequence[tuple[Manifest, Summary]]) -> list[str]:
             "The figures say nothing about their failure."
         )
     return notes
-
-
-def abridged_list(names: Sequence[str], most: int) -> str:
-    """The first names, and the number of the others.
-
-    >>> abridged_list(["a", "b", "c", "d"], 2), abridged_list(["a", "b"], 2)
-    ('a, b and 2 more', 'a, b')
-    """
-    more = f" and {len(names) - most} more" if len(names) > most else ""
-    return ", ".join(names[:most]) + more
 
 
 def _sets(seeds_of: dict[str, set[int]]) -> str:

@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Sequence
 from math import inf
 
-from topologies.metrics.comparison import seconds, with_article
-from topologies.metrics.failed_machines import abridged_list
+from topologies.metrics.comparison import seconds
+from topologies.metrics.naming import abridged_list, with_article
 from topologies.metrics.summary import Summary
 
 SHOWN_MAX = 8

@@ -1,34 +1,20 @@
-"""Derives outages from the fault timeline and measures their effect on delivery and age.
-
-Recovery time runs from the failure to the first of three consecutive 5 s windows in which on-time delivery is
-at least 95 % of its mean before the failure. A window contains the observations generated in it. A dip that
-another failure may have caused is not attributed to this one.
-"""
+"""Derives outages from the fault timeline."""
 
 from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from itertools import takewhile
-from math import ceil, inf
-from typing import Any, Literal
+from collections.abc import Hashable, Iterable, Iterator
+from math import inf
 
 import msgspec
-import numpy as np
 
-from topologies.metrics.age import AgeCurve, mean_age
-from topologies.metrics.delivery import Pairs
 from topologies.metrics.trace_data import AppliedFault, ProcessExit
 from underlay import faults as verbs
 from underlay.faults import AnyFault
 from underlay.network import Network
 from underlay.network_state import NetworkState
 
-WINDOW_S = 5.0
-RECOVERED_SHARE = 0.95
-RECOVERED_WINDOWS = 3
-SERIES_WINDOWS_MAX = 240
 SIMULTANEOUS_S = 0.25
 """Failures that begin within this time are one event: the emulation applies them one after another."""
 _GRADUAL = verbs.Degrade, verbs.SlowDisk, verbs.SlowDevice, verbs.SkewClock, verbs.FrameFault
@@ -80,60 +66,6 @@ class Outage(msgspec.Struct, frozen=True):
         return tuple(re.split(r" [–→|] |, ", self.subject))
 
 
-class Window(msgspec.Struct, frozen=True):
-    """Delivery of the observations generated in an interval, and the age at the sink during it."""
-
-    start_s: float
-    end_s: float
-    expected: int
-    on_time: int
-    ratio: float | None
-    age_mean_s: float | None
-    age_peak_s: float | None
-
-
-class Recovery(msgspec.Struct, frozen=True):
-    """Whether and when on-time delivery returned to normal."""
-
-    state: Literal["back", "not back", "cannot tell"]
-    """`cannot tell`: the sensors stopped too soon, another failure interfered, or nothing arrived before."""
-    after_s: float | None
-    """Time since the failure; 0 if delivery never fell. None unless `state` is `back`."""
-
-
-class OutageEffect(msgspec.Struct, frozen=True, kw_only=True):
-    """Delivery and age before, during and after one outage."""
-
-    outage: Outage
-    before: Window
-    """From the end of the previous outage, or of the warm-up."""
-    during: Window
-    after: Window
-    """Until the next outage, or until the sensors stop."""
-    through: int
-    """Pairs generated during the outage and delivered before its end."""
-    recovered: int
-    """Pairs generated during the outage and delivered after its end."""
-    recovered_late: int
-    """Recovered pairs that missed the deadline."""
-    lost: int
-    """Pairs that were due during the outage, and were lost or had no path."""
-    recovery: Recovery
-    under_way: int = 0
-    """Those that were still under way at the end of the run."""
-    never_made: int = 0
-
-
-class DeliverySeries(msgspec.Struct, frozen=True):
-    """Window i counts the pairs generated in `[start_s + i * step_s, start_s + (i+1) * step_s)`."""
-
-    start_s: float
-    step_s: float
-    expected: tuple[int, ...]
-    on_time: tuple[int, ...]
-    late: tuple[int, ...]
-
-
 def outages(
     timeline: Iterable[AppliedFault | ProcessExit | tuple[float, AnyFault]], network: Network | None = None
 ) -> tuple[Outage, ...]:
@@ -178,161 +110,6 @@ def overlapping(outage: Outage, found: Iterable[Outage]) -> list[Outage]:
         if other != outage
         and min(other.until(inf), outage.until(inf)) - max(other.start_s, outage.start_s) > SIMULTANEOUS_S
     ]
-
-
-def effects(
-    found: Sequence[Outage],
-    pairs: Pairs,
-    curves: Mapping[str, AgeCurve],
-    warmup_s: float,
-    stop_s: float,
-    fates: Callable[[float, float], Any],
-) -> tuple[OutageEffect, ...]:
-    """Measure each outage that began in the counted time. `fates` looks up a period in the ledger."""
-    return tuple(
-        _effect(outage, found, pairs, curves, warmup_s, stop_s, fates(outage.start_s, outage.until(stop_s)))
-        for outage in found
-        if warmup_s <= outage.start_s < stop_s
-    )
-
-
-def delivery_series(pairs: Pairs, start_s: float, end_s: float) -> DeliverySeries:
-    """Delivery by the time of observation, in windows of whole seconds that hold about ten pairs or more."""
-    per_s = pairs.expected / (end_s - start_s)
-    step_s = float(max(1, ceil((end_s - start_s) / SERIES_WINDOWS_MAX), ceil(10 / per_s) if per_s else 1))
-    windows = [pairs.between(t_s, min(t_s + step_s, end_s)) for t_s in _starts(start_s, end_s, step_s)]
-    arrived = [int(np.count_nonzero(np.isfinite(window.arrived_s))) for window in windows]
-    on_time = [int(np.count_nonzero(window.on_time)) for window in windows]
-    return DeliverySeries(
-        start_s=start_s,
-        step_s=step_s,
-        expected=tuple(window.expected for window in windows),
-        on_time=tuple(on_time),
-        late=tuple(all_ - timely for all_, timely in zip(arrived, on_time, strict=True)),
-    )
-
-
-def recovery(pairs: Pairs, failed_s: float, baseline: float | None, end_s: float) -> Recovery:
-    """Measure the recovery from a failure at `failed_s`. Empty windows are skipped.
-
-    Args:
-        baseline: on-time delivery ratio before the failure; None if nothing was observed.
-        end_s: when the sensors stopped.
-    """
-    if not baseline:
-        return Recovery("cannot tell", None)
-    good: list[float] = []
-    fell = False
-    for t_s, is_good in _judged_windows(pairs, failed_s, end_s, baseline):
-        good = [*good, t_s] if is_good else []
-        fell = fell or not is_good
-        if len(good) == RECOVERED_WINDOWS:
-            return Recovery("back", round(good[0] - failed_s, 6) if fell else 0.0)
-    lasted_s = end_s - failed_s
-    seen_enough = lasted_s >= RECOVERED_WINDOWS * WINDOW_S and not good
-    return Recovery("not back" if seen_enough else "cannot tell", None)
-
-
-def _own_recovery(
-    outage: Outage, found: Sequence[Outage], pairs: Pairs, baseline: float | None, stop_s: float
-) -> Recovery:
-    """`recovery`, without the dips of earlier and later failures."""
-    start_s, unknown = outage.start_s, Recovery("cannot tell", None)
-    if not baseline:
-        return unknown
-    whole = recovery(pairs, start_s, baseline, stop_s)
-    if whole.after_s == 0:
-        return whole
-    if any(o.start_s < start_s - SIMULTANEOUS_S and start_s < o.until(inf) for o in found):
-        just_before = _judged_windows(pairs, start_s - WINDOW_S, start_s, baseline)
-        if not all(is_good for _, is_good in just_before):
-            return unknown
-    next_s = _next_interference_s(outage, found, pairs, baseline, stop_s)
-    if next_s == inf or (whole.after_s is not None and start_s + whole.after_s <= next_s):
-        return whole
-    alone = list(_judged_windows(pairs, start_s, next_s, baseline))
-    good = list(takewhile(lambda window: window[1], reversed(alone)))
-    if good and outage.until(inf) <= next_s + SIMULTANEOUS_S:
-        return Recovery("back", 0.0 if len(good) == len(alone) else round(good[-1][0] - start_s, 6))
-    return whole if whole.state == recovery(pairs, start_s, baseline, next_s).state == "not back" else unknown
-
-
-def _next_interference_s(
-    outage: Outage, found: Sequence[Outage], pairs: Pairs, baseline: float, stop_s: float
-) -> float:
-    """When the next failure begins. Shorter ones inside an outage that has its own dip are passed over."""
-    start_s = outage.start_s
-    later = [other for other in found if start_s + SIMULTANEOUS_S < other.start_s < stop_s]
-    if outage.end_s is not None and all(
-        other.start_s > start_s + WINDOW_S + SIMULTANEOUS_S for other in later
-    ):
-        first = _judged_windows(pairs, start_s, start_s + WINDOW_S, baseline)
-        if not all(is_good for _, is_good in first):
-            later = [other for other in later if other.until(inf) >= outage.end_s]
-    return min((other.start_s for other in later), default=inf)
-
-
-def _judged_windows(
-    pairs: Pairs, start_s: float, end_s: float, baseline: float
-) -> Iterator[tuple[float, bool]]:
-    """The start of each window that holds observations, and whether its delivery is near the baseline."""
-    for t_s in _starts(start_s, end_s, WINDOW_S):
-        window = pairs.between(t_s, min(t_s + WINDOW_S, end_s))
-        if window.expected:
-            yield t_s, bool(np.count_nonzero(window.on_time) / window.expected >= RECOVERED_SHARE * baseline)
-
-
-def _effect(
-    outage: Outage,
-    found: Sequence[Outage],
-    pairs: Pairs,
-    curves: Mapping[str, AgeCurve],
-    warmup_s: float,
-    stop_s: float,
-    fates: Any,
-) -> OutageEffect:
-    start_s, end_s = outage.start_s, outage.until(stop_s)
-    ends_before = [other.end_s for other in found if other.end_s is not None and other.end_s <= start_s]
-    starts_after = [other.start_s for other in found if end_s <= other.start_s < stop_s]
-    before = _window(pairs, curves, max([warmup_s, *ends_before]), start_s)
-    during = pairs.between(start_s, end_s)
-    restored_s = outage.until(inf)
-    arrived = np.isfinite(during.arrived_s)
-    afterwards = arrived & (during.arrived_s >= restored_s)
-    return OutageEffect(
-        outage=outage,
-        before=before,
-        during=_window(pairs, curves, start_s, end_s),
-        after=_window(pairs, curves, end_s, min([stop_s, *starts_after])),
-        through=int(np.count_nonzero(arrived & ~afterwards)),
-        recovered=int(np.count_nonzero(afterwards)),
-        recovered_late=int(np.count_nonzero(afterwards & ~during.on_time)),
-        lost=fates.lost + fates.no_path,
-        under_way=fates.under_way,
-        never_made=fates.never_made,
-        recovery=_own_recovery(outage, found, pairs, before.ratio, stop_s),
-    )
-
-
-def _window(pairs: Pairs, curves: Mapping[str, AgeCurve], start_s: float, end_s: float) -> Window:
-    inside = pairs.between(start_s, end_s)
-    on_time = int(np.count_nonzero(inside.on_time))
-    mean_s = mean_age(curves, start_s, end_s)
-    peak_s = max((curve.peak(start_s, end_s) for curve in curves.values()), default=None)
-    return Window(
-        start_s=start_s,
-        end_s=end_s,
-        expected=inside.expected,
-        on_time=on_time,
-        ratio=on_time / inside.expected if inside.expected else None,
-        age_mean_s=None if mean_s is None else round(mean_s, 6),
-        age_peak_s=None if peak_s is None else round(peak_s, 6),
-    )
-
-
-def _starts(start_s: float, end_s: float, step_s: float) -> list[float]:
-    n = max(0, int(np.ceil(round((end_s - start_s) / step_s, 9))))
-    return [start_s + i * step_s for i in range(n)]
 
 
 def _subject(fault: AnyFault) -> str:

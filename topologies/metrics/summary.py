@@ -17,22 +17,17 @@ import numpy as np
 
 from topologies.manifest import Manifest, Validity
 from topologies.metrics.access import DeviceAccess
-from topologies.metrics.age import Age, age, age_curves
+from topologies.metrics.age import Age, AgeWindows, age, age_curves
 from topologies.metrics.caching import CacheUse, cache_use
 from topologies.metrics.checks.judge import expectations, judge
 from topologies.metrics.convergence import Convergence, convergence
 from topologies.metrics.delivery import Delivery, Pairs, delivery
+from topologies.metrics.effects import DeliverySeries, OutageEffect, delivery_series, effects
 from topologies.metrics.energy import EnergyUse, energy_use
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.totals import Ledger
 from topologies.metrics.losses import DiskLoss, disk_losses
-from topologies.metrics.outages import (
-    DeliverySeries,
-    Outage,
-    OutageEffect,
-    delivery_series,
-    effects,
-)
+from topologies.metrics.outages import Outage
 from topologies.metrics.roaming import Roaming
 from topologies.metrics.survivors import Survivors, survivors
 from topologies.metrics.tier import Tier, storage_outages, tier
@@ -40,6 +35,7 @@ from topologies.metrics.trace_data import TraceData
 from topologies.metrics.traffic import LinkTraffic, Load, Traffic, link_traffic, load, traffic
 from topologies.metrics.verdict import Expectation, RunVerdict
 from underlay.errors import InputError
+from underlay.simulation.collector import rare_collections
 
 SCHEMA_VERSION = 3
 REVISION = 3
@@ -244,6 +240,7 @@ def to_csv(summaries: Iterable[Summary]) -> str:
     return text.getvalue()
 
 
+@rare_collections()
 def summary_of(trace: TraceData) -> Summary:
     """Compute all metrics."""
     manifest = trace.manifest
@@ -269,7 +266,7 @@ def summary_of(trace: TraceData) -> Summary:
         energy=energy_use(trace, found),
         cache=cache_use(trace.answers, trace.origin_requests),
         outages=found,
-        effects=effects(at_edge, pairs, curves, start_s, stop_s, books.accounts.between),
+        effects=effects(at_edge, pairs, AgeWindows(curves), start_s, stop_s, books.accounts.between),
         survivors=survivors(pairs, found, manifest),
         convergence=convergence(pairs, [o.subject for o in found if o.kind == "crash" and o.end_s is None]),
         series=delivery_series(pairs, start_s, stop_s),

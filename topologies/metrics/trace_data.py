@@ -31,6 +31,7 @@ from topologies.schedule import RunSchedule
 from underlay.faults import AnyFault, Pause, SkewClock
 from underlay.network_state import NetworkState
 from underlay.node import device_of
+from underlay.simulation.collector import rare_collections
 from underlay.trace import Record, read_trace
 
 _CAUSES = {
@@ -173,6 +174,7 @@ class TraceData:
         self._first_numbers = sorted(schedule.fault_tables)
 
     @staticmethod
+    @rare_collections()
     def of(folder: Path) -> TraceData:
         """Read the manifest, schedule and trace in a run's folder; raises InputError."""
         manifest = Manifest.read(folder)

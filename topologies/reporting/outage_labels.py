@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from itertools import groupby
 from typing import NamedTuple
 
-from topologies.metrics.comparison import describe_outage
-from topologies.metrics.failed_machines import abridged_list
+from topologies.metrics.naming import abridged_list, describe_outage
 from topologies.metrics.outages import Outage
 from topologies.metrics.summary import Run
 

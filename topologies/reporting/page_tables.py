@@ -6,18 +6,12 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Any, NamedTuple
 
-from topologies.metrics.comparison import (
-    architectures,
-    describe_outage,
-    effect_of,
-    recovered_after,
-    shared_outages,
-    span,
-)
+from topologies.metrics.comparison import architectures, effect_of, recovered_after, shared_outages, span
 from topologies.metrics.comparison_rows import Line, Spread
-from topologies.metrics.failed_machines import abridged_list
+from topologies.metrics.effects import OutageEffect, Window
 from topologies.metrics.formats import age, percent, seconds
-from topologies.metrics.outages import OutageEffect, Window, overlapping
+from topologies.metrics.naming import abridged_list, describe_outage
+from topologies.metrics.outages import overlapping
 from topologies.metrics.summary import Summary
 
 OUTCOMES = ("hit", "joined", "validated", "miss", "stale", "error")

@@ -8,7 +8,6 @@ from typing import NamedTuple
 
 from topologies.metrics.comparison import (
     architectures,
-    describe_outage,
     effect_of,
     or_infinity,
     shared_outages,
@@ -16,11 +15,12 @@ from topologies.metrics.comparison import (
     span,
     tier_effect_of,
     tier_kinds,
-    with_article,
 )
 from topologies.metrics.comparison_rows import Spread
+from topologies.metrics.effects import RECOVERED_SHARE, OutageEffect
 from topologies.metrics.formats import age, count, seconds
-from topologies.metrics.outages import RECOVERED_SHARE, Outage, OutageEffect, overlapping
+from topologies.metrics.naming import describe_outage, with_article
+from topologies.metrics.outages import Outage, overlapping
 from topologies.metrics.summary import Summary
 
 

@@ -1,4 +1,4 @@
-"""Tunes Python's garbage collector for a simulation."""
+"""Tunes Python's garbage collector for a simulation, and for reading its trace."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _YOUNG_OBJECTS = 100_000
 
 @contextmanager
 def rare_collections() -> Iterator[None]:
-    """Raise the threshold. The default would keep rescanning the many acyclic event queue entries."""
+    """Raise the threshold. The default would keep rescanning the many acyclic events and records."""
     thresholds = gc.get_threshold()
     gc.set_threshold(_YOUNG_OBJECTS, *thresholds[1:])
     try:

@@ -10,7 +10,8 @@ import pytest
 from tests.topologies.made_up_runs import Timed, arrived, broke, made, write_run
 from topologies.metrics import summarize
 from topologies.metrics.delivery import Pairs
-from topologies.metrics.outages import Outage, Recovery, outages, recovery
+from topologies.metrics.effects import Recovery, recovery
+from topologies.metrics.outages import Outage, outages
 from topologies.metrics.trace_data import AppliedFault, GeneratedObservation, ProcessExit
 from underlay.faults import (
     AnyFault,

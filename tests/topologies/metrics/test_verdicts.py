@@ -16,7 +16,7 @@ from kv.operations import Outcome
 from topologies.cli.app import app
 from topologies.metrics.checks import store_history, stored_data
 from topologies.metrics.checks.blame import Blame
-from topologies.metrics.comparison import describe_outage
+from topologies.metrics.naming import describe_outage
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.verdict import STATES
 from topologies.spec.expectations import BY_KIND, NUMBERS, WORDS

@@ -76,6 +76,8 @@ def _conclusion(checks: dict[str, Check]) -> tuple[State, str]:
     if not causes:
         return "safe", f"No acknowledged observation was lost, and {checks['missed_deadline'].sentence}"
     check = checks[causes[0]]
+    if causes[0] == "missed_deadline":  # it names the ledger's main reason
+        return "degraded", check.sentence
     blamed = mode([each.blame[0] for each in check.evidence if each.blame] or [""])
     sentence = f"{check.sentence.removesuffix('.')} ({blamed})." if blamed else check.sentence
     return "broken" if check.result == "broken" else "degraded", sentence

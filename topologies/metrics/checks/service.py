@@ -161,9 +161,9 @@ def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
         )
         for each in misses[:: -(-len(misses) // EVIDENCE_MAX)]
     )
-    if not any(each.blame for each in shown):
-        sentence = f"{sentence.removesuffix('.')}: {reasons(misses)[0].text}."
-    return Check("degraded", f"Only {sentence}", scheduled - on_time, shown)
+    main = reasons(misses)[0]
+    why = f" ({main.faults[0]})" if main.faults else f": {main.text}"
+    return Check("degraded", f"Only {sentence.removesuffix('.')}{why}.", scheduled - on_time, shown)
 
 
 def died(trace: TraceData, outages: Sequence[Outage]) -> Check:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from functools import cached_property, lru_cache
-from itertools import groupby
+from itertools import groupby, pairwise
 from math import inf
 from operator import attrgetter
 from typing import Any, NamedTuple
@@ -23,9 +23,10 @@ from underlay.routes import Router, hop_weight
 
 Route = tuple[str, ...]
 """The devices from one end to the other. Empty if there is no path."""
-_Failed = tuple[tuple[str, ...], tuple[Pair, ...]]
+_Failed = tuple[frozenset[str], frozenset[Pair]]
 """The devices without power, and the hops that pass nothing."""
 _ROUTERS_KEPT = 64
+_ISLAND_MAX = 32
 _SEPARATING = Crash, LinkDown, OneWayCut, Partition
 
 
@@ -59,13 +60,17 @@ class Reachability:
     def neighbours(self) -> dict[str, tuple[str, ...]]:
         return self.network.neighbours()
 
-    def route(self, source: str, target: str, t_s: float) -> Route:
-        """The shortest route at a time. Before the start of the run, it is that of the healthy network."""
-        return self._route(bisect_right(self._epochs[0], t_s) - 1, source, target)
+    def epoch(self, t_s: float) -> int:
+        """Epoch 0, before the start of the run, is the healthy network."""
+        return bisect_right(self._epochs[0], t_s) - 1
 
-    def last_route(self, source: str, target: str, t_s: float) -> Route:
-        """The route at a time, or else the last one before."""
-        epoch = last = bisect_right(self._epochs[0], t_s) - 1
+    def route(self, source: str, target: str, t_s: float) -> Route:
+        """The shortest route at a time."""
+        return self._route(self.epoch(t_s), source, target)
+
+    def last_route(self, source: str, target: str, epoch: int) -> Route:
+        """The route in an epoch, or else the last one before."""
+        last = epoch
         while not (
             found := self._last_routes.get((epoch, source, target)) or self._route(epoch, source, target)
         ):
@@ -91,8 +96,30 @@ class Reachability:
     def _route(self, epoch: int, source: str, target: str) -> Route:
         key = epoch, source, target
         if key not in self._routes:
-            self._routes[key] = tuple(self._epoch_router(epoch).path(source, target) or ())
+            self._routes[key] = self._search(epoch, source, target)
         return self._routes[key]
+
+    def _search(self, epoch: int, source: str, target: str) -> Route:
+        """Two quick answers come first, because a search costs as much as the network is large."""
+        if epoch:
+            down, cut = self._epochs[1][epoch]
+            healthy = self._route(0, source, target)
+            if down.isdisjoint(healthy) and cut.isdisjoint(pairwise(healthy)):
+                return healthy
+            if source in down or target in down or self._on_island(source, target, (down, cut)):
+                return ()
+        return tuple(self._epoch_router(epoch).path(source, target) or ())
+
+    def _on_island(self, source: str, target: str, failed: _Failed) -> bool:
+        """Whether the source reaches only a few devices, and the target is not among them."""
+        (down, cut), reached = failed, [source]
+        for device in reached:
+            for peer in self.neighbours[device]:
+                if peer not in down and (device, peer) not in cut and peer not in reached:
+                    if peer == target or len(reached) == _ISLAND_MAX:
+                        return False
+                    reached.append(peer)
+        return True
 
     @cached_property
     def _healthy(self) -> Router:
@@ -131,7 +158,7 @@ class Reachability:
     def _epochs(self) -> tuple[list[float], list[_Failed]]:
         """The start of each epoch and what has failed in it. The first is the healthy network."""
         starts_s: list[float] = [-inf]
-        failed: list[_Failed] = [((), ())]
+        failed: list[_Failed] = [(frozenset(), frozenset())]
         state, apart = NetworkState(self.network), dict[Pair, None]()
         changes: list[AppliedFault | _RangeChange] = [*self._trace.faults, *self._range_changes()]
         for t_s, simultaneous in groupby(sorted(changes, key=attrgetter("t_s")), attrgetter("t_s")):
@@ -142,7 +169,7 @@ class Reachability:
                     del apart[change.hop]
                 else:
                     apart[change.hop] = None
-            now = state.down, (*state.cut, *apart)
+            now = frozenset(state.down), frozenset((*state.cut, *apart))
             if now != failed[-1]:
                 starts_s.append(t_s)
                 failed.append(now)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 
 from msgspec.structs import replace
@@ -22,14 +22,18 @@ def reasons(misses: Iterable[Miss]) -> tuple[Reason, ...]:
     """The most frequent first."""
     groups: dict[Hashable, list[Miss]] = {}
     for miss in misses:
-        groups.setdefault(_group(miss.finding, miss), []).append(miss)
+        groups.setdefault(_group(miss), []).append(miss)
     return tuple(sorted(map(_reason, groups.values()), key=lambda reason: -reason.count))
 
 
 def ranked_faults(misses: Iterable[Miss]) -> list[Outage]:
     """The faults that are blamed, for the most pairs first."""
+    return _ranked(_counted(misses))
+
+
+def _ranked(findings: Counter[Finding]) -> list[Outage]:
     counts: Counter[Outage] = Counter()
-    for finding, pairs in _counted(misses).items():
+    for finding, pairs in findings.items():
         for fault in faults_of(finding):
             counts[fault] += pairs
     return [fault for fault, _ in counts.most_common()]
@@ -39,16 +43,24 @@ def faults_of(finding: Finding) -> tuple[Outage, ...]:
     return tuple(dict.fromkeys((*finding.faults, *(faults_of(finding.behind) if finding.behind else ()))))
 
 
-def clause(findings: Sequence[Finding]) -> str:
-    """The words for findings with one cause, the most frequent first."""
-    first = findings[0]
-    if first.cause in ("fault", "not-back"):
-        text = CAUSES[first.cause].format(_faults([fault for each in findings for fault in each.faults]))
+def clause(findings: Iterable[Finding]) -> str:
+    """The words for findings with one cause. A Counter weighs them; the most frequent is named first."""
+    counts = Counter(findings)
+    ranked = [finding for finding, _ in counts.most_common()]
+    cause = ranked[0].cause
+    if cause in ("fault", "not-back"):
+        text = CAUSES[cause].format(_faults([fault for each in ranked for fault in each.faults]))
     else:
-        places = list(dict.fromkeys(each.place for each in findings))
-        text = _agreeing(CAUSES[first.cause].format(_named(places)), places)
-    behind = [each.behind for each in findings if each.behind and each.behind.cause != "unknown"]
-    return f"{text} while {clause(behind)}" if behind else text
+        places = list(dict.fromkeys(each.place for each in ranked))
+        text = _agreeing(CAUSES[cause].format(_named(places)), places)
+    behind: defaultdict[str, Counter[Finding]] = defaultdict(Counter)
+    for finding, count in counts.items():
+        if finding.behind and finding.behind.cause != "unknown":
+            behind[finding.behind.cause][finding.behind] += count
+    most = max(behind.values(), key=Counter.total, default=Counter())
+    if 2 * most.total() <= counts.total():
+        return text
+    return f"{text}{'' if most.total() == counts.total() else ', mostly'} while {clause(most)}"
 
 
 def _faults(faults: Sequence[Outage]) -> str:
@@ -86,14 +98,15 @@ def _agreeing(text: str, places: Sequence[str]) -> str:
     )
 
 
-def _group(finding: Finding, miss: Miss) -> Hashable:
+def _group(miss: Miss) -> Hashable:
     """One reason for each cause. Faults differ by kind and place, unless they hit the pair's own ends."""
+    finding = miss.finding
     fault: Hashable = None
     if finding.cause in ("fault", "not-back", "memory"):
         first = finding.faults[0]
         own = miss.source in first.devices or (first.subject == miss.receiver and first.subject != "sink")
         fault = first.kind, first.detail, "" if own else first.subject
-    return finding.cause, fault, finding.behind and _group(finding.behind, miss)
+    return finding.cause, fault
 
 
 def _counted(misses: Iterable[Miss]) -> Counter[Finding]:
@@ -111,17 +124,18 @@ def _reason(misses: Sequence[Miss]) -> Reason:
         places[miss.finding.place] += miss.pairs
         if miss.fate == "under_way":
             waiting_at[miss.place] += 1
-    findings = [finding for finding, _ in _counted(misses).most_common()]
+    counts = _counted(misses)
+    findings = [finding for finding, _ in counts.most_common()]
     keys = (key for each in findings for key in (*each.keys, *(each.behind.keys if each.behind else ())))
     return Reason(
         cause=findings[0].cause,
-        text=clause(findings),
+        text=clause(counts),
         count=fates.total(),
         fates=dict(fates.most_common()),
         kinds=dict(kinds.most_common()),
         places={place: count for place, count in places.most_common(LISTED_MAX) if place},
         waiting_at=dict(waiting_at.most_common(LISTED_MAX)),
-        faults=tuple(fault.label for fault in ranked_faults(misses)[:LISTED_MAX]),
+        faults=tuple(fault.label for fault in _ranked(counts)[:LISTED_MAX]),
         keys=tuple(dict.fromkeys(keys))[:LISTED_MAX],
         start_s=misses[0].due_s,
         end_s=misses[-1].due_s,

@@ -103,27 +103,32 @@ class Ways:
         self.resources = resources
         self.convergence_s = inf if convergence_s is None else convergence_s
         self._known: dict[tuple[tuple[Leg, Route], ...], Way] = {}
+        self._by_epochs: dict[tuple[tuple[Leg, ...], tuple[int, ...]], Way] = {}
 
     def at(self, legs: tuple[Leg, ...], *times_s: float) -> Way:
         """The routes that the routers used at these times, which lag behind the faults."""
-        last_route, lag_s = self.reachability.last_route, self.convergence_s
+        reachability = self.reachability
+        epochs = tuple([reachability.epoch(t_s - self.convergence_s) for t_s in times_s])
+        if way := self._by_epochs.get((legs, epochs)):
+            return way
         routes = (
-            (leg, last_route(leg.start.device, leg.end.device, t_s - lag_s))
-            for t_s in times_s
+            (leg, reachability.last_route(leg.start.device, leg.end.device, epoch))
+            for epoch in epochs
             for leg in legs
         )
         key = tuple(dict.fromkeys(routes))
         if key not in self._known:
             self._known[key] = Way(key, self)
-        return self._known[key]
+        return self._by_epochs.setdefault((legs, epochs), self._known[key])
 
     def connected(self, legs: tuple[Leg, ...], t_s: float) -> bool:
-        """Whether any of the legs had a path in both directions that it needs."""
-        route = self.reachability.route
-        return any(
-            route(start.device, end.device, t_s) and (not answered or route(end.device, start.device, t_s))
-            for start, end, _, answered in legs
-        )
+        """Whether each stage of the journey had a path. Legs between the same processes are one stage."""
+        route, stages = self.reachability.route, dict[tuple[str, str], bool]()
+        for start, end, _, answered in legs:
+            stage, a, b = (start.process, end.process), start.device, end.device
+            if not stages.get(stage):
+                stages[stage] = bool(route(a, b, t_s) and (not answered or route(b, a, t_s)))
+        return all(stages.values())
 
 
 def _hop_s(medium: LinkInfo, size_bytes: int) -> float:

@@ -38,16 +38,22 @@ class StarJourneys(Journeys):
             role: [d.name for d in trace.manifest.devices if d.role == role] for role in ("hub", "relay")
         }
         self._brokers = roles["hub"][:1] + roles["relay"][: self.options["standby"]]
+        self._legs: dict[tuple[str, str, str], tuple[tuple[Leg, ...], tuple[Leg, ...]]] = {}
         self._offline: dict[str, list[Period]] = {}
         self._backlogs: dict[str, dict[str, int]] = {}
 
     def legs(self, case: Case) -> tuple[Leg, ...]:
         """The leg to the broker, or the one from it, whichever took more of the deadline."""
-        brokers = [Host(name, BROKER, len(self._brokers) > 1) for name in self._brokers]
         copied_s, broker = self._copy(case)
-        first = tuple(Leg(Host(case.source), each) for each in brokers)
-        ends = [leg.end for leg in super().legs(case)]
-        second = tuple(Leg(each, end) for each in brokers if broker in ("", each.device) for end in ends)
+        key = case.source, broker, case.receiver
+        if key not in self._legs:
+            brokers = [Host(name, BROKER, len(self._brokers) > 1) for name in self._brokers]
+            ends = [leg.end for leg in super().legs(case)]
+            self._legs[key] = (
+                tuple(Leg(Host(case.source), each) for each in brokers),
+                tuple(Leg(each, end) for each in brokers if broker in ("", each.device) for end in ends),
+            )
+        first, second = self._legs[key]
         if not self._traces_copies or (self.options["qos"] == 0 and copied_s < inf):
             return first + second
         if min(copied_s, case.arrived_s) - case.made_s < self.deadline_s / 2:
@@ -206,7 +212,7 @@ class StarJourneys(Journeys):
     def _no_connection(self, case: Case, until_s: float) -> Iterator[Finding]:
         for device in (case.source, case.receiver):
             if self._offline_s(device, case) >= self.least_s and len(self.targets(device)) == 1:
-                keys = ("warmup_s", "star.keepalive_s", "links.radio.delay_ms")
+                keys = ("warmup_s", "star.keepalive_s")
                 yield Finding("no-connection", device, keys=keys)
 
     def _offline_s(self, device: str, case: Case) -> float:
