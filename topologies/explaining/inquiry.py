@@ -141,7 +141,8 @@ def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
         steps.append((due_s, f"{kind} due on {source}"))
     if made := trace.made.get(id_):
         steps.append((max(made.t_s, steps[0][0] if steps else 0.0), f"made, {made.size_bytes:,} bytes"))
-    steps += [(t_s, f"copied to {device}") for t_s, device in trace.sightings.copies.get(id_, ())]
+    copied = "acknowledged by the broker on" if "qos" in trace.schedule.options else "copied to"
+    steps += [(t_s, f"{copied} {device}") for t_s, device in trace.sightings.copies.get(id_, ())]
     steps += [(t_s, f"reached {device}") for device, t_s in trace.arrived.get(id_, {}).items()]
     steps += [(trace.stored[id_], "stored")] if id_ in trace.stored else []
     lines = [f"{t_s:.3f} s: {what}" for t_s, what in sorted(steps, key=lambda step: step[0])]

@@ -116,8 +116,10 @@ def _architectures_by_setting(runs: Sequence[RunRow], delivery: Figure, keys: Se
         means = [rank.mean for each in ranks.values() for rank in each if rank.name in always]
         others = [rank.mean for each in ranks.values() for rank in each if rank.name not in always]
         alone = all(len(names) == len(always) for names in leaders.values())
+        unsure = any(undecided(each, delivery) for each in ranks.values())
+        led = "led" if alone else "led, or was too close to tell," if unsure else "led or tied"
         first = (
-            f"{listed(always)} {'led' if alone else 'led or tied'} at every setting of {listed(keys)}, with "
+            f"{listed(always)} {led} at every setting of {listed(keys)}, with "
             f"{span(means, delivery)} {of_what(runs, delivery)} (the others {span(others, delivery)})"
         )
     else:
@@ -156,7 +158,7 @@ def _never_made(contenders: Sequence[Contender], delivery: Figure) -> list[str]:
     if delivery is not SCHEDULED or not any(shares):
         return []
     made = [rank.mean for rank in ranked(contenders, MADE)]
-    text = f"{span(shares, NEVER_MADE)} of the schedule was never made, because devices were down"
+    text = f"{span(shares, NEVER_MADE)} of the schedule was never made, because devices were down or stalled"
     return [f"{text}; of the rest, {span(made, MADE)} arrived on time" if made else text]
 
 

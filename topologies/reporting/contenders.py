@@ -243,17 +243,21 @@ def paired(a: Rank, b: Rank, figure: Figure) -> Difference | None:
 
 
 def main_reason(runs: Iterable[RunRow]) -> str:
-    """The reason that the runs with most of the misses have in common. Empty if there is none.
+    """The reason that the runs with most of the misses have in common, or else that of the worst run.
 
     Under `--kill`, a run is skipped if the victims' own silence makes up most of its misses.
     """
     missed: defaultdict[str, float] = defaultdict(float)
+    worst = 0.0, ""
     for run in runs:
         share_missed = 1 - (run.row.get("scheduled_ratio") or 0.0)
         if not (run.killed and 2 * (NEVER_MADE.value(run.row) or 0.0) >= share_missed):
             missed[run.row.get("reason") or ""] += run.weight * share_missed
+            worst = max(worst, (share_missed, run.row.get("reason") or ""))
     reason = max(sorted(missed, reverse=True), key=missed.__getitem__, default="")
-    return reason if 2 * missed[reason] >= sum(missed.values()) else ""
+    if not reason or 2 * missed[reason] >= sum(missed.values()):
+        return reason
+    return f"it differs between the runs; in the worst, {worst[1]}" if worst[1] else ""
 
 
 def main_limit(runs: Iterable[RunRow]) -> str:

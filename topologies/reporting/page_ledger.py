@@ -10,6 +10,7 @@ from typing import NamedTuple
 from topologies.metrics.comparison import architectures
 from topologies.metrics.comparison_rows import PARTIAL
 from topologies.metrics.formats import count, percent
+from topologies.metrics.ledger.causes import CAUSES_BY_FAULT
 from topologies.metrics.ledger.totals import FATE_WORDS, FATES, Fates, Limit, Reason
 from topologies.metrics.summary import Summary
 
@@ -104,11 +105,13 @@ def _fate_row(kind: str, fates: Sequence[Fates], weights: Sequence[float]) -> Fa
 def _reason_rows(
     by_run: Sequence[Sequence[Reason]], weights: Sequence[float], scheduled: float
 ) -> list[ReasonRow]:
-    """Reasons with the same words are merged over the runs. The rarest share one row."""
-    merged: dict[str, list[tuple[Reason, float]]] = {}
+    """Reasons are merged over the runs: faults by their words, others by cause. The rarest share one row."""
+    groups: dict[str, list[tuple[Reason, float]]] = {}
     for reasons, weight in zip(by_run, weights, strict=True):
         for reason in reasons:
-            merged.setdefault(reason.text, []).append((reason, weight / sum(weights)))
+            key = reason.text if reason.cause in CAUSES_BY_FAULT else reason.cause
+            groups.setdefault(key, []).append((reason, weight / sum(weights)))
+    merged = {_common_text([reason for reason, _ in found]): found for found in groups.values()}
 
     def amount(found: Sequence[tuple[Reason, float]]) -> float:
         return round(sum(reason.count * weight for reason, weight in found), 9)
@@ -127,3 +130,8 @@ def _reason_rows(
     rest = [each for _, found in ranked[REASONS_MAX:] for each in found]
     others = row(f"{len(ranked) - REASONS_MAX} other reasons", rest)._replace(keys=[])
     return [*(row(*each) for each in ranked[:REASONS_MAX]), others]
+
+
+def _common_text(reasons: Sequence[Reason]) -> str:
+    text = max(reasons, key=lambda reason: reason.count).text
+    return text if all(reason.text == text for reason in reasons) else f"{text} (details vary with the run)"

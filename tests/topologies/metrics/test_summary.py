@@ -35,7 +35,7 @@ def structs_in(annotation: object) -> list[type]:
 
 
 def test_every_field_and_every_column_is_documented(tmp_path: Path) -> None:
-    text = DOCS.read_text(encoding="utf-8")
+    text = DOCS.read_text(encoding="utf-8") + DOCS.with_name("why.md").read_text(encoding="utf-8")
     told = set(re.findall(r"[a-z][a-z0-9_]*", text))
     assert fields(Summary, set()) - told - {"link", "source", "target", "max_s"} == set()
     columns = caricature_summary(tmp_path).row

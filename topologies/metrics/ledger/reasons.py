@@ -8,7 +8,7 @@ from collections.abc import Hashable, Iterable, Sequence
 from msgspec.structs import replace
 
 from topologies.metrics.ledger.accounts import Miss
-from topologies.metrics.ledger.causes import CAUSES, Finding
+from topologies.metrics.ledger.causes import CAUSES, CAUSES_BY_FAULT, Finding
 from topologies.metrics.ledger.totals import Reason
 from topologies.metrics.naming import abridged_list, describe_outage, with_article
 from topologies.metrics.outages import Outage
@@ -52,7 +52,8 @@ def clause(findings: Iterable[Finding]) -> str:
         text = CAUSES[cause].format(_faults([fault for each in ranked for fault in each.faults]))
     else:
         places = list(dict.fromkeys(each.place for each in ranked))
-        text = _agreeing(CAUSES[cause].format(_named(places)), places)
+        template = CAUSES[cause].replace("the link {}", "the links {}" if places[1:] else "the link {}")
+        text = _agreeing(template.format(_named(places)), places)
     behind: defaultdict[str, Counter[Finding]] = defaultdict(Counter)
     for finding, count in counts.items():
         if finding.behind and finding.behind.cause != "unknown":
@@ -91,18 +92,18 @@ def _named(places: Sequence[str]) -> str:
 def _agreeing(text: str, places: Sequence[str]) -> str:
     """Put the verb into the plural if several places are the subject."""
     subject = _named(places)
-    return (
-        text.replace(f"{subject} was ", f"{subject} were ", 1)
-        if places[1:] and text.startswith(subject)
-        else text
-    )
+    if places[1:] and text.removeprefix("the links ").startswith(subject):
+        return text.replace(f"{subject} was ", f"{subject} were ", 1).replace(
+            "were at its ", "were at their "
+        )
+    return text
 
 
 def _group(miss: Miss) -> Hashable:
     """One reason for each cause. Faults differ by kind and place, unless they hit the pair's own ends."""
     finding = miss.finding
     fault: Hashable = None
-    if finding.cause in ("fault", "not-back", "memory"):
+    if finding.cause in CAUSES_BY_FAULT:
         first = finding.faults[0]
         own = miss.source in first.devices or (first.subject == miss.receiver and first.subject != "sink")
         fault = first.kind, first.detail, "" if own else first.subject

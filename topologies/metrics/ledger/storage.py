@@ -105,7 +105,7 @@ class StorageCauses:
     def _of_loss(self, id_: str, lost_s: float) -> Finding:
         trace = self._accounts.trace
         if id_ in trace.evicted:
-            return Finding("dropped-oldest", trace.manifest.sink, keys=("gateway.route",))
+            return Finding("dropped-oldest", trace.manifest.sink, keys=("gateway.route.overflow",))
         owners = self._hosts if self._hosts and id_ in trace.stored else trace.manifest.sinks
         losses = [
             each for each in self._accounts.suspects.disk_losses.during(0.0, lost_s) if each.subject in owners

@@ -26,7 +26,9 @@ class CachingJourneys(Journeys):
         if case.size_bytes > INLINE_BYTES_MAX:
             block_s = way.transit(BLOCK_BYTES)[0] + way.round_trip_s / 2
             if ceil(case.size_bytes / BLOCK_BYTES) * block_s >= self.least_s:
-                yield Finding("round-trips", case.source, keys=("sensor.pictures", "links.radio.delay_ms"))
+                slowest = way.transit(BLOCK_BYTES)[1]
+                delays = [f"{self.ways.resources.table_of(way.hops[slowest])}.delay_ms"] if slowest else []
+                yield Finding("round-trips", case.source, keys=("sensor.pictures", *delays))
         if not self.options.get("observe", True):
             yield Finding("polling", case.receiver, keys=("caching.observe", "caching.max_age_s"))
 

@@ -96,7 +96,7 @@ class StarJourneys(Journeys):
     def own_findings(self, case: Case, way: Way, until_s: float) -> Iterator[Finding]:
         full_s = self.trace.sightings.spool_full_s
         if case.source not in way.hosts and bisect_right(full_s, until_s) > bisect_right(full_s, case.made_s):
-            yield Finding("spool", case.receiver, keys=("gateway.spool_bytes",))
+            yield Finding("spool", case.receiver, keys=("gateway.route.spool_max_observations",))
         rates = self._rates
         window, rate = _PUBLISH.in_flight_max, rates[case.source]
         if case.source not in way.hosts:
