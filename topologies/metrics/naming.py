@@ -31,6 +31,8 @@ def describe_outage(outage: Outage) -> str:
             return f"the disk of {with_article(subject)} was slow"
         case "fail-disk":
             return f"the disk of {with_article(subject)} was failing"
+        case "partition" if "|" not in subject and "," not in subject:
+            return f"{with_article(subject)} was cut off"
         case "partition":
             return f"the network was split ({_groups(subject)})"
         case "slow-device":

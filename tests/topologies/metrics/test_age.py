@@ -1,5 +1,6 @@
 """Age of information against sums done by hand and against brute force."""
 
+import random
 from pathlib import Path
 
 import pytest
@@ -8,7 +9,7 @@ from hypothesis import strategies as st
 
 from tests.topologies.made_up_runs import arrived, made, manifest, write_run
 from topologies.metrics import summarize
-from topologies.metrics.age import AgeCurve
+from topologies.metrics.age import AgeCurve, AgeWindows
 
 times = st.floats(0, 100, allow_nan=False)
 
@@ -70,3 +71,25 @@ def test_warm_up_observations_are_knowledge_and_only_the_sink_counts(tmp_path: P
     assert age.by_source["cam1"].share_above == pytest.approx(68 / 80)
     assert age.series.mean_s[0] == pytest.approx(6)
     assert age.series.mean_s[40] == pytest.approx(2)
+
+
+@pytest.mark.sweep(20)
+def test_a_window_over_all_sources_agrees_with_their_own_curves(seed):
+    rng = random.Random(seed)
+    curves = {}
+    for source in "abc":
+        made_s = [rng.randrange(5, 40) for _ in range(rng.randrange(8))]
+        curves[source] = AgeCurve([(t_s + rng.randrange(6), t_s) for t_s in made_s], rng.randrange(6))
+    windows = AgeWindows(curves)
+    for _ in range(30):
+        start_s, end_s = sorted(rng.sample(range(6, 50), 2))
+        mean_s = sum(curve.mean(start_s, end_s) for curve in curves.values()) / 3
+        peak_s = max(curve.peak(start_s, end_s) for curve in curves.values())
+        assert windows.between(start_s, end_s) == pytest.approx((mean_s, peak_s))
+
+
+def test_a_window_leaves_out_the_time_before_a_source_began():
+    windows = AgeWindows({"early": AgeCurve([], 0.0), "late": AgeCurve([], 8.0)})
+    assert windows.between(0.0, 4.0) == (2.0, 4.0)
+    assert windows.between(0.0, 10.0) == ((5.0 + 1.0) / 2, 10.0)
+    assert windows.between(4.0, 4.0) == AgeWindows({}).between(0.0, 4.0) == (None, None)

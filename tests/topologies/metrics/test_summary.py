@@ -51,6 +51,7 @@ def test_every_field_and_every_column_is_documented(tmp_path: Path) -> None:
         "load",
         "convergence",
         "survivors",
+        "scheduled_ratio_of_",
     )
     plain = {column for column in columns if not column.startswith(prefixes)} - {"failed"}
     assert plain - told == set()

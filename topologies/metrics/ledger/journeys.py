@@ -174,6 +174,11 @@ class Journeys:
             "delay", " → ".join(hop), keys=("deadline_s", f"{table}.delay_ms", f"{table}.rate_kbps")
         )
 
+    def delay_keys(self, way: Way) -> tuple[str, ...]:
+        """The key for the delay of the way's slowest hop."""
+        hop = way.transit(0)[1]
+        return (f"{self.ways.resources.table_of(way.hops[hop])}.delay_ms",) if hop else ()
+
     def _blamed(self, blockage: Blockage, way: Way) -> Finding:
         return self.obstacles.blamed(blockage, way, self.remedies(blockage.outage))
 

@@ -27,7 +27,7 @@ PAXOS = {"kind": "paxos", "hosts": 3}
 SHORT_SENSOR = [{"kind": "temperature", "period_s": 0.1}]
 HASTY_SENSOR = [{"kind": "humidity", "period_s": 0.02}]
 CAMERA = [{"kind": "photograph", "period_s": 10}]
-HUB_GONE = {"kind": "crash", "at_s": 6, "device": "hub"}
+HUB_AWAY = {"kind": "crash", "at_s": 6, "device": "hub", "for_s": 100}
 SLOW_DISK = {"kind": "slow-disk", "at_s": 0, "device": "sink", "commit_ms": 500}
 SLOW_SINK = {"devices": "sink", "cpu_share": 0.004}
 
@@ -92,10 +92,11 @@ def test_gossip_survives_the_crash_of_a_camera_whose_neighbour_has_its_data(run)
 
 
 def test_a_broker_that_crashes_loses_what_it_had_acknowledged(run):
+    """Five seconds of three cameras. cam4 keeps its own, because its route to the hub leads over the sink."""
     faults = [fault("partition", 10, "sink", for_s=6), fault("crash", 15, "hub", for_s=1)]
     reasons = run(fault=faults, star={"retain": False}, duration_s=60, cooldown_s=35).summary.ledger.reasons
     (loss,) = (each for each in reasons if "lost" in each.fates)
-    assert (loss.cause, loss.places, loss.fates) == ("memory", {"hub": 20}, {"lost": 20})
+    assert (loss.cause, loss.places, loss.fates) == ("memory", {"hub": 15}, {"lost": 15})
 
 
 def test_a_paused_camera_delivers_late(run):
@@ -119,8 +120,8 @@ def test_a_clock_that_is_an_hour_ahead_stops_no_sensor(run):
         ("star", {"links": radio(delay_ms=400), "sensor": HASTY_SENSOR}, "window", "star.qos"),
         ("star", {"fault": [SLOW_DISK], "sensor": SHORT_SENSOR}, "disk", "device.disk"),
         ("star", {"device": [SLOW_SINK], "sensor": SHORT_SENSOR}, "processor", "device.cpu_share"),
-        ("star", {"fault": [HUB_GONE], "star": {"queue_bytes": 100}}, "queue-full", "star.queue_bytes"),
-        ("star", {"fault": [HUB_GONE | {"for_s": 12}]}, "fault", "star.standby"),
+        ("star", {"fault": [HUB_AWAY], "star": {"queue_bytes": 100}}, "queue-full", "star.queue_bytes"),
+        ("star", {"fault": [HUB_AWAY | {"for_s": 12}]}, "fault", "star.standby"),
         ("caching", {"caching": {"observe": False, "max_age_s": 10}}, "polling", "caching.observe"),
         ("caching", {"links": radio(delay_ms=300), "sensor": CAMERA}, "round-trips", "sensor.pictures"),
     ],

@@ -26,9 +26,7 @@ class CachingJourneys(Journeys):
         if case.size_bytes > INLINE_BYTES_MAX:
             block_s = way.transit(BLOCK_BYTES)[0] + way.round_trip_s / 2
             if ceil(case.size_bytes / BLOCK_BYTES) * block_s >= self.least_s:
-                slowest = way.transit(BLOCK_BYTES)[1]
-                delays = [f"{self.ways.resources.table_of(way.hops[slowest])}.delay_ms"] if slowest else []
-                yield Finding("round-trips", case.source, keys=("sensor.pictures", *delays))
+                yield Finding("round-trips", case.source, keys=("sensor.pictures", *self.delay_keys(way)))
         if not self.options.get("observe", True):
             yield Finding("polling", case.receiver, keys=("caching.observe", "caching.max_age_s"))
 

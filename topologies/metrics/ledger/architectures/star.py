@@ -105,13 +105,13 @@ class StarJourneys(Journeys):
             place = case.source if case.source in way.hosts else case.receiver
             yield Finding("window", place, keys=("star.qos", "sensor.period_s"))
         if 2 * way.round_trip_s >= _SESSION.connect_timeout_s or case.made_s < _SESSION.connect_timeout_s:
-            yield from self._no_connection(case, until_s)
+            yield from self._no_connection(case, way)
 
     def findings(
         self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float
     ) -> Iterator[Finding | None]:
         yield from super().findings(case, legs, way, until_s)
-        yield from self._no_connection(case, until_s)
+        yield from self._no_connection(case, way)
 
     def remedies(self, outage: Outage) -> tuple[str, ...]:
         return ("star.standby",) if [outage.subject] == self._brokers else ()
@@ -209,10 +209,10 @@ class StarJourneys(Journeys):
         """Whether the source may have waited because the broker answered "no matching subscribers"."""
         return len(self.targets(case.receiver)) > 1 or self._offline_s(case.receiver, case) >= self.least_s
 
-    def _no_connection(self, case: Case, until_s: float) -> Iterator[Finding]:
+    def _no_connection(self, case: Case, way: Way) -> Iterator[Finding]:
         for device in (case.source, case.receiver):
             if self._offline_s(device, case) >= self.least_s and len(self.targets(device)) == 1:
-                keys = ("warmup_s", "star.keepalive_s")
+                keys = (*self.delay_keys(way), "warmup_s", "star.keepalive_s")
                 yield Finding("no-connection", device, keys=keys)
 
     def _offline_s(self, device: str, case: Case) -> float:
