@@ -69,7 +69,7 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     unending: bool = False
     """Whether the network stays up: sensors never stop, and nothing is read back."""
     resumed_sources: Mapping[str, tuple[SensorConfig, ...]] | None = None
-    """Replaces the spec's sensors in a network that resumes from saved data."""
+    """Replaces the spec's sensors in a network that resumes from saved data, or to vary their phases."""
     replays: Mapping[int, Replay] = {}
     """The files of the spec's sensors, by the sensor's position."""
 

@@ -17,6 +17,7 @@ class Sample:
     def __init__(self, seeds: int, exact: bool) -> None:
         self.counts = dict.fromkeys(("runs", *STATES, "failed", "promises_kept", "invalid"), 0)
         self._planned, self._exact = seeds, exact
+        self._sets: int | None = None
         self._seeds: list[int] = []
         self._victims: list[tuple[str, ...]] = []
         self._weights = array("d")
@@ -30,6 +31,7 @@ class Sample:
         self.counts["promises_kept"] += outcome.promises_kept
         self.counts["invalid"] += outcome.invalid
         if not outcome.invalid:
+            self._sets = outcome.row.get("survivors_sets", self._sets)
             self._seeds.append(outcome.seed)
             self._victims.append(outcome.killed)
             self._weights.append(outcome.weight)
@@ -59,7 +61,9 @@ class Sample:
             [self._values[figure][run] for run in pairs],
             [other._values[figure][run] for run in pairs.values()],
         )
-        return difference(a, b, weights, negligible=SHARE_TIE, share=True, exact=exact, victims=victims)
+        return difference(
+            a, b, weights, negligible=SHARE_TIE, share=True, exact=exact, victims=victims, sets=self._sets
+        )
 
     def _having(self, figure: str) -> dict[int, int]:
         """The position of each run that has the figure, by seed."""

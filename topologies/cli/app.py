@@ -253,7 +253,7 @@ def compare(
     """Run all architectures of a spec on the same network and compare them."""
     import topologies
     from topologies.cli.expectations import exit_if_unmet
-    from topologies.cli.outcome import print_comparison
+    from topologies.cli.outcome import answer_of, print_comparison
     from topologies.cli.settings import parse_settings
     from topologies.cli.tables import print_json
 
@@ -275,7 +275,9 @@ def compare(
         say=log_once(),
     )
     if as_json:
-        print_json({"folder": str(comparison.folder), "runs": comparison.table()})
+        print_json(
+            {"folder": str(comparison.folder), "runs": comparison.table(), "answer": answer_of(comparison)}
+        )
     else:
         print_comparison(comparison, show_all=show_all)
     exit_if_unmet(comparison.runs)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections.abc import Iterable, Sequence
 
@@ -33,6 +34,11 @@ def _table(rows: Sequence[Row], lines_max: int) -> list[str]:
     """The first rows and columns that fit. The first two columns always stay."""
     shown = rows if len(rows) < lines_max else rows[: lines_max - 2]
     names, *others = ([key, *(str(row[key]) for row in shown)] for key in rows[0])
+    keys = dict.fromkeys(key for name in names for key in re.findall(r"([^ ,=]+)=", name))
+    if keys and max(map(len, names)) > COLUMNS // 2:  # the keys move to a line of their own
+        short = [row | {names[0]: re.sub(r"[^ ,=]+=", "", str(row[names[0]]))} for row in rows]
+        legend = _wrapped([f"The values after each name: {', '.join(keys)}."])
+        return [*legend, *_table(short, max(3, lines_max - len(legend)))]
     width = max(map(len, names))
     lines = [name.ljust(width) for name in names]
     for number, cells in enumerate(others):

@@ -13,6 +13,7 @@ from topologies.cli.job_tables import print_run_jobs
 from topologies.cli.tables import comparison_tables, console, survival_table
 from topologies.job_results import read_jobs
 from topologies.reporting import table
+from topologies.reporting.answer import answer
 from topologies.reporting.screen import answer_lines, footer, screen
 from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.results import Comparison, Run
@@ -35,6 +36,12 @@ def print_comparison(comparison: Comparison, *, show_all: bool) -> None:
         _print_all([survival_table(comparison)], runs, comparison.folder)
     else:
         _print_all(comparison_tables(comparison), runs, comparison.folder)
+
+
+def answer_of(comparison: Comparison) -> list[str]:
+    return answer(
+        [run.row for run in shown_runs([run.folder for run in comparison.runs], comparison.names())]
+    )
 
 
 def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) -> None:

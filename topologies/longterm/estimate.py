@@ -21,7 +21,7 @@ class Predictor:
     def __init__(
         self, topology: Topology, healthy: Mapping[str, float], without: Mapping[str, Mapping[str, float]]
     ) -> None:
-        """`healthy` has each source's observations on time, and `without` the same by failed device."""
+        """`healthy` has each source's part of the share on time, and `without` the same by failure."""
         self._sinks, self._healthy, self._without = topology.sinks, healthy, without
         self._neighbours: dict[str, list[str]] = {name: [] for name in topology.roles}
         for a, b in topology.network.edges():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
@@ -21,7 +22,6 @@ from topologies.running.parallel import Workers
 from topologies.spec.model import Spec
 from topologies.statistics.differences import Difference, difference, difference_of_sums
 from topologies.statistics.estimates import Estimate, mean_of, share_of_runs, sum_of
-from underlay.errors import InputError
 
 PERIODS = 120
 HEALTHY_RUNS, HEALTHY_RUNS_MORE = 10, 60
@@ -63,24 +63,24 @@ def outlook_of(experiment: Experiment, swept: dict[str, Any], folder: Path, work
     central = (topology.hub, *topology.relays)[: settings.states]
     singles = list(workers.map(run, [(spec.seed, (device,)) for device in central]))
     intact = _healthy_runs(spec, run, workers)
-    healthy, made = intact[0], intact[0].made.total()
-    healthy_ratios = [each.on_time.total() / made for each in intact]
+    healthy, healthy_ratios = intact[0], [each.ratio for each in intact]
     parts = list(parts_of(experiment, healthy.written_bytes_per_s))
     histories = Histories(experiment, parts, healthy.radio_w)
 
-    without = {device: each.on_time for device, each in zip(central, singles, strict=True)}
-    on_time = {source: fmean(each.on_time[source] for each in intact) for source in healthy.made}
+    without = {device: each.shares for device, each in zip(central, singles, strict=True)}
+    by_run = [each.shares for each in intact]
+    on_time = {source: fmean(each.get(source, 0.0) for each in by_run) for source in experiment.sources}
     predictor = Predictor(topology, on_time, without)
     shares = histories.shares
     predicted = np.zeros(len(shares))
     for state in range(len(shares)):
         down = histories.down(state)
-        predicted[state] = predictor.delivered(down) / made
+        predicted[state] = predictor.delivered(down)
         if all(source in down for source in experiment.sources):
             shares[state] = 0  # no run is needed
     drawn = draw_states(shares, settings.states, np.random.default_rng((spec.seed, 1)))
     sampled = list(workers.map(run, enumerate(map(histories.down, drawn), spec.seed + 1)))
-    measured = [each.on_time.total() / made for each in sampled]
+    measured = [each.ratio for each in sampled]
     runs = [*intact, *singles, *sampled]
 
     by_history = predicted[histories.states].mean(axis=1).tolist()
@@ -116,7 +116,8 @@ def outlook_of(experiment: Experiment, swept: dict[str, Any], folder: Path, work
         years=settings.years,
         healthy=mean_of(healthy_ratios, share=True),
         majority_loss=majority_loss,
-        observations=made,
+        observations=healthy.scheduled.total(),
+        healthy_by_kind=_by_kind(intact),
     )
     return Sampled(outlook, by_history, added, healthy_ratios)
 
@@ -129,12 +130,16 @@ def _healthy_runs(
     after = spec.seed + spec.lifetime.states + 1
     seeds = [spec.seed, *range(after, after + max(HEALTHY_RUNS_MORE, spec.lifetime.states) - 1)]
     runs = list(workers.map(run, [(seed, ()) for seed in seeds[:HEALTHY_RUNS]]))
-    if not (made := runs[0].made.total()):
-        raise InputError("a run counts no observation", key="duration_s", hint="make the run longer")
-    first = mean_of([each.on_time.total() / made for each in runs], share=True)
+    first = mean_of([each.ratio for each in runs], share=True)
     if (first.high - first.low) / 2 > 2 * SHARE_TIE:
         runs += workers.map(run, [(seed, ()) for seed in seeds[HEALTHY_RUNS:]])
     return runs
+
+
+def _by_kind(runs: Sequence[Measurement]) -> dict[str, float]:
+    scheduled = sum((each.scheduled for each in runs), Counter[str]())
+    on_time = sum((each.on_time_by_kind for each in runs), Counter[str]())
+    return {kind: on_time[kind] / count for kind, count in sorted(scheduled.items())}
 
 
 def _disk_losses(experiment: Experiment, parts: Sequence[Part]) -> tuple[Estimate, Estimate | None]:

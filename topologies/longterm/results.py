@@ -55,6 +55,8 @@ class Outlook(msgspec.Struct, frozen=True, kw_only=True):
     """The probability that a Paxos group ever lacks a majority of its disks. None for other stores."""
     observations: int | None = None
     """The number that one short run counts."""
+    healthy_by_kind: dict[str, float] = {}
+    """On-time delivery of each kind of data with nobody down."""
 
 
 class Lead(msgspec.Struct, frozen=True, kw_only=True):

@@ -15,24 +15,40 @@ from msgspec.structs import replace
 
 from topologies.build.experiment import Experiment, build_experiment
 from topologies.build.plan import build_plan
+from topologies.build.run_schedule import schedule_of
 from topologies.manifest import FabricChoice, Verdict
 from topologies.metrics.delivery import Pairs
 from topologies.metrics.trace_data import TraceData
 from topologies.running.runner import manifest_of
 from topologies.spec.model import FaultSettings, Spec
 from underlay.energy import RadioTime, energy
+from underlay.errors import InputError
 from underlay.simulation import Simulation
 from underlay.trace import read_trace
 
+PHASE_ATTEMPTS = 100
+"""Phases with which nothing is due in the counted period are drawn again."""
+
 
 class Measurement(NamedTuple):
-    """Figures of the counted period, by device."""
+    """Figures of the counted period."""
 
-    made: Counter[str]
+    scheduled: Counter[str]
+    """By kind of data."""
     on_time: Counter[str]
-    """Observations that reached a sink by their deadline."""
+    """By device: the observations that reached a sink by their deadline."""
+    on_time_by_kind: Counter[str]
     radio_w: dict[str, float]
     written_bytes_per_s: dict[str, float]
+
+    @property
+    def ratio(self) -> float:
+        return self.on_time.total() / self.scheduled.total()
+
+    @property
+    def shares(self) -> dict[str, float]:
+        """What each device adds to `ratio`."""
+        return {device: count / self.scheduled.total() for device, count in self.on_time.items()}
 
 
 def state_spec(spec: Spec, down: tuple[str, ...]) -> Spec:
@@ -54,7 +70,23 @@ def measure_state(
 ) -> Measurement:
     """`state` is a seed and who is down. `folder` is where the spec's file names start from."""
     seed, down = state
-    return measure(build_experiment(state_spec(spec, down), architecture, folder), seed)
+    return measure(_rephased(build_experiment(state_spec(spec, down), architecture, folder), seed), seed)
+
+
+def _rephased(experiment: Experiment, seed: int) -> Experiment:
+    """Give the sensors new phases, or one chance mix of kinds would stand for years. Raises InputError."""
+    for attempt in range(PHASE_ATTEMPTS):
+        spec = replace(experiment.spec, seed=seed + 1_000_003 * attempt)
+        found = replace(experiment, resumed_sources=replace(experiment, spec=spec).sources)
+        if _scheduled(found):
+            return found
+    raise InputError("a run counts no observation", key="duration_s", hint="make the run longer")
+
+
+def _scheduled(experiment: Experiment) -> Counter[str]:
+    start_s, stop_s = experiment.spec.counted_s
+    due = (each for device in schedule_of(experiment).due.values() for each in device)
+    return Counter(kind for due_s, kind in due if start_s <= due_s < stop_s)
 
 
 def measure(experiment: Experiment, seed: int = 0) -> Measurement:
@@ -76,11 +108,12 @@ def measure(experiment: Experiment, seed: int = 0) -> Measurement:
                 receive[record["target"]] += record["received_s"]
             elif record["event"] == "device-usage":
                 written[record["device"]] += record.get("written_bytes", 0)
-    counted_s = stop_s - start_s
+    counted_s, on_time = stop_s - start_s, pairs.where(pairs.on_time[:, 0]).made
     times = {name: RadioTime(counted_s, transmit[name], receive[name]) for name in experiment.topology.roles}
     return Measurement(
-        Counter(made.source for made in pairs.made),
-        Counter(made.source for made in pairs.where(pairs.on_time[:, 0]).made),
+        _scheduled(experiment),
+        Counter(made.source for made in on_time),
+        Counter(made.kind for made in on_time),
         {
             device.name: energy(device.radio, times[device.name]).total_j / counted_s
             for device in experiment.topology.network.devices

@@ -49,6 +49,9 @@ def main_rows(outlook: Outlook) -> dict[str, str]:
 
 def upkeep_rows(outlook: Outlook) -> dict[str, str]:
     rows = {f"time down: {_CAUSES[cause]}": percent(ratio) for cause, ratio in outlook.down_ratio.items()}
+    if len(outlook.healthy_by_kind) > 1:
+        kinds = outlook.healthy_by_kind.items()
+        rows = {f"with nobody down, {kind} data": percent(ratio) for kind, ratio in kinds} | rows
     return rows | {
         f"new {_PLURALS[kind]} a year": f"{n:,.1f}" for kind, n in outlook.replaced_per_year.items()
     }
@@ -73,5 +76,6 @@ def missed(outlook: Outlook) -> Estimate | None:
 
 def without_dashes(columns: list[dict[str, str]]) -> list[dict[str, str]]:
     """Drop the figures that no outlook has."""
-    kept = [key for key in columns[0] if any(column[key] != "–" for column in columns)]
-    return [{key: column[key] for key in kept} for column in columns]
+    keys = dict.fromkeys(key for column in columns for key in column)
+    kept = [key for key in keys if any(column.get(key, "–") != "–" for column in columns)]
+    return [{key: column.get(key, "–") for key in kept} for column in columns]

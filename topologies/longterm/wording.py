@@ -8,6 +8,7 @@ from math import hypot
 
 from topologies.longterm.results import Lead, LifetimeStudy, Outlook
 from topologies.longterm.table import MISS_RATIO, label, missed
+from topologies.metrics.formats import percent
 from topologies.running.grid import Condition
 from topologies.statistics.differences import in_words, points
 
@@ -16,7 +17,27 @@ POOR_RATIO = 0.25
 
 
 def answer(study: LifetimeStudy) -> list[str]:
-    """Whole sentences. The first says who wins and why."""
+    """Whole sentences. The first says who wins and why, and names a kind of data that fares otherwise."""
+    first, *rest = _overall(study)
+    gaps = [
+        (each.healthy_ratio - ratio, kind, n)
+        for n, group in enumerate(by_setting(study))
+        for each in group
+        for kind, ratio in each.healthy_by_kind.items()
+        if max(each.healthy_by_kind.values()) - min(each.healthy_by_kind.values()) > MISS_RATIO
+    ]
+    if gaps:
+        _, kind, n = max(gaps)
+        shares = [
+            f"{label(each)} {percent(each.healthy_by_kind[kind])}"
+            for each in by_setting(study)[n]
+            if kind in each.healthy_by_kind
+        ]
+        first = f"{first[:-1]}; kinds of data differ: for {kind} data with nobody down, {', '.join(shares)}."
+    return [first, *rest]
+
+
+def _overall(study: LifetimeStudy) -> list[str]:
     groups = by_setting(study)
     if len(groups) == 1:
         return [*_one_setting(study, groups[0]), *_disks(study.outlooks)]

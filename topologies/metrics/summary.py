@@ -197,6 +197,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
             "storage_availability": self.tier.availability,
             **self.ledger.row,
             **{f"delivery_ratio_of_{kind}": each.ratio for kind, each in self.by_kind.items()},
+            **({} if self.survivors.sets is None else self.survivors.row),
         }
 
 

@@ -36,6 +36,14 @@ class Survivors(msgspec.Struct, frozen=True):
     """The run's weight in a mean over runs with the same k."""
     sets: int | None = None
     """The number of sets of k victims from which `--kill` chose. None without that option."""
+    by_kind: dict[str, float] = {}
+    """`ratio` for each kind of data."""
+
+    @property
+    def row(self) -> dict[str, float | None]:
+        """The columns of `summary.csv` that only `--kill` adds."""
+        kinds = {f"survivors_delivery_ratio_of_{kind}": ratio for kind, ratio in self.by_kind.items()}
+        return {"survivors_sets": self.sets, **kinds}
 
 
 def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Survivors:
@@ -69,6 +77,7 @@ def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Surv
             return part / left.expected
         return 0.0 if rows.any() else None
 
+    kinds = np.array([made.kind for made in left.made], dtype=object)
     candidates = sum(device.role not in ("sink", "storage") for device in manifest.devices)
     return Survivors(
         len(since) if manifest.kills is None else manifest.kills,
@@ -80,7 +89,12 @@ def survivors(pairs: Pairs, found: Sequence[Outage], manifest: Manifest) -> Surv
         share(reachable),
         manifest.weight,
         None if manifest.kills is None else comb(candidates, manifest.kills),
+        {kind: _ratio(left.where(kinds == kind)) for kind in sorted({made.kind for made in left.made})},
     )
+
+
+def _ratio(pairs: Pairs) -> float:
+    return int(np.count_nonzero(pairs.on_time)) / pairs.expected if pairs.expected else 0.0
 
 
 def _components(manifest: Manifest, failed: Collection[str]) -> dict[str, str]:

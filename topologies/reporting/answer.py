@@ -8,7 +8,7 @@ trust the result: broken promises, devices that were down, runs that were left o
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from topologies.reporting.contenders import (
     MADE,
@@ -21,9 +21,11 @@ from topologies.reporting.contenders import (
     SURVIVORS,
     Contender,
     Figure,
+    Rank,
     RunRow,
     contenders_of,
     delivery_figure,
+    differing_kinds,
     grouped,
     label,
     main_limit,
@@ -93,21 +95,48 @@ def _compare(runs: Sequence[RunRow], delivery: Figure) -> list[str]:
 
 
 def _architectures_by_setting(runs: Sequence[RunRow], delivery: Figure, keys: Sequence[str]) -> list[str]:
-    """Say whether the winner depends on the settings, then describe the setting with the widest gap."""
+    """Say whether the winner depends on the settings, then describe the setting with the widest gap.
+
+    If a kind of data has other leaders than the total, the first sentence names them too.
+    """
     settings = grouped(runs, lambda run: label(run, keys))
     fields = {each.name: grouped(each.runs, lambda run: run.name) for each in settings}
-    ranks = {name: found for name, field in fields.items() if (found := ranked(field, delivery))}
-    leaders = {
-        name: [rank.name for rank in (*tied(each, delivery), *undecided(each, delivery))]
+    ranks = _ranks(fields, delivery)
+    first, figures = _winners(ranks, delivery, keys, of_what(runs, delivery)), [delivery]
+    overall = _leaders(ranks, delivery)
+    for kind, figure in differing_kinds(contenders_of(runs), delivery).items():
+        of_kind = _ranks(fields, figure)
+        if any({*overall.get(name, ())} - {*names} for name, names in _leaders(of_kind, figure).items()):
+            first += f"; for {kind} data, {_winners(of_kind, figure, keys, 'on time')}"
+            ranks, figures = of_kind, [figure, delivery]
+            break
+    widest = max(ranks, key=lambda name: (ranks[name][0].mean - ranks[name][-1].mean, -ranks[name][0].mean))
+    result, details, _ = contest(fields[widest], delivery)
+    effects = [_effect(runs, figure, key, keys) for figure in figures for key in keys]
+    return [first, *(f"at {widest}, {each}" for each in (result, *details)), *effects]
+
+
+def _ranks(fields: Mapping[str, Sequence[Contender]], figure: Figure) -> dict[str, list[Rank]]:
+    return {name: found for name, field in fields.items() if (found := ranked(field, figure))}
+
+
+def _leaders(ranks: Mapping[str, Sequence[Rank]], figure: Figure) -> dict[str, list[str]]:
+    """By setting: those that are not shown to be worse than the best."""
+    return {
+        name: [rank.name for rank in (*tied(each, figure), *undecided(each, figure))]
         for name, each in ranks.items()
     }
+
+
+def _winners(ranks: Mapping[str, Sequence[Rank]], delivery: Figure, keys: Sequence[str], what: str) -> str:
+    leaders = _leaders(ranks, delivery)
     decided = {name: names for name, names in leaders.items() if len(names) < len(ranks[name])}
     always = [name for name in next(iter(leaders.values())) if all(name in each for each in leaders.values())]
     if not decided:
         means = [rank.mean for each in ranks.values() for rank in each]
         first = (
             f"no architecture clearly led at any setting of {listed(keys)}; "
-            f"they delivered {span(means, delivery)} {of_what(runs, delivery)}"
+            f"they delivered {span(means, delivery)} {what}"
         )
         highest = {each[0].name if len(tied(each, delivery)) == 1 else "" for each in ranks.values()}
         if len(highest) == 1 and (name := min(highest)):
@@ -120,19 +149,18 @@ def _architectures_by_setting(runs: Sequence[RunRow], delivery: Figure, keys: Se
         led = "led" if alone else "led, or was too close to tell," if unsure else "led or tied"
         first = (
             f"{listed(always)} {led} at every setting of {listed(keys)}, with "
-            f"{span(means, delivery)} {of_what(runs, delivery)} (the others {span(others, delivery)})"
+            f"{span(means, delivery)} {what} (the others {span(others, delivery)})"
         )
     else:
         places: dict[str, list[str]] = {}
         for name, names in decided.items():
             places.setdefault(listed(sorted(names)), []).append(name)
-        wins = [f"{who} at {listed(where, 2)}" for who, where in places.items()]
-        first = f"the winner changes with {listed(keys)}: {'; '.join(wins[:3])}"
-        first += "; others at the remaining settings" * (len(wins) > 3)
-    widest = max(ranks, key=lambda name: (ranks[name][0].mean - ranks[name][-1].mean, -ranks[name][0].mean))
-    result, details, _ = contest(fields[widest], delivery)
-    effects = [_effect(runs, delivery, key, keys) for key in keys]
-    return [first, *(f"at {widest}, {each}" for each in (result, *details)), *effects]
+        named = sorted(places.items(), key=lambda item: " and " in item[0])[:3]  # sole winners first
+        wins = [f"{who} at {listed(where, 2)}" for who, where in named]
+        first = f"the winner changes with {listed(keys)}: {'; '.join(wins)}"
+        if len(places) <= len(named) and (level := len(ranks) - len(decided)):
+            first += f"; nobody clearly led at {level} more"
+    return first
 
 
 def _effect(runs: Sequence[RunRow], figure: Figure, key: str, keys: Sequence[str]) -> str:

@@ -22,6 +22,7 @@ SHARE_TIE = 0.01
 """Shares that differ by at most this much are called alike."""
 RELATIVE_TIE = 0.1
 """Times and costs that differ by at most this part of the larger one are called alike."""
+VARYING = "(details vary with the run)"
 
 
 class RunRow(NamedTuple):
@@ -141,9 +142,7 @@ def delivery_figure(runs: Sequence[RunRow]) -> Figure:
 
 def differing_kinds(contenders: Sequence[Contender], overall: Figure) -> dict[str, Figure]:
     """The share of each kind of data, the one that departs most first. Empty if all kinds fared alike."""
-    if overall is SURVIVORS:
-        return {}
-    prefix = "scheduled_ratio_of_" if overall is SCHEDULED else "delivery_ratio_of_"
+    prefix = {SCHEDULED: "scheduled", SURVIVORS: "survivors_delivery"}.get(overall, "delivery") + "_ratio_of_"
     keys = sorted(
         {key for each in contenders for run in each.runs for key in run.row if key.startswith(prefix)}
     )
@@ -238,26 +237,29 @@ def paired(a: Rank, b: Rank, figure: Figure) -> Difference | None:
         negligible=figure.negligible(a.mean, b.mean),
         share=figure.share,
         lower_is_better=not figure.share,
+        sets=runs[0].row.get("survivors_sets"),
         **sampling,
     )
 
 
 def main_reason(runs: Iterable[RunRow]) -> str:
-    """The reason that the runs with most of the misses have in common, or else that of the worst run.
+    """The reason that the runs with most of the misses have in common, or else the most common one.
 
     Under `--kill`, a run is skipped if the victims' own silence makes up most of its misses.
     """
-    missed: defaultdict[str, float] = defaultdict(float)
-    worst = 0.0, ""
+    groups: defaultdict[str, list[tuple[float, str]]] = defaultdict(list)
     for run in runs:
-        share_missed = 1 - (run.row.get("scheduled_ratio") or 0.0)
+        share_missed, text = 1 - (run.row.get("scheduled_ratio") or 0.0), run.row.get("reason") or ""
         if not (run.killed and 2 * (NEVER_MADE.value(run.row) or 0.0) >= share_missed):
-            missed[run.row.get("reason") or ""] += run.weight * share_missed
-            worst = max(worst, (share_missed, run.row.get("reason") or ""))
-    reason = max(sorted(missed, reverse=True), key=missed.__getitem__, default="")
-    if not reason or 2 * missed[reason] >= sum(missed.values()):
-        return reason
-    return f"it differs between the runs; in the worst, {worst[1]}" if worst[1] else ""
+            groups[run.row.get("reason_group") or text].append((run.weight * share_missed, text))
+    missed = {group: sum(share for share, _ in found) for group, found in groups.items()}
+    main = max(sorted(missed, reverse=True), key=missed.__getitem__, default="")
+    if not main:
+        return ""
+    _, text = max(groups[main])
+    if 2 * missed[main] < sum(missed.values()):
+        return f"it differs between the runs; most often, {text}"
+    return text if all(other == text for _, other in groups[main]) else f"{text} {VARYING}"
 
 
 def main_limit(runs: Iterable[RunRow]) -> str:

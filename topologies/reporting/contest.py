@@ -123,7 +123,7 @@ def _tie(ranks: Sequence[Rank], delivery: Figure, kinds: dict[str, Figure], swep
     everybody = "every setting" if swept else "both" if len(ranks) == 2 else f"all {len(ranks)}"
     named = everybody if swept or len(ranks) > 3 else _names(ranks)
     amount = f"{_span(ranks, delivery)} {of_what(runs, delivery)}"
-    details = _paired(ranks[0], ranks[-1], delivery)
+    details = [f"in delivery, {each}" for each in _paired(ranks[0], ranks[-1], delivery)]
     split = [
         kind for kind in kinds.values() if kind.differs([rank.mean for rank in ranked(contenders, kind)])
     ]

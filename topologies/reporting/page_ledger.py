@@ -10,9 +10,9 @@ from typing import NamedTuple
 from topologies.metrics.comparison import architectures
 from topologies.metrics.comparison_rows import PARTIAL
 from topologies.metrics.formats import count, percent
-from topologies.metrics.ledger.causes import CAUSES_BY_FAULT
 from topologies.metrics.ledger.totals import FATE_WORDS, FATES, Fates, Limit, Reason
 from topologies.metrics.summary import Summary
+from topologies.reporting.contenders import VARYING
 
 REASONS_MAX = 5
 KEYS_MAX = 4
@@ -105,12 +105,11 @@ def _fate_row(kind: str, fates: Sequence[Fates], weights: Sequence[float]) -> Fa
 def _reason_rows(
     by_run: Sequence[Sequence[Reason]], weights: Sequence[float], scheduled: float
 ) -> list[ReasonRow]:
-    """Reasons are merged over the runs: faults by their words, others by cause. The rarest share one row."""
+    """Reasons are merged over the runs by their group. The rarest share one row."""
     groups: dict[str, list[tuple[Reason, float]]] = {}
     for reasons, weight in zip(by_run, weights, strict=True):
         for reason in reasons:
-            key = reason.text if reason.cause in CAUSES_BY_FAULT else reason.cause
-            groups.setdefault(key, []).append((reason, weight / sum(weights)))
+            groups.setdefault(reason.group or reason.text, []).append((reason, weight / sum(weights)))
     merged = {_common_text([reason for reason, _ in found]): found for found in groups.values()}
 
     def amount(found: Sequence[tuple[Reason, float]]) -> float:
@@ -134,4 +133,4 @@ def _reason_rows(
 
 def _common_text(reasons: Sequence[Reason]) -> str:
     text = max(reasons, key=lambda reason: reason.count).text
-    return text if all(reason.text == text for reason in reasons) else f"{text} (details vary with the run)"
+    return text if all(reason.text == text for reason in reasons) else f"{text} {VARYING}"

@@ -25,7 +25,6 @@ from topologies.metrics.incidents import incidents_by_run
 from topologies.reporting.answer import answer
 from topologies.reporting.contenders import (
     Contender,
-    RunRow,
     contenders_of,
     delivery_figure,
     main_limit,
@@ -123,10 +122,11 @@ def footer(runs: Sequence[ShownRun], folder: Path, *, folded: bool) -> list[Text
 
 def _title(runs: Sequence[ShownRun]) -> list[Text]:
     run = runs[0].summary.run
-    seeds = {each.row.seed for each in runs}
+    seeds = max(len({run.seed for run in each.runs}) for each in contenders_of([each.row for each in runs]))
+    seed = f"seed {run.seed}" if len({each.row.seed for each in runs}) == 1 else "one seed each"
     fabric = "SIMULATED" if any(each.summary.run.simulated for each in runs) else run.fabric
     receivers = {"the sink" if each.summary.run.subscribers == "storage" else "every device" for each in runs}
-    seeded = f"seed {run.seed}" if len(seeds) == 1 else f"means of {len(seeds)} seeds"
+    seeded = seed if seeds == 1 else f"means of {seeds} seeds"
     title = f"{run.name} · {fabric} · to {' or '.join(sorted(receivers))} · {seeded}"
     windows = {(each.manifest.warmup_s, each.manifest.stop_s, each.manifest.deadline_s) for each in runs}
     counted = "the counted time or the deadline differs between the runs"
@@ -170,7 +170,7 @@ def _explanations(
     said, summaries = " ".join(sentences), [run.summary for run in runs]
     for name, found in incidents_by_run(summaries):
         yield from (Note(f"{name}: {what}", 2) for what in found if not what.startswith("storage lost"))
-    for words, of in (("main reason", _reason), ("at its limit", main_limit)):
+    for words, of in (("main reason", main_reason), ("at its limit", main_limit)):
         sharing: dict[str, list[str]] = {}
         for each in contenders:
             if text := of([run for run in each.runs if not run.invalid]):
@@ -186,15 +186,6 @@ def _explanations(
         notes = failed_machine_notes([(run.manifest, run.summary) for run in runs])
         yield from (Note(note, 1 if note.startswith("Never") else 6) for note in notes)
     yield from _jobs(runs)
-
-
-def _reason(runs: Sequence[RunRow]) -> str:
-    """If the seeds have no reason in common, that of the worst stands for them."""
-    explained = [run for run in runs if run.row.get("reason") and run.killed is None]
-    if (common := main_reason(runs)) or not explained:
-        return common
-    worst = min(explained, key=lambda run: run.row.get("scheduled_ratio") or 0.0)
-    return f"{worst.row['reason']} (seed {worst.seed}; the seeds differ)"
 
 
 def _jobs(runs: Sequence[ShownRun]) -> Iterable[Note]:

@@ -46,6 +46,7 @@ def entries(contenders: Sequence[Contender]) -> list[Entry]:
             at_k = _with_victims(contenders, k)
             priority = 0 if k == numbers[-1] else 3
             found += _with_interval(f"survivors on time, {k} down", at_k, delivery, priority)
+            found += _kinds(at_k, delivery) if k == numbers[-1] else ()
             if k:
                 found += _entry("  had a path", at_k, figures.REACHABLE, priority + 2, judged=False)
         contenders = _with_victims(contenders, numbers[-1])
@@ -54,8 +55,7 @@ def entries(contenders: Sequence[Contender]) -> list[Entry]:
         found += _with_interval(
             f"on time, of {'scheduled' if scheduled else 'those made'}", contenders, delivery, 0
         )
-        for kind, figure in list(differing_kinds(contenders, delivery).items())[:KINDS_MAX]:
-            found += _entry(f"  {textwrap.shorten(kind, 24, placeholder='…')}", contenders, figure, 2)
+        found += _kinds(contenders, delivery)
         if scheduled:
             unmade = any(each.mean(figures.NEVER_MADE) for each in contenders)
             found += _entry("on time, of those made", contenders, figures.MADE, 1 if unmade else 4)
@@ -86,13 +86,18 @@ def side_by_side(names: Sequence[str], found: Sequence[Entry], width: int) -> li
 
 def one_below_another(names: Sequence[str], found: Sequence[Entry], width: int) -> list[Text]:
     """A row for each contender, with as many of the most important figures as fit."""
-    names = [name if cell_len(name) <= width // 2 else f"…{name[1 - width // 4 :]}" for name in names]
+    keys: list[str] = []
+    if max(map(cell_len, names)) > width // 2:  # the keys move to the heading
+        keys = [f"/{key}"[: width // 2] for key in re.findall(r"([^/=]+)=", names[0])]
+        names = [re.sub(r"[^/=]+=", "", name) for name in names]
+    part = width // 6
+    names = [name if cell_len(name) <= width // 2 else f"{name[:part]}…{name[-part:]}" for name in names]
     shown = list(found)
     while True:
         headings = [textwrap.wrap(e.label.strip(), 10, break_long_words=False) for e in shown]
         rows = [[name, *(entry.cells[n] for entry in shown)] for n, name in enumerate(names)]
         lines = _laid_out(
-            [[], *headings], rows, {(r, c + 1) for c, e in enumerate(shown) for r in sorted(e.best)}
+            [keys, *headings], rows, {(r, c + 1) for c, e in enumerate(shown) for r in sorted(e.best)}
         )
         if len(shown) == 1 or max(line.cell_len for line in lines) <= width:
             return lines
@@ -159,6 +164,11 @@ def _with_interval(label: str, contenders: Sequence[Contender], figure: Figure, 
         ]
         found.append(Entry("  95 % interval", cells, priority + 1))
     return found
+
+
+def _kinds(contenders: Sequence[Contender], delivery: Figure) -> Iterator[Entry]:
+    for kind, figure in list(differing_kinds(contenders, delivery).items())[:KINDS_MAX]:
+        yield from _entry(f"  {textwrap.shorten(kind, 24, placeholder='…')}", contenders, figure, 2)
 
 
 def _counts(contenders: Sequence[Contender], labels: dict[str, str], priority: int) -> Iterator[Entry]:

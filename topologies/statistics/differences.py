@@ -46,10 +46,12 @@ def difference(
     exact: bool = False,
     victims: Sequence[Hashable] | None = None,
     lower_is_better: bool = False,
+    sets: int | None = None,
 ) -> Difference:
     """Compare values that are paired by position. Other arguments are as in `mean_of`.
 
-    There is "no difference" if the whole interval lies within `negligible` of zero.
+    There is "no difference" if the whole interval lies within `negligible` of zero. `sets` is the number of
+    possible sets of victims: as many seeds give the exact answer.
     """
     values = [first - second for first, second in zip(a, b, strict=True)]
     weights = weights or [1.0] * len(values)
@@ -61,7 +63,10 @@ def difference(
     found = _concluded(Estimate(mean, low, high, basis, len(values)), negligible, lower_is_better)
     if spread is None or found.conclusion != "undecided":
         return found
-    return msgspec.structs.replace(found, more_seeds=_more_seeds(mean, spread, len(values), negligible))
+    more = _more_seeds(mean, spread, len(values), negligible)
+    if sets and sets > len(values):
+        more = min(more or sets, sets - len(values))
+    return msgspec.structs.replace(found, more_seeds=more)
 
 
 def difference_of_sums(*parts: tuple[Sequence[float], Sequence[float]], negligible: float) -> Difference:

@@ -83,8 +83,10 @@ def test_a_fault_is_undone_after_its_time(settings: FaultSettings, expected: tup
 
 
 def test_a_fault_that_outlasts_the_run_is_not_undone() -> None:
-    """There is nobody to see it."""
-    assert faults_of(fault("crash", device="hub", at_s=15, for_s=100)) == (TimedFault(15, Crash("hub"), 1),)
+    """There is nobody to see it, but the ledger must know that it is not permanent."""
+    assert faults_of(fault("crash", device="hub", at_s=15, for_s=100)) == (
+        TimedFault(15, Crash("hub"), 1, until_s=115),
+    )
 
 
 BAD_FAULTS: dict[str, tuple[FaultSettings, str]] = {

@@ -80,6 +80,7 @@ class TestRun:
         assert names == {
             "spec.toml",
             "manifest.json",
+            "schedule.json",
             "trace.jsonl",
             "summary.json",
             "summary.csv",

@@ -141,7 +141,7 @@ def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
     )
     if not scheduled:
         return Check("unknown", "No observation was due in the counted time.")
-    among = " among the survivors" if victims else ""
+    among = ", leaving out the victims," if victims else ""
     sentence = f"{on_time} of {scheduled} scheduled deliveries{among} were on time."
     misses = [each for each in accounts.misses if each.source not in victims and each.receiver not in victims]
     if not _too_few(Fates(scheduled, on_time)):

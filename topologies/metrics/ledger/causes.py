@@ -40,8 +40,6 @@ CAUSES: dict[str, str] = {
     "unknown": "the trace does not tell why",
 }
 """The clause for each cause. `{}` stands for its places."""
-CAUSES_BY_FAULT = ("fault", "not-back", "memory")
-"""A run has a reason for each kind of fault behind these causes, and one reason for any other cause."""
 
 
 class Finding(NamedTuple):

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
 from topologies.metrics.ledger.accounts import Miss
-from topologies.metrics.ledger.causes import CAUSES, CAUSES_BY_FAULT, Finding
+from topologies.metrics.ledger.causes import CAUSES, Finding
 from topologies.metrics.ledger.totals import Reason
 from topologies.metrics.naming import abridged_list, describe_outage, with_article
 from topologies.metrics.outages import Outage
@@ -20,7 +20,7 @@ _NAMED_MAX = 2
 
 def reasons(misses: Iterable[Miss]) -> tuple[Reason, ...]:
     """The most frequent first."""
-    groups: dict[Hashable, list[Miss]] = {}
+    groups: dict[str, list[Miss]] = {}
     for miss in misses:
         groups.setdefault(_group(miss), []).append(miss)
     return tuple(sorted(map(_reason, groups.values()), key=lambda reason: -reason.count))
@@ -99,15 +99,14 @@ def _agreeing(text: str, places: Sequence[str]) -> str:
     return text
 
 
-def _group(miss: Miss) -> Hashable:
+def _group(miss: Miss) -> str:
     """One reason for each cause. Faults differ by kind and place, unless they hit the pair's own ends."""
     finding = miss.finding
-    fault: Hashable = None
-    if finding.cause in CAUSES_BY_FAULT:
-        first = finding.faults[0]
-        own = miss.source in first.devices or (first.subject == miss.receiver and first.subject != "sink")
-        fault = first.kind, first.detail, "" if own else first.subject
-    return finding.cause, fault
+    if finding.cause not in ("fault", "not-back", "memory"):
+        return finding.cause
+    first = finding.faults[0]
+    own = miss.source in first.devices or (first.subject == miss.receiver and first.subject != "sink")
+    return ":".join(filter(None, (finding.cause, first.kind, first.detail, "" if own else first.subject)))
 
 
 def _counted(misses: Iterable[Miss]) -> Counter[Finding]:
@@ -141,4 +140,5 @@ def _reason(misses: Sequence[Miss]) -> Reason:
         start_s=misses[0].due_s,
         end_s=misses[-1].due_s,
         example=misses[len(misses) // 2].id,
+        group=_group(misses[0]),
     )

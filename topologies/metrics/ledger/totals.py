@@ -72,6 +72,8 @@ class Reason(msgspec.Struct, frozen=True, kw_only=True):
     """When the first and the last of these observations were due."""
     example: str = ""
     """The id of one of them."""
+    group: str = ""
+    """The same in other runs that have this reason, even if it hit other sources or links."""
 
 
 class Limit(msgspec.Struct, frozen=True, kw_only=True):
@@ -128,6 +130,7 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
             "unknown_ratio": self.unknown / fates.scheduled if fates.scheduled else None,
             "availability": self.availability,
             "reason": reason.text if reason else "",
+            "reason_group": reason.group if reason else "",
             "limit": next((f"{each.text}, {percent(each.utilisation)} busy" for each in at_limit), ""),
             **{f"scheduled_ratio_of_{kind}": each.ratio for kind, each in self.by_kind.items()},
         }
