@@ -27,6 +27,8 @@ class RunSchedule(msgspec.Struct, frozen=True, kw_only=True):
     """The table of each planned fault, such as `fault[2]`, by the first number of a run of faults."""
     link_tables: dict[str, str] = {}
     """The table of each link or channel that has its own, such as `link[0]`."""
+    traffic: list[tuple[str, str]] = []
+    """The source and the target of each `[[traffic]]`."""
     contacts: list[tuple[str, str, list[tuple[float, float]]]] = []
     """Neighbours that are not always in range, with the periods in which they are."""
 

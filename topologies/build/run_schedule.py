@@ -33,6 +33,10 @@ def schedule_of(experiment: Experiment) -> RunSchedule:
         due=_due(experiment.sources, clocks),
         fault_tables={next(spans)[0]: key for key, spans in groupby(numbered, lambda each: each[1].key)},
         link_tables=_link_tables(experiment),
+        traffic=[
+            (topology.device(each.source, "traffic"), topology.device(each.target, "traffic"))
+            for each in spec.traffic
+        ],
         contacts=list(_contacts(experiment)),
     )
 

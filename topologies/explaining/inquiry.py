@@ -20,6 +20,7 @@ from topologies.metrics.ledger.reasons import clause, faults_of, ranked_faults, 
 from topologies.metrics.ledger.totals import FATE_WORDS, Fates
 from topologies.metrics.naming import with_article
 from topologies.metrics.trace_data import TraceData
+from topologies.metrics.usage_series import total
 from topologies.spec.profiles import unknown
 from underlay.errors import InputError
 
@@ -69,7 +70,22 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False) -> Why:
     suspects = dict.fromkeys([*ranked_faults([*misses, *in_storage]), *(f for each in stalled for f in each)])
     own = result.subject if device in books.trace.counted.sources else ""
     found, notes = repeats(folder, books, list(suspects), own)
-    return replace(result, repeats=found, notes=(*result.notes, *notes))
+    result = replace(result, repeats=found, notes=(*result.notes, *notes))
+    return replace(result, answer=result.answer + _refutation(result))
+
+
+def _refutation(result: Why) -> str:
+    """A sentence if the repeats regain less than half of what the main reason's faults are blamed for."""
+    main = result.reasons[0] if result.reasons else None
+    if main is None or not main.faults or len(result.repeats) < 2:
+        return ""
+    own = [each for each in result.repeats if (each.without,) == main.faults]
+    repeat = own[0] if own else result.repeats[-1]
+    gain = repeat.on_time - result.repeats[0].on_time
+    if 2 * gain >= main.count:
+        return ""
+    more = f"only {gain:,} more are" if gain > 0 else "no more are"
+    return f" But the test shows that there is another cause too: without {repeat.without}, {more} on time."
 
 
 def _answer(books: Books, result: Why) -> str:
@@ -115,6 +131,17 @@ def _notes(books: Books) -> Iterator[str]:
         yield f"The run is INVALID, so the true reason may be this machine: {trace.manifest.verdict.reason}"
     if not trace.counted.schedule_known:
         yield "The run's schedule is not known, so observations that were never made are not counted."
+    if trace.schedule.architecture == "unconfirmed" and books.ledger.fates.under_way:
+        start_s = trace.manifest.warmup_s
+        dropped = sum(
+            total(each, start_s, trace.manifest.duration_s) for each in trace.series.queue_dropped.values()
+        )
+        named = sum(each.count for each in books.ledger.reasons if each.cause == "link-queue")
+        if (unnamed := min(round(dropped) - named, books.ledger.fates.under_way)) > 0:
+            yield (
+                f"Up to {unnamed:,} of the run's pairs under way were dropped at a relay's full queue; "
+                "a longer cooldown_s tells which."
+            )
     if not trace.complete:
         yield "The trace is incomplete: it ends before the run did."
 
@@ -127,7 +154,8 @@ def _stalls(books: Books) -> Iterator[str]:
         lasted = "until the end" if end_s >= manifest.duration_s else f"for {seconds(end_s - start_s)}"
         finding = books.storage.of_stall(start_s, end_s)
         faults = f" ({'; '.join(each.label for each in finding.faults[:3])})" if finding.faults else ""
-        yield f"{start_s:.2f} s: storage stalled {lasted}: {clause([finding])}{faults}"
+        keys = f"; see {finding.keys[0]}" if finding.keys else ""
+        yield f"{start_s:.2f} s: storage stalled {lasted}: {clause([finding])}{faults}{keys}"
     if len(counted) > len(longest):
         yield f"and {len(counted) - len(longest)} shorter stalls"
 

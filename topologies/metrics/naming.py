@@ -51,6 +51,9 @@ def describe_outage(outage: Outage) -> str:
             return f"the disk of {with_article(subject)} was lost"
         case "rot-disk":
             return f"the disk of {with_article(subject)} was corrupted"
+        case "process-ended" if outage.cause.startswith("disk-"):
+            state = outage.cause.removeprefix("disk-").replace("-", " ").replace("failed", "failing")
+            return f"the disk of {with_article(subject)} was {state}"
         case "process-ended":
             return f"a process on {with_article(subject)} was dead"
     return f"the link {subject} was degraded"

@@ -46,7 +46,7 @@ def counted(
 ) -> Counted:
     """Without a schedule that fits the trace, the observations that were made are taken for all.
 
-    The clocks of `drifting` devices were changed by a fault, so their timers' errors are no delay.
+    The clocks of `drifting` devices were changed by a fault, so they may make observations early.
     `paused_s` has the start of each pause that ends after the run. A device makes up for what was due while
     it was paused, so that is only delayed.
     """
@@ -66,7 +66,7 @@ def counted(
             elif found is None:
                 never_made[id_] = GeneratedObservation(due_s, source, kind, 0)
             else:
-                inside[id_] = found if exempt or found.t_s < due_s + PUNCTUAL_S else found._replace(t_s=due_s)
+                inside[id_] = found if found.t_s < due_s + PUNCTUAL_S else found._replace(t_s=due_s)
     if not schedule.due or matched < len(made):
         inside = {id_: each for id_, each in made.items() if start_s <= each.t_s < stop_s}
         return Counted(_by_time(inside), {}, {}, schedule_known=False)

@@ -38,6 +38,8 @@ class Outage(msgspec.Struct, frozen=True):
     """Those of its faults in the trace."""
     table: str = ""
     """Where the spec has its first fault, such as `fault[2]`."""
+    cause: str = ""
+    """Why a process ended, such as `disk-worn-out`."""
 
     @property
     def permanent(self) -> bool:
@@ -83,7 +85,7 @@ def outages(
             if entry.cause != "disk-failed" or not tracker.is_open("fail-disk", entry.device):
                 dead[entry.device].append(entry.program)
                 key = "process-ended", entry.device, entry.program
-                tracker.hold((entry.device, entry.program), key, entry.t_s, entry.program)
+                tracker.hold((entry.device, entry.program), key, entry.t_s, entry.program, cause=entry.cause)
             continue
         t_s, fault, number, ends, until_s, table = AppliedFault(*entry)
         change = state.apply(fault, number=number, ends=ends)
@@ -144,9 +146,10 @@ class _OutageTracker:
         detail: str,
         until_s: float | None = None,
         table: str = "",
+        cause: str = "",
     ) -> None:
         self._key_of[holder] = key
-        outage = Outage(key[0], key[1], t_s, None, detail, table=table)
+        outage = Outage(key[0], key[1], t_s, None, detail, table=table, cause=cause)
         _, holders, numbers = self._open.setdefault(key, (outage, {}, []))
         holders[holder] = inf if until_s is None else until_s
         if isinstance(holder, int):

@@ -47,6 +47,7 @@ def judge(books: Books) -> RunVerdict:
         broken = [check.sentence for check in checks.values() if check.result == "broken"]
         state, sentence = "not judged", " ".join([_INVALID, *broken])
     unavailable_s: defaultdict[str, float] = defaultdict(float)
+    unavailable_s |= dict.fromkeys(accounts.unavailable if gaps or outages else (), 0.0)
     for gap in gaps:
         unavailable_s[gap.subject] += gap.end_s - gap.start_s
     return RunVerdict(

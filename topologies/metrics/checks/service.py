@@ -163,7 +163,8 @@ def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
     )
     main = reasons(misses)[0]
     why = f" ({main.faults[0]})" if main.faults else f": {main.text}"
-    return Check("degraded", f"Only {sentence.removesuffix('.')}{why}.", scheduled - on_time, shown)
+    sentence = f"None{sentence[1:]}" if sentence.startswith("0 ") else f"Only {sentence}"
+    return Check("degraded", f"{sentence.removesuffix('.')}{why}.", scheduled - on_time, shown)
 
 
 def died(trace: TraceData, outages: Sequence[Outage]) -> Check:

@@ -63,11 +63,10 @@ class Accounts:
     def __init__(self, trace: TraceData, pairs: Pairs, outages: Sequence[Outage], roaming: Roaming) -> None:
         self.trace = trace
         self.subscribers = pairs.subscribers
-        self.resources = Resources(trace)
+        reachability = Reachability(trace)
+        self.resources = Resources(trace, reachability)
         self.suspects = Suspects(trace, outages, roaming)
-        self.ways = Ways(
-            Reachability(trace), self.suspects, self.resources, trace.schedule.route_convergence_s
-        )
+        self.ways = Ways(reachability, self.suspects, self.resources, trace.schedule.route_convergence_s)
         self.journeys = journeys_of(trace, self.ways)
         self._cuts: dict[tuple[str, tuple[str, ...]], Finding] = {}
         made_fates = np.where(np.isnan(pairs.arrived_s), OWN, _ON_TIME).astype(np.int8)
@@ -158,6 +157,9 @@ class Accounts:
         cut_off_s = self.ways.reachability.cut_off_s(place.device, targets)
         if cut_off_s < place.lost_s and place.device not in targets:
             return "no_path", self._why_cut_off(place, targets, cut_off_s), place.device
+        if (outage := journeys.severed_by(case, place.device)) and outage.start_s < place.lost_s:
+            keys = journeys.remedies(outage) or ("route_convergence_s",) * (self.ways.convergence_s == inf)
+            return "no_path", by_fault(outage, keys=keys), place.device
         fate: Fate = "under_way" if place.lost_s == inf else "lost"
         return fate, place.loss or journeys.held_back(case), place.device
 

@@ -27,7 +27,7 @@ CAUSES: dict[str, str] = {
     "queue-full": "the queue of {} overflowed",
     "broker-queue": "the broker on {} dropped what exceeded its queue of 1000 messages",
     "no-session": "the broker on {} had no session for the subscriber",
-    "sent-once": "QoS 0 does not repeat what {} has sent",
+    "sent-once": "QoS 0 does not repeat what was sent by {}",
     "evicted": "the memory of {} was full",
     "too-large": "the observation was too large for the protocol on {}",
     "refused": "the broker refused the observation of {}",
@@ -59,4 +59,6 @@ UNKNOWN = Finding("unknown")
 
 def by_fault(*faults: Outage, keys: tuple[str, ...] = (), cause: str = "fault") -> Finding:
     tables = tuple(fault.table for fault in faults if fault.table)
+    if faults[0].cause == "disk-worn-out":
+        keys = ("device.disk_endurance_bytes", "device.disk")
     return Finding(cause, faults[0].subject, faults, (*tables, *keys))

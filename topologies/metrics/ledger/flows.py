@@ -11,6 +11,8 @@ import numpy as np
 
 from topologies.metrics.delivery import Pairs
 
+STEADY_RUN = 3
+
 
 class Case(NamedTuple):
     """A pair that was made and is not on time."""
@@ -46,7 +48,17 @@ class Flow:
     def was_healthy(self, t_s: float) -> bool:
         """Whether the last observation whose deadline passed before `t_s` met it. True if there is none."""
         index = bisect_right(self.made_s, t_s - self._deadline_s) - 1
-        return index < 0 or self.arrived_s[index] <= self.made_s[index] + self._deadline_s
+        return index < 0 or self._on_time(index)
+
+    def was_steady(self, t_s: float) -> bool:
+        """Whether several in a row had just been on time, so that a silence from `t_s` needs a new cause."""
+        end = bisect_right(self.made_s, t_s)
+        while end and t_s < min(self.arrived_s[end - 1], self.made_s[end - 1] + self._deadline_s):
+            end -= 1  # it is still on its way, and says nothing yet
+        return end >= STEADY_RUN and all(map(self._on_time, range(end - STEADY_RUN, end)))
+
+    def _on_time(self, index: int) -> bool:
+        return self.arrived_s[index] <= self.made_s[index] + self._deadline_s
 
 
 class Flows:

@@ -6,15 +6,17 @@ keeps an observation, and its own reasons to wait.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import cached_property
 from math import inf
+from operator import attrgetter
 from typing import NamedTuple
 
 from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
 from topologies.metrics.ledger.flows import Case
-from topologies.metrics.ledger.obstacles import Blockage, Obstacles
+from topologies.metrics.ledger.obstacles import Blockage, Obstacles, blocks
+from topologies.metrics.ledger.suspects import stops
 from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
@@ -23,6 +25,7 @@ SHARE_MIN = 0.25
 """An obstacle that takes this share of the deadline is a cause. A shorter one needs more evidence."""
 PATIENCE_S = 90.0
 """Caching and gossip retry a dead neighbour after 60 s at most, and then need time to fetch."""
+_START = attrgetter("start_s")
 
 
 class Place(NamedTuple):
@@ -49,6 +52,7 @@ class Journeys:
         self.deadline_s = trace.manifest.deadline_s
         self.least_s = SHARE_MIN * self.deadline_s
         self._sinks = tuple(sorted(trace.manifest.sinks))
+        self._severed: dict[tuple[Leg, ...], Outage | None] = {}
         self._previous: dict[tuple[str, str], tuple[Case, Finding]] = {}
 
     @cached_property
@@ -80,6 +84,30 @@ class Journeys:
             if discard := trace.sightings.discards.get((case.id, device)):
                 return self.discarded(case, device, *discard)
         return self.kept_at(case)
+
+    def severed_by(self, case: Case, device: str) -> Outage | None:
+        """The permanent fault after which the protocol cannot take a pair further, although a path exists.
+
+        The next process is dead for good, or the routes never change and lead through the fault.
+        """
+        legs = tuple(leg for leg in self.legs(case) if leg.start.device == device)
+        if legs not in self._severed:
+            ends = [self._end_of(leg) for leg in legs]
+            found = [each for each in ends if each]
+            self._severed[legs] = max(found, key=_START) if found and found == ends else None
+        return self._severed[legs]
+
+    def _end_of(self, leg: Leg) -> Outage | None:
+        outages = [
+            each for each in self.ways.suspects.at(leg.end.device).outages if stops(each, leg.end.process)
+        ]
+        if self.ways.convergence_s == inf and not leg.relayed:
+            way = self.ways.at((leg,), -inf)
+            on_way = (each for line in way.timelines for each in line.outages if blocks(each, way))
+            outages += [
+                each for each in on_way if each.subject != leg.start.device and each.kind != "out-of-range"
+            ]
+        return min((each for each in outages if each.permanent), key=_START, default=None)
 
     def discarded(self, case: Case, device: str, t_s: float, reason: str) -> Place:
         if reason in ("too-large", "refused"):
@@ -127,6 +155,7 @@ class Journeys:
             overloaded = limit_s >= least_s and not case.flow.was_healthy(blockage.outage.start_s)
             if not overloaded and (blockage.needed or 2 * blockage.seconds >= limit_s):
                 yield self._blamed(blockage, way)
+        yield self._slow_clock(case)
         yield limit if limit_s >= least_s else None
         yield obstacles.link_fault(way, start_s, until_s, self.least_s)
         transit_s, slowest = way.transit(case.size_bytes)
@@ -134,11 +163,12 @@ class Journeys:
         yield from self.own_findings(case, way, until_s)
         if blockage and blockage.outage.kind != "pause":  # it destroyed packets, however short it was
             yield self._blamed(blockage, way)
-        yield self._elsewhere(case, legs, way, until_s)
+        yield self._elsewhere(case, legs, way, until_s, case.flow.was_steady)
         yield obstacles.overflow(way, start_s, until_s)
         if 2 * transit_s >= max(self.deadline_s, (case.arrived_s - start_s) / 2):
             yield self.too_slow(way, slowest)
         yield obstacles.loss(way.hops, start_s, until_s)
+        yield self._elsewhere(case, legs, way, until_s, case.flow.was_healthy)
         yield self._queued_behind(case)
         yield self.too_slow(way, slowest) if transit_s + way.round_trip_s >= self.least_s else None
         yield limit
@@ -182,8 +212,10 @@ class Journeys:
     def _blamed(self, blockage: Blockage, way: Way) -> Finding:
         return self.obstacles.blamed(blockage, way, self.remedies(blockage.outage))
 
-    def _elsewhere(self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float) -> Finding | None:
-        """The failure of a relay or link beside the shortest route, if the flow fell silent with it."""
+    def _elsewhere(
+        self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float, worked: Callable[[float], bool]
+    ) -> Finding | None:
+        """The failure of a relay or link beside the shortest route, if the flow `worked` until then."""
         if not self.relayed:
             return None
         neighbours = self.ways.reachability.neighbours
@@ -193,10 +225,21 @@ class Journeys:
             for each in self.ways.suspects.all.during(case.made_s - self.obstacles.aftermath_s, until_s)
             if each.kind in ("crash", "pause", "stop-service", "link-down", "one-way-cut", "partition")
             and not near.isdisjoint(each.devices)
-            and case.flow.was_healthy(each.start_s)
+            and worked(each.start_s)
         )
         blockage = self.obstacles.worst(case, legs, way, outages, until_s)
         return by_fault(blockage.outage) if blockage and blockage.seconds >= 2 * self.least_s else None
+
+    def _slow_clock(self, case: Case) -> Finding | None:
+        """A fault that slowed the source's timers, so that it made the observation late."""
+        made = self.trace.made.get(case.id)
+        if made is None or made.t_s - case.made_s < self.least_s:
+            return None
+        suspects = self.ways.suspects
+        earlier = suspects.at(case.source).during(0.0, case.made_s)
+        return next(
+            (by_fault(each) for each in earlier if getattr(suspects.verb(each), "drift_ppm", 0) < 0), None
+        )
 
     def _queued_behind(self, case: Case) -> Finding | None:
         """The cause of the pair before, if that was still on its way when this one was made."""

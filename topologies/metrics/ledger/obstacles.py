@@ -27,7 +27,6 @@ from underlay.network_state import Pair
 BRIEF_S = 1.0
 """A shorter cut costs a retransmission or two, but no connection."""
 _SLOWING = {"processor": "slow-device", "disk": "slow-disk"}
-_CAPACITY_KEYS = {"rate_kbps", "duty_cycle_ratio", "queue_bytes", "overhead_bytes"}
 
 
 class Blockage(NamedTuple):
@@ -118,7 +117,12 @@ class Obstacles:
                 case CorruptFrames():
                     return by_fault(outage)
                 case ReorderFrames(delay_ms=delay_ms) | Degrade(changes={"delay_ms": float(delay_ms)}):
-                    if delay_ms / 1000 >= least_s:
+                    usual_ms = max(
+                        (way.hops[hop].delay_ms for hop in way.hops if {*hop} == {*outage.devices}),
+                        default=0.0,
+                    )
+                    added_ms = delay_ms - usual_ms * (outage.kind == "degrade")
+                    if added_ms / 1000 >= least_s:
                         return by_fault(outage)
         return None
 
@@ -172,7 +176,9 @@ class Obstacles:
             source, target = resource.name.split(" → ")
             for outage in suspects.at((source, target)).during(start_s, end_s):
                 verb = suspects.verb(outage)
-                if isinstance(verb, Degrade) and not _CAPACITY_KEYS.isdisjoint(verb.changes):
+                if isinstance(verb, Degrade) and _takes_capacity(
+                    verb, self._ways.reachability.media[source, target]
+                ):
                     yield outage
         elif kind := _SLOWING.get(resource.kind):
             yield from (
@@ -186,6 +192,15 @@ def blocks(outage: Outage, way: Way) -> bool:
         return True
     host = way.hosts.get(outage.subject)
     return host is not None and stops(outage, host.process)
+
+
+def _takes_capacity(fault: Degrade, medium: LinkInfo) -> bool:
+    """A `degrade` can also improve a link."""
+    changes, rate_kbps = fault.changes, medium.rate_kbps or inf
+    return bool(
+        changes.get("rate_kbps", rate_kbps) < rate_kbps
+        or changes.get("overhead_bytes", 0) > medium.overhead_bytes
+    )
 
 
 def _rank(seconds: float, outage: Outage, needed: bool) -> tuple[float, bool, bool, float]:

@@ -11,14 +11,16 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import cached_property
 from heapq import nlargest
-from math import ceil
+from itertools import pairwise
+from math import ceil, inf
 from typing import Literal, NamedTuple
 
 from topologies.intervals import Period, length, union, within
 from topologies.manifest import LinkInfo
+from topologies.metrics.ledger.reachability import Reachability
 from topologies.metrics.ledger.totals import LIMIT_RATIO, Limit
 from topologies.metrics.naming import with_article
 from topologies.metrics.trace_data import TraceData
@@ -50,8 +52,10 @@ class Resource(NamedTuple):
 class Resources:
     """The resources of one run."""
 
-    def __init__(self, trace: TraceData) -> None:
+    def __init__(self, trace: TraceData, reachability: Reachability) -> None:
         self._trace = trace
+        self._reachability = reachability
+        self._tier = {each.name for each in trace.manifest.devices if each.role == "storage"}
         self._birdhouses = set(trace.manifest.birdhouses)
         self._media = {link.name: link for link in trace.manifest.links}
         self._work_s: defaultdict[Resource, Series] = defaultdict(dict)
@@ -116,14 +120,41 @@ class Resources:
         if resource.kind in ("processor", "disk"):
             return ("device.cpu_share" if resource.kind == "processor" else "device.disk", "sensor.period_s")
         key = "duty_cycle_ratio" if resource.kind == "duty-cycle" else "rate_kbps"
-        return f"{self.table_of(self._medium_of[resource])}.{key}", "sensor.period_s"
+        table = self.table_of(self._medium_of[resource])
+        return *self._background.get(resource, ()), f"{table}.{key}", "sensor.period_s"
+
+    def most_used(
+        self, devices: Collection[str], start_s: float, end_s: float
+    ) -> tuple[float, Resource] | None:
+        """Of the resources within some devices, the one with the most work in the seconds around a period."""
+        seconds = range(ceil(start_s), ceil(end_s) + 1)
+        return max(
+            (
+                (sum(series.get(second, 0.0) for second in seconds), resource)
+                for resource, series in self._work_s.items()
+                if all(name in devices for name in resource.name.split(" → "))
+            ),
+            default=None,
+        )
+
+    @cached_property
+    def _background(self) -> dict[Resource, dict[str, None]]:
+        """The keys of the background traffic that uses each resource in the healthy network."""
+        found: defaultdict[Resource, dict[str, None]] = defaultdict(dict)
+        for n, ends in enumerate(self._trace.schedule.traffic):
+            for hop in pairwise(self._reachability.route(*ends, -inf)):
+                for resource in self.of_hop(self._reachability.media[hop], *hop):
+                    found[resource][f"traffic[{n}].rate_kbps"] = None
+        return found
 
     def table_of(self, medium: LinkInfo) -> str:
         """The table of the spec that sets a link or channel."""
         if table := self._trace.schedule.link_tables.get(medium.name):
             return table
-        if medium.name in ("radio", "backhaul"):  # a whole class that is shared
+        if medium.name in ("radio", "backhaul", "storage"):  # a whole class that is shared
             return f"links.{medium.name}"
+        if not self._tier.isdisjoint((medium.a, medium.b)):
+            return "links.storage"
         return "links.backhaul" if self._birdhouses.isdisjoint((medium.a, medium.b)) else "links.radio"
 
     def _sender(self, medium: LinkInfo, source: str, target: str) -> Iterator[Resource]:

@@ -11,6 +11,7 @@ from operator import itemgetter
 from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.accounts import Accounts, Miss
 from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
+from topologies.metrics.ledger.journeys import SHARE_MIN
 from topologies.metrics.ledger.stalls import Stalls
 from topologies.metrics.ledger.suspects import CUTS, stops
 from topologies.metrics.losses import lost_observations
@@ -95,6 +96,10 @@ class StorageCauses:
         for outage in accounts.suspects.all.during(start_s, start_s + self._stalls.stall_s):
             if outage.kind in _SLOWING and self._devices.issuperset(outage.devices):
                 return by_fault(outage)
+        # A stall can be too short for any resource to be at its limit for a whole second.
+        used = accounts.resources.most_used(self._devices, start_s, end_s)
+        if used and used[0] >= SHARE_MIN * (end_s - start_s):
+            return Finding(used[1].kind, used[1].name, keys=accounts.resources.keys(used[1]))
         return accounts.journeys.obstacles.loss(self._hops, start_s, end_s) or UNKNOWN
 
     @cached_property

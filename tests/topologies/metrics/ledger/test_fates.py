@@ -236,3 +236,85 @@ def test_a_run_without_its_schedule_gets_it_from_its_spec(run):
     (result.folder / "spec.toml").unlink()
     ledger = summarize(result.folder).ledger
     assert (ledger.fates, ledger.schedule_known) == (Fates(20, 20), False)
+
+
+BACKGROUND = {
+    "links": radio(rate_kbps=250),
+    "traffic": [{"source": "cam1", "target": "hub", "rate_kbps": 900}],
+}
+
+
+@pytest.mark.parametrize(("rate_kbps", "blamed"), [(300, False), (200, True)])
+def test_a_degrade_is_blamed_for_a_full_link_only_if_it_slowed_it(run, rate_kbps, blamed):
+    degrade = {"kind": "degrade", "at_s": 4, "between": ["cam1", "hub"], "changes": {"rate_kbps": rate_kbps}}
+    reason = run(fault=[degrade], deadline_s=2, **BACKGROUND).summary.ledger.reasons[0]
+    assert (reason.cause, bool(reason.faults)) == ("link", blamed)
+    assert reason.keys[blamed] == "traffic[0].rate_kbps"
+
+
+def test_a_dead_relay_beside_the_route_is_not_blamed_for_a_flow_that_never_worked(run):
+    result = run(
+        "caching",
+        duration_s=70,
+        warmup_s=3,
+        deadline_s=6,
+        network={"shape": "grid", "birdhouses": 4, "relays": 1},
+        links={"radio": {"profile": "wifi-edge"}},
+        sensor=CAMERA,
+        fault=[fault("crash", 5, "relay1")],
+    )
+    assert result.summary.ledger.reasons[0].cause == "air"
+
+
+def test_a_slow_clock_makes_observations_late(run):
+    """At half speed from 5 s on, what is due after 10 s is over 5 s late, and after 17.5 s it is not made."""
+    ledger = run(fault=[fault("skew-clock", 5, "cam1", drift_ppm=-500_000)]).summary.ledger
+    fates = ledger.by_source["cam1"]
+    assert (fates.on_time, fates.late, fates.never_made) == pytest.approx((5, 7.5, 7.5), abs=1.5)
+    assert [reason.faults for reason in ledger.reasons] == [("skew-clock cam1 at 5.0 s",)]
+
+
+@pytest.mark.parametrize(("options", "no_path"), [({}, 60), ({"standby": 1}, 0)])
+def test_nothing_has_a_path_through_a_broker_that_is_dead_for_good(run, options, no_path):
+    network = {"shape": "grid", "birdhouses": 4, "relays": 1}
+    fates = run(network=network, star=options, fault=[fault("crash", 10, "hub")]).summary.ledger.fates
+    assert fates.no_path == no_path
+
+
+def test_a_route_that_never_converges_leaves_no_path(run):
+    cut = {"kind": "link-down", "at_s": 10, "between": ["cam4", "hub"]}
+    network = {"shape": "grid", "birdhouses": 4, "relays": 1}
+    ledger = run(network=network, route_convergence_s="never", fault=[cut]).summary.ledger
+    assert ledger.by_source["cam4"] == Fates(20, on_time=5, no_path=15)
+    assert "route_convergence_s" in ledger.reasons[0].keys
+
+
+def test_a_forwarding_camera_loses_what_its_own_full_queue_dropped(run):
+    result = run(
+        "unconfirmed",
+        duration_s=600,
+        warmup_s=3,
+        deadline_s=60,
+        network={"shape": "grid", "birdhouses": 4, "relays": 1},
+        links={"radio": {"profile": "lora-sf12"}},
+        sensor=[{"kind": "temperature", "period_s": 20}],
+    )
+    (reason,) = (each for each in result.summary.ledger.reasons if each.cause == "link-queue")
+    assert reason.count == result.summary.traffic.queue_dropped
+
+
+def test_a_worn_out_disk_is_named(run):
+    device = [{"devices": "sink", "disk": "sd-card", "disk_endurance_bytes": 2e5}]
+    reason = run(device=device).summary.ledger.reasons[0]
+    assert (reason.text, reason.keys[0]) == (
+        "the disk of the sink was worn out",
+        "device.disk_endurance_bytes",
+    )
+
+
+def test_a_slow_storage_link_explains_even_short_stalls(run):
+    links = radio() | {"storage": {"rate_kbps": 5000}}
+    sensor = [*BASE["sensor"], CAMERA[0] | {"pictures": "large"}]
+    stalls = run(links=links, sensor=sensor, storage=PAXOS).why().events
+    assert stalls
+    assert all(line.endswith("see links.storage.rate_kbps") for line in stalls)

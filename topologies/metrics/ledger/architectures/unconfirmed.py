@@ -90,16 +90,18 @@ class UnconfirmedJourneys(Journeys):
         """A queue on the way that dropped packets. The trace counts them, and does not say which.
 
         If it is not `certain` that the pair is lost, only its source's queue counts, and only if that holds
-        nothing of other sources. Its drops then explain as many pairs as it dropped packets.
+        nothing of other sources or accepted nothing in that second. Its drops then explain as many pairs as
+        it dropped packets.
         """
         finding = self.obstacles.overflow(way, case.made_s, due_s)
         if finding is None or certain:
             return finding
         hop, medium = next(iter(way.forward.items()))
         queue = case.source, "*" if medium.channel else hop[1]
-        if finding.place != case.source or case.source in self._forwarding:
-            return None
         key = queue, ceil(case.made_s)
+        accepted = self.trace.series.sent_s.get((medium.name, *queue), {}).get(key[1])
+        if finding.place != case.source or (accepted and case.source in self._forwarding):
+            return None
         self._charged[key] += 1
         dropped = self.trace.series.queue_dropped.get(queue, {}).get(key[1], 0)
         return finding if self._charged[key] <= dropped else None
