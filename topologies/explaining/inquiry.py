@@ -139,7 +139,7 @@ def _notes(books: Books) -> Iterator[str]:
         named = sum(each.count for each in books.ledger.reasons if each.cause == "link-queue")
         if (unnamed := min(round(dropped) - named, books.ledger.fates.under_way)) > 0:
             yield (
-                f"Up to {unnamed:,} of the run's pairs under way were dropped at a relay's full queue; "
+                f"Up to {unnamed:,} of the run's pairs under way were dropped at a full queue; "
                 "a longer cooldown_s tells which."
             )
     if not trace.complete:

@@ -56,7 +56,14 @@ def cooldown_only_settles_what_was_under_way(spec, folder):
     short, long = simulate(spec, folder / "short"), simulate(with_cooldown(spec, 30), folder / "long")
     assert figures(long) == figures(short)
     # A queue's drops are counted, not named, so pairs of one source may trade their fates.
-    before, after = (Counter((each.source, each.fate) for each in misses(run)) for run in (short, long))
+    # A broker may hold what a crashed source never heard it acknowledge (docs/why.md).
+    star = spec["architectures"] == ["star"]
+    sure = [
+        each
+        for each in misses(short)
+        if not (star and each.place == each.source and each.finding.cause == "memory")
+    ]
+    before, after = (Counter((each.source, each.fate) for each in found) for found in (sure, misses(long)))
     assert [key for key in before - after if key[1] != "under_way"] == []
 
 
@@ -65,6 +72,8 @@ def harmless_faults_change_nothing(spec, folder):
         {"kind": "skew-clock", "device": "hub", "offset_s": 0.001, "at_s": 1},
         {"kind": "fail-disk", "device": "relay1", "at_s": 5},  # it writes nothing
     ]
+    # With a name, a fault keeps its random numbers when others are added.
+    spec = spec | {"fault": [fault | {"name": f"f{n}"} for n, fault in enumerate(spec["fault"])]}
     plain = simulate(spec, folder / "plain")
     changed = simulate(spec | {"fault": [*spec["fault"], *harmless]}, folder / "changed")
     assert (figures(changed), changed.verdict.state) == (figures(plain), plain.verdict.state)

@@ -159,3 +159,19 @@ def test_a_spec_that_does_not_suit_the_model_is_refused_before_anything_is_writt
     with pytest.raises(InputError, match=message):
         outlook(path, **settings)
     assert list(path.parent.iterdir()) == [path]
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_kinds_count_by_their_rates_and_not_by_one_runs_phases(path, seed):
+    """Both kinds have one period. Every temperature is on time, and no photograph."""
+    settings = {
+        "duration_s": 24,
+        "deadline_s": 3,
+        "links.radio": {"profile": "ideal", "delay_ms": 300},
+        "sensor": [{"kind": kind, "period_s": 12} for kind in ("temperature", "photograph")],
+    }
+    study = lifetime(path, architectures=["caching"], settings=settings, seed=seed, workers=1, report=False)
+    (found,) = study.outlooks
+    assert found.healthy.basis == "sample"
+    assert found.healthy.mean == pytest.approx(0.5, abs=0.03)
+    assert "for photograph data with nobody down, caching 0 %" in wording.answer(study)[0]

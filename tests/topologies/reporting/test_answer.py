@@ -151,11 +151,45 @@ def test_kill_compares_the_survivors_of_the_most_victims_by_weight():
 
 def test_a_reason_of_one_seed_among_many_is_not_the_main_reason():
     rows = [run("star", 0.5, seed=n, reason=f"cam{n} was down") for n in range(3)]
-    assert "was down" not in " ".join(answer(rows))
+    assert "it differs between the runs" in answer(rows)[0]
+    alike = [each._replace(row=each.row | {"reason_group": "fault:crash"}) for each in rows]
+    assert answer(alike)[0].endswith("the rest: cam2 was down (details vary with the run).")
     assert (
         "the hub was down"
         in answer([*rows, *(run("star", 0, seed=n, reason="the hub was down") for n in (3, 4))])[0]
     )
+
+
+def test_a_kind_that_fails_is_in_the_first_sentence_under_kill():
+    def killed(name, share, photographs):
+        kinds = {
+            "survivors_delivery_ratio_of_photograph": photographs,
+            "survivors_delivery_ratio_of_motion": share,
+        }
+        return run(name, share, killed=("cam1",), **kinds)
+
+    assert (
+        "for photograph data, star led" in answer([killed("star", 0.8, 0.8), killed("caching", 0.9, 0.0)])[0]
+    )
+
+
+def test_a_kind_that_fails_at_one_setting_is_in_the_first_sentence_of_a_sweep():
+    rows = [
+        run(name, 1.0, settings={"delay_ms": delay}, scheduled_ratio_of_motion=1.0,
+            scheduled_ratio_of_photograph=float((name, delay) != ("caching", 300)))
+        for name in ("star", "caching")
+        for delay in (1, 300)
+    ]  # fmt: skip
+    assert "for photograph data, star led or tied at every setting" in answer(rows)[0]
+
+
+def test_no_more_seeds_are_asked_for_than_there_are_sets_of_victims():
+    shares = {("star", 1): 0.0, ("star", 2): 1.0, ("gossip", 1): 1.0, ("gossip", 2): 0.9}
+    rows = [
+        run(name, share, seed=seed, killed=(f"cam{seed}",), survivors_sets=5)
+        for (name, seed), share in shares.items()
+    ]
+    assert "about 3 more seeds would tell" in " ".join(answer(rows))
 
 
 def test_invalid_runs_judge_nobody():

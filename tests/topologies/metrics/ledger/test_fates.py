@@ -274,7 +274,7 @@ def test_a_slow_clock_makes_observations_late(run):
     assert [reason.faults for reason in ledger.reasons] == [("skew-clock cam1 at 5.0 s",)]
 
 
-@pytest.mark.parametrize(("options", "no_path"), [({}, 60), ({"standby": 1}, 0)])
+@pytest.mark.parametrize(("options", "no_path"), [({}, 60), ({"standby": True}, 0)])
 def test_nothing_has_a_path_through_a_broker_that_is_dead_for_good(run, options, no_path):
     network = {"shape": "grid", "birdhouses": 4, "relays": 1}
     fates = run(network=network, star=options, fault=[fault("crash", 10, "hub")]).summary.ledger.fates

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from functools import cached_property
 from itertools import product
 from math import ceil, inf
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 
 from topologies.intervals import Period, union
 from topologies.metrics.ledger.causes import UNKNOWN, Finding
@@ -89,9 +89,9 @@ class UnconfirmedJourneys(Journeys):
     def _overflow(self, case: Case, way: Way, due_s: float, certain: bool) -> Finding | None:
         """A queue on the way that dropped packets. The trace counts them, and does not say which.
 
-        If it is not `certain` that the pair is lost, only its source's queue counts, and only if that holds
-        nothing of other sources or accepted nothing in that second. Its drops then explain as many pairs as
-        it dropped packets.
+        If it is not `certain` that the pair is lost, only its source's queue counts. That must have accepted
+        nothing in that second, or hold only the source's own datagrams of one packet each. Its drops then
+        explain as many pairs as it dropped packets.
         """
         finding = self.obstacles.overflow(way, case.made_s, due_s)
         if finding is None or certain:
@@ -100,11 +100,20 @@ class UnconfirmedJourneys(Journeys):
         queue = case.source, "*" if medium.channel else hop[1]
         key = queue, ceil(case.made_s)
         accepted = self.trace.series.sent_s.get((medium.name, *queue), {}).get(key[1])
-        if finding.place != case.source or (accepted and case.source in self._forwarding):
+        mixed = case.source in self._forwarding or self._largest_bytes[case.source] > medium.mtu_bytes
+        if finding.place != case.source or (accepted and mixed):
             return None
         self._charged[key] += 1
         dropped = self.trace.series.queue_dropped.get(queue, {}).get(key[1], 0)
         return finding if self._charged[key] <= dropped else None
+
+    @cached_property
+    def _largest_bytes(self) -> dict[str, int]:
+        """By source: the size of its largest observation."""
+        return {
+            each.source: each.size_bytes
+            for each in sorted(self.trace.made.values(), key=attrgetter("size_bytes"))
+        }
 
     @cached_property
     def _forwarding(self) -> set[str]:
