@@ -17,3 +17,10 @@ def test_it_fits_keeps_warnings_and_answer_and_counts_the_rows_it_hides(name, si
     assert lines[-1] == "report: x"
     hidden = sum(int(line.split()[1]) for line in lines if line.endswith("more rows"))
     assert hidden + sum(line.startswith("star") for line in lines) == size
+
+
+def test_long_labels_keep_the_architecture_and_the_values():
+    rows = [{"runs of": "star, links.radio.loss_ratio=0, links.backhaul.loss_ratio=0.3", "on time": "90 %"}]
+    legend, _, row, *_ = one_screen(rows, [], [], ["Star wins."], "report: x").splitlines()
+    assert legend.endswith("links.radio.loss_ratio, links.backhaul.loss_ratio.")
+    assert row.split() == ["star,", "0,", "0.3", "90", "%"]

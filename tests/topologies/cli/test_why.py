@@ -94,3 +94,17 @@ def test_a_comparison_gets_a_line_for_each_run(comparison):
     text = why(comparison.folder)
     assert "star: 105 of 120" in text
     assert "unconfirmed: " in text
+
+
+def test_the_answer_says_when_the_test_refutes_the_main_reason(comparison, tmp_path):
+    """Either crash stops everything, so leaving out one regains nothing."""
+    faults = [
+        {"at_s": 10, "kind": "crash", "device": "hub"},
+        {"at_s": 10.1, "kind": "crash", "device": "sink"},
+    ]
+    spec = comparison.runs[0].folder / "spec.toml"
+    run = topologies.run(
+        spec, "star", fabric="simulation", settings={"fault": faults}, out=tmp_path / "r", report=False
+    )
+    assert "another cause too" in run.why(test=True).answer
+    assert "another cause" not in comparison.runs[0].why(test=True).answer
