@@ -115,11 +115,11 @@ def _answer(books: Books, result: Why) -> str:
         said.append(f"{which}: {first.text}.")
     if result.storage_reasons:
         cause = result.storage_reasons[0].text
-        count, mostly = (
-            sum(each.count for each in result.storage_reasons),
-            "mostly " * bool(result.storage_reasons[1:]),
-        )
-        said.append(f"Storage was too late for {count:,} or lost them, {mostly}because {cause}.")
+        lost = sum(each.fates.get("lost_in_storage", 0) for each in result.storage_reasons)
+        late = sum(each.count for each in result.storage_reasons) - lost
+        harm = " and ".join([f"lost {lost:,}"] * bool(lost) + [f"was too late for {late:,}"] * bool(late))
+        mostly = "mostly " * bool(result.storage_reasons[1:])
+        said.append(f"Of the counted observations, storage {harm}, {mostly}because {cause}.")
     elif not subject and (stalled_s := length(within(books.stalls.periods, *result.window_s))):
         said.append(f"Storage was unavailable for {seconds(stalled_s)}.")
     return " ".join(said)

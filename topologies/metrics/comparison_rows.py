@@ -162,7 +162,7 @@ def lines(
     if any(summary.dead_letters for summary in summaries):
         add(part, "refused as dead letters", lambda s: sum(s.dead_letters.values()), count, "less")
     if any(summary.tier.lost for summary in summaries):
-        add(part, "arrived, then lost in storage", lambda s: s.tier.lost, count, "less")
+        add(part, "arrived, then lost in storage", lambda s: s.lost_in_storage, count, "less")
         add(part, "arrivals stored at the end", lambda s: s.tier.held_ratio, percent, "more")
     add(part, "latency p50", lambda s: or_infinity(s.delivery.p50_s), seconds, "less")
     add(part, "latency p99", lambda s: or_infinity(s.delivery.p99_s), seconds, "less")
@@ -323,7 +323,7 @@ def _add_worst(add: Callable[..., None], part: str, deadline: str, fates: Outage
 def _add_tier(add: Callable[..., None], kinds: Iterable[str], summaries: Sequence[Summary]) -> None:
     part = f"Storage tier, {', '.join(kinds)}"
     add(part, "acknowledged as durable", lambda s: s.tier.kept_ratio, percent, "more")
-    add(part, "acknowledged, then lost", lambda s: s.tier.lost, count, "less")
+    add(part, "acknowledged, then lost", lambda s: s.lost_in_storage, count, "less")
     add(part, "write latency p50", lambda s: or_infinity(s.tier.p50_s), seconds, "less")
     add(part, "write latency p99", lambda s: or_infinity(s.tier.p99_s), seconds, "less")
     add(part, "available", lambda s: s.tier.availability, percent, "more")

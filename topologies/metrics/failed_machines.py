@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
 
 from topologies.manifest import Manifest
 from topologies.metrics.naming import abridged_list
@@ -15,12 +16,12 @@ NAMES_MAX = 20
 def failed_machine_notes(runs: Sequence[tuple[Manifest, Summary]]) -> list[str]:
     """One sentence for each number of failures, and one on the machines that the sample misses."""
     by_k: dict[int, dict[str, set[int]]] = {}
-    failed: set[str] = set()
+    failed: defaultdict[frozenset[str], set[str]] = defaultdict(set)
     for manifest, summary in runs:
         if victims := summary.survivors.failed:
             sets = by_k.setdefault(len(victims), {})
             sets.setdefault(" + ".join(sorted(victims)), set()).add(manifest.seed)
-            failed.update(victims)
+            failed[_network(manifest)].update(victims)
     notes = [f"{k} failed: {_sets(sets)}." for k, sets in sorted(by_k.items())]
     if any(summary.survivors.weight != 1 for _, summary in runs):
         notes.append("Each run is weighted by the share of all possible sets that it stands for.")
@@ -33,6 +34,10 @@ def failed_machine_notes(runs: Sequence[tuple[Manifest, Summary]]) -> list[str]:
     return notes
 
 
+def _network(manifest: Manifest) -> frozenset[str]:
+    return frozenset(device.name for device in manifest.devices)
+
+
 def _sets(seeds_of: dict[str, set[int]]) -> str:
     frequent = sorted(seeds_of.items(), key=lambda item: -len(item[1]))
     words = [
@@ -42,8 +47,11 @@ def _sets(seeds_of: dict[str, set[int]]) -> str:
     return abridged_list(words, SETS_MAX)
 
 
-def _never_failed(manifests: Iterable[Manifest], failed: set[str]) -> list[str]:
-    """Hub and relays come first: their failure matters most, and a long list is cut."""
-    roles = {device.name: device.role for manifest in manifests for device in manifest.devices}
-    spared = [name for name, role in roles.items() if role not in ("sink", "storage") and name not in failed]
+def _never_failed(manifests: Iterable[Manifest], failed: Mapping[frozenset[str], set[str]]) -> list[str]:
+    """Those spared in any one network. Hub and relays come first, because a long list is cut."""
+    roles = {}
+    for manifest in manifests:
+        victims = failed[_network(manifest)]
+        roles |= {device.name: device.role for device in manifest.devices if device.name not in victims}
+    spared = [name for name, role in roles.items() if role not in ("sink", "storage")]
     return sorted(spared, key=lambda name: (roles[name] != "hub", roles[name] != "relay"))

@@ -120,6 +120,12 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
         """The expectations that the run failed."""
         return tuple(each for each in self.expectations if not each.met)
 
+    @property
+    def lost_in_storage(self) -> int | None:
+        """`tier.lost`, or 0 if no read-back was needed to know that."""
+        check = self.verdict.checks.get("lost")
+        return self.tier.lost if self.tier.lost is not None or check is None else check.count
+
     def called(self, name: str) -> Summary:
         """Return a copy with `name` in place of the architecture's name."""
         return msgspec.structs.replace(self, run=msgspec.structs.replace(self.run, architecture=name))

@@ -15,6 +15,7 @@ from topologies.reporting.contenders import (
     NEVER_MADE,
     REACHABLE,
     SCHEDULED,
+    SHARE_TIE,
     STORAGE_AVAILABLE,
     STORAGE_DOWN,
     STORAGE_LOST,
@@ -30,6 +31,7 @@ from topologies.reporting.contenders import (
     label,
     main_limit,
     main_reason,
+    naming,
     ranked,
     swept_keys,
     tied,
@@ -76,7 +78,7 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
         first, details = "no surviving device observed anything" if k else "nothing was observed", []
     if k:
         first = f"with {'one machine' if k == 1 else f'{k} machines'} down for good, {first}"
-        first += _reachable(contenders)
+        first += _reachable(contenders) + _worse_with_fewer(valid, contenders, k)
     if len(valid) < len(rows):
         first = f"in the valid runs, {first}"
     harm, harmed = _harm(contenders_of(valid))
@@ -220,9 +222,26 @@ def _held_back(contenders: Sequence[Contender], delivery: Figure, said: str) -> 
     return found + [f"at its limit{where(limit, main_limit)}: {limit}" for limit in limits[:1]]
 
 
+def _worse_with_fewer(runs: Sequence[RunRow], at_most: Sequence[Contender], k: int) -> str:
+    """Each number of victims has its own sample, so fewer victims can do more harm."""
+    name, means = naming(runs), {each.name: each.mean(SURVIVORS) or 0.0 for each in at_most}
+    worse = [
+        (rank.mean, fewer, rank.name)
+        for fewer in range(1, k)
+        for rank in ranked(grouped((run for run in runs if len(run.killed or ()) == fewer), name), SURVIVORS)
+        if rank.mean < means.get(rank.name, 0.0) - SHARE_TIE
+    ]
+    if not worse:
+        return ""
+    mean, fewer, who = min(worse)
+    return f"; but with {fewer} down and other victims, {who} delivered {SURVIVORS.format(mean)}"
+
+
 def _reachable(contenders: Sequence[Contender]) -> str:
     shares = [rank.mean for rank in ranked(contenders, REACHABLE)]
-    return f"; only {span(shares, REACHABLE)} had a path at all" if shares and min(shares) < 1 else ""
+    return (
+        f"; only {span(shares, REACHABLE)} were still connected at all" if shares and min(shares) < 1 else ""
+    )
 
 
 def _harm(contenders: Sequence[Contender]) -> tuple[list[str], str]:
@@ -260,6 +279,11 @@ def _left_out(rows: Sequence[RunRow], compared: Sequence[RunRow], delivery: Figu
 
 
 def _seeds(runs: Sequence[RunRow]) -> list[str]:
+    if (
+        runs[0].exact
+        and len({run.seed for run in runs}) == len({frozenset(run.killed or ()) for run in runs}) > 1
+    ):
+        return ["each set of victims ran once; another seed would lose other packets"]
     if len({run.seed for run in runs}) > 1 or len(runs) == 1:
         return []
     victims = " and one set of victims" if runs[0].killed else ""

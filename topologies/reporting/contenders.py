@@ -108,6 +108,11 @@ def latency(key: str, population: str = "expected") -> Callable[[Row], float | N
     return lambda row: inf if row.get(key, 0) is None and row.get(population) else row.get(key)
 
 
+def lost_in_storage(row: Row) -> Any:
+    """A sink whose disk had no fault is not read back, and then only the check `lost` has the zero."""
+    return row.get("lost") if row.get("tier_lost") is None else row["tier_lost"]
+
+
 def share(noun: str, key: str) -> Figure:
     return Figure(noun, column(key), percent, share=True)
 
@@ -123,7 +128,7 @@ NEVER_MADE = Figure(
     share=True,
 )
 STORAGE_AVAILABLE = share("storage availability", "storage_availability")
-STORAGE_LOST = Figure("loss of stored observations", column("tier_lost"), count)
+STORAGE_LOST = Figure("loss of stored observations", lost_in_storage, count)
 HANDOVER = Figure("silence at handovers", column("link_silence_max_s"), seconds)
 STORAGE_DOWN = Figure("storage downtime", column("tier_unavailable_s"), seconds)
 STORAGE_LATENCY = Figure("median storage latency", latency("tier_latency_p50_s"), seconds)
@@ -229,7 +234,8 @@ def paired(a: Rank, b: Rank, figure: Figure) -> Difference | None:
         return None
     runs = [run for run, _ in pairs]
     sampling = _sampling(runs)
-    sampling["exact"] &= len(runs) == len(a.contender.runs)
+    # Times and costs vary so much with the seed that one run of each set does not settle them.
+    sampling["exact"] &= figure.share and len(runs) == len(a.contender.runs)
     return difference(
         [value for _, value in pairs],
         [others[run.seed] for run in runs],
@@ -237,7 +243,7 @@ def paired(a: Rank, b: Rank, figure: Figure) -> Difference | None:
         negligible=figure.negligible(a.mean, b.mean),
         share=figure.share,
         lower_is_better=not figure.share,
-        sets=runs[0].row.get("survivors_sets"),
+        sets=runs[0].row.get("survivors_sets") if figure.share else None,
         **sampling,
     )
 

@@ -33,6 +33,8 @@ from topologies.statistics.differences import in_words, points
 NAMED_MAX = 4
 """A longer ranking names its head and its last."""
 KINDS_MAX = 3
+KIND_GAP = 0.05
+"""A kind of data that lies this far below the winner's total is named in the first sentence."""
 _PRICES = (figures.BYTES, figures.LATENCY, figures.ENERGY)
 
 
@@ -55,6 +57,16 @@ def contest(contenders: Sequence[Contender], delivery: Figure, swept: Sequence[s
         found = _won(ranks, delivery, kinds, swept)
     else:
         found = _tie(ranks, delivery, kinds, swept)
+    if len(ranks) > 1 and not any(f"{kind} data" in found.result for kind in kinds):
+        best = ranks[0]
+        shares = [
+            (mean, kind) for kind, each in kinds.items() if (mean := best.contender.mean(each)) is not None
+        ]
+        if shares and min(shares)[0] < best.mean - KIND_GAP:
+            mean, kind = min(shares)
+            found = found._replace(
+                result=f"{found.result}; of the {kind} data, {best.name} delivered only {percent(mean)}"
+            )
     if len(ranks) > 1 and kinds:  # a kind that makes up most of the data only repeats the first sentence
         gaps = {kind: departure(contenders, figure, delivery) for kind, figure in kinds.items()}
         at = len(found.details) if len(contenders[0].runs) > 1 else 0  # after the paired differences

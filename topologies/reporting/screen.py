@@ -86,7 +86,7 @@ def screen(runs: Sequence[ShownRun], folder: Path) -> list[Text]:
             return lines
         note = max(reversed(notes), key=lambda each: each.priority, default=Note("", 0))
         entry = least_important(figures)
-        if not upright and rows_max > _CONTENDERS_MIN and note.priority < 4:
+        if not upright and rows_max > _CONTENDERS_MIN and note.priority < 3:
             rows_max -= 1
         elif note.priority and (not upright or note.priority >= entry.priority):
             notes.remove(note)
@@ -149,7 +149,10 @@ def _warnings(runs: Sequence[ShownRun]) -> Iterable[Note]:
         yield Note(text if len(runs) > 1 else f"* INVALID: {invalid[0].summary.run.reason}", 0)
     if losing := [run for run in runs if run.summary.tier.lost]:
         lost = sum(run.summary.tier.lost or 0 for run in losing)
-        yield Note(f"LOST in storage: {lost} of the observations that had arrived, in {among(losing)}", 0)
+        yield Note(
+            f"LOST in storage: {lost} of the observations that had arrived, in {among(losing)}, warm-up included",
+            0,
+        )
     if unmet := [run for run in runs if run.summary.unmet]:
         more = sum(len(run.summary.unmet) for run in unmet) - 1
         yield Note(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import textwrap
 from collections.abc import Iterable, Iterator, Sequence
+from math import inf
 from typing import NamedTuple
 
 from rich.cells import cell_len
@@ -19,7 +20,6 @@ from topologies.reporting.contenders import Contender, Figure, column, differing
 KINDS_MAX = 4
 _GAP = 2
 _INCIDENTS = {
-    "tier_lost": "arrived, then lost in storage",
     "dead_letters": "refused as dead letters",
     **EVENT_LABELS,
 }
@@ -48,7 +48,7 @@ def entries(contenders: Sequence[Contender]) -> list[Entry]:
             found += _with_interval(f"survivors on time, {k} down", at_k, delivery, priority)
             found += _kinds(at_k, delivery) if k == numbers[-1] else ()
             if k:
-                found += _entry("  had a path", at_k, figures.REACHABLE, priority + 2, judged=False)
+                found += _entry("  still connected", at_k, figures.REACHABLE, priority + 2, judged=False)
         contenders = _with_victims(contenders, numbers[-1])
     else:
         scheduled = delivery is figures.SCHEDULED
@@ -69,6 +69,8 @@ def entries(contenders: Sequence[Contender]) -> list[Entry]:
     found += _entry("energy / radio node", contenders, figures.ENERGY, 6)
     if any(each.mean(figures.STORAGE_DOWN) for each in contenders):
         found += _entry("storage unavailable", contenders, figures.STORAGE_DOWN, 2)
+    if any(each.mean(figures.STORAGE_LOST) for each in contenders):
+        found += _entry("arrived, then lost in storage", contenders, figures.STORAGE_LOST, 3, judged=False)
     return [*found, *_counts(contenders, _INCIDENTS, 3), *_verdicts(contenders)]
 
 
@@ -141,17 +143,22 @@ def _entry(
     label: str, contenders: Sequence[Contender], figure: Figure, priority: int, *, judged: bool = True
 ) -> list[Entry]:
     counted = [_counted(each) for each in contenders]
-    cells = [
-        "–" if (mean := each.mean(figure)) is None
-        else figure.format(mean) + PARTIAL * (len(each.having(figure)) < len(each.runs))
-        for each in counted
-    ]  # fmt: skip
+    cells = [_cell(each, figure) for each in counted]
     if set(cells) == {"–"}:
         return []
     ranks = ranked((each for each in counted if not any(run.invalid for run in each.runs)), figure)
     leaders = [rank.name for rank in tied(ranks, figure)] if judged else []
     best = [n for n, each in enumerate(counted) if each.name in leaders and len(leaders) < len(ranks)]
     return [Entry(label, cells, priority, frozenset(best))]
+
+
+def _cell(contender: Contender, figure: Figure) -> str:
+    values = [value for _, value in contender.having(figure)]
+    if (mean := contender.mean(figure)) is None:
+        return "–"
+    if 0 < values.count(inf) < len(values):
+        return f"∞ in {values.count(inf)}/{len(values)}"
+    return figure.format(mean) + PARTIAL * (len(values) < len(contender.runs))
 
 
 def _with_interval(label: str, contenders: Sequence[Contender], figure: Figure, priority: int) -> list[Entry]:

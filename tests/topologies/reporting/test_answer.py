@@ -10,6 +10,7 @@ import pytest
 
 from topologies.metrics.verdict import PROMISES
 from topologies.reporting.answer import BROKEN_PROMISES, RunRow, answer
+from topologies.reporting.contenders import STORAGE_LOST, Contender
 
 NAMES = ("alpha", "bravo", "charlie")
 
@@ -190,6 +191,22 @@ def test_no_more_seeds_are_asked_for_than_there_are_sets_of_victims():
         for (name, seed), share in shares.items()
     ]
     assert "about 3 more seeds would tell" in " ".join(answer(rows))
+
+
+def test_a_kind_that_the_winner_fails_is_in_the_first_sentence():
+    kinds = {"scheduled_ratio_of_photograph": 0.0, "scheduled_ratio_of_motion": 1.0}
+    first = answer([run("star", 0.5, **kinds), run("gossip", 0.998, **kinds)])[0]
+    assert first.endswith("of the photograph data, gossip delivered only 0 %.")
+
+
+def test_more_harm_from_fewer_victims_is_in_the_first_sentence():
+    rows = [run("star", 0.0, killed=("hub",)), run("star", 1.0, killed=("cam1", "cam2"))]
+    assert "with 1 down and other victims, star delivered 0 %" in answer(rows)[0]
+
+
+def test_runs_that_lost_nothing_in_storage_count_as_zero():
+    runs = [run("star", 1.0, tier_lost=None, lost=0), run("star", 1.0, seed=2, tier_lost=42, lost=42)]
+    assert Contender("star", runs).mean(STORAGE_LOST) == 21
 
 
 def test_invalid_runs_judge_nobody():

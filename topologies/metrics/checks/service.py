@@ -111,10 +111,12 @@ def unavailable(gaps: Sequence[Gap], accounts: Accounts, victims: Collection[str
     ]
     if dead:
         sentence = f"{_subjects(list(dead))} gone for good."
-        shown = shown or [
+        gone = [
             Evidence(source, outage.start_s, manifest.stop_s, "gone for good", (outage.label,))
-            for source, outage in list(dead.items())[:EVIDENCE_MAX]
+            for source, outage in dead.items()
+            if source not in by_subject
         ]
+        shown = [*gone, *shown][:EVIDENCE_MAX]
     elif failing or gaps:
         subjects = sorted(mostly or too_long or totals_s, key=lambda subject: -totals_s[subject])
         up_to = "up to " if len(subjects) > 1 else ""

@@ -115,14 +115,18 @@ class Accounts:
     def unavailable(self) -> dict[str, list[Period]]:
         """By source: from each observation that does not reach the sink on time until the next that does.
 
-        The first observation also stands for the counted time before it.
+        If the first one is missed, that counts from its fault. Without a fault, a source that never gets
+        through is unavailable for the whole counted time.
         """
         manifest, found = self.trace.manifest, {}
         missed = self.fates[:, self.subscribers.index(manifest.sink)] != _ON_TIME
+        firsts = {each.source: each for each in reversed(self.misses) if each.receiver in ("", manifest.sink)}
         for source, rows in self._rows_of_sources.items():
-            times_s = np.clip(
-                [manifest.warmup_s, *self._due_s[rows[1:]], inf], manifest.warmup_s, manifest.stop_s
-            )
+            times_s = np.array([*self._due_s[rows], inf])
+            if missed[rows[0]]:
+                began_s = [fault.start_s for fault in firsts[source].finding.faults]
+                times_s[0] = min(times_s[0], *(began_s or [0.0 if missed[rows].all() else inf]))
+            times_s = np.clip(times_s, manifest.warmup_s, manifest.stop_s)
             changes = np.flatnonzero(np.diff(missed[rows], prepend=False, append=False))
             edges_s = times_s[changes].tolist()
             found[source] = [(a, b) for a, b in zip(edges_s[::2], edges_s[1::2], strict=True) if a < b]

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Sequence, Set
+from functools import cache, partial
+from itertools import starmap
 
 from msgspec.structs import replace
 
@@ -20,10 +22,12 @@ _NAMED_MAX = 2
 
 def reasons(misses: Iterable[Miss]) -> tuple[Reason, ...]:
     """The most frequent first."""
+    misses = list(misses)
+    group_of = cache(partial(_group, sources={miss.source for miss in misses}))
     groups: dict[str, list[Miss]] = {}
     for miss in misses:
-        groups.setdefault(_group(miss), []).append(miss)
-    return tuple(sorted(map(_reason, groups.values()), key=lambda reason: -reason.count))
+        groups.setdefault(group_of(miss.finding), []).append(miss)
+    return tuple(sorted(starmap(_reason, groups.items()), key=lambda reason: -reason.count))
 
 
 def ranked_faults(misses: Iterable[Miss]) -> list[Outage]:
@@ -99,14 +103,13 @@ def _agreeing(text: str, places: Sequence[str]) -> str:
     return text
 
 
-def _group(miss: Miss) -> str:
-    """One reason for each cause. Faults differ by kind and place, unless they hit the pair's own ends."""
-    finding = miss.finding
+def _group(finding: Finding, sources: Set[str]) -> str:
+    """One reason for each cause. Faults differ by kind and place, but all `sources` are one place."""
     if finding.cause not in ("fault", "not-back", "memory"):
         return finding.cause
     first = finding.faults[0]
-    own = miss.source in first.devices or (first.subject == miss.receiver and first.subject != "sink")
-    return ":".join(filter(None, (finding.cause, first.kind, first.detail, "" if own else first.subject)))
+    place = first.subject if sources.isdisjoint(first.devices) else ""
+    return ":".join(filter(None, (finding.cause, first.kind, first.detail, place)))
 
 
 def _counted(misses: Iterable[Miss]) -> Counter[Finding]:
@@ -116,7 +119,7 @@ def _counted(misses: Iterable[Miss]) -> Counter[Finding]:
     return counts
 
 
-def _reason(misses: Sequence[Miss]) -> Reason:
+def _reason(group: str, misses: Sequence[Miss]) -> Reason:
     fates, kinds, places, waiting_at = (Counter[str]() for _ in range(4))
     for miss in misses:
         fates[miss.fate] += miss.pairs
@@ -140,5 +143,5 @@ def _reason(misses: Sequence[Miss]) -> Reason:
         start_s=misses[0].due_s,
         end_s=misses[-1].due_s,
         example=misses[len(misses) // 2].id,
-        group=_group(misses[0]),
+        group=group,
     )

@@ -47,7 +47,7 @@ class StorageCauses:
                 continue
             stored_s = trace.stored.get(id_, inf)
             if id_ in lost_s:
-                fate, finding = "not_stored", self._of_loss(id_, lost_s[id_])
+                fate, finding = "lost_in_storage", self._of_loss(id_, lost_s[id_])
             elif min(stored_s, manifest.duration_s) - given_s > manifest.deadline_s:
                 fate = "stored_late" if stored_s < inf else "not_stored"
                 index = bisect_right(periods, given_s + manifest.deadline_s, key=itemgetter(0)) - 1
@@ -117,4 +117,4 @@ class StorageCauses:
         ]
         if not losses:
             return Finding("missing", "storage")
-        return Finding("disk-lost", losses[0].subject, tuple(losses), ("storage.kind",))
+        return by_fault(*losses, keys=("storage.kind",), cause="disk-lost")

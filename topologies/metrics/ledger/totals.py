@@ -22,8 +22,9 @@ FATE_WORDS = {
     "never_made": "never made",
     "stored_late": "arrived but stored late",
     "not_stored": "arrived but not stored",
+    "lost_in_storage": "arrived, then lost in storage",
 }
-"""The words for the fates, and for the two ways in which storage can fail an observation that arrived."""
+"""The words for the fates, and for the ways in which storage can fail an observation that arrived."""
 
 
 class Fates(msgspec.Struct, frozen=True):

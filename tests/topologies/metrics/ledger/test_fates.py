@@ -318,3 +318,22 @@ def test_a_slow_storage_link_explains_even_short_stalls(run):
     stalls = run(links=links, sensor=sensor, storage=PAXOS).why().events
     assert stalls
     assert all(line.endswith("see links.storage.rate_kbps") for line in stalls)
+
+
+def test_a_missed_first_observation_does_not_count_from_before_its_fault(run):
+    keys = {"sensor": [{"kind": "temperature", "period_s": 30}], "duration_s": 100, "warmup_s": 3}
+    result = run(fault=[fault("crash", 30, "cam4", for_s=1)], **keys)
+    assert result.summary.ledger.fates.never_made == 1
+    assert 30 <= result.verdict.unavailable_s["cam4"] <= 31
+
+
+def test_one_fault_is_one_reason_for_its_own_source_and_those_behind_it(run):
+    result = run(network={"shape": "line", "birdhouses": 4}, fault=[fault("crash", 10, "cam[23]", for_s=10)])
+    texts = [reason.text for reason in result.summary.ledger.reasons if reason.cause == "fault"]
+    assert texts == ["cam2 and cam3 were down"]
+
+
+def test_a_lost_disk_is_told_as_a_loss_with_its_key(run):
+    why = run(fault=[fault("lose-disk", 10, "sink"), fault("crash", 10, "sink", for_s=1)]).why()
+    assert "storage lost 20, because the disk of the sink was lost" in why.answer
+    assert why.storage_reasons[0].keys[0] == "fault[0]"
