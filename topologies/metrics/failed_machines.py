@@ -49,7 +49,7 @@ def _sets(seeds_of: dict[str, set[int]]) -> str:
 
 def _never_failed(manifests: Iterable[Manifest], failed: Mapping[frozenset[str], set[str]]) -> list[str]:
     """Those spared in any one network. Hub and relays come first, because a long list is cut."""
-    roles = {}
+    roles: dict[str, str] = {}
     for manifest in manifests:
         victims = failed[_network(manifest)]
         roles |= {device.name: device.role for device in manifest.devices if device.name not in victims}

@@ -150,7 +150,7 @@ def _warnings(runs: Sequence[ShownRun]) -> Iterable[Note]:
     if losing := [run for run in runs if run.summary.tier.lost]:
         lost = sum(run.summary.tier.lost or 0 for run in losing)
         yield Note(
-            f"LOST in storage: {lost} of the observations that had arrived, in {among(losing)}, warm-up included",
+            f"LOST in storage: {lost} observations that had arrived, warm-up included, in {among(losing)}",
             0,
         )
     if unmet := [run for run in runs if run.summary.unmet]:

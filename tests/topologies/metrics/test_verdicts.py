@@ -257,7 +257,7 @@ def test_a_long_outage_is_measured_and_blamed(run):
     verdict = run(PAXOS + fault("crash", 5, 12, "store2", "store3") + fault("crash", 7, 2, "cam2")).verdict
     assert (verdict.state, verdict.promises_kept) == ("degraded", True)
     assert "unavailable" in verdict.causes
-    assert verdict.unavailable_s == pytest.approx({"storage": 11, "cam2": 2}, abs=1)
+    assert verdict.unavailable_s == pytest.approx({"storage": 11, "cam1": 0, "cam2": 2, "cam3": 0}, abs=1)
     assert [each.blame for each in verdict.checks["unavailable"].evidence] == [
         ("crash store2 at 5.0 s", "crash store3 at 5.0 s"),
         ("crash cam2 at 7.0 s",),
@@ -313,7 +313,7 @@ def test_outages_name_batteries_services_clocks_and_frames(run):
 
 def test_every_figure_can_be_expected(run):
     labels = {"name", "architecture", "seed", "simulated", "subscribers", "tier_kind", "weight", "deadline_s"}
-    labels |= {"reason", "limit", *(f"{prefix}temperature" for prefix in BY_KIND)}
+    labels |= {"reason", "reason_group", "limit", *(f"{prefix}temperature" for prefix in BY_KIND)}
     assert {*NUMBERS, *WORDS} == set(run().summary.row) - labels
     assert WORDS["verdict"] == STATES
 

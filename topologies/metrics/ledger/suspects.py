@@ -71,8 +71,8 @@ class Suspects:
                     by_place[names[1], names[0]].append(outage)
         self.all = Timeline(effective)
         self.disk_losses = Timeline(
-            Outage(str(fault.__struct_config__.tag), fault.device, t_s, t_s, table=table)
-            for t_s, fault, *_, table in trace.faults
+            Outage(str(fault.__struct_config__.tag), fault.device, t_s, t_s)
+            for t_s, fault, *_ in trace.faults
             if isinstance(fault, LoseDisk | RotDisk)
         )
         self._by_place = by_place
