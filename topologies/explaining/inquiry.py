@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from topologies.explaining.repeats import repeats
 from topologies.explaining.why import Why
 from topologies.intervals import length, within
-from topologies.metrics.checks.service import describe
+from topologies.metrics.checks.service import describe, ran_ahead
 from topologies.metrics.formats import percent, seconds
 from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.books import Books
@@ -142,6 +142,8 @@ def _notes(books: Books) -> Iterator[str]:
                 f"Up to {unnamed:,} of the run's pairs under way were dropped at a full queue; "
                 "a longer cooldown_s tells which."
             )
+    if early := ran_ahead(trace):
+        yield early
     if not trace.complete:
         yield "The trace is incomplete: it ends before the run did."
 
@@ -168,7 +170,8 @@ def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
         due_s, kind = trace.schedule.due[source][int(number)]
         steps.append((due_s, f"{kind} due on {source}"))
     if made := trace.made.get(id_):
-        steps.append((max(made.t_s, steps[0][0] if steps else 0.0), f"made, {made.size_bytes:,} bytes"))
+        rounded = steps and 0 < steps[0][0] - made.t_s < 1e-3
+        steps.append((steps[0][0] if rounded else made.t_s, f"made, {made.size_bytes:,} bytes"))
     copied = "acknowledged by the broker on" if "qos" in trace.schedule.options else "copied to"
     steps += [(t_s, f"{copied} {device}") for t_s, device in trace.sightings.copies.get(id_, ())]
     steps += [(t_s, f"reached {device}") for device, t_s in trace.arrived.get(id_, {}).items()]

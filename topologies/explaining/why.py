@@ -123,4 +123,4 @@ def _change(before: Repeat, after: Repeat) -> str:
     times = [f"{each.storage_unavailable_s:.1f} s" for each in (after, before)]
     if times[0] != times[1]:
         changes.append(f"storage unavailable for {times[0]} instead of {times[1]}")
-    return "; ".join(changes) or "nothing changes"
+    return "; ".join(changes) or "the same number are on time"

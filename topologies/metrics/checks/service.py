@@ -149,6 +149,8 @@ def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
     if not _too_few(Fates(scheduled, on_time)):
         kind, worst = min(by_kind.items(), key=lambda item: item[1].ratio or 0.0)
         if not _too_few(worst):
+            if early := ran_ahead(accounts.trace):
+                return Check("unknown", early)
             return Check("passed", sentence, scheduled - on_time)
         sentence = f"{worst.on_time} of {worst.scheduled} scheduled deliveries of {kind}{among} were on time."
         misses = [each for each in misses if each.kind == kind]
@@ -164,9 +166,25 @@ def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
         for each in misses[:: -(-len(misses) // EVIDENCE_MAX)]
     )
     main = reasons(misses)[0]
-    why = f" ({main.faults[0]})" if main.faults else f": {main.text}"
+    blamed = next((each.label for each in ranked_faults(misses) if each.label in main.faults), "")
+    why = f" ({blamed})" if blamed else f": {main.text}"
     sentence = f"None{sentence[1:]}" if sentence.startswith("0 ") else f"Only {sentence}"
     return Check("degraded", f"{sentence.removesuffix('.')}{why}.", scheduled - on_time, shown)
+
+
+def ran_ahead(trace: TraceData) -> str:
+    """A sentence if a fast clock used up a source's schedule over a deadline early."""
+    ends_s = {source: due[-1][0] for source, due in trace.schedule.due.items() if due}
+    lasts = ((source, trace.made.get(f"{source}:{len(trace.schedule.due[source]) - 1}")) for source in ends_s)
+    ahead_s, source = max(
+        ((ends_s[source] - made.t_s, source) for source, made in lasts if made), default=(0.0, "")
+    )
+    if ahead_s <= trace.manifest.deadline_s or not trace.counted.schedule_known:
+        return ""
+    return (
+        f"The fast clock of {source} made its observations up to {ahead_s:.1f} s early, "
+        "so they say nothing about the end of the counted time."
+    )
 
 
 def died(trace: TraceData, outages: Sequence[Outage]) -> Check:

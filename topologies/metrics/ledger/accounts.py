@@ -178,7 +178,8 @@ class Accounts:
             found = found or [
                 each for each in self.suspects.all.during(cut_off_s, cut_off_s) if each.permanent
             ]
-            found.sort(key=lambda each: -each.start_s)
+            found += [each for each in self.ways.cuts(way, cut_off_s) if each.permanent]
+            found = sorted(dict.fromkeys(found), key=lambda each: -each.start_s)
             finding = by_fault(*found) if found else UNKNOWN
             if found and found[0].kind == "out-of-range":
                 finding = self.journeys.obstacles.blamed(Blockage(0.0, found[0], True), way)

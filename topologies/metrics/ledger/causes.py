@@ -61,4 +61,4 @@ def by_fault(*faults: Outage, keys: tuple[str, ...] = (), cause: str = "fault") 
     tables = tuple(fault.table for fault in faults if fault.table)
     if faults[0].cause == "disk-worn-out":
         keys = ("device.disk_endurance_bytes", "device.disk")
-    return Finding(cause, faults[0].subject, faults, (*tables, *keys))
+    return Finding(cause, faults[0].subject, faults, tuple(dict.fromkeys((*tables, *keys))))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
+from functools import cached_property
 from math import inf
 from typing import NamedTuple
 
@@ -56,6 +57,10 @@ class Flow:
         while end and t_s < min(self.arrived_s[end - 1], self.made_s[end - 1] + self._deadline_s):
             end -= 1  # it is still on its way, and says nothing yet
         return end >= STEADY_RUN and all(map(self._on_time, range(end - STEADY_RUN, end)))
+
+    @cached_property
+    def ever_on_time(self) -> bool:
+        return any(map(self._on_time, range(len(self.made_s))))
 
     def _on_time(self, index: int) -> bool:
         return self.arrived_s[index] <= self.made_s[index] + self._deadline_s

@@ -6,6 +6,7 @@ keeps an observation, and its own reasons to wait.
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from functools import cached_property
 from math import inf
@@ -14,7 +15,7 @@ from typing import NamedTuple
 
 from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
-from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.flows import STEADY_RUN, Case
 from topologies.metrics.ledger.obstacles import Blockage, Obstacles, blocks
 from topologies.metrics.ledger.suspects import stops
 from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
@@ -26,6 +27,7 @@ SHARE_MIN = 0.25
 PATIENCE_S = 90.0
 """Caching and gossip retry a dead neighbour after 60 s at most, and then need time to fetch."""
 _START = attrgetter("start_s")
+_LASTING = ("delay", "round-trips", "window", "link", "channel", "duty-cycle", "processor", "disk")
 
 
 class Place(NamedTuple):
@@ -53,6 +55,7 @@ class Journeys:
         self.least_s = SHARE_MIN * self.deadline_s
         self._sinks = tuple(sorted(trace.manifest.sinks))
         self._severed: dict[tuple[Leg, ...], Outage | None] = {}
+        self._standing: defaultdict[tuple[str, str], list[Finding]] = defaultdict(list)
         self._previous: dict[tuple[str, str], tuple[Case, Finding]] = {}
 
     @cached_property
@@ -137,7 +140,20 @@ class Journeys:
         legs = self.legs(case)
         way = self.ways.at(legs, case.made_s, until_s)
         finding = next(filter(None, self.findings(case, legs, way, until_s)), UNKNOWN)
+        if not case.flow.ever_on_time:
+            finding = self._standing_cause(case, way, finding)
         self._previous[case.source, case.receiver] = case, finding
+        return finding
+
+    def _standing_cause(self, case: Case, way: Way, finding: Finding) -> Finding:
+        """A fault is not blamed in a flow that never works, and had failed steadily for a lasting cause."""
+        earlier = self._standing[case.source, case.receiver]
+        if finding.cause == "fault" and len(earlier) >= STEADY_RUN:
+            return earlier[-1]
+        if finding.cause in _LASTING or (
+            finding.cause == "no-connection" and way.round_trip_s >= self.least_s
+        ):
+            earlier.append(finding)
         return finding
 
     def findings(
@@ -154,7 +170,7 @@ class Journeys:
         if blockage and blockage.seconds >= least_s:
             overloaded = limit_s >= least_s and not case.flow.was_healthy(blockage.outage.start_s)
             if not overloaded and (blockage.needed or 2 * blockage.seconds >= limit_s):
-                yield self._blamed(blockage, way)
+                yield self._blamed(case, blockage, way)
         yield self._slow_clock(case)
         yield limit if limit_s >= least_s else None
         yield obstacles.link_fault(way, start_s, until_s, self.least_s)
@@ -162,7 +178,7 @@ class Journeys:
         yield self.too_slow(way, slowest) if transit_s >= self.deadline_s else None
         yield from self.own_findings(case, way, until_s)
         if blockage and blockage.outage.kind != "pause":  # it destroyed packets, however short it was
-            yield self._blamed(blockage, way)
+            yield self._blamed(case, blockage, way)
         yield self._elsewhere(case, legs, way, until_s, case.flow.was_steady)
         yield obstacles.overflow(way, start_s, until_s)
         if 2 * transit_s >= max(self.deadline_s, (case.arrived_s - start_s) / 2):
@@ -172,7 +188,7 @@ class Journeys:
         yield self._queued_behind(case)
         yield self.too_slow(way, slowest) if transit_s + way.round_trip_s >= self.least_s else None
         yield limit
-        yield self._blamed(blockage, way) if blockage else None
+        yield self._blamed(case, blockage, way) if blockage else None
         yield obstacles.loss(way.hops, start_s - obstacles.aftermath_s, until_s)
         if self.relayed or self.trace.schedule.contacts:  # the real way may have been another
             anywhere = obstacles.limit(self.ways.resources.at_limit, start_s, until_s)
@@ -209,8 +225,8 @@ class Journeys:
         hop = way.transit(0)[1]
         return (f"{self.ways.resources.table_of(way.hops[hop])}.delay_ms",) if hop else ()
 
-    def _blamed(self, blockage: Blockage, way: Way) -> Finding:
-        return self.obstacles.blamed(blockage, way, self.remedies(blockage.outage))
+    def _blamed(self, case: Case, blockage: Blockage, way: Way) -> Finding:
+        return self.obstacles.blamed(blockage, way, self.remedies(blockage.outage), case.made_s)
 
     def _elsewhere(
         self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float, worked: Callable[[float], bool]

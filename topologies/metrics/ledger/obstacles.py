@@ -84,7 +84,10 @@ class Obstacles:
                 found = Blockage(seconds, outage, needed)
         return found
 
-    def blamed(self, blockage: Blockage, way: Way, keys: tuple[str, ...] = ()) -> Finding:
+    def blamed(
+        self, blockage: Blockage, way: Way, keys: tuple[str, ...] = (), made_s: float = 0.0
+    ) -> Finding:
+        """The outage, and the others without which a pair made at `made_s` would have had a detour."""
         outage = blockage.outage
         if outage.kind == "handover":
             return Finding("handover", outage.subject, keys=("roaming.controller",))
@@ -93,7 +96,12 @@ class Obstacles:
             place = next((device for device in moving if device in outage.devices), outage.subject)
             return Finding("out-of-range", place, keys=("device.track", "channel.signal.tx_power_dbm"))
         rerouted = not blockage.needed and outage.subject not in way.hosts
-        return by_fault(outage, keys=("route_convergence_s",) if rerouted else keys)
+        host, others = way.hosts.get(outage.subject), []
+        if host is None or host.replaceable:
+            last_s = max(outage.start_s, min(made_s, outage.until(inf) - 1e-6))
+            others = self._ways.cuts(way, last_s) or self._ways.cuts(way, outage.start_s)
+        faults = dict.fromkeys((outage, *others))
+        return by_fault(*faults, keys=("route_convergence_s",) if rerouted and not others else keys)
 
     def limit(
         self, limits: Mapping[Resource, list[Period]], start_s: float, end_s: float

@@ -43,6 +43,7 @@ class Reachability:
         self._trace = trace
         self._routes: dict[tuple[int, str, str], Route] = {}
         self._last_routes: dict[tuple[int, str, str], Route] = {}
+        self._breaks: dict[tuple[int, str, str], list[str | Pair]] = {}
         self._cut_off_s: dict[tuple[str, tuple[str, ...]], float] = {}
         self._epoch_router = lru_cache(_ROUTERS_KEPT)(self._new_epoch_router)
         self._permanent_router = lru_cache(_ROUTERS_KEPT)(self._new_permanent_router)
@@ -79,6 +80,31 @@ class Reachability:
             epoch -= 1
         self._last_routes[last, source, target] = found
         return found
+
+    def breaks(self, source: str, target: str, t_s: float) -> list[str | Pair]:
+        """The failed devices and hops of which any one, if repaired, would give `source` a path again."""
+        epoch = self.epoch(t_s)
+        down, cut = self._epochs[1][epoch]
+        if source in down or self._route(epoch, source, target):
+            return []
+        if (epoch, source, target) not in self._breaks:
+            reached, seen, found = [source], {source}, dict[str | Pair, None]()
+            for device in reached:
+                for peer in (each for each in self.neighbours[device] if each not in seen):
+                    if peer not in down and (device, peer) not in cut:
+                        seen.add(peer)
+                        reached.append(peer)
+                    elif peer not in down:
+                        found[device, peer] = None
+                    elif (device, peer) not in cut:
+                        found[peer] = None
+            breaks = [each for each in found if self._leads_on(epoch, each, target)]
+            self._breaks |= {(epoch, device, target): breaks for device in reached}
+        return self._breaks[epoch, source, target]
+
+    def _leads_on(self, epoch: int, gap: str | Pair, target: str) -> bool:
+        beyond = gap[1:] if isinstance(gap, tuple) else self.neighbours[gap]
+        return any(self._route(epoch, device, target) for device in beyond)
 
     def cut_off_s(self, source: str, targets: tuple[str, ...]) -> float:
         """Since when permanent faults alone leave `source` no path to any target; inf if they never do."""

@@ -78,7 +78,8 @@ def _faults(faults: Sequence[Outage]) -> str:
         subjects = list(dict.fromkeys(each.subject for each in alike))[
             : 1 if alike[0].kind == "partition" else None
         ]
-        clauses.append(_agreeing(describe_outage(replace(alike[0], subject=_named(subjects))), subjects))
+        text = describe_outage(replace(alike[0], subject=_named(subjects)))
+        clauses.append(_agreeing(text.replace("the link ", "the links ") if subjects[1:] else text, subjects))
     return " and ".join(clauses)
 
 

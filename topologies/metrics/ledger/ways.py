@@ -13,6 +13,7 @@ from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.reachability import Reachability, Route, spec_of
 from topologies.metrics.ledger.resources import Resource, Resources
 from topologies.metrics.ledger.suspects import Suspects, Timeline
+from topologies.metrics.outages import Outage
 from underlay.network_state import Pair
 from underlay.trace import NODES
 
@@ -47,6 +48,7 @@ class Way:
         self.hops: dict[Pair, LinkInfo] = {}
         """`forward`, and the hops back where answers matter."""
         self._legs = list(legs)
+        self.legs = tuple(leg for leg, _ in self._legs)
         media = ways.reachability.media
         for leg, route in self._legs:
             self.hosts |= {host.device: host for host in (leg.start, leg.end)}
@@ -120,6 +122,13 @@ class Ways:
         if key not in self._known:
             self._known[key] = Way(key, self)
         return self._by_epochs.setdefault((legs, epochs), self._known[key])
+
+    def cuts(self, way: Way, t_s: float) -> list[Outage]:
+        """The outages that together left a way no detour at a time."""
+        ends = dict.fromkeys((leg.start.device, leg.end.device) for leg in way.legs)
+        places = (place for a, b in ends for place in self.reachability.breaks(a, b, t_s))
+        found = (each for place in places for each in self.suspects.at(place).during(t_s, t_s))
+        return [each for each in found if each.kind in ("crash", "link-down", "one-way-cut", "partition")]
 
     def connected(self, legs: tuple[Leg, ...], t_s: float) -> bool:
         """Whether each stage of the journey had a path. Legs between the same processes are one stage."""

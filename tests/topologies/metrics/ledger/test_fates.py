@@ -337,3 +337,35 @@ def test_a_lost_disk_is_told_as_a_loss(run):
     why = run(fault=[fault("lose-disk", 10, "sink"), fault("crash", 10, "sink", for_s=1)]).why()
     assert "storage lost 20, because the disk of the sink was lost" in why.answer
     assert why.storage_reasons[0].faults == ("lose-disk sink at 10.0 s",)
+
+
+WITH_RELAY = {"shape": "star", "birdhouses": 4, "relays": 1}
+
+
+def test_faults_that_only_together_leave_no_path_are_named_together(run):
+    faults = [fault("crash", 10, "hub"), fault("crash", 8, "relay1", for_s=20)]
+    reason = run("gossip", network=WITH_RELAY, fault=faults).summary.ledger.reasons[0]
+    assert reason.text == "the hub and relay1 were down"
+
+
+def test_all_cut_links_of_a_device_are_named(run):
+    reason = run(network=WITH_RELAY, fault=[fault("link-down", 10, "cam2", for_s=12)]).summary.ledger.reasons[
+        0
+    ]
+    assert reason.text == "the links cam2 – hub and cam2 – relay1 were cut"
+
+
+def test_a_fault_is_not_blamed_where_nothing_ever_worked(run):
+    faults = [fault("crash", 14, "hub", for_s=20)]
+    ledger = run(network=WITH_RELAY, links=radio(delay_ms=3000), fault=faults).summary.ledger
+    assert (ledger.reasons[0].faults, ledger.fates.on_time) == ((), 0)
+
+
+def test_a_clock_that_uses_up_the_schedule_early_is_not_safe(run):
+    verdict = run(fault=[fault("skew-clock", 0, "cam1", drift_ppm=500_000)]).verdict
+    assert (verdict.state, "fast clock of cam1" in verdict.sentence) == ("degraded", True)
+
+
+def test_the_verdict_blames_the_cut_and_not_the_crash_within_it(run):
+    faults = [fault("partition", 8, "cam2", for_s=15), fault("crash", 20, "cam2", for_s=1)]
+    assert run(fault=faults).verdict.sentence.endswith("(partition cam2 at 8.0 s).")

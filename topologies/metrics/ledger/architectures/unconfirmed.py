@@ -84,7 +84,7 @@ class UnconfirmedJourneys(Journeys):
             return None
         first = min(outages, key=lambda each: each.start_s)
         needed = first.subject in way.hosts or not self.ways.connected(legs, max(first.start_s, start_s))
-        return self.obstacles.blamed(Blockage(0.0, first, needed), way)
+        return self.obstacles.blamed(Blockage(0.0, first, needed), way, (), case.made_s)
 
     def _overflow(self, case: Case, way: Way, due_s: float, certain: bool) -> Finding | None:
         """A queue on the way that dropped packets. The trace counts them, and does not say which.
