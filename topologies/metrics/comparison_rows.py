@@ -35,7 +35,7 @@ FATE_LABELS = {
     "under_way": "still under way at the end",
     "lost_on_the_way": "lost on the way",
     "no_path": "without a path",
-    "never_made": "never made: device down",
+    "never_made": "never made",
 }
 """By column of `summary.csv`."""
 EVENT_LABELS = {
@@ -272,7 +272,7 @@ def _outage_fates(summaries: Sequence[Summary]) -> OutageFates:
     effects = [effect for summary in summaries for effect in summary.effects]
     others: OutageFates = {
         "still under way at the end": lambda effect: effect.under_way,
-        "never made: device down": lambda effect: effect.never_made,
+        "never made": lambda effect: effect.never_made,
     }
     occurred = {label: fate for label, fate in others.items() if any(map(fate, effects))}
     return {"lost or without a path": lambda effect: effect.lost, **occurred}

@@ -79,11 +79,29 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
     if k:
         first = f"with {'one machine' if k == 1 else f'{k} machines'} down for good, {first}"
         first += _reachable(contenders) + _worse_with_fewer(valid, contenders, k)
+    if keys := _window_keys(runs):
+        first = (
+            f"the settings of {listed(keys)} cannot be ranked, because they count different times; "
+            f"each in its own time, {first}"
+        )
+        details.insert(
+            0, "duration_s minus cooldown_s ends the counted time; the cool-down is by default the deadline"
+        )
     if len(valid) < len(rows):
         first = f"in the valid runs, {first}"
     harm, harmed = _harm(contenders_of(valid))
     clauses = [first + harmed, *harm, *details, *_left_out(rows, runs, delivery), *_seeds(runs)]
     return [_sentence(clause) for clause in clauses]
+
+
+def _window_keys(runs: Sequence[RunRow]) -> list[str]:
+    """The swept keys that move the counted time. The deadline does so only through the default cool-down."""
+    keys = [key for key in swept_keys(runs) if key in ("duration_s", "warmup_s", "cooldown_s", "deadline_s")]
+    counts: dict[str, set[int | None]] = {}
+    for run in runs:
+        others = [key for key in run.settings if key not in keys]
+        counts.setdefault(f"{run.name} {run.seed} {label(run, others)}", set()).add(run.row.get("scheduled"))
+    return keys if any(len(each) > 1 for each in counts.values()) else []
 
 
 def _compare(runs: Sequence[RunRow], delivery: Figure) -> list[str]:
@@ -188,7 +206,9 @@ def _never_made(contenders: Sequence[Contender], delivery: Figure) -> list[str]:
     if delivery is not SCHEDULED or not any(shares):
         return []
     made = [rank.mean for rank in ranked(contenders, MADE)]
-    text = f"{span(shares, NEVER_MADE)} of the schedule was never made, because devices were down or stalled"
+    text = (
+        f"{span(shares, NEVER_MADE)} of the schedule was never made, because devices were down or behind time"
+    )
     return [f"{text}; of the rest, {span(made, MADE)} arrived on time" if made else text]
 
 

@@ -209,6 +209,15 @@ def test_runs_that_lost_nothing_in_storage_count_as_zero():
     assert Contender("star", runs).mean(STORAGE_LOST) == 21
 
 
+@pytest.mark.parametrize(("scheduled", "warned"), [(1000, False), (700, True)])
+def test_settings_that_count_different_times_are_not_ranked_without_a_word(scheduled, warned):
+    rows = [
+        run("star", 0.5, settings={"deadline_s": 2}),
+        run("star", 0.7, settings={"deadline_s": 15}, scheduled=scheduled),
+    ]
+    assert answer(rows)[0].startswith("The settings of deadline_s cannot be ranked") == warned
+
+
 def test_invalid_runs_judge_nobody():
     slow = run("gossip", 0.004, validity="invalid")
     assert answer([slow])[0].startswith("There is no answer: the run is INVALID")

@@ -141,6 +141,6 @@ def test_the_ledger_of_the_report_adds_up_and_agrees_with_the_screen(tmp_path, m
     assert total == [sum(column) for column in zip(*kinds, strict=True)]
     assert total[0] == sum(total[1:])
     assert sum(map(int, re.findall(r'"share">(\d+)</td>', reasons))) == total[0] - total[1]
-    assert row(text, "never made: device down") == [str(total[-1])]
+    assert row(text, "never made") == [str(total[-1])]
     assert row(text, "on time, of scheduled") == [table[0][-1]] != row(text, "on time, of those made")
     assert "<code>fault[0]" in reasons

@@ -141,6 +141,8 @@ def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
     scheduled, on_time = (
         sum(getattr(each, key) for each in by_kind.values()) for key in ("scheduled", "on_time")
     )
+    if not scheduled and victims and accounts.ids:
+        return Check("not applicable", "--kill left no source alive.")
     if not scheduled:
         return Check("unknown", "No observation was due in the counted time.")
     among = ", leaving out the victims," if victims else ""

@@ -369,3 +369,13 @@ def test_a_clock_that_uses_up_the_schedule_early_is_not_safe(run):
 def test_the_verdict_blames_the_cut_and_not_the_crash_within_it(run):
     faults = [fault("partition", 8, "cam2", for_s=15), fault("crash", 20, "cam2", for_s=1)]
     assert run(fault=faults).verdict.sentence.endswith("(partition cam2 at 8.0 s).")
+
+
+def test_killing_the_only_source_is_not_held_against_the_protocol(tmp_path):
+    spec = BASE | {"architectures": ["star"], "network": {"shape": "star", "birdhouses": 1}}
+    (tmp_path / "s.toml").write_text(tomli_w.dumps(spec))
+    runs = topologies.compare(
+        tmp_path / "s.toml", fabric="simulation", kill=1, seeds=2, out=tmp_path / "o", report=False
+    ).runs
+    (verdict,) = (each.verdict for each in runs if each.summary.survivors.failed == ("cam1",))
+    assert (verdict.state, verdict.checks["missed_deadline"].result) == ("safe", "not applicable")
