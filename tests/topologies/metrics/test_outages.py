@@ -185,8 +185,8 @@ def test_a_dead_process_is_an_outage_until_its_restart():
         AppliedFault(5, Restart("a")),
     ]
     assert outages(timeline) == (
-        Outage("process-ended", "a", 1, 5, "nodes"),
-        Outage("process-ended", "a", 2, 5, "broker"),
+        Outage("process-ended", "a", 1, 5, "nodes", cause="killed"),
+        Outage("process-ended", "a", 2, 5, "broker", cause="error"),
     )
 
 

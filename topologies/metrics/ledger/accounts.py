@@ -159,9 +159,11 @@ class Accounts:
         place = journeys.place(case)
         targets = journeys.targets(case.receiver)
         cut_off_s = self.ways.reachability.cut_off_s(place.device, targets)
-        if cut_off_s < place.lost_s and place.device not in targets:
+        outage = journeys.severed_by(case, place.device)
+        suffices = outage is not None and outage.start_s <= cut_off_s and outage.subject in journeys.brokers
+        if cut_off_s < place.lost_s and place.device not in targets and not suffices:
             return "no_path", self._why_cut_off(place, targets, cut_off_s), place.device
-        if (outage := journeys.severed_by(case, place.device)) and outage.start_s < place.lost_s:
+        if outage and outage.start_s < place.lost_s:
             keys = journeys.remedies(outage) or ("route_convergence_s",) * (self.ways.convergence_s == inf)
             return "no_path", by_fault(outage, keys=keys), place.device
         fate: Fate = "under_way" if place.lost_s == inf else "lost"

@@ -7,7 +7,7 @@ keeps an observation, and its own reasons to wait.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from math import inf
 from operator import attrgetter
@@ -46,6 +46,8 @@ class Journeys:
     """The longest that the protocol's timers take to notice a repair."""
     relayed = True
     """Whether devices on the way handle observations. They may then take other ways than the shortest."""
+    brokers: Sequence[str] = ()
+    """The devices that every observation must pass. Their death is a cause by itself."""
 
     def __init__(self, trace: TraceData, ways: Ways) -> None:
         self.trace = trace

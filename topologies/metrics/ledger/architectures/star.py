@@ -37,7 +37,7 @@ class StarJourneys(Journeys):
         roles = {
             role: [d.name for d in trace.manifest.devices if d.role == role] for role in ("hub", "relay")
         }
-        self._brokers = roles["hub"][:1] + roles["relay"][: self.options["standby"]]
+        self.brokers = roles["hub"][:1] + roles["relay"][: self.options["standby"]]
         self._legs: dict[tuple[str, str, str], tuple[tuple[Leg, ...], tuple[Leg, ...]]] = {}
         self._offline: dict[str, list[Period]] = {}
         self._backlogs: dict[str, dict[str, int]] = {}
@@ -47,7 +47,7 @@ class StarJourneys(Journeys):
         copied_s, broker = self._copy(case)
         key = case.source, broker, case.receiver
         if key not in self._legs:
-            brokers = [Host(name, BROKER, len(self._brokers) > 1) for name in self._brokers]
+            brokers = [Host(name, BROKER, len(self.brokers) > 1) for name in self.brokers]
             ends = [leg.end for leg in super().legs(case)]
             self._legs[key] = (
                 tuple(Leg(Host(case.source), each) for each in brokers),
@@ -67,7 +67,7 @@ class StarJourneys(Journeys):
         if not broker and (
             others_s := self.trace.arrived.get(case.id)
         ):  # only the acknowledgement is missing
-            copied_s, broker = min(others_s.values()), self._brokers[0]
+            copied_s, broker = min(others_s.values()), self.brokers[0]
         if not broker:
             return self._at_source(case)
         backlog = self._backlog(case.receiver).get(case.id, 0)
@@ -114,7 +114,7 @@ class StarJourneys(Journeys):
         yield from self._no_connection(case, way)
 
     def remedies(self, outage: Outage) -> tuple[str, ...]:
-        return ("star.standby",) if [outage.subject] == self._brokers else ()
+        return ("star.standby",) if [outage.subject] == list(self.brokers) else ()
 
     def waits_for(self, kind: str, name: str) -> bool:
         """A sink acknowledges after its commit, and the broker sends only a window ahead."""
@@ -222,7 +222,7 @@ class StarJourneys(Journeys):
             crashes = self.ways.suspects.memory_losses
             for t_s, connected, broker in (
                 *self.trace.sightings.sessions[device],
-                *((end_s, False, b) for b in self._brokers),
+                *((end_s, False, b) for b in self.brokers),
             ):
                 if (start_s := since_s.pop(broker, None)) is not None:
                     ends = (
