@@ -82,7 +82,7 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
     if keys := _window_keys(runs):
         first = (
             f"the settings of {listed(keys)} cannot be ranked, because they count different times; "
-            f"each in its own time, {first}"
+            f"over those times, {first}"
         )
         details.insert(
             0, "duration_s minus cooldown_s ends the counted time; the cool-down is by default the deadline"
@@ -97,6 +97,8 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
 def _window_keys(runs: Sequence[RunRow]) -> list[str]:
     """The swept keys that move the counted time. The deadline does so only through the default cool-down."""
     keys = [key for key in swept_keys(runs) if key in ("duration_s", "warmup_s", "cooldown_s", "deadline_s")]
+    if keys != ["deadline_s"]:
+        return keys
     counts: dict[str, set[int | None]] = {}
     for run in runs:
         others = [key for key in run.settings if key not in keys]

@@ -110,7 +110,9 @@ def _reason_rows(
     for reasons, weight in zip(by_run, weights, strict=True):
         for reason in reasons:
             groups.setdefault(reason.group or reason.text, []).append((reason, weight / sum(weights)))
-    merged = {_common_text([reason for reason, _ in found]): found for found in groups.values()}
+    merged: dict[str, list[tuple[Reason, float]]] = {}
+    for found in groups.values():  # two groups can have the same words
+        merged.setdefault(_common_text([reason for reason, _ in found]), []).extend(found)
 
     def amount(found: Sequence[tuple[Reason, float]]) -> float:
         return round(sum(reason.count * weight for reason, weight in found), 9)

@@ -218,6 +218,11 @@ def test_settings_that_count_different_times_are_not_ranked_without_a_word(sched
     assert answer(rows)[0].startswith("The settings of deadline_s cannot be ranked") == warned
 
 
+def test_a_moved_window_is_named_even_if_as_many_were_scheduled():
+    rows = [run("star", share, settings={"warmup_s": at_s}) for share, at_s in ((0.5, 2), (0.7, 3))]
+    assert answer(rows)[0].startswith("The settings of warmup_s cannot be ranked")
+
+
 def test_invalid_runs_judge_nobody():
     slow = run("gossip", 0.004, validity="invalid")
     assert answer([slow])[0].startswith("There is no answer: the run is INVALID")
