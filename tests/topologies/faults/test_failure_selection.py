@@ -8,7 +8,9 @@ from topologies.faults.victims import failure_sets
 from topologies.network.topology import build_topology
 from topologies.spec.reader import parse_spec
 
-GARDEN = build_topology(parse_spec('[network]\nshape = "grid"\nbirdhouses = 10\nrelays = 2'))
+GARDEN = build_topology(
+    parse_spec('network = { shape = "grid", birdhouses = 10, relays = 2, sink_at = ["hub", "relay2"] }')
+)
 
 
 @pytest.mark.parametrize("runs", [2, 3, 10, 77, 78, 100, 200])

@@ -11,7 +11,14 @@ from topologies.spec.reader import parse_spec
 from underlay.simulation import World
 
 LINE = {"shape": "line", "birdhouses": 3, "relays": 0}
-FIELD = {"shape": "geometric", "birdhouses": 30, "relays": 2, "side_m": 120, "range_m": 42}
+FIELD = {
+    "shape": "geometric",
+    "birdhouses": 30,
+    "relays": 2,
+    "side_m": 120,
+    "range_m": 42,
+    "sink_at": ["hub", "relay2"],
+}
 
 
 def spec_of(radio, period_s, duration_s, deadline_s, network=LINE, kind="temperature", **keys):
