@@ -111,10 +111,12 @@ class Logged(Event, frozen=True, tag="logged"):
 
 
 class Tuned(Event, frozen=True, tag="tuned"):
-    """The CoAP parameters of a subscriber, whether the spec gave them or they follow from the network."""
+    """The CoAP parameters of the slowest leg between a subscriber and some birdhouses."""
 
     window: int
     ack_timeout_s: float
+    sources: tuple[str, ...] = ()
+    """Empty for all birdhouses that no other record names."""
 
 
 class Paced(Event, frozen=True, tag="paced"):

@@ -16,9 +16,10 @@ from edge.caching.log import Entry
 from edge.caching.origin import LOG
 from edge.caching.parts import PartialEntry
 from edge.caching.proxy import LOCAL, Proxy, Reply
-from edge.coap.messages import CONTENT, NOT_FOUND, VALID, Representation
+from edge.caching.timing import Timing, Timings, Uniform
+from edge.coap.messages import CONTENT, NOT_FOUND, VALID, Representation, Tuning
 from edge.delivery_queue import DeliveryQueue
-from edge.events import Delivered, Discarded
+from edge.events import Delivered, Discarded, Tuned
 from edge.intervals import GAPS_MAX, Intervals
 from edge.observation import Observation
 from edge.sink import UNREADABLE, Busy, report_unreadable
@@ -51,6 +52,8 @@ class CollectorConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     pending_max: int = PENDING_MAX
     pending_bytes: int = PENDING_BYTES_MAX
     """Limits per birdhouse on the observations and payload bytes that wait for the sink."""
+    timings: Timings | None = None
+    """Replaces `fetches_max` and `in_parts` with values for each birdhouse."""
 
 
 class LogProgress:
@@ -108,6 +111,9 @@ class Collector:
 
     def __init__(self, config: CollectorConfig) -> None:
         self._config = config
+        self._timings = config.timings or Uniform(
+            Timing(Tuning(), fetches_max=config.fetches_max, in_parts=config.in_parts)
+        )
         self._progress: dict[str, LogProgress] = {}
         self._pending: dict[str, tuple[str, int, int]] = {}
         """By observation id: source, position and size of each entry that waits for the sink."""
@@ -116,6 +122,8 @@ class Collector:
         )
 
     def on_start(self, ctx: Context, proxy: Proxy) -> None:
+        if self._config.timings:
+            self._trace_timings(ctx)
         for source in self._config.sources:
             kept = ctx.store.get(_HELD + source.encode()) if self._config.deliver_to else None
             bounds = msgspec.msgpack.decode(kept, type=tuple[int, ...]) if kept else ()
@@ -136,7 +144,7 @@ class Collector:
         if rest == [LOG]:
             self._on_head(ctx, source, representation, reply.observed)
         else:
-            position, part = int(rest[1]), int(rest[2]) if self._config.in_parts else 0
+            position, part = int(rest[1]), int(rest[2]) if len(rest) > 2 else 0
             progress.fetching.discard((position, part))
             if position not in progress.held and not self._on_fetched(ctx, reply, position, part):
                 self._retry_later(ctx, source)
@@ -162,6 +170,16 @@ class Collector:
     def on_retry_timer(self, ctx: Context) -> None:
         if self._deliveries:
             self._deliveries.on_timer(ctx)
+
+    def _trace_timings(self, ctx: Context) -> None:
+        """One record for each size of window. That of most birdhouses does not list them."""
+        by_window: dict[int, list[str]] = {}
+        for source in self._config.sources:
+            by_window.setdefault(self._timings.of_source(source).tuning.nstart, []).append(source)
+        most = max(by_window.values(), key=len, default=None)
+        for window, sources in by_window.items():
+            timeout_s = max(self._timings.of_source(source).tuning.ack_timeout_s for source in sources)
+            ctx.emit(Tuned(window, timeout_s, () if sources is most else tuple(sources)))
 
     def _follow(self, ctx: Context, proxy: Proxy, source: str) -> None:
         proxy.ask(ctx, LOCAL, (source, LOG), observe=self._config.observe)
@@ -190,7 +208,7 @@ class Collector:
         if response.code != CONTENT:
             return False
         try:
-            if not self._config.in_parts:
+            if not self._timings.of_source(source).in_parts:
                 self._on_entry(ctx, source, Entry.decode(response.payload), position)
             elif entry := progress.add_part(position, part, response):
                 self._on_entry(ctx, source, entry, position)
@@ -249,11 +267,12 @@ class Collector:
         progress = self._progress[source]
         if not self._has_room(source) or ctx.now < progress.pause_until_s:
             return
-        free = self._config.fetches_max - len(progress.fetching)
+        timing = self._timings.of_source(source)
+        free = timing.fetches_max - len(progress.fetching)
         for position, part in progress.missing(max(0, free)):
             progress.fetching.add((position, part))
             path = (source, LOG, str(position))
-            proxy.ask(ctx, LOCAL, (*path, str(part)) if self._config.in_parts else path)
+            proxy.ask(ctx, LOCAL, (*path, str(part)) if timing.in_parts else path)
 
 
 def _check(source: str, entry: Entry, position: int | None) -> None:

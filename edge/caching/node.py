@@ -26,7 +26,7 @@ from edge.coap.messages import (
     Withdrawn,
 )
 from edge.delivery_queue import RETRY_TIMER
-from edge.events import Logged, Tuned
+from edge.events import Logged
 from edge.observation import Observed
 from edge.sink import Busy, Kept
 from underlay.messages import Message, Protocol
@@ -59,8 +59,6 @@ class Caching(Node):
         if self._origin:
             self._origin.on_start(ctx)
         if self._collector:
-            tuning = self._config.proxy.tuning
-            ctx.emit(Tuned(tuning.nstart, tuning.ack_timeout_s))
             self._collector.on_start(ctx, self.proxy)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
@@ -97,12 +95,12 @@ class Caching(Node):
         path, origin = asked.path, self._origin
         own = path[1:] if path[:1] == (ctx.device,) else path
         if origin and origin.has(own):
-            origin.ask(ctx, asked.exchange, own, asked.etags, asked.observe)
+            origin.ask(ctx, asked.exchange, own, asked.etags, asked.observe, asked.client)
         elif path == DISCOVERY:
             links = Representation(CONTENT, self._links(ctx), content_format=LINK_FORMAT)
             ctx.send(ENDPOINT, Respond(asked.exchange, links))
         elif self._config.proxy.serves and len(path) > 1 and self.proxy.covers(path[0]):
-            self.proxy.ask(ctx, asked.exchange, path, asked.etags, asked.observe)
+            self.proxy.ask(ctx, asked.exchange, path, asked.etags, asked.observe, asked.client)
         else:
             ctx.send(ENDPOINT, Respond(asked.exchange, Representation(NOT_FOUND)))
 

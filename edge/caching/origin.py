@@ -16,6 +16,7 @@ import msgspec
 
 from edge.caching.log import Log
 from edge.caching.parts import continues_entry, part_of
+from edge.caching.timing import Timings
 from edge.coap.messages import (
     CONTENT,
     ENDPOINT,
@@ -49,6 +50,8 @@ class OriginConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     tuning: Tuning = Tuning()
     durable_log: bool = False
     """Write the log to the device's store, so that it survives a restart."""
+    timings: Timings | None = None
+    """Replaces `tuning` with that of each client's leg."""
 
 
 class Committed(Message, frozen=True, array_like=True, tag=2):
@@ -65,7 +68,7 @@ class Origin:
         self._config = config
         self._log = Log(config.log_bytes, config.durable_log)
         self._latest: dict[str, tuple[Observation, int]] = {}
-        self._observers: dict[int, Path] = {}
+        self._observers: dict[int, tuple[Path, Tuning]] = {}
 
     def on_start(self, ctx: Context) -> None:
         self._log.open(ctx.store)
@@ -87,21 +90,25 @@ class Origin:
         for oldest in self._log.evicted:
             ctx.emit(Evicted(str(oldest.id)))
         self._latest[observation.kind] = (observation, position)
-        for exchange, path in self._observers.items():
+        for exchange, (path, tuning) in self._observers.items():
             if path in ((LOG,), (observation.kind,)):
-                self._respond(ctx, exchange, self._represent(path), observed=True)
+                ctx.send(ENDPOINT, Respond(exchange, self._represent(path), True, tuning))
 
-    def ask(self, ctx: Context, exchange: int, path: Path, etags: tuple[bytes, ...], observe: bool) -> None:
-        """Answer a request for `path`, given without the device's name."""
+    def ask(
+        self, ctx: Context, exchange: int, path: Path, etags: tuple[bytes, ...], observe: bool, peer: str = ""
+    ) -> None:
+        """Answer a request from `peer` for `path`, given without the device's name."""
+        timings = self._config.timings
+        tuning = timings.of_client(peer).tuning if timings else self._config.tuning
         response = self._represent(path)
         observed = observe and len(path) == 1 and response.code == CONTENT
         if observed:
-            self._observers[exchange] = path
+            self._observers[exchange] = path, tuning
         if response.code == CONTENT and response.etag in etags:
             response = Representation(VALID, etag=response.etag, max_age_s=response.max_age_s)
         if not continues_entry((ctx.device, *path)):
             ctx.emit(OriginServed("/".join((ctx.device, *path)), code_text(response.code)))
-        self._respond(ctx, exchange, response, observed)
+        ctx.send(ENDPOINT, Respond(exchange, response, observed, tuning))
 
     def withdraw(self, exchange: int) -> None:
         """Remove an observer."""
@@ -133,9 +140,6 @@ class Origin:
                 etag = _etag(position + 1)
                 return Representation(CONTENT, observation.payload, etag, max_age_s, content_format)
         return Representation(NOT_FOUND)
-
-    def _respond(self, ctx: Context, exchange: int, representation: Representation, observed: bool) -> None:
-        ctx.send(ENDPOINT, Respond(exchange, representation, observed, self._config.tuning))
 
 
 def _etag(number: int) -> bytes:

@@ -31,6 +31,7 @@ import msgspec
 
 from edge.caching.cache import Cache, CacheEntry
 from edge.caching.parts import continues_entry
+from edge.caching.timing import Timing, Timings, Uniform
 from edge.coap.messages import (
     CONTENT,
     ENDPOINT,
@@ -98,6 +99,8 @@ class ProxyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     renewal: Literal["quick", "rfc7641"] = "quick"
     """When an observation is renewed after the end of freshness: within `grace_s`, or after `RFC_RENEWAL_S`.
     A dead parent goes unnoticed until then."""
+    timings: Timings | None = None
+    """Replaces `tuning`, `probe_s`, `avoid_s`, `return_s` and `patience_s` with values for each leg."""
 
 
 class Waiter(msgspec.Struct, frozen=True):
@@ -140,11 +143,14 @@ class Proxy:
 
     def __init__(self, config: ProxyConfig) -> None:
         self._config = config
+        self._timings = config.timings or Uniform(
+            Timing(config.tuning, config.probe_s, config.avoid_s, config.return_s, config.patience_s)
+        )
         self._cache = Cache(config.budget_bytes)
         self._upstreams: dict[Path, Upstream] = {}
         self._by_token: dict[int, Upstream] = {}
-        self._asked_for: dict[int, Path] = {}
-        """The path that each active client requested."""
+        self._asked_for: dict[int, tuple[Path, Tuning]] = {}
+        """The path that each active client requested, and the tuning of its leg."""
         self._last_responder: dict[str, str] = {}
         """By birdhouse: the parent that replied most recently."""
         self._avoided_until_s: dict[str, float] = {}
@@ -164,11 +170,17 @@ class Proxy:
     # -- client requests
 
     def ask(
-        self, ctx: Context, client: int, path: Path, etags: tuple[bytes, ...] = (), observe: bool = False
+        self,
+        ctx: Context,
+        client: int,
+        path: Path,
+        etags: tuple[bytes, ...] = (),
+        observe: bool = False,
+        peer: str = "",
     ) -> None:
-        """Handle a request for another device's resource. `path` starts with that device's name."""
+        """Handle a request from `peer` for another device's resource. `path` starts with that device."""
         if client != LOCAL:
-            self._asked_for[client] = path
+            self._asked_for[client] = path, self._timings.of_client(peer).tuning
         now_s = ctx.now
         stored = self._cache.get(path)
         if stored is not None and stored.is_fresh(now_s):
@@ -192,8 +204,8 @@ class Proxy:
 
     def withdraw(self, ctx: Context, client: int) -> None:
         """Cancel a client's request or observation."""
-        path = self._asked_for.pop(client, None)
-        upstream = self._upstreams.get(path) if path is not None else None
+        asked = self._asked_for.pop(client, None)
+        upstream = self._upstreams.get(asked[0]) if asked is not None else None
         if upstream is not None:
             upstream.observers.pop(client, None)
             upstream.waiting = [waiting for waiting in upstream.waiting if waiting.client != client]
@@ -207,12 +219,12 @@ class Proxy:
         if upstream is None:
             return  # already cancelled
         if upstream.pending and not isinstance(message, Failed):
-            self._responsive_until_s[upstream.parent] = ctx.now + self._config.probe_s
+            self._responsive_until_s[upstream.parent] = ctx.now + self._leg(upstream).probe_s
         match message:
             case Acknowledged():
                 upstream.acknowledged = True
                 ctx.cancel_timer(("probe", upstream.token))
-                ctx.set_timer(("patience", upstream.token), self._config.patience_s)
+                ctx.set_timer(("patience", upstream.token), self._patience_s(upstream))
             case Failed(_, reason):
                 self._release(ctx, upstream)
                 if reason == "timeout":
@@ -235,7 +247,7 @@ class Proxy:
         queued = not upstream.acknowledged and self._responsive_until_s.get(upstream.parent, -inf) > ctx.now
         match what:
             case "probe" | "patience" if queued:
-                ctx.set_timer((what, key), self._config.probe_s)
+                ctx.set_timer((what, key), self._leg(upstream).probe_s)
             case "probe":
                 self._avoid(ctx, upstream.parent)
             case "patience":
@@ -284,7 +296,7 @@ class Proxy:
         late_s = ctx.rng.uniform(*(quick_s if self._config.renewal == "quick" else RFC_RENEWAL_S))
         ctx.set_timer(("lapse", path), stored.lifetime_s + late_s)
         if upstream.parent != self._parents(upstream)[0]:
-            ctx.set_timer(("return", path), self._config.return_s)
+            ctx.set_timer(("return", path), self._timings.of_parent(self._parents(upstream)[0]).return_s)
 
     # -- parent selection
 
@@ -309,11 +321,17 @@ class Proxy:
         stored = self._cache.get(upstream.path)
         etag = stored.representation.etag if stored and stored.representation.code == CONTENT else None
         observe = bool(upstream.observers)
-        config = self._config
-        ctx.send(ENDPOINT, Get(token, parent, upstream.path, etag, observe, config.tuning))
-        ctx.set_timer(("patience", token), config.patience_s)
+        leg = self._leg(upstream)
+        ctx.send(ENDPOINT, Get(token, parent, upstream.path, etag, observe, leg.tuning))
+        ctx.set_timer(("patience", token), self._patience_s(upstream))
         if len(untried) > 1:
-            ctx.set_timer(("probe", token), config.probe_s)
+            ctx.set_timer(("probe", token), leg.probe_s)
+
+    def _leg(self, upstream: Upstream) -> Timing:
+        return self._timings.of_parent(upstream.parent)
+
+    def _patience_s(self, upstream: Upstream) -> float:
+        return max(self._leg(upstream).patience_s, self._timings.of_source(upstream.path[0]).patience_s)
 
     def _untried(self, ctx: Context, upstream: Upstream) -> list[str]:
         """Return untried parents, avoided ones last. One-off requests prefer the last parent to reply."""
@@ -332,7 +350,7 @@ class Proxy:
         """Mark a parent as silent, and move its requests to other parents where possible."""
         if not self._is_avoided(parent, ctx.now):
             ctx.emit(SessionChanged("disconnected", parent))
-        self._avoided_until_s[parent] = ctx.now + self._config.avoid_s
+        self._avoided_until_s[parent] = ctx.now + self._timings.of_parent(parent).avoid_s
         for upstream in [p for p in self._upstreams.values() if p.parent == parent and p.token]:
             others = self._untried(ctx, upstream)
             if others and not self._is_avoided(others[0], ctx.now):
@@ -397,9 +415,8 @@ class Proxy:
         if client == LOCAL:
             ctx.send(ctx.address, Reply(path, representation, observed))
             return
-        if not observed:
-            self._asked_for.pop(client, None)
-        ctx.send(ENDPOINT, Respond(client, representation, observed, self._config.tuning))
+        _, tuning = self._asked_for[client] if observed else self._asked_for.pop(client)
+        ctx.send(ENDPOINT, Respond(client, representation, observed, tuning))
 
     def _trace_served(self, ctx: Context, path: Path, outcome: str, age_s: float, lifetime_s: float) -> None:
         if self._config.serves and not continues_entry(path):  # an entry counts once, as with blocks

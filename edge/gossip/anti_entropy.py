@@ -12,7 +12,7 @@ b requests item 40. If b also lacks an old item of cam2, the hashes differ. b an
 cam2, and a pushes the item.
 
 An item that is still travelling along the tree looks like a loss. Both sides therefore wait for the tree's
-usual delay (`FetchScheduler.lateness`) before they repair anything.
+usual delay (`SpeedGroup.lateness`) before they repair anything.
 
 Sources: Demers et al. (PODC 1987) for anti-entropy, and Trickle (RFC 6206) for the announcement interval.
 """
@@ -39,6 +39,7 @@ from edge.gossip.messages import (
     Want,
 )
 from edge.gossip.overlay import ANNOUNCE, FETCH
+from edge.gossip.speed_groups import SpeedGroup
 from underlay.node import Context
 
 LISTED_S = 3.0
@@ -58,44 +59,46 @@ class AntiEntropy(OnChannel):
 
     # Announcements and anti-entropy
 
-    def _announce(self, ctx: Context) -> None:
-        """Send a digest to the next neighbour, and broadcast one on the channel unless it is redundant."""
+    def _announce(self, ctx: Context, group: SpeedGroup) -> None:
+        """Send a digest to the group's next neighbour, and one on the channel unless it is redundant."""
         now = ctx.now
-        self._broadcast_digest(ctx, self._listed(now))
-        for peer in self.tree.next_turn(now, 1):
-            if self.tree.is_long_silent(peer, now, self._interval_s):
+        if group is self.groups.main and self.config.on_channel:
+            self._broadcast_digest(ctx, self._listed(group, now))
+        for peer in self.tree.next_turn(now, 1, among=lambda peer: self.groups.of(peer) is group):
+            if self.tree.is_long_silent(peer, now, group.interval_s):
                 self._probe(ctx, peer)
                 self._schedule_watch(ctx, self._next_check_s())
             else:
-                ctx.send(self._address_of(peer), self._digest(self._listed(now)))
+                ctx.send(self._address_of(peer), self._digest(group, self._listed(group, now)))
         if not self.tree.eager:
             self._replace(ctx)
-        changed = self.item_store.hash != self._announced_hash
-        self._announced_hash = self.item_store.hash
-        shortest_s = self.config.announce_interval_s
-        self._interval_s = shortest_s if changed else min(ANNOUNCE_SLOWEST * shortest_s, 2 * self._interval_s)
-        ctx.set_timer(ANNOUNCE, self._interval_s * (0.75 + 0.5 * ctx.rng.random()))
+        changed = self.item_store.hash != group.announced_hash
+        group.announced_hash = self.item_store.hash
+        shortest_s = group.config.announce_interval_s
+        group.interval_s = shortest_s if changed else min(ANNOUNCE_SLOWEST * shortest_s, 2 * group.interval_s)
+        ctx.set_timer((ANNOUNCE, group.number), group.interval_s * (0.75 + 0.5 * ctx.rng.random()))
 
     def _reset_interval(self, ctx: Context) -> None:
-        """Return to the shortest announcement interval after a change or an inconsistency."""
-        shortest_s = self.config.announce_interval_s
-        if self._interval_s > shortest_s:
-            self._interval_s = shortest_s
-            ctx.set_timer(ANNOUNCE, shortest_s * (0.5 + 0.5 * ctx.rng.random()))
+        """Return to the shortest announcement intervals after a change or an inconsistency."""
+        for group in self.groups.all:
+            shortest_s = group.config.announce_interval_s
+            if group.interval_s > shortest_s:
+                group.interval_s = shortest_s
+                ctx.set_timer((ANNOUNCE, group.number), shortest_s * (0.5 + 0.5 * ctx.rng.random()))
 
-    def _listed(self, now: float) -> list[StreamId]:
-        lately_s = max(LISTED_S, self.config.announce_interval_s)
+    def _listed(self, group: SpeedGroup, now: float) -> list[StreamId]:
+        lately_s = max(LISTED_S, group.config.announce_interval_s)
         return self.item_store.changed_since(now - lately_s, STREAMS_MAX)
 
     def _on_ihave(self, ctx: Context, peer: str, ihave: IHave) -> None:
         """Compare a digest with the local items. If it requests an answer, do not wait for the tree."""
-        now, fetch = ctx.now, self.fetch
-        hold_s = 0.0 if ihave.answer else fetch.lateness.limit_s
+        now, fetch, late_s = ctx.now, self.fetch, self.groups.of(peer).lateness.limit_s
+        hold_s = 0.0 if ihave.answer else late_s
         if peer in self.tree.edges and peer not in self.tree.eager and self.tree.any_suspected():
             self._replacements.setdefault(peer, 0)
         differing = self.item_store.differing(ihave.streams)
         listed = {theirs.stream: None for theirs in ihave.streams}
-        grace_s = max(1e-3 * ihave.late_ms, fetch.lateness.limit_s)
+        grace_s = max(1e-3 * ihave.late_ms, late_s)
         agrees = self.item_store.agrees(ihave.rest, listed, now - grace_s)
         if peer in self.config.on_channel:
             self._on_overheard_digest(ctx, peer, differing, agrees, now - grace_s)
@@ -145,14 +148,16 @@ class AntiEntropy(OnChannel):
 
     def _reply(self, ctx: Context, peer: str, listed: Collection[StreamId], *, at_once: bool) -> None:
         """Reply with a digest that includes the streams the peer did not list, with exponential backoff."""
-        now = ctx.now
-        next_s, pause_s = self._replies.get(peer, (-inf, self.config.announce_interval_s))
+        now, group = ctx.now, self.groups.of(peer)
+        next_s, pause_s = self._replies.get(peer, (-inf, group.config.announce_interval_s))
         if now < next_s and not at_once:
             return
         if not at_once:
             self._replies[peer] = (now + pause_s, min(self.tree.retry_max_s(peer), 2 * pause_s))
-        changed = [stream for stream in self._listed(now) if stream in listed]
-        ctx.send(self._address_of(peer), self._digest((self._unlisted(ctx, listed) + changed)[:STREAMS_MAX]))
+        changed = [stream for stream in self._listed(group, now) if stream in listed]
+        ctx.send(
+            self._address_of(peer), self._digest(group, (self._unlisted(ctx, listed) + changed)[:STREAMS_MAX])
+        )
 
     def _unlisted(self, ctx: Context, listed: Collection[StreamId]) -> list[StreamId]:
         """Return the streams not in `listed`, or a random slice of them if there are too many."""

@@ -139,7 +139,7 @@ class OnChannel(Overlay):
             listed += ctx.rng.sample(others, min(len(others), self.config.names_max - len(listed)))
         self._behind.clear()
         self._inconsistent = False
-        ctx.send(in_range(self._name), self._digest(listed))
+        ctx.send(in_range(self._name), self._digest(self.groups.main, listed))
 
     def _miss(self, ctx: Context, peer: str, items: Iterable[ItemId], *, certain: bool) -> None:
         """Request items that `peer` has, unless they arrive soon. A fetch of chunks gains a source."""

@@ -19,6 +19,16 @@ _NAME_BYTES = 20
 _NAMES_MIN = 3
 
 
+class Speed(msgspec.Struct, frozen=True):
+    """The values of `GossipConfig` for some neighbours (`edge.gossip.speed_groups`)."""
+
+    neighbours: tuple[str, ...]
+    turn_s: float
+    round_trip_s: float
+    announce_interval_s: float
+    graft_timeout_s: float
+
+
 class GossipConfig(msgspec.Struct, frozen=True):
     """Settings of one gossip node."""
 
@@ -68,6 +78,8 @@ class GossipConfig(msgspec.Struct, frozen=True):
     """The share of the time for which the device may send on the channel."""
     exchanges_s: Mapping[str, float] = {}
     """`exchange_s` for each neighbour on a link, which may be faster than the slowest."""
+    other_speeds: tuple[Speed, ...] = ()
+    """Neighbours on links that are much faster or slower than the values above."""
 
     @property
     def names_max(self) -> int:

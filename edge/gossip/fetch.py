@@ -16,6 +16,8 @@ from math import inf
 from edge.gossip.config import CONTROL_BYTES, GossipConfig
 from edge.gossip.item_store import ItemStore
 from edge.gossip.messages import WANTS_MAX, ItemId, Want
+from edge.gossip.speed_groups import SpeedGroups
+from edge.gossip.timeouts import TimeoutEstimator
 
 MISSING_MAX = 1024
 """Limit on tracked items. A later digest announces the others again."""
@@ -32,37 +34,6 @@ TRIES_MAX, _LONG_TRIES_MAX = 5, 100
 """Repeated requests before an item is left to a later digest."""
 _WINDOW_MIN = 2.0
 _REPAIR_WEIGHT = 0.1
-_GRANULARITY_S = 0.05
-
-
-class TimeoutEstimator:
-    """Derives the timeout `limit_s` from the smoothed mean and deviation of a delay (RFC 6298 §2)."""
-
-    __slots__ = ("_ceiling_s", "_deviation", "_deviations", "_first", "_floor_s", "_mean", "limit_s")
-
-    def __init__(self, first_s: float, floor_s: float, ceiling_s: float, deviations: float = 4.0) -> None:
-        self.limit_s = max(first_s, floor_s)
-        self._deviations = deviations
-        self._floor_s = floor_s
-        self._ceiling_s = max(ceiling_s, 4 * floor_s)
-        self._mean = self._deviation = 0.0
-        self._first = True
-
-    def add(self, sample_s: float) -> None:
-        if self._first:
-            self._mean, self._deviation = sample_s, sample_s / 2
-            self._first = False
-        else:
-            self._deviation += (abs(sample_s - self._mean) - self._deviation) / 4
-            self._mean += (sample_s - self._mean) / 8
-        self.limit_s = min(
-            self._ceiling_s,
-            max(self._floor_s, self._mean + max(_GRANULARITY_S, self._deviations * self._deviation)),
-        )
-
-    def back_off(self) -> None:
-        """Double the timeout after it has expired (RFC 6298 §5.5)."""
-        self.limit_s = min(self._ceiling_s, 2 * self.limit_s)
 
 
 class Source:
@@ -147,10 +118,7 @@ class FetchScheduler:
     def __init__(self, config: GossipConfig) -> None:
         self.missing: dict[ItemId, MissingItem] = {}
         self.sources: dict[str, Source] = {}
-        self.lateness = TimeoutEstimator(
-            config.graft_timeout_s, max(0.15, config.exchange_s), config.timeout_max_s
-        )
-        """Delay between an item's announcement and its arrival through the tree."""
+        self.groups = SpeedGroups(config)
         self.repair_share = 0.0
         """Moving average of the share of items that needed a repair."""
         self.overflowed: dict[str, None] = {}
@@ -197,7 +165,7 @@ class FetchScheduler:
         self.repair_share -= _REPAIR_WEIGHT * self.repair_share
         missing = self.missing.get(key)
         if missing is not None:
-            self.lateness.add(now - missing.announced_s)
+            self.groups.of(next(iter(missing.sources))).lateness.add(now - missing.announced_s)
             self.done(key)
 
     def done(self, key: ItemId) -> None:
@@ -219,7 +187,7 @@ class FetchScheduler:
                     continue
                 source = self.sources.get(peer)
                 if source is None:
-                    source = self.sources[peer] = Source(self._config)
+                    source = self.sources[peer] = Source(self.groups.of(peer).config)
                 room = int(source.window) - source.asked
                 if room > 0 and len(wants.get(peer, ())) < WANTS_MAX:
                     asked = self._ask(key, missing, peer, room, now, item_store)

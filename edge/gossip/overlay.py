@@ -20,9 +20,10 @@ from collections.abc import Collection
 from math import inf
 
 from edge.gossip.config import GossipConfig
-from edge.gossip.fetch import FetchScheduler, TimeoutEstimator
+from edge.gossip.fetch import FetchScheduler
 from edge.gossip.item_store import ItemStore
 from edge.gossip.messages import GOSSIP_PROTOCOL, STREAMS_MAX, Graft, IHave, Prune, StreamId
+from edge.gossip.speed_groups import SpeedGroup
 from edge.gossip.tree import Tree
 from underlay.node import Address, Context, Node
 
@@ -41,13 +42,9 @@ class Overlay(Node):
         self.item_store = ItemStore(config.memory_bytes)
         self.fetch = FetchScheduler(config)
         self.tree: Tree
-        self._probe_timeout = TimeoutEstimator(
-            config.graft_timeout_s, max(0.15, config.exchange_s), config.timeout_max_s, 2.0
-        )
-        self._interval_s = config.announce_interval_s
+        self.groups = self.fetch.groups
         self._stream = StreamId("", 0)
         self._next_number = 0
-        self._announced_hash = 0
         self._replacements: dict[str, int] = {}
         """Lazy neighbour -> items that it delivered first while an eager neighbour was suspected."""
         self._watch_s = self._fetch_s = inf
@@ -61,7 +58,8 @@ class Overlay(Node):
         self.tree = Tree(self.config, ctx.now, ctx.rng)
         for n, peer in enumerate(self.tree.initial_eager(ctx.device)):
             self._attach(ctx, peer, probe=n < 2)
-        ctx.set_timer(ANNOUNCE, self._interval_s * ctx.rng.random())
+        for group in self.groups.all:
+            ctx.set_timer((ANNOUNCE, group.number), group.interval_s * ctx.rng.random())
 
     def _attach(self, ctx: Context, peer: str, *, probe: bool) -> None:
         """Graft the edge to a neighbour. With `probe`, also probe the neighbour."""
@@ -84,13 +82,13 @@ class Overlay(Node):
         if peer in self.tree.edges:
             self.tree.detach(peer)
             if not self.tree.eager:
-                self._schedule_watch(ctx, ctx.now + self._probe_timeout.limit_s)
+                self._schedule_watch(ctx, ctx.now + self._answer_s(peer))
 
     def _watch(self, ctx: Context) -> None:
         """Probe silent neighbours, and replace those that have not replied."""
         now, tree = ctx.now, self.tree
         self._watch_s = inf
-        dead = tree.take_dead(now, self._probe_timeout.limit_s)
+        dead = tree.take_dead(now, self._answer_s)
         suspects = tree.suspects(now)
         for peer in suspects:
             # Graft again, because a restarted neighbour has forgotten the edge.
@@ -124,22 +122,25 @@ class Overlay(Node):
             ctx.set_timer(WATCH, self._watch_s - ctx.now)
 
     def _next_check_s(self) -> float:
-        return self.tree.next_check_s(self._probe_timeout.limit_s)
+        return self.tree.next_check_s(self._answer_s)
+
+    def _answer_s(self, peer: str) -> float:
+        return self.groups.of(peer).probe_timeout.limit_s
 
     def _heard(self, peer: str, now: float) -> None:
         """Record a message from the peer, and the response time if it answers a probe."""
         answer_s = self.tree.on_heard(peer, now) if peer in self.tree.edges else None
         if answer_s is not None:
-            self._probe_timeout.add(answer_s)
+            self.groups.of(peer).probe_timeout.add(answer_s)
 
     def _probe(self, ctx: Context, peer: str) -> None:
         """Send a digest that demands a reply, to check liveness and get missing items."""
         self.tree.on_probe_sent(peer, ctx.now)
         newest = self.item_store.changed_since(-inf, STREAMS_MAX)
-        ctx.send(self._address_of(peer), self._digest(newest, answer=True))
+        ctx.send(self._address_of(peer), self._digest(self.groups.of(peer), newest, answer=True))
 
-    def _digest(self, listed: Collection[StreamId], *, answer: bool = False) -> IHave:
-        late_ms = round(1e3 * self.fetch.lateness.limit_s)
+    def _digest(self, group: SpeedGroup, listed: Collection[StreamId], *, answer: bool = False) -> IHave:
+        late_ms = round(1e3 * group.lateness.limit_s)
         return IHave(self.item_store.digest(listed), self.item_store.rest(listed), late_ms, answer)
 
     def _address_of(self, peer: str) -> Address:

@@ -71,8 +71,8 @@ class GossipPeer(AntiEntropy):
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         match timer:
-            case "announce":
-                self._announce(ctx)
+            case ("announce", int(number)):
+                self._announce(ctx, self.groups.all[number])
             case "fetch":
                 self._fetch(ctx)
             case "watch":
@@ -157,7 +157,7 @@ class GossipPeer(AntiEntropy):
         if missing is not None:
             for waiting in missing.waiting.pop(gossip.chunk, ()):
                 self._send_part(ctx, waiting, key, gossip.chunk, gossip.count, gossip.hops + 1, gossip.data)
-        hold_s = max(0.3, self.config.turn_s)
+        hold_s = max(0.3, self.groups.of(peer).config.turn_s)
         self.fetch.on_chunk(key, gossip.chunk, peer, ctx.now, self._hold_s(ctx, peer, hold_s))
         self._fetch(ctx)
 

@@ -12,7 +12,7 @@ neighbours are the devices in range, and these rules apply:
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import islice
 from math import inf
@@ -183,11 +183,11 @@ class Tree:
         """Whether an eager neighbour is suspected."""
         return any(self.edges[peer].probed_s is not None for peer in self.eager)
 
-    def take_dead(self, now: float, answer_s: float) -> list[str]:
+    def take_dead(self, now: float, answer_s: Callable[[str], float]) -> list[str]:
         """Detach and back off from neighbours whose probe has timed out. Returns those that were eager."""
         dead = []
         for peer, edge in self.edges.items():
-            if edge.probed_s is not None and now - edge.probed_s >= answer_s:
+            if edge.probed_s is not None and now - edge.probed_s >= answer_s(peer):
                 if edge.eager:
                     dead.append(peer)
                     self.detach(peer)
@@ -197,19 +197,21 @@ class Tree:
                 edge.failures += 1
         return dead
 
-    def next_check_s(self, answer_s: float) -> float:
+    def next_check_s(self, answer_s: Callable[[str], float]) -> float:
         """The next time to call `suspects` and `take_dead`, or infinity."""
         due_s = inf
-        for edge in self.edges.values():
+        for peer, edge in self.edges.items():
             if edge.probed_s is not None:
-                due_s = min(due_s, edge.probed_s + answer_s)
+                due_s = min(due_s, edge.probed_s + answer_s(peer))
             elif edge.eager:
                 due_s = min(due_s, edge.due_s)
         return due_s
 
-    def next_turn(self, now: float, at_most: int, *, lazy_only: bool = False) -> list[str]:
+    def next_turn(
+        self, now: float, at_most: int, *, lazy_only: bool = False, among: Callable[[str], bool] = bool
+    ) -> list[str]:
         """Select neighbours round robin, skipping those presumed dead."""
-        chosen = list(islice(self._candidates(now, lazy_only), at_most))
+        chosen = list(islice(filter(among, self._candidates(now, lazy_only)), at_most))
         if chosen:
             self._turns = [peer for peer in self._turns if peer not in chosen] + chosen
         return chosen

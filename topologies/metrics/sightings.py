@@ -24,7 +24,8 @@ class Sightings:
         mqtt_limits: by device, the timers and windows of its MQTT client. Older runs have none.
         timeouts_s: by device and timer (`connect` or `keepalive`), when it gave up a broker.
         logged: the ids that reached their source's durable log.
-        coap_window, coap_timeout_s: NSTART and the ACK timeout of caching. Older runs do not record them.
+        coap_windows: NSTART of caching, by subscriber and source; "" stands for all other sources.
+        coap_timeout_s: the longest ACK timeout of caching. Older runs record neither.
     """
 
     def __init__(self) -> None:
@@ -38,7 +39,8 @@ class Sightings:
         self.mqtt_limits: dict[str, MqttLimits] = {}
         self.timeouts_s: dict[tuple[str, str], list[float]] = {}
         self.logged: set[str] = set()
-        self.coap_window, self.coap_timeout_s = 1, 0.0
+        self.coap_windows: dict[tuple[str, str], int] = {}
+        self.coap_timeout_s = 0.0
 
     @reads("discarded")
     def _on_discarded(self, record: Record) -> None:
@@ -75,7 +77,9 @@ class Sightings:
 
     @reads("tuned")
     def _on_tuned(self, record: Record) -> None:
-        self.coap_window, self.coap_timeout_s = record["window"], record["ack_timeout_s"]
+        for source in record.get("sources") or ("",):
+            self.coap_windows[record["device"], source] = record["window"]
+        self.coap_timeout_s = max(self.coap_timeout_s, record["ack_timeout_s"])
 
     @reads("paced")
     def _on_paced(self, record: Record) -> None:

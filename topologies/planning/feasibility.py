@@ -23,7 +23,7 @@ from topologies.planning.airtime import (
 )
 from topologies.planning.architectures.gossip import (
     PART_HEADER_BYTES,
-    part_bytes_of,
+    part_sizes,
 )
 from topologies.planning.default_warnings import default_warnings
 from topologies.planning.experiment import Experiment
@@ -119,7 +119,7 @@ def expected_observations(experiment: Experiment) -> dict[str, int]:
 def _packet_bytes(experiment: Experiment) -> int:
     """The packet size for large observations."""
     if isinstance(experiment.options, GossipOptions):
-        return part_bytes_of(experiment.options, experiment.topology.network) + PART_HEADER_BYTES
+        return max(part_sizes(experiment.options, experiment).values()) + PART_HEADER_BYTES
     return PACKET_BYTES
 
 

@@ -14,7 +14,7 @@ from topologies.planning.architectures.gossip import (
     channel_turn_s,
     intervals,
     link_turns,
-    part_bytes_of,
+    part_sizes,
     peers_of,
     reach_of,
 )
@@ -52,9 +52,11 @@ def gossip_warnings(experiment: Experiment, options: GossipOptions) -> Iterator[
     relays = [device for device in reach if not options.suppress or _is_relay(device, reach, heard[device])]
     for channel in network.channels:
         yield from _channel_warnings(experiment, options, channel, heard, relays)
-    part_bytes = part_bytes_of(options, network)
-    sensors = (sensor for own in experiment.sources.values() for sensor in own)
-    for kind, payload_bytes in dict.fromkeys((each.kind, each.payload_bytes) for each in sensors):
+    sizes = part_sizes(options, experiment)
+    sensors = ((sizes[source], sensor) for source, own in experiment.sources.items() for sensor in own)
+    for part_bytes, kind, payload_bytes in dict.fromkeys(
+        (n, each.kind, each.payload_bytes) for n, each in sensors
+    ):
         size = typical_bytes(kind, payload_bytes=payload_bytes)
         if part_bytes < size <= PART_SIZES[-1]:
             yield (

@@ -174,8 +174,8 @@ def test_silence_is_suspicious_after_six_gaps_then_fatal() -> None:
     assert tree.suspects(10.55) == []
     assert tree.suspects(10.65) == ["a"]
     tree.on_probe_sent("a", 10.65)
-    assert tree.take_dead(10.8, answer_s=0.3) == []
-    assert tree.take_dead(10.96, answer_s=0.3) == ["a"]
+    assert tree.take_dead(10.8, lambda _: 0.3) == []
+    assert tree.take_dead(10.96, lambda _: 0.3) == ["a"]
     assert tree.eager == {}
     assert tree.next_turn(11.0, 5) == ["b"]
     tree.on_heard("a", 11.1)

@@ -134,18 +134,13 @@ def test_the_cable_to_the_sink_is_not_on_air(tmp_path):
             {"star.queue_bytes": 4_000_000},
         ),
         (
-            'link = [{ between = ["cam1", "relay1"], profile = "lora-sf7" }]',
-            "cam1-relay1 (lora-sf7) is much slower",
-            {"architectures": ["star"]},
-        ),
-        (
             'links.radio.profile = "lorawan-sf12"\n'
             'sensor = [{ kind = "temperature", period_s = 600, payload_bytes = 52, devices = "cam1*" }]',
             "takes several frames on lorawan-sf12",
             {"sensor.0.devices": "cam1"},
         ),
     ],
-    ids=["set-up", "buffer", "mixed media", "a letter more in the name"],
+    ids=["set-up", "buffer", "a letter more in the name"],
 )
 def test_a_default_that_would_decide_the_result_is_a_warning(tmp_path, text, words, remedy):
     (spec := tmp_path / "spec.toml").write_text(text)

@@ -162,4 +162,6 @@ def test_what_a_durable_log_loses(run, faults, lost):
     ],
 )
 def test_the_window_follows_the_network(run, radio, window):
-    assert TraceData.of(run(radio, [readings(1)], 2, 1).folder).sightings.coap_window == window
+    assert TraceData.of(run(radio, [readings(1)], 2, 1).folder).sightings.coap_windows == {
+        ("sink", ""): window
+    }

@@ -15,7 +15,7 @@ from topologies import quickstart
 from topologies.cli.catalogue import examples
 from topologies.network.topology import build_topology
 from topologies.planning.airtime import typical_bytes
-from topologies.planning.architectures.gossip import channel_turn_s, intervals, part_bytes_of, turns
+from topologies.planning.architectures.gossip import channel_turn_s, deploy, intervals, part_sizes
 from topologies.planning.experiment import Experiment, build_experiment, options_of
 from topologies.planning.feasibility import expected_observations, warnings_of
 from topologies.planning.plan import build_plan
@@ -191,7 +191,7 @@ def test_gossip_without_options_is_the_node_as_it_is() -> None:
     """A spec that says nothing changes nothing on fast links; all it can say is a knob of the node."""
     options = GossipOptions()
     knobs = msgspec.structs.asdict(options) | intervals(options, turn_s=0.01)
-    knobs["part_bytes"] = part_bytes_of(options, build_topology(SMALL).network)
+    knobs["part_bytes"] = max(part_sizes(options, experiment_of(name="gossip")).values())
     knobs["memory_bytes"] = experiment_of().default_capacity(8_000_000)
     knobs = {key: value for key, value in knobs.items() if value is not None}  # those for channels
     assert GossipConfig(neighbours=(), **knobs) == GossipConfig(neighbours=())
@@ -200,7 +200,8 @@ def test_gossip_without_options_is_the_node_as_it_is() -> None:
 def test_gossip_announces_as_rarely_as_the_slowest_medium_in_range_asks_for() -> None:
     """A note of 100 bytes is 192 ms on lora-sf7, and then 19 s of silence; the sink is on wires only."""
     spec = lora("lora-sf7", "temperature", 60)
-    turn_s = turns(build_topology(spec).network)
+    plans = deploy(experiment_of(spec, "gossip")).devices
+    turn_s = {device: plan.nodes[0].make.args[0].turn_s for device, plan in plans.items()}
     assert turn_s["cam1"] == turn_s["hub"] == pytest.approx((100 + 31) * 8 / 5469 / 0.01, rel=1e-3)
     assert turn_s["sink"] < 0.01
     assert intervals(GossipOptions(), turn_s["cam1"])["announce_interval_s"] == pytest.approx(191.6, rel=1e-3)
@@ -220,9 +221,9 @@ def test_on_a_crowded_channel_a_turn_is_as_long_as_those_of_all_members() -> Non
 )
 def test_parts_are_as_large_as_the_worst_link_carries_well(profile: str, part_bytes: int) -> None:
     """Fragments that are lost make them smaller; a spec that names a size gets it."""
-    network = build_topology(changed(links=Links(radio=RadioLinks(profile=profile)))).network
-    assert part_bytes_of(GossipOptions(), network) == part_bytes
-    assert part_bytes_of(GossipOptions(part_bytes=2000), network) == 2000
+    experiment = experiment_of(changed(links=Links(radio=RadioLinks(profile=profile))), "gossip")
+    assert set(part_sizes(GossipOptions(), experiment).values()) == {part_bytes}
+    assert set(part_sizes(GossipOptions(part_bytes=2000), experiment).values()) == {2000}
 
 
 def test_a_cache_has_capacity_for_all_its_subscriptions() -> None:

@@ -114,12 +114,15 @@ def test_caching_on_a_tree_is_the_same_without_the_full_survey(monkeypatch):
 
     def configs():
         devices = pickle.loads(pickle.dumps(caching.deploy(experiment).devices))
-        return [plan.nodes[0].make.args[0].proxy for plan in devices.values()]
+        proxies = [plan.nodes[0].make.args[0].proxy for plan in devices.values()]
+        return [
+            {each: (row, own.timings.of_source(each)) for each, row in own.parents.items()} for own in proxies
+        ]
 
     surveyed = configs()
     monkeypatch.setattr(caching, "SURVEYED_PAIRS_MAX", 0)
     assert configs() == surveyed
-    assert surveyed[0].tuning.ack_timeout_s > 1.8
+    assert max(timing.tuning.ack_timeout_s for own in surveyed for _, timing in own.values()) > 1.8
 
 
 def test_single_points_of_failure_are_what_removing_each_device_shows():

@@ -9,13 +9,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from functools import partial
+from itertools import pairwise
 from math import ceil
+from typing import NamedTuple
 
 import msgspec
 
-from edge.gossip.config import ANNOUNCE_TURNS, CONTROL_BYTES
+from edge.gossip.config import ANNOUNCE_TURNS, CONTROL_BYTES, Speed
 from edge.gossip.frames import carries_payload
 from edge.gossip.peer import GossipConfig, GossipPeer
+from edge.gossip.speed_groups import TIMEOUT_S_MIN
 from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import PORTS, Experiment
 from topologies.planning.roaming import cells_of
@@ -23,11 +26,14 @@ from topologies.spec.architectures.gossip import GossipOptions
 from underlay.link import LinkSpec
 from underlay.network import Channel, Link, Network
 from underlay.plan import DevicePlan
+from underlay.routes import Router
 
 PART_HEADER_BYTES = 56
 """The IPv4, UDP and `Gossip` headers of a part."""
 GRAFT_TURNS = 3
 """An item that has not arrived after this many turns is presumed lost."""
+SPEED_RATIO_MAX = 4
+"""Links share their timers if an exchange takes at most this many times as long on one as on another."""
 CONTENDERS_MAX = 16
 """The random wait makes room for this many devices. In a larger crowd, most are suppressed anyway."""
 BATCH_BYTES_MIN, BATCH_BYTES_MAX = 180, 1500
@@ -42,15 +48,12 @@ def deploy(experiment: Experiment) -> Deployment:
     assert isinstance(experiment.options, GossipOptions)
     network = experiment.topology.network
     options = experiment.options
-    part_bytes = part_bytes_of(options, network)
+    sizes = part_sizes(options, experiment)
+    largest_part_bytes = max(sizes.values(), default=PART_SIZES[0])
     memory_bytes = options.memory_bytes or experiment.default_capacity(GossipConfig(()).memory_bytes)
-    turns_s = turns(network)
-    round_trips_s = round_trips(network)
+    media = _media(network)
     neighbours, heard = peers_of(experiment)
     reach = reach_of(neighbours, heard)
-    exchanges_s: dict[str, dict[str, float]] = {device: {} for device in neighbours}
-    for link, turn_s in link_turns(network):
-        exchanges_s[link.a][link.b] = exchanges_s[link.b][link.a] = GRAFT_TURNS * turn_s + _round_trip_s(link)
     slowest = {
         device: channel
         for channel in sorted(network.channels, key=channel_turn_s)
@@ -58,19 +61,18 @@ def deploy(experiment: Experiment) -> Deployment:
     }
     devices = {}
     for device, peers in neighbours.items():
-        knobs = msgspec.structs.asdict(options) | intervals(options, turns_s[device], round_trips_s[device])
-        knobs |= {"part_bytes": part_bytes, "memory_bytes": memory_bytes}
+        main, *others = _speeds(options, media[device])
+        knobs = msgspec.structs.asdict(options) | msgspec.structs.asdict(main) | {"neighbours": peers}
+        knobs |= {"part_bytes": sizes.get(device, largest_part_bytes), "memory_bytes": memory_bytes}
         if device in slowest:
             knobs |= channel_knobs(options, slowest[device], len(heard[device]))
         config = GossipConfig(
-            neighbours=peers,
             on_channel=heard[device],
             reach={peer: reach[peer] for peer in peers if peer in reach and device in reach},
-            exchanges_s=exchanges_s[device],
+            exchanges_s={each.peer: each.exchange_s for each in media[device] if each.peer},
+            other_speeds=tuple(others),
             subscriber=experiment.subscribes(device),
             deliver_to=experiment.deliver_to(device),
-            turn_s=turns_s[device],
-            round_trip_s=round_trips_s[device],
             **{key: value for key, value in knobs.items() if value is not None},
         )
         devices[device] = DevicePlan(nodes=(experiment.node(partial(GossipPeer, config)),))
@@ -126,17 +128,44 @@ def batch_bytes_of(options: GossipOptions, channel: Channel) -> int:
     return options.batch_bytes or min(BATCH_BYTES_MAX, ceil(BATCH_BYTES_MIN / mtu_bytes) * mtu_bytes)
 
 
-def round_trips(network: Network) -> dict[str, float]:
-    """Each device's longest round trip to a neighbour in seconds, without the time for sending."""
-    media = [((link.a, link.b), _round_trip_s(link)) for link in network.links]
-    found = {device.name: 0.0 for device in network.devices}
-    for ends, round_trip_s in (
-        *media,
-        *((each.members, 2 * _delay_s(each.spec)) for each in network.channels),
-    ):
-        for device in ends:
-            found[device] = max(found[device], round_trip_s)
+class _Medium(NamedTuple):
+    turn_s: float
+    round_trip_s: float
+    peer: str = ""
+    """The other end of a link; empty for a device's channels."""
+
+    @property
+    def exchange_s(self) -> float:
+        return GRAFT_TURNS * self.turn_s + self.round_trip_s
+
+
+def _media(network: Network) -> dict[str, list[_Medium]]:
+    """Each device's links, and its channels as one medium that is as slow as the slowest."""
+    found: dict[str, list[_Medium]] = {device.name: [] for device in network.devices}
+    for channel in network.channels:
+        medium = channel_turn_s(channel), 2 * _delay_s(channel.spec)
+        for device in channel.members:
+            earlier = found[device][0][:2] if found[device] else medium
+            found[device] = [_Medium(max(earlier[0], medium[0]), max(earlier[1], medium[1]))]
+    for link, turn_s in link_turns(network):
+        for a, b in ((link.a, link.b), (link.b, link.a)):
+            found[a].append(_Medium(turn_s, _round_trip_s(link), b))
     return found
+
+
+def _speeds(options: GossipOptions, media: Iterable[_Medium]) -> list[Speed]:
+    """Group a device's media by speed. Each group follows its slowest. That of the channels comes first."""
+    groups: list[list[_Medium]] = []
+    for medium in sorted(media, key=lambda each: -each.exchange_s):
+        if not groups or groups[-1][0].exchange_s > SPEED_RATIO_MAX * max(TIMEOUT_S_MIN, medium.exchange_s):
+            groups.append([])
+        groups[-1].append(medium)
+    speeds = []
+    for group in sorted(groups, key=lambda group: all(each.peer for each in group)):
+        turn_s, round_trip_s = max(each.turn_s for each in group), max(each.round_trip_s for each in group)
+        peers = tuple(each.peer for each in group if each.peer)
+        speeds.append(Speed(peers, turn_s, round_trip_s, **intervals(options, turn_s, round_trip_s)))
+    return speeds
 
 
 def _round_trip_s(link: Link) -> float:
@@ -145,19 +174,6 @@ def _round_trip_s(link: Link) -> float:
 
 def _delay_s(spec: LinkSpec) -> float:
     return 1e-3 * (spec.delay_ms + spec.jitter_ms)
-
-
-def turns(network: Network) -> dict[str, float]:
-    """Each device's turn in seconds, on its slowest link or channel."""
-    found = {device.name: 0.0 for device in network.devices}
-    for link, turn_s in link_turns(network):
-        for device in (link.a, link.b):
-            found[device] = max(found[device], turn_s)
-    for channel in network.channels:
-        turn_s = channel_turn_s(channel)
-        for device in channel.members:
-            found[device] = max(found[device], turn_s)
-    return found
 
 
 def link_turns(network: Network) -> Iterable[tuple[Link, float]]:
@@ -191,11 +207,27 @@ def intervals(options: GossipOptions, turn_s: float, round_trip_s: float = 0.0) 
     }
 
 
-def part_bytes_of(options: GossipOptions, network: Network) -> int:
-    """The part size in the spec, else the smallest of the best sizes of all links."""
-    specs = [spec for link in network.links for spec in (link.forward, link.backward)]
-    specs += [channel.spec for channel in network.channels]
-    return options.part_bytes or min(map(_best_part_bytes, dict.fromkeys(specs)), default=PART_SIZES[0])
+def part_sizes(options: GossipOptions, experiment: Experiment) -> dict[str, int]:
+    """Each source's part size: as in the spec, else the smallest of the best sizes of the media that matter.
+
+    With one subscriber, those are the media of the route to it. Otherwise they are all.
+    """
+    network = experiment.topology.network
+    media = [(pair, channel.spec) for channel in network.channels for pair in channel.pairs]
+    media += [((link.a, link.b), spec) for link in network.links for spec in (link.forward, link.backward)]
+    best = {spec: _best_part_bytes(spec) for spec in dict.fromkeys(spec for _, spec in media)}
+    least = min(best.values(), default=PART_SIZES[0])
+    if options.part_bytes or least == PART_SIZES[0] or len(experiment.subscribers) > 1:
+        return dict.fromkeys(experiment.sources, options.part_bytes or least)
+    by_hop: dict[frozenset[str], int] = {}
+    for pair, spec in media:
+        by_hop[frozenset(pair)] = min(best[spec], by_hop.get(frozenset(pair), PART_SIZES[0]))
+    router = Router(network)
+    routes = {source: router.path(source, experiment.subscribers[0]) or () for source in experiment.sources}
+    return {
+        source: min((by_hop[frozenset(hop)] for hop in pairwise(route)), default=PART_SIZES[0])
+        for source, route in routes.items()
+    }
 
 
 def _best_part_bytes(spec: LinkSpec) -> int:

@@ -83,8 +83,12 @@ class CachingJourneys(Journeys):
             return Place(case.source, min(wiped_s), Finding("disk-lost", case.source, tuple(faults)))
         return Place(case.source)
 
+    def _window(self, case: Case) -> int:
+        windows = self.trace.sightings.coap_windows
+        return windows.get((case.receiver, case.source)) or windows.get((case.receiver, ""), 1)
+
     def _round_trips(self, case: Case, way: Way) -> Finding:
-        cause = "round-trips" if self.trace.sightings.coap_window == 1 else "windows"
+        cause = "round-trips" if self._window(case) == 1 else "windows"
         limits = ("caching.fetches_max",) if self.options.get("fetches_max") else ()
         keys = ("sensor.pictures", *self.delay_keys(way), "caching.window", *limits)
         return Finding(cause, case.source, keys=keys)
@@ -93,7 +97,7 @@ class CachingJourneys(Journeys):
         """The time for the round trips of a large observation, or 0 if its sending takes longer."""
         if case.size_bytes <= INLINE_BYTES_MAX:
             return 0.0
-        blocks, window = ceil(case.size_bytes / BLOCK_BYTES), self.trace.sightings.coap_window
+        blocks, window = ceil(case.size_bytes / BLOCK_BYTES), self._window(case)
         if window == 1:
             return blocks * (way.transit(BLOCK_BYTES)[0] + way.round_trip_s / 2)
         # The first part travels alone. For the others, the hops overlap, so the slowest one sets the pace.

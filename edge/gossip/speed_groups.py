@@ -1,0 +1,47 @@
+"""Keeps a gossip node's timers apart for links of very different speed.
+
+A hub with one neighbour on LoRa may send it a digest every few minutes. If that interval held for its Wi-Fi
+neighbours too, a lost frame there would go unnoticed for as long. So the neighbours are in *groups* of
+similar speed. Each group has its own announcements and measures its own delays. Most devices have one group.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from edge.gossip.config import GossipConfig
+from edge.gossip.timeouts import TimeoutEstimator
+
+TIMEOUT_S_MIN = 0.15
+
+
+class SpeedGroup:
+    """The timers for some of the neighbours."""
+
+    def __init__(self, number: int, config: GossipConfig) -> None:
+        self.number = number
+        self.config = config
+        """The node's settings with this group's intervals."""
+        bounds = config.graft_timeout_s, max(TIMEOUT_S_MIN, config.exchange_s), config.timeout_max_s
+        self.lateness = TimeoutEstimator(*bounds)
+        """Delay between an item's announcement and its arrival through the tree."""
+        self.probe_timeout = TimeoutEstimator(*bounds, deviations=2.0)
+        self.interval_s = config.announce_interval_s
+        """The present time between announcements."""
+        self.announced_hash = 0
+
+
+class SpeedGroups:
+    """All groups of one node. The channel belongs to `main`."""
+
+    def __init__(self, config: GossipConfig) -> None:
+        self.main = SpeedGroup(0, config)
+        self.all = [self.main]
+        self._of: dict[str, SpeedGroup] = {}
+        for other in config.other_speeds:
+            intervals = msgspec.structs.asdict(other)
+            self.all.append(SpeedGroup(len(self.all), msgspec.structs.replace(config, **intervals)))
+            self._of |= dict.fromkeys(other.neighbours, self.all[-1])
+
+    def of(self, peer: str) -> SpeedGroup:
+        return self._of.get(peer, self.main)

@@ -1,0 +1,206 @@
+"""Derives caching's windows and timeouts from the media of each leg (`edge.caching.timing`).
+
+They are computed on demand, because a large network uses few of its possible legs.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Container, Sequence
+from functools import cached_property
+from itertools import pairwise
+from math import ceil
+from typing import NamedTuple
+
+from edge.caching.timing import Timing
+from edge.coap.messages import Tuning
+from edge.coap.model import EMPTY_ACK_DELAY_S
+from topologies.planning.airtime import typical_bytes
+from topologies.planning.experiment import Experiment
+from topologies.spec.architectures.caching import CachingOptions
+from underlay.link import LinkSpec
+from underlay.network import Channel
+from underlay.routes import Router
+
+ACK_TIMEOUT_S_MIN = 0.2
+CONTENTION_S_MAX = Tuning().ack_timeout_s
+"""A shared channel adds no more to the ACK timeout than the whole default of RFC 7252."""
+PROBE_ACK_TIMEOUTS = 5.0
+PROBE_S_MIN = 1.0
+WAIT_ACK_TIMEOUTS = 20.0
+WAIT_S_MIN = 10.0
+AVOID_S_MIN = 5.0
+WINDOW_MAX = 32
+"""A larger burst can overflow a socket's receive buffer."""
+FETCHED_WINDOWS = 4
+"""A subscriber asks for this many windows of a birdhouse's parts at once, so that as many hops are busy."""
+_REQUEST_BYTES, _BLOCK_BYTES, _HEADER_BYTES = 100, 1150, 60
+
+
+class _Hop(NamedTuple):
+    there: LinkSpec
+    back: LinkSpec
+    turn_s: float = 0.0
+    """On a channel, the time in which every other device in range sends one packet."""
+
+
+class Legs:
+    """The timing between any client and server of a network."""
+
+    def __init__(
+        self, experiment: Experiment, options: CachingOptions, router: Router, caches: Container[str]
+    ) -> None:
+        self._options, self._router, self._caches = options, router, caches
+        self._devices = experiment.topology.roles
+        self._subscribers = experiment.subscribers
+        sizes = (
+            typical_bytes(each.kind, each.pictures, each.payload_bytes) for each in experiment.spec.sensor
+        )
+        self._answer_bytes = min(_HEADER_BYTES + max(sizes), _BLOCK_BYTES)
+        self._hops: dict[tuple[str, str], _Hop] = {}
+        for channel in experiment.topology.network.channels:
+            hop = _Hop(channel.spec, channel.spec, _turn_s(channel, self._answer_bytes))
+            for a, b in channel.pairs:
+                self._hops[a, b] = self._hops[b, a] = hop
+        for link in experiment.topology.network.links:
+            self._hops[link.a, link.b] = _Hop(link.forward, link.backward)
+            self._hops[link.b, link.a] = _Hop(link.backward, link.forward)
+        self._by_hops: dict[tuple[_Hop, ...], Timing] = {}
+        self._between: dict[tuple[str, str], Timing] = {}
+        self._towards: dict[tuple[str, str], Timing] = {}
+
+    @property
+    def fetches_max(self) -> int:
+        """No subscriber requests more at once from one birdhouse."""
+        return self._options.fetches_max or FETCHED_WINDOWS * (self._options.window or WINDOW_MAX)
+
+    @cached_property
+    def patience_s(self) -> float:
+        """The patience on the slowest hop."""
+        return max(self._timing((hop,)).patience_s for hop in self._kinds)
+
+    def between(self, client: str, server: str) -> Timing:
+        """A client outside the network gets the values of the slowest hop."""
+        if client not in self._devices or client == server:
+            return _slowest([self._timing((hop,)) for hop in self._kinds])
+        if (client, server) not in self._between:
+            self._between[client, server] = self._along(self._path(client, server))
+        return self._between[client, server]
+
+    def towards(self, device: str, source: str) -> Timing:
+        """The slowest leg from one cache to the next on the route from `device` to `source`."""
+        if (device, source) not in self._towards:
+            path = self._path(device, source)
+            ends = [n for n, each in enumerate(path) if each in self._caches or each in (device, source)]
+            self._towards[device, source] = _slowest(
+                [self._along(path[a : b + 1]) for a, b in pairwise(ends)]
+            )
+        return self._towards[device, source]
+
+    def off_period_s(self, source: str) -> float:
+        """The longest that a duty cycle silences a sender between `source` and any subscriber."""
+        if not self._longest_off_period_s or len(self._subscribers) > 1:
+            return self._longest_off_period_s
+        hops = (self._hops[pair] for pair in pairwise(self._path(source, self._subscribers[0])))
+        return max((_off_period_s(spec) for hop in hops for spec in (hop.there, hop.back)), default=0.0)
+
+    @cached_property
+    def _kinds(self) -> Collection[_Hop]:
+        return dict.fromkeys(self._hops.values())
+
+    @cached_property
+    def _longest_off_period_s(self) -> float:
+        return max(_off_period_s(hop.there) for hop in self._kinds)
+
+    def _path(self, start: str, end: str) -> list[str]:
+        path = self._router.path(start, end)
+        assert path is not None, "a topology is connected"
+        return path
+
+    def _along(self, path: Sequence[str]) -> Timing:
+        return self._timing(tuple(self._hops[pair] for pair in pairwise(path)))
+
+    def _timing(self, hops: tuple[_Hop, ...]) -> Timing:
+        if hops not in self._by_hops:
+            tuning = self._tuning(hops)
+            probe_s = max(PROBE_S_MIN, PROBE_ACK_TIMEOUTS * tuning.ack_timeout_s)
+            avoid_s = max(AVOID_S_MIN, probe_s)
+            # A request gets the time for all its repetitions.
+            wait_s = WAIT_ACK_TIMEOUTS * tuning.ack_timeout_s * 2 ** max(0, tuning.max_retransmit - 3)
+            self._by_hops[hops] = Timing(
+                tuning,
+                probe_s=probe_s,
+                avoid_s=avoid_s,
+                return_s=2 * avoid_s,
+                patience_s=max(WAIT_S_MIN, wait_s),
+                fetches_max=self._options.fetches_max or FETCHED_WINDOWS * tuning.nstart,
+                in_parts=tuning.nstart > 1,
+            )
+        return self._by_hops[hops]
+
+    def _tuning(self, hops: Sequence[_Hop]) -> Tuning:
+        """The transmission parameters of a leg.
+
+        A timeout that fires while a message still waits in a queue adds load where there is too much already.
+        So it covers the round trip, the wait for a piggybacked response, the rest of the sender's window, and
+        on a shared channel the windows of the other devices in range.
+        """
+        options, media = self._options, [spec for hop in hops for spec in (hop.there, hop.back)]
+        round_trip_s = sum(map(self._round_trip_s, hops))
+        block_s = _spacing_s(media, _BLOCK_BYTES)
+        in_flight = ceil(round_trip_s / block_s) if block_s else WINDOW_MAX
+        queued = min(each.queue_bytes for each in media) // (2 * _BLOCK_BYTES)
+        window = options.window or max(1, min(in_flight, queued, WINDOW_MAX))
+        contention_s = min(window * max(hop.turn_s for hop in hops), CONTENTION_S_MAX)
+        queue_s = (window - 1) * _spacing_s(media, self._answer_bytes) + contention_s
+        return Tuning(
+            options.ack_timeout_s or max(ACK_TIMEOUT_S_MIN, EMPTY_ACK_DELAY_S + 1.5 * round_trip_s + queue_s),
+            max_retransmit=options.max_retransmit,
+            confirm_interval_s=options.confirm_interval_s,
+            nstart=window,
+        )
+
+    def _round_trip_s(self, hop: _Hop) -> float:
+        """The time for a request and a full block, without queueing."""
+        there, back, _ = hop
+        flights_s = (there.delay_ms + there.jitter_ms + back.delay_ms + back.jitter_ms) * 1e-3
+        silences_s = _off_period_s(there) + _off_period_s(back)
+        silences_s += there.silence_s(_REQUEST_BYTES) + back.silence_s(self._answer_bytes)
+        return flights_s + silences_s + there.airtime_s(_REQUEST_BYTES) + back.airtime_s(_BLOCK_BYTES)
+
+
+class DeviceLegs(NamedTuple):
+    """The `Timings` of one device."""
+
+    legs: Legs
+    device: str
+
+    def of_parent(self, parent: str) -> Timing:
+        return self.legs.between(self.device, parent)
+
+    def of_client(self, client: str) -> Timing:
+        return self.legs.between(client, self.device)
+
+    def of_source(self, source: str) -> Timing:
+        return self.legs.towards(self.device, source)
+
+
+def _slowest(timings: Sequence[Timing]) -> Timing:
+    """Among equal timeouts, the widest window belongs to the longest round trip."""
+    return max(timings, key=lambda each: (each.tuning.ack_timeout_s, each.tuning.nstart))
+
+
+def _spacing_s(media: Sequence[LinkSpec], size_bytes: int) -> float:
+    """The time from one packet to the next on the slowest medium."""
+    return max(each.airtime_s(size_bytes) / each.duty_cycle_ratio for each in media)
+
+
+def _turn_s(channel: Channel, size_bytes: int) -> float:
+    """The time in which every other device in range of the busiest receiver sends one packet."""
+    in_range = Counter(device for pair in channel.pairs for device in pair)
+    return (max(in_range.values(), default=1) - 1) * channel.spec.airtime_s(size_bytes)
+
+
+def _off_period_s(spec: LinkSpec) -> float:
+    """How long the duty cycle silences a sender after a small message."""
+    return spec.airtime_s(_REQUEST_BYTES) * (1.0 / spec.duty_cycle_ratio - 1.0)
