@@ -45,7 +45,7 @@ from underlay.node import Context
 LISTED_S = 3.0
 """Announcements list streams changed within this time (at least one interval) and hash the rest."""
 SERVED_MAX = 64
-"""Parts sent in answer to one Graft."""
+"""Parts sent in answer to one Graft, unless the window is larger."""
 CUT_OFF_ITEMS = 3
 """A neighbour that lacks this many overdue items is assumed to be cut off from the tree."""
 REPAIR_SHARE_MAX = 0.3
@@ -176,7 +176,7 @@ class AntiEntropy(OnChannel):
                 ctx.send(self._address_of(peer), Prune())
             else:
                 self._schedule_watch(ctx, self._next_check_s())
-        budget = SERVED_MAX
+        budget = max(SERVED_MAX, self.groups.of(peer).config.window_parts)
         for want in graft.wants:
             budget -= self._serve(ctx, peer, want, budget)
 

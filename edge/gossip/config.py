@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from math import ceil
 
 import msgspec
 
@@ -14,9 +15,17 @@ ANNOUNCE_TURNS = 10
 """By default, announcements use at most a tenth of the capacity of the slowest link."""
 TURNS_TO_ANSWER = 3.0
 """A request may arrive just after the peer's turn."""
+WINDOW_PARTS_MIN, WINDOW_PARTS_MAX = 16, 512
 _NAME_BYTES = 20
 """The usual size of a stream's digest, or of a request for one item."""
 _NAMES_MIN = 3
+
+
+def window_parts_for(round_trip_s: float, part_s: float, queued_parts: float) -> int:
+    """The parts that a link holds in a round trip, as far as half of its send queue takes them at once."""
+    return ceil(
+        max(WINDOW_PARTS_MIN, min(round_trip_s / max(part_s, 1e-9), queued_parts / 2, WINDOW_PARTS_MAX))
+    )
 
 
 class Speed(msgspec.Struct, frozen=True):
@@ -27,6 +36,7 @@ class Speed(msgspec.Struct, frozen=True):
     round_trip_s: float
     announce_interval_s: float
     graft_timeout_s: float
+    window_parts: int
 
 
 class GossipConfig(msgspec.Struct, frozen=True):
@@ -50,7 +60,7 @@ class GossipConfig(msgspec.Struct, frozen=True):
     """Time for which a small message blocks its sender or the medium. It sets a lower bound on timeouts."""
     part_bytes: int = 1024
     """Chunk size for large observations. It grows if an observation would have too many chunks."""
-    window_parts: int = 16
+    window_parts: int = WINDOW_PARTS_MIN
     """Limit on outstanding chunk requests per neighbour."""
     memory_bytes: int = 8_000_000
     """Memory for items retained for repairs. The oldest are evicted first, but their ids are remembered."""

@@ -126,7 +126,6 @@ class FetchScheduler:
         self.blocked = False
         """Whether a due request waits for room in a window."""
         self._asked_s = -inf
-        self._config = config
 
     def on_announced(self, items: Iterable[ItemId], peer: str, now: float, hold_s: float) -> None:
         """Record that `peer` has these missing items. They are requested after `hold_s`."""
@@ -246,7 +245,7 @@ class FetchScheduler:
             whom, asked_s = asked
             self.sources[whom].asked -= 1
             if whom == peer:
-                self.sources[whom].on_response(now - asked_s, self._config.window_parts)
+                self.sources[whom].on_response(now - asked_s, self.groups.of(whom).config.window_parts)
                 if place not in missing.late:
                     self.sources[whom].on_round_trip(now - asked_s)
         return asked is not None

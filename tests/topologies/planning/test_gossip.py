@@ -119,3 +119,13 @@ def test_a_limit_that_fires_is_named(tmp_path, radio, keys, cause, key):
     spec = spec_of({"profile": "802.15.4", "loss_ratio": 0} | radio, 1, 20, 4, **keys)
     reasons = simulate(spec, tmp_path / "run").summary.ledger.reasons
     assert any(each.cause == cause and f"gossip.{key}" in each.keys for each in reasons)
+
+
+def test_the_window_follows_a_long_path_and_a_small_one_is_named(tmp_path):
+    """16 kB a round trip of 0.6 s is 27 kB/s. The camera makes about 40 kB/s, a third of the link's rate."""
+    camera = [{"kind": "photograph", "period_s": 4, "pictures": "large"}]
+    spec = spec_of({"profile": "geo"}, 4, 70, 15, LINE | {"birdhouses": 1}) | {"sensor": camera}
+    fates = simulate(spec, tmp_path / "default").summary.ledger.fates
+    assert fates.on_time == fates.scheduled
+    reasons = simulate(spec | {"gossip": {"window_parts": 16}}, tmp_path / "small").summary.ledger.reasons
+    assert "gossip.window_parts" in reasons[0].keys

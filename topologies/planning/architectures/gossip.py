@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from edge.gossip.config import ANNOUNCE_TURNS, CONTROL_BYTES, Speed
+from edge.gossip.config import ANNOUNCE_TURNS, CONTROL_BYTES, Speed, window_parts_for
 from edge.gossip.frames import carries_payload
 from edge.gossip.peer import GossipConfig, GossipPeer
 from edge.gossip.speed_groups import TIMEOUT_S_MIN
@@ -131,6 +131,7 @@ def batch_bytes_of(options: GossipOptions, channel: Channel) -> int:
 class _Medium(NamedTuple):
     turn_s: float
     round_trip_s: float
+    window_parts: int
     peer: str = ""
     """The other end of a link; empty for a device's channels."""
 
@@ -143,14 +144,23 @@ def _media(network: Network) -> dict[str, list[_Medium]]:
     """Each device's links, and its channels as one medium that is as slow as the slowest."""
     found: dict[str, list[_Medium]] = {device.name: [] for device in network.devices}
     for channel in network.channels:
-        medium = channel_turn_s(channel), 2 * _delay_s(channel.spec)
+        round_trip_s = 2 * _delay_s(channel.spec)
+        medium = channel_turn_s(channel), round_trip_s, _window_parts(round_trip_s, channel.spec)
         for device in channel.members:
-            earlier = found[device][0][:2] if found[device] else medium
-            found[device] = [_Medium(max(earlier[0], medium[0]), max(earlier[1], medium[1]))]
+            earlier = found[device][0][:3] if found[device] else medium
+            found[device] = [
+                _Medium(max(earlier[0], medium[0]), max(earlier[1], medium[1]), max(earlier[2], medium[2]))
+            ]
     for link, turn_s in link_turns(network):
+        window = min(_window_parts(_round_trip_s(link), spec) for spec in (link.forward, link.backward))
         for a, b in ((link.a, link.b), (link.b, link.a)):
-            found[a].append(_Medium(turn_s, _round_trip_s(link), b))
+            found[a].append(_Medium(turn_s, _round_trip_s(link), window, b))
     return found
+
+
+def _window_parts(round_trip_s: float, spec: LinkSpec) -> int:
+    size_bytes = PART_SIZES[0] + PART_HEADER_BYTES
+    return window_parts_for(round_trip_s, spec.airtime_s(size_bytes), spec.queue_bytes / size_bytes)
 
 
 def _speeds(options: GossipOptions, media: Iterable[_Medium]) -> list[Speed]:
@@ -164,7 +174,12 @@ def _speeds(options: GossipOptions, media: Iterable[_Medium]) -> list[Speed]:
     for group in sorted(groups, key=lambda group: all(each.peer for each in group)):
         turn_s, round_trip_s = max(each.turn_s for each in group), max(each.round_trip_s for each in group)
         peers = tuple(each.peer for each in group if each.peer)
-        speeds.append(Speed(peers, turn_s, round_trip_s, **intervals(options, turn_s, round_trip_s)))
+        window = options.window_parts or max(each.window_parts for each in group)
+        speeds.append(
+            Speed(
+                peers, turn_s, round_trip_s, window_parts=window, **intervals(options, turn_s, round_trip_s)
+            )
+        )
     return speeds
 
 

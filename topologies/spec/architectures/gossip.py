@@ -28,8 +28,8 @@ class GossipOptions(Options, frozen=True):
     """
     part_bytes: Annotated[int, msgspec.Meta(ge=32, le=32_768)] | None = None
     """Larger observations are split into parts of this size. Default: 1024, less on lossy links."""
-    window_parts: PositiveInt = _GOSSIP.window_parts
-    """Maximum number of parts requested from one neighbour at a time."""
+    window_parts: PositiveInt | None = None
+    """Maximum number of parts requested from one neighbour at a time. Default: what the path holds."""
     memory_bytes: PositiveInt | None = None
     """Memory for items that neighbours may still request. The oldest are evicted first.
     Default: 8 MB, or 32 MB with `large` and 64 MB with `huge` pictures."""

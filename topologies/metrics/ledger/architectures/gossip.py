@@ -5,10 +5,11 @@ from __future__ import annotations
 from bisect import bisect
 from collections import Counter
 from collections.abc import Iterator
+from functools import cached_property
 from math import inf
 
 from edge.gossip.anti_entropy import ANNOUNCE_SLOWEST
-from edge.gossip.config import ANNOUNCE_TURNS, CONTROL_BYTES, GossipConfig
+from edge.gossip.config import ANNOUNCE_TURNS, CONTROL_BYTES, GossipConfig, window_parts_for
 from topologies.metrics.ledger.causes import Finding
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.journeys import Journeys, Place
@@ -18,6 +19,7 @@ from underlay.link import LinkSpec
 
 FETCH_S = 30.0
 """Time to fetch what is missing, once a neighbour is back."""
+_FULL_RATIO = 0.8
 _DEFAULTS = GossipConfig(neighbours=())
 
 
@@ -62,7 +64,11 @@ class GossipJourneys(Journeys):
         return finding._replace(keys=tuple(dict.fromkeys((*finding.keys, *timers))))
 
     def own_findings(self, case: Case, way: Way, until_s: float) -> Iterator[Finding]:
-        """The device near the way that most often reached its share of the channel."""
+        """A window that is too small for the way, or the device near it that was most often paced."""
+        if self._window_limits(case, way):
+            yield Finding(
+                "windows", case.source, keys=("gossip.window_parts", "sensor.pictures", *self.delay_keys(way))
+            )
         paced_s = self.trace.sightings.paced_s
         near = {device: paced_s[device] for device, _ in self.hops_around(way) if device in paced_s}
         times = Counter(
@@ -70,6 +76,30 @@ class GossipJourneys(Journeys):
         )
         for device, _ in (+times).most_common(1):
             yield Finding("paced", device, keys=("sensor.period_s", "gossip.load_ratio"))
+
+    def _window_limits(self, case: Case, way: Way) -> bool:
+        """Whether a hop's round trips hold up this large observation, or the flow of all large ones."""
+        part_bytes = self.options.get("part_bytes") or _DEFAULTS.part_bytes
+        for link in way.forward.values() if case.size_bytes > part_bytes else ():
+            round_trip_s, part_s = 2e-3 * link.delay_ms, 8e-3 * part_bytes / (link.rate_kbps or inf)
+            queue_bytes = dict(link.other_keys).get("queue_bytes", LinkSpec().queue_bytes)
+            window = self.options.get("window_parts") or window_parts_for(
+                round_trip_s, part_s, queue_bytes / part_bytes
+            )
+            if window * part_s < _FULL_RATIO * round_trip_s:
+                bytes_per_s = window * part_bytes / round_trip_s
+                if (
+                    case.size_bytes / bytes_per_s >= self.least_s
+                    or self._bytes_per_s >= _FULL_RATIO * bytes_per_s
+                ):
+                    return True
+        return False
+
+    @cached_property
+    def _bytes_per_s(self) -> float:
+        """Of all observations, because each crosses every edge of the tree."""
+        manifest, made = self.trace.manifest, self.trace.counted.made.values()
+        return sum(each.size_bytes for each in made) / (manifest.stop_s - manifest.warmup_s)
 
     def kept_at(self, case: Case) -> Place:
         """The trace names the neighbours and subscribers that got it. Others may have it too."""
