@@ -129,15 +129,16 @@ def _jitter_is_cut(edge: Edge, settings: LinkClass) -> bool:
 def _missing_values(links: Links, classes: Sequence[tuple[Edge, str]]) -> Iterator[str]:
     """Where neither the file nor the class gives a value. A file without any loss is usual."""
     own = [(edge, kind) for edge, kind in classes if edge.wired or SINK not in (edge.a, edge.b)]
+    some_wired = any(edge.wired for edge, _ in own)
     for noun, (keys, ideal) in _QUANTITIES.items():
         has = [[_has(each, keys) for each in _directions(edge)] for edge, _ in own]
-        elsewhere = any(map(any, has)) and any(edge.wired for edge, _ in own)
+        elsewhere = any(map(any, has)) and some_wired
         lacking: dict[tuple[str, str], list[str]] = {}
         for (edge, kind), given in zip(own, has, strict=True):
             settings = getattr(links, kind)
             if all(given) or settings.profile != AUTO or _overridden_by(keys[0], settings):
                 continue
-            if elsewhere or (edge.wired and noun != "loss"):
+            if elsewhere or (noun != "loss" if edge.wired else some_wired):
                 result = ideal if edge.wired else f"that of {with_profile(settings).profile}"
                 each = _directions(edge)[given.index(False)]
                 lacking.setdefault((kind, result), []).append(

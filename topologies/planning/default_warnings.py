@@ -3,21 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import pairwise
+from math import prod
 
 from edge.gossip.config import GossipConfig
 from topologies.planning.airtime import shown_s, typical_bytes
 from topologies.planning.experiment import Experiment
 from topologies.planning.pace import paces
 from topologies.spec.architectures.star import QUEUE_BYTES
+from underlay.routes import Router
 
 NOTICEABLE_S = 1.0
 """A shorter set-up is not worth a warning."""
+SEGMENT_BYTES = 1500
+SEGMENT_LOSS_RATIO = 0.2
+"""From about this loss on, TCP spends most of its time in timeouts that double."""
 _BUFFER_KEYS = {"star": "queue_bytes", "caching": "log_bytes", "gossip": "memory_bytes"}
 
 
 def default_warnings(experiment: Experiment) -> Iterator[str]:
     if experiment.architecture == "star":
         yield from _set_up_warnings(experiment)
+        yield from _segment_warnings(experiment)
     yield from _buffer_warnings(experiment)
 
 
@@ -30,6 +37,33 @@ def _set_up_warnings(experiment: Experiment) -> Iterator[str]:
         yield (
             f"connecting to the broker takes at least {shown_s(set_up_s)}, longer than "
             f"warmup_s = {warmup_s:g}, so the latency of the first observations includes it"
+        )
+
+
+def _segment_warnings(experiment: Experiment) -> Iterator[str]:
+    """TCP's segments are as large as on Ethernet. Gossip's parts shrink where fragments are lost."""
+    network, hub = experiment.topology.network, experiment.topology.hub
+    media = {(link.a, link.b): link.forward for link in network.links}
+    media |= {(link.b, link.a): link.backward for link in network.links}
+    for channel in network.channels:
+        media |= {
+            hop: channel.spec for pair in channel.pairs for hop in (pair, pair[::-1]) if hop not in media
+        }
+    if all(spec.mtu_bytes >= SEGMENT_BYTES for spec in media.values()):
+        return
+    router, arriving = Router(network), {}
+    for source, sensors in experiment.sources.items():
+        if any(
+            typical_bytes(each.kind, each.pictures, each.payload_bytes) > SEGMENT_BYTES for each in sensors
+        ):
+            specs = [media[hop] for hop in pairwise(router.path(source, hub) or ())]
+            arriving[source] = prod(
+                each.arrival_ratio(SEGMENT_BYTES) for each in specs if each.mtu_bytes < SEGMENT_BYTES
+            )
+    if arriving and arriving[worst := min(arriving, key=arriving.__getitem__)] < 1 - SEGMENT_LOSS_RATIO:
+        yield (
+            f"TCP sends the large observations of {worst} in packets of {SEGMENT_BYTES} bytes, and "
+            f"{1 - arriving[worst]:.0%} of those lose a fragment on the way: it may stall at that loss_ratio"
         )
 
 

@@ -170,11 +170,12 @@ def _fragment_warnings(hop: FirstHop, sensor: SensorConfig, device: str) -> Iter
 
 
 def _tcp_warnings(hop: FirstHop) -> Iterator[str]:
-    taken_s = hop.spec.airtime_s(PUBLISH_BYTES)
+    taken_s, limited = hop.spec.airtime_s(PUBLISH_BYTES), hop.spec.duty_cycle_ratio < 1
     if taken_s > TCP_RTO_S:
         yield (
             f"MQTT runs over TCP, which retransmits after {TCP_RTO_S:g} s at first: one small PUBLISH with "
             f"its acknowledgements takes {shown_s(taken_s)} of airtime on {hop.profile}"
+            + ("; the repeats can use up the duty cycle, and then nothing arrives" if limited else "")
         )
     elif (paced_s := taken_s / hop.spec.duty_cycle_ratio) > TCP_REPEATS_RATIO * TCP_RTO_S:
         yield (

@@ -160,3 +160,22 @@ def test_large_pictures_get_as_much_room_as_in_the_other_architectures(run):
     camera = [{"kind": "photograph", "period_s": 1, "pictures": "large"}]
     keys = {"sensor": camera, "fault": [away("cam1", 4, 40)], "duration_s": 70, "cooldown_s": 25}
     assert run(spec(birdhouses=1, **keys)).summary.delivery.undelivered == 0
+
+
+def test_tcp_that_stalls_on_lost_fragments_is_warned_of_and_not_blamed_on_its_queue(tmp_path):
+    """A packet has 16 fragments. Over four hops at 1 %, 1 - 0.99 ** 64 = 47 % lose one."""
+    spec = {
+        "architectures": ["star"],
+        "duration_s": 400,
+        "warmup_s": 30,
+        "deadline_s": 120,
+        "network": {"shape": "line", "birdhouses": 4, "relays": 0},
+        "links": {"radio": {"profile": "802.15.4-6lowpan", "shared": True}},
+        "sensor": [
+            {"kind": "temperature", "period_s": 10},
+            {"kind": "photograph", "period_s": 120, "devices": ["cam4"]},
+        ],
+    }
+    run = simulate(spec, tmp_path / "run")
+    assert "% of those lose a fragment" in str(run.manifest.notes)
+    assert "links.radio.loss_ratio" in run.summary.ledger.reasons[0].keys

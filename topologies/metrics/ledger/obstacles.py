@@ -148,10 +148,17 @@ class Obstacles:
         return None
 
     def overflow(self, way: Way, start_s: float, end_s: float) -> Finding | None:
-        """A send queue or receive buffer on the way that dropped packets in a period."""
+        """A send queue or receive buffer on the way that dropped packets in a period.
+
+        A queue does not count if the air lost more. It then only holds what cannot get through anyway.
+        """
         resources = self._ways.resources
+        lost = sum(self._count("lost", hop, start_s, end_s) for hop in way.hops)
         for (source, target), medium in way.hops.items():
-            if self._count("queue_dropped", (source, "*" if medium.channel else target), start_s, end_s):
+            if (
+                self._count("queue_dropped", (source, "*" if medium.channel else target), start_s, end_s)
+                > lost
+            ):
                 needed = resources.of_hop(medium, source, target)
                 limits = {each: resources.at_limit[each] for each in needed if each in resources.at_limit}
                 limit = self.limit(limits, start_s - 1, end_s + 1)
@@ -171,7 +178,8 @@ class Obstacles:
         source, target = hop = max(lost, key=lost.__getitem__)
         table = self._ways.resources.table_of(hops[hop])
         if self._count("collisions", (hops[hop].name, source), start_s, end_s):
-            return Finding("collisions", source, keys=("sensor.period_s", f"{table}.access"))
+            lossy = (f"{table}.loss_ratio",) if hops[hop].loss_ratio else ()
+            return Finding("collisions", source, keys=("sensor.period_s", f"{table}.access", *lossy))
         for outage in self._ways.suspects.at(hop).during(start_s, end_s):
             verb = self._ways.suspects.verb(outage)
             if isinstance(verb, Degrade) and verb.changes.get("loss_ratio", 0.0) > 2 * hops[hop].loss_ratio:
