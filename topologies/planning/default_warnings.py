@@ -9,12 +9,17 @@ from math import prod
 from edge.gossip.config import GossipConfig
 from topologies.planning.airtime import shown_s, typical_bytes
 from topologies.planning.experiment import Experiment
-from topologies.planning.pace import paces
+from topologies.planning.pace import PACKET_BYTES, paces
 from topologies.spec.architectures.star import QUEUE_BYTES
+from topologies.spec.graph import hops_from
+from underlay.link import LinkSpec
 from underlay.routes import Router
 
 NOTICEABLE_S = 1.0
 """A shorter set-up is not worth a warning."""
+DETOUR_RATIO, DETOUR_S_MIN = 4, 1.0
+"""A link is too slow for the timers if it takes this many times the slowest that is in use, and this long."""
+_TIMER_KEYS = {"star": "star.connect_timeout_s and star.keepalive_s", "caching": "caching.ack_timeout_s"}
 SEGMENT_BYTES = 1500
 SEGMENT_LOSS_RATIO = 0.2
 """From about this loss on, TCP spends most of its time in timeouts that double."""
@@ -26,6 +31,8 @@ def default_warnings(experiment: Experiment) -> Iterator[str]:
         yield from _set_up_warnings(experiment)
         yield from _segment_warnings(experiment)
     yield from _buffer_warnings(experiment)
+    yield from _detour_warnings(experiment)
+    yield from _direction_warnings(experiment)
 
 
 def _set_up_warnings(experiment: Experiment) -> Iterator[str]:
@@ -92,3 +99,39 @@ def _buffer_warnings(experiment: Experiment) -> Iterator[str]:
             f"ends; its default differs: star and caching keep {own_bytes / 1e6:g} MB of a birdhouse's own "
             f"observations, and gossip {gossip_bytes / 1e6:g} MB of everybody's"
         )
+
+
+def _detour_warnings(experiment: Experiment) -> Iterator[str]:
+    """The timers of star and caching follow the healthy routes, but a fault can move traffic elsewhere."""
+    topology, keys = experiment.topology, _TIMER_KEYS.get(experiment.architecture)
+    slow = [link for link in topology.network.links if _exchange_s(link.forward) > DETOUR_S_MIN]
+    if not (keys and slow and experiment.faults):
+        return
+    router = Router(topology.network)
+    routes = (router.path(source, topology.sink) or () for source in experiment.sources)
+    used = {frozenset(hop) for route in routes for hop in pairwise(route)}
+    specs = [link.forward for link in topology.network.links if frozenset((link.a, link.b)) in used]
+    usual_s = max(map(_exchange_s, [*specs, *(each.spec for each in topology.network.channels)]), default=0.0)
+    slowest = max(slow, key=lambda link: _exchange_s(link.forward))
+    if _exchange_s(slowest.forward) > DETOUR_RATIO * usual_s:
+        yield (
+            f"the spare link {slowest.name} is much slower than the routes that the timers follow: if a "
+            f"fault moves traffic onto it, little may arrive unless the spec sets {keys}"
+        )
+
+
+def _exchange_s(spec: LinkSpec) -> float:
+    return 2e-3 * spec.delay_ms + spec.airtime_s(PACKET_BYTES) / spec.duty_cycle_ratio
+
+
+def _direction_warnings(experiment: Experiment) -> Iterator[str]:
+    """An added link takes its direction from the order of its devices, which may not be the one meant."""
+    network, named = experiment.topology.network, [each.between for each in experiment.spec.link]
+    uneven = [each for each in network.links if each.forward != each.backward and (each.a, each.b) in named]
+    hops = hops_from(network.edges(), experiment.topology.sink) if uneven else {}
+    for link in uneven:
+        if hops[link.a] < hops[link.b]:
+            yield (
+                f"the link {link.name} has its uplink values from {link.a} to {link.b}, which leads away "
+                f'from the sink; between = ["{link.b}", "{link.a}"] turns it round'
+            )

@@ -67,7 +67,7 @@ class LinkSettings(AllKeys, frozen=True, kw_only=True):
     profile: str | None = None
     """A name from `birdhouse list profiles`."""
     down_rate_kbps: Kbps | None = None
-    """Net rate away from the sink. By default, `rate_kbps` applies to both directions."""
+    """Net rate in the direction of `down`. By default, `rate_kbps` applies to both directions."""
     opportunities_file: str | None = None
     """A Mahimahi trace of delivery opportunities, one time in ms per line. It replaces the rate."""
     down: DownSettings | None = None

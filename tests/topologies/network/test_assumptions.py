@@ -139,8 +139,19 @@ def test_the_cable_to_the_sink_is_not_on_air(tmp_path):
             "takes several frames on lorawan-sf12",
             {"sensor.0.devices": "cam1"},
         ),
+        (
+            'link = [{ between = ["cam1", "hub"], delay_ms = 2500 }]\n'
+            'fault = [{ at_s = 5, kind = "crash", device = "relay1" }]',
+            "the spare link cam1-hub is much slower",
+            {"architectures": ["gossip"]},
+        ),
+        (
+            'link = [{ between = ["hub", "cam1"], rate_kbps = 1000, down_rate_kbps = 2 }]',
+            "uplink values from hub to cam1",
+            {"link.0.between": ["cam1", "hub"]},
+        ),
     ],
-    ids=["set-up", "buffer", "a letter more in the name"],
+    ids=["set-up", "buffer", "a letter more in the name", "slow detour", "link named backwards"],
 )
 def test_a_default_that_would_decide_the_result_is_a_warning(tmp_path, text, words, remedy):
     (spec := tmp_path / "spec.toml").write_text(text)

@@ -165,3 +165,14 @@ def test_the_window_follows_the_network(run, radio, window):
     assert TraceData.of(run(radio, [readings(1)], 2, 1).folder).sightings.coap_windows == {
         ("sink", ""): window
     }
+
+
+def test_the_ack_timeout_is_named_where_a_detour_outlasts_it(run):
+    keys = {
+        "link": [{"between": ["cam2", "hub"], "profile": "geo", "delay_ms": 2500, "loss_ratio": 0}],
+        "fault": [{"kind": "link-down", "between": ["cam1", "cam2"], "at_s": 10}],
+    }
+    reasons = run({}, [readings(2)], 100, 30, **keys).summary.ledger.reasons
+    assert reasons
+    assert all("caching.ack_timeout_s" in each.keys for each in reasons)
+    assert all_on_time(run({}, [readings(2)], 100, 60, **keys, caching={"ack_timeout_s": 8}))

@@ -22,6 +22,7 @@ CAUSES: dict[str, str] = {
     "round-trips": "a large observation from {} needs a round trip for each block of 1024 bytes",
     "windows": "a large observation from {} needs a round trip for each window of its parts",
     "gave-up": "{} gave up on a parent that did not acknowledge in time",
+    "short-timeout": "a round trip on the link {} takes longer than the ACK timeout",
     "polling": "{} had to wait for Max-Age before the next poll",
     "spread": "{} had to wait a random time before sending",
     "no-connection": "{} had no connection to the broker",

@@ -14,7 +14,7 @@ from topologies.metrics.ledger.ways import Leg, Way, Ways
 from topologies.metrics.losses import wipes
 from topologies.metrics.trace_data import TraceData
 
-BLOCK_BYTES = 1024
+BLOCK_BYTES, CONTROL_BYTES = 1024, 100
 PATIENCE_ACK_TIMEOUTS = 45
 """A device's request to a dead parent fails after half as many, and its child may then try another."""
 _REPAIR_KEYS = ("caching.ack_timeout_s", "caching.max_retransmit")
@@ -44,10 +44,12 @@ class CachingJourneys(Journeys):
         self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float
     ) -> Iterator[Finding | None]:
         """Adds the keys of caching's own timers and limits to the causes that set them off."""
+        outpaced = self._outpaced(way)
         for finding in filter(None, super().findings(case, legs, way, until_s)):
             at_source = finding.cause == "disk" and finding.place == case.source
             own = ("caching.durable_log",) if at_source else _KEYS.get(finding.cause, ())
-            yield finding._replace(keys=(*finding.keys, *own))
+            own += _REPAIR_KEYS if outpaced else ()
+            yield finding._replace(keys=tuple(dict.fromkeys((*finding.keys, *own))))
         for device in way.hosts:
             changes = self.trace.sightings.sessions.get(device, ())
             if any(case.made_s - self.patience_s <= t_s <= until_s for t_s, *_ in changes):
@@ -57,6 +59,8 @@ class CachingJourneys(Journeys):
             yield self._round_trips(case, way)
 
     def own_findings(self, case: Case, way: Way, until_s: float) -> Iterator[Finding]:
+        if outpaced := self._outpaced(way):
+            yield Finding("short-timeout", outpaced, keys=_REPAIR_KEYS)
         if self._waited_s(case, way) >= self.least_s:
             yield self._round_trips(case, way)
         if not self.options.get("observe", True):
@@ -82,6 +86,14 @@ class CachingJourneys(Journeys):
             faults = [each for each in losses if each.subject == case.source][:1]
             return Place(case.source, min(wiped_s), Finding("disk-lost", case.source, tuple(faults)))
         return Place(case.source)
+
+    def _outpaced(self, way: Way) -> str:
+        """A hop that takes longer than any ACK timeout of the run, as on a slow detour. Else empty."""
+        for hop, link in way.forward.items():
+            off_s = 8e-3 * CONTROL_BYTES / (link.rate_kbps or inf) / (link.duty_cycle_ratio or 1.0)
+            if 0 < self.trace.sightings.coap_timeout_s < 2e-3 * link.delay_ms + off_s:
+                return " → ".join(hop)
+        return ""
 
     def _window(self, case: Case) -> int:
         windows = self.trace.sightings.coap_windows
