@@ -12,7 +12,7 @@ from typing import Protocol
 
 import msgspec
 
-from underlay.faults import AnyFault, StopService, TimedFault, describe
+from underlay.faults import AnyFault, SlowDevice, StopService, TimedFault, describe
 from underlay.faults.services import SERVICES
 from underlay.faults.watching import Watcher
 from underlay.messages import Message
@@ -112,6 +112,8 @@ class ProgramPlan(msgspec.Struct, frozen=True):
     """Replaces the program in the simulation. With None the program is not simulated."""
     expected_to_end: bool = False
     """If False, an exit is reported as a failure."""
+    dilated: Callable[[float], ProgramPlan] | None = None
+    """The same program with its timers stretched by a factor. With None, it is only told the factor."""
 
 
 class DevicePlan(msgspec.Struct, frozen=True):
@@ -154,6 +156,11 @@ class Plan(msgspec.Struct, frozen=True):
     """Adds faults that depend on what happens in the run."""
     stations: Mapping[str, str] = {}
     """The first access point of each device that roams."""
+
+    def cpu_shares(self) -> list[float]:
+        """The shares of a core that devices have from the start, or get from a planned fault."""
+        slowed = [timed.fault.cpu_share for timed in self.faults if isinstance(timed.fault, SlowDevice)]
+        return [*(each.cpu_share for each in self.network.devices if each.cpu_share), *slowed]
 
     def ports(self) -> dict[str, int]:
         """Port of every node name."""

@@ -10,6 +10,9 @@ Source: mosquitto.conf(5), mosquitto 2.0.
 from __future__ import annotations
 
 from functools import partial
+from math import ceil
+
+from msgspec.structs import replace
 
 from edge.mqtt.model_broker import BrokerConfig, ModelBroker
 from edge.mqtt.packets import BROKER, PORT
@@ -29,7 +32,15 @@ def mosquitto(config: BrokerConfig, *, port: int = PORT) -> ProgramPlan:
         files={CONFIGURATION_FILE: configuration(config, port)},
         ready_port=port,
         model=partial(ModelBroker, config),
+        dilated=partial(_dilated, config, port),
     )
+
+
+def _dilated(config: BrokerConfig, port: int, factor: float) -> ProgramPlan:
+    """The broker's other timers, keep-alive and session expiry, come from its clients."""
+    autosave_s = ceil(factor * config.autosave_interval_s)
+    expiry_s = 3600 * ceil(factor * config.session_expiry_h)
+    return mosquitto(replace(config, autosave_interval_s=autosave_s, session_expiry_s=expiry_s), port=port)
 
 
 def configuration(config: BrokerConfig, port: int = PORT) -> str:

@@ -13,6 +13,7 @@ import asyncio
 import socket
 import struct
 from contextlib import suppress
+from math import ceil
 from typing import TYPE_CHECKING, Any
 
 import paho.mqtt.client as paho
@@ -44,6 +45,7 @@ from edge.mqtt.model_client import RECEIVE_MAXIMUM_DEFAULT, SILENCE_KEEPALIVES, 
 from edge.mqtt.mosquitto import MESSAGE_BYTES_MAX
 from edge.mqtt.packets import MQTT, MQTT_5, PORT
 from edge.mqtt.paho_client import PahoClient
+from underlay.kernel.dilation import real_s
 from underlay.messages import Message
 from underlay.plan import BindingHost
 from underlay.trace import Malformed
@@ -54,6 +56,7 @@ if TYPE_CHECKING:
 _PARSE_ERRORS = (ValueError, IndexError, KeyError, TypeError, struct.error, MQTTException)
 """Exceptions that paho's parser raises on malformed packets."""
 _CHECKS_PER_KEEPALIVE = 10
+_KEEPALIVE_S_MAX, _NEVER_EXPIRES = 0xFFFF, 0xFFFF_FFFF
 PACKET_BYTES_MAX = MESSAGE_BYTES_MAX + 70_000
 """Limit on incoming packets: the payload, a topic of up to 65,535 bytes, and properties."""
 UNACKNOWLEDGED_MAX = 1000
@@ -193,16 +196,18 @@ class _Connection:
         self._window = request.receive_maximum or UNACKNOWLEDGED_MAX
         self._accepted = self._loop.create_future()
         ip, port = self._address
+        # paho and the broker count these in real seconds.
+        keepalive_s = min(ceil(real_s(request.keepalive_s)), _KEEPALIVE_S_MAX)
         if self._paho.protocol == MQTTProtocolVersion.MQTTv5:
             properties = Properties(PacketTypes.CONNECT)  # type: ignore[no-untyped-call] # paho's
-            properties.SessionExpiryInterval = request.session_expiry_s
+            properties.SessionExpiryInterval = min(ceil(real_s(request.session_expiry_s)), _NEVER_EXPIRES)
             if request.receive_maximum:
                 properties.ReceiveMaximum = request.receive_maximum
             self._paho.connect_async(
-                ip, port, request.keepalive_s, clean_start=request.clean_start, properties=properties
+                ip, port, keepalive_s, clean_start=request.clean_start, properties=properties
             )
         else:
-            self._paho.connect_async(ip, port, request.keepalive_s)
+            self._paho.connect_async(ip, port, keepalive_s)
         self._paho.reconnect()
         return await self._accepted
 
@@ -308,7 +313,7 @@ class _Connection:
         receive_maximum = getattr(given, "ReceiveMaximum", 0) or RECEIVE_MAXIMUM_DEFAULT
         self._notify(Connected(self._broker, flags.session_present, receive_maximum))
         if self._keepalive_s:
-            self._paho.ping_earlier(self._ping_lead_s)
+            self._paho.ping_earlier(real_s(self._ping_lead_s))
             # paho pings only during a check, so the checks get the same lead.
             first_s = -self._ping_lead_s % (self._keepalive_s / _CHECKS_PER_KEEPALIVE)
             self._loop.call_later(first_s, self._check_alive, self._epoch)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 from math import ceil
-from time import time
 
 import msgspec
 from fastapi import FastAPI, Request, Response
@@ -19,6 +18,7 @@ from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response
 from gateway.http.node_client import NodeClient
 from gateway.validation import Limits, size_error
+from underlay.kernel.dilation import unix_s
 
 BODY_BYTES_MAX = 4 * 1024 * 1024
 _ALIASES = {"application/x-msgpack": MSGPACK, "application/vnd.msgpack": MSGPACK}
@@ -51,7 +51,7 @@ def add_ingest(
     ) -> Response:
         async with bodies.read(request, BODY_BYTES_MAX) as body:
             try:
-                observations = decode(body, node.now(), time())
+                observations = decode(body, node.now(), unix_s())
             except Malformed as error:
                 node.unreadable(request.client.host if request.client else "", str(error), body)
                 raise Problem(400, error.problem, where=error.where) from error

@@ -22,7 +22,6 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
-from time import monotonic
 from typing import Any
 
 import msgspec
@@ -34,6 +33,7 @@ from underlay.hosting.disks.wear import Wear
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.streams import Streams
 from underlay.hosting.timers import Timers
+from underlay.kernel.dilation import monotonic
 from underlay.node import Address, address
 from underlay.trace import (
     Event,

@@ -8,9 +8,9 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from pathlib import Path
-from time import monotonic
 
 from underlay.hosting.trace_file import rotated_path
+from underlay.kernel.dilation import monotonic
 from underlay.kernel.reactor import Reactor
 
 INTERVAL_S = 1.0

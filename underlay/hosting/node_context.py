@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from random import Random
-from time import time
 
 from underlay.hosting.datagrams import Datagrams
 from underlay.hosting.device_loop import DeviceLoop
 from underlay.hosting.streams import Hello, Streams
 from underlay.hosting.work import Workers
+from underlay.kernel.dilation import unix_s
 from underlay.messages import MalformedMessage, Message
 from underlay.network import seeded
 from underlay.node import Address, Node, Timer, Work, address
@@ -60,7 +60,7 @@ class NodeContext:
 
     @property
     def unix_now(self) -> float:
-        return time() + self._device_loop.clock.error_s(self._device_loop.t()) + self.clock_step_s
+        return unix_s() + self._device_loop.clock.error_s(self._device_loop.t()) + self.clock_step_s
 
     @property
     def clock_step_s(self) -> float:

@@ -11,10 +11,10 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
 import msgspec
-import uvloop
 
 from underlay.clock import DeviceClock
 from underlay.hosting.device_loop import DiskFailed
+from underlay.hosting.dilated_loop import new_loop
 from underlay.hosting.disks.wear import WornOut
 from underlay.hosting.driver import Driver
 from underlay.hosting.incarnation import Incarnation
@@ -156,7 +156,7 @@ def _child(incarnation: Incarnation, namespace: Namespace | None, channel: socke
     close_all_but(channel.fileno())
     set_name(f"bh-{incarnation.device}")
     # Never closed: a loop that failed may wait for its sockets for ever, and the process ends anyway.
-    runner = asyncio.Runner(loop_factory=uvloop.new_event_loop)
+    runner = asyncio.Runner(loop_factory=new_loop)
     try:
         incarnation.store.parent.mkdir(parents=True, exist_ok=True)
         with open_trace(incarnation) as trace:

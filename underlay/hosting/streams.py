@@ -22,6 +22,7 @@ from typing import cast
 import msgspec
 import uvloop
 
+from underlay.kernel.dilation import real_s
 from underlay.messages import FRAME_BYTES_MAX
 from underlay.node import Address
 
@@ -348,9 +349,9 @@ def bound_socket(ip: str, port: int) -> socket.socket:
     made = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
     made.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    made.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, USER_TIMEOUT_MS)
+    made.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(real_s(USER_TIMEOUT_MS)))
     made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-    made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE_S)
-    made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, KEEPALIVE_PAUSE_S)
+    made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, round(real_s(KEEPALIVE_IDLE_S)))
+    made.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, round(real_s(KEEPALIVE_PAUSE_S)))
     made.bind((ip, port))
     return made

@@ -9,9 +9,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Hashable
 from heapq import heapify, heappop, heappush
-from time import monotonic
 from typing import Any
 
+from underlay.kernel.dilation import monotonic
 from underlay.kernel.timerfd import Timer
 
 _NEVER_S = 1e9
@@ -37,7 +37,7 @@ class Timers:
         self._wake_s = _NEVER_S
 
     def set(self, key: Hashable, delay_s: float, announce: Callable[..., None], *arguments: Any) -> None:
-        """Set or move the timer `key` to `delay_s` real seconds from now."""
+        """Set or move the timer `key` to `delay_s` from now, whatever the device's clock does."""
         token = self._next_token = self._next_token + 1
         self._tokens[key] = token
         due_s = monotonic() + delay_s

@@ -12,11 +12,13 @@ from math import inf
 from pathlib import Path
 
 from underlay.device_usage import CPU_PERIOD_S
+from underlay.kernel import dilation
 
 ROOT = Path("/sys/fs/cgroup")
 PERIOD_US = round(CPU_PERIOD_S * 1e6)
 _QUOTA_US_MIN, _PERIOD_US_MAX = 1000, 1_000_000
 """The kernel's limits."""
+SHARE_MIN = _QUOTA_US_MIN / _PERIOD_US_MAX
 _SWAP_FILES = ("memory.swap.max", "memory.memsw.limit_in_bytes")
 """A kernel that does not account for swap lacks them."""
 
@@ -71,8 +73,20 @@ def limit(
     return Cgroup(directories) if directories else None
 
 
+def enter_run(run: str, record: Callable[[Path], None]) -> Path:
+    """Move this process below the run's group of version 2, and return that group. Raises OSError."""
+    parent = (ROOT if (ROOT / "cgroup.controllers").exists() else ROOT / "unified") / f"birdhouse-{run}"
+    own = parent / ".supervisor"  # A group with limited children may hold no process itself.
+    for directory in (parent, own):
+        _make(directory, record)
+    (own / "cgroup.procs").write_text("0")
+    return parent
+
+
 def _cpu_settings(share: float, second: bool) -> dict[str, str]:
-    period_us = min(_PERIOD_US_MAX, max(PERIOD_US, round(_QUOTA_US_MIN / share)))
+    """Share and period are those of the experiment. Dilation stretches the period around the same quota."""
+    share /= dilation.factor()
+    period_us = min(_PERIOD_US_MAX, max(round(dilation.real_s(PERIOD_US)), round(_QUOTA_US_MIN / share)))
     quota_us = None if share == inf else max(_QUOTA_US_MIN, round(share * period_us))
     if second:
         return {"cpu.max": f"{quota_us or 'max'} {period_us}"}

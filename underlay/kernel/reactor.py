@@ -7,14 +7,15 @@ from collections.abc import Callable
 from heapq import heappop, heappush
 from itertools import count
 from math import inf
-from time import monotonic
+
+from underlay.kernel.dilation import monotonic, real_s
 
 _WAIT_MAX_S = 86_400.0
 """epoll refuses a timeout of more than 24 days."""
 
 
 class Reactor:
-    """Runs callbacks for readable descriptors and for times of the monotonic clock."""
+    """Runs callbacks for readable descriptors and for times of `dilation.monotonic`."""
 
     def __init__(self) -> None:
         self._selector = selectors.DefaultSelector()
@@ -43,7 +44,7 @@ class Reactor:
                 heappop(self._timeline)[2]()
                 continue
             next_s = min(deadline_s, self._timeline[0][0] if self._timeline else inf)
-            for key, _ in self._selector.select(min(next_s - now_s, _WAIT_MAX_S)):
+            for key, _ in self._selector.select(min(real_s(next_s - now_s), _WAIT_MAX_S)):
                 # An earlier callback of this round may have closed the descriptor.
                 if self._selector.get_map().get(key.fd) is key:
                     key.data()

@@ -252,6 +252,7 @@ def set_route(
     via: str | None = None,
     source: str | None = None,
     congestion_control: str | None = None,
+    rto_min_s: float | None = None,
 ) -> Request:
     """Add or replace the route to `destination` through interface `index`.
 
@@ -260,6 +261,7 @@ def set_route(
         via: next hop. With an `index` it is marked as on-link.
         source: preferred source address.
         congestion_control: algorithm for the TCP connections that use this route.
+        rto_min_s: their least retransmission timeout. The kernel heeds it only if it is locked.
     """
     network, prefix_length = _network(destination)
     onlink = via is not None and index is not None
@@ -279,8 +281,10 @@ def set_route(
     body += _ipv4(_RTA_GATEWAY, via) if via is not None else b""
     body += _u32(_RTA_OIF, index) if index is not None else b""
     body += _ipv4(_RTA_PREFSRC, source) if source is not None else b""
-    if congestion_control is not None:
-        body += nest(_RTA_METRICS, attribute(_RTAX_CC_ALGO, congestion_control.encode() + b"\0"))
+    metrics = attribute(_RTAX_CC_ALGO, congestion_control.encode() + b"\0") if congestion_control else b""
+    if rto_min_s is not None:
+        metrics += _u32(_RTAX_LOCK, 1 << _RTAX_RTO_MIN) + _u32(_RTAX_RTO_MIN, round(rto_min_s * 1e3))
+    body += nest(_RTA_METRICS, metrics) if metrics else b""
     hop = f" via {via}" if via is not None else ""
     return Request(
         _RTM_NEWROUTE, _NLM_F_CREATE | _NLM_F_REPLACE, body, f"route {destination}{hop} dev {index}"
@@ -453,7 +457,7 @@ _IFLA_BR_FORWARD_DELAY, _IFLA_BR_STP_STATE, _IFLA_BR_MCAST_SNOOPING = 1, 5, 23
 _IFLA_INET6_ADDR_GEN_MODE, _IN6_ADDR_GEN_MODE_NONE = 8, 1
 _IFA_ADDRESS, _IFA_LOCAL, _IFA_BROADCAST = 1, 2, 4
 _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC, _RTA_METRICS = 1, 4, 5, 7, 8
-_RTAX_CC_ALGO = 16
+_RTAX_LOCK, _RTAX_RTO_MIN, _RTAX_CC_ALGO = 1, 13, 16
 _RT_TABLE_MAIN, _RTPROT_STATIC, _RTN_UNICAST, _RTNH_F_ONLINK = 254, 4, 1, 4
 _RT_SCOPE_UNIVERSE, _RT_SCOPE_LINK, _RT_SCOPE_NOWHERE = 0, 253, 255
 _NDA_DST, _NDA_LLADDR, _NUD_PERMANENT = 1, 2, 0x80

@@ -11,6 +11,8 @@ import os
 import struct
 import time
 
+from underlay.kernel.dilation import real_s
+
 _TFD_TIMER_ABSTIME = 1
 _ITIMERSPEC = struct.Struct("@qqqq")  # interval s, ns; value s, ns
 
@@ -25,8 +27,8 @@ class Timer:
         self._value = ctypes.create_string_buffer(_ITIMERSPEC.size)
 
     def set(self, at_s: float) -> None:
-        """Expire at `at_s` of `time.monotonic()`, at once if that is past."""
-        _ITIMERSPEC.pack_into(self._value, 0, 0, 0, *divmod(max(1, int(at_s * 1e9)), 1_000_000_000))
+        """Expire at `at_s` of `dilation.monotonic()`, at once if that is past."""
+        _ITIMERSPEC.pack_into(self._value, 0, 0, 0, *divmod(max(1, int(real_s(at_s) * 1e9)), 1_000_000_000))
         if _libc.timerfd_settime(self.fd, _TFD_TIMER_ABSTIME, self._value, None) != 0:
             raise OSError(ctypes.get_errno(), "timerfd_settime")
 

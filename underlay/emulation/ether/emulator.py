@@ -106,6 +106,9 @@ class Ether:
         """Return the current counters, or the final ones after `stop`."""
         return self._totals or self._ask(EtherProcess.totals)
 
+    def lags(self) -> dict[int, int]:
+        return self._ask(EtherProcess.lags).counts
+
     def log_probes(self) -> None:
         """Start logging the outcome of every frame, probe or not."""
         self._ask(EtherProcess.log_probes, True)

@@ -50,6 +50,16 @@ def summarize(counts: dict[int, int]) -> LagSummary:
     return LagSummary(frames, *marks) if frames else LagSummary(0, 0.0, 0.0, 0.0)
 
 
+def beyond_repair(counts: dict[int, int], limit_ms: float, done_ratio: float) -> bool:
+    """Whether the p99 will exceed the limit, even if the rest of the run has as many frames and none is late.
+
+    >>> [beyond_repair({0: 95, 300: 5}, 1.0, done_ratio) for done_ratio in (0.1, 0.3)]
+    [False, True]
+    """
+    late = sum(count for bucket, count in counts.items() if (bucket + 1) * 1e3 / BUCKETS_PER_S > limit_ms)
+    return late * done_ratio > 0.01 * sum(counts.values())
+
+
 class LagHistogram:
     """Counts lags, for the last interval and in total."""
 
@@ -61,19 +71,20 @@ class LagHistogram:
     def end_interval(self) -> LagSummary:
         """Close the interval and begin the next."""
         summary = summarize(self.current)
-        self._total = self._merged()
+        self._total = self.counts()
         self.current = {}
         return summary
 
     def total(self) -> LagSummary:
         """Summarize all intervals, including the current one."""
-        return summarize(self._merged())
+        return summarize(self.counts())
 
     def clear(self) -> None:
         self.current = {}
         self._total = {}
 
-    def _merged(self) -> dict[int, int]:
+    def counts(self) -> dict[int, int]:
+        """The histogram of all intervals."""
         merged = dict(self._total)
         for bucket, count in self.current.items():
             merged[bucket] = merged.get(bucket, 0) + count

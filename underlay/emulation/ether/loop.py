@@ -28,19 +28,19 @@ from functools import partial
 from heapq import heappop, heappush
 from itertools import count
 from math import inf
-from time import monotonic
 from typing import Any
 
 from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Hop, LinkHop, Outcome, Tap
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagHistogram
 from underlay.event_queue import EventQueue
+from underlay.kernel.dilation import factor, monotonic
 from underlay.kernel.timerfd import Timer
 from underlay.link import CUT
 
 BURST_FRAMES = 32
 """Frames read from one TAP before the next is served."""
 _SLEPT_S = 20e-6
-"""A poll that took longer than this has blocked, so the frames that it reports have just arrived."""
+"""A poll that took longer than this in real time has blocked, so its frames have just arrived."""
 
 Observer = Callable[[Tap, bytes, float, Sequence[Outcome]], None]
 """Called with each frame's TAP, bytes, read time and outcomes."""
@@ -96,7 +96,7 @@ class EtherLoop:
         heap, taps, poll, timer = self._heap, self._taps, self._poll.poll, self._timer
         on_readable = self._on_readable
         size = len(taps) + 8
-        timer_s = -1.0
+        timer_s, slept_s = -1.0, _SLEPT_S / factor()
         polled_s = monotonic()
         while True:
             before_s = monotonic()
@@ -112,7 +112,7 @@ class EtherLoop:
             now_s = monotonic()
             # The earliest time at which a ready frame can have been sent. If this poll slept, the frame woke
             # it just now. Otherwise the frame may have waited since the previous poll.
-            earliest_s = now_s if now_s - before_s > _SLEPT_S else polled_s
+            earliest_s = now_s if now_s - before_s > slept_s else polled_s
             polled_s = now_s
             if heap and heap[0][0] <= now_s:
                 self._deliver()

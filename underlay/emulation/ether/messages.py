@@ -47,4 +47,10 @@ class ProbeLog(msgspec.Struct, frozen=True, tag=True):
     outcomes: list[FrameOutcome]
 
 
-Answer = Failed | Totals | ProbeLog | None
+class Lags(msgspec.Struct, frozen=True, tag=True):
+    """The histogram of lags since the run's start."""
+
+    counts: dict[int, int]
+
+
+Answer = Failed | Totals | Lags | ProbeLog | None

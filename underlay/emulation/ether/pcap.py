@@ -1,7 +1,7 @@
 """Writes a pcapng capture for each link and channel, including the frames that were lost.
 
-Each frame is written once, with the wall-clock time at which the ether read it. A lost frame has the reason
-as its comment (`frame.comment` in Wireshark). Each sender is an interface, named like `cam1 -> hub`.
+Each frame is written once, with the experiment's time of day at which the ether read it. A lost frame has the
+reason as its comment (`frame.comment` in Wireshark). Each sender is an interface, named like `cam1 -> hub`.
 
 Source: IETF draft-ietf-opsawg-pcapng (section, interface description and enhanced packet blocks).
 """
@@ -9,12 +9,12 @@ Source: IETF draft-ietf-opsawg-pcapng (section, interface description and enhanc
 from __future__ import annotations
 
 import struct
-import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import BinaryIO
 
 from underlay.emulation.ether.hops import Media, Outcome, Tap
+from underlay.kernel.dilation import monotonic, unix_s
 from underlay.link import COLLIDED, CUT, LOST, QUEUE_FULL
 
 FLUSH_BYTES = 1 << 18
@@ -54,7 +54,7 @@ class FrameCapture:
     def __init__(self, folder: Path, media: Media) -> None:
         folder.mkdir(parents=True, exist_ok=True)
         # Both clocks are slewed alike, so one reading serves a capture.
-        self._epoch_ns = time.time_ns() - time.monotonic_ns()
+        self._epoch_ns = round((unix_s() - monotonic()) * 1e9)
         self._files: list[BinaryIO] = []
         self._writers: list[PcapngWriter] = []
         self._place: dict[int, tuple[PcapngWriter, int]] = {}

@@ -13,16 +13,17 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import islice
 from multiprocessing.connection import Connection
 from pathlib import Path
-from time import monotonic, process_time
+from time import process_time
 
 import msgspec
 
 from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Media, Outcome, Tap
 from underlay.emulation.ether.lag import EtherLag
 from underlay.emulation.ether.loop import EtherLoop
-from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, ProbeLog, Totals
+from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, Lags, ProbeLog, Totals
 from underlay.emulation.ether.pcap import FrameCapture
 from underlay.faults import AnyFrameFault
+from underlay.kernel.dilation import monotonic, real_s
 from underlay.kernel.processes import close_all_but, die_with_parent
 from underlay.kernel.realtime import ETHER_PRIORITY, become_realtime
 from underlay.link import LinkSpec
@@ -125,8 +126,11 @@ class EtherProcess:
         self._end_capture()
         return self.totals()
 
+    def lags(self) -> Lags:
+        return Lags(self._loop.lag.counts())
+
     def totals(self) -> Totals:
-        wall_s = max(1e-9, monotonic() - self._started_s)
+        wall_s = max(1e-9, real_s(monotonic() - self._started_s))
         return Totals(
             hops=self._media.hop_totals(),
             ports=self._media.port_totals(),
@@ -187,7 +191,7 @@ class EtherProcess:
 
     def _write_lag(self, t0_s: float) -> None:
         now_s, cpu_s = monotonic(), process_time()
-        cpu_ratio = (cpu_s - self._reported_cpu_s) / max(1e-9, now_s - self._reported_s)
+        cpu_ratio = (cpu_s - self._reported_cpu_s) / max(1e-9, real_s(now_s - self._reported_s))
         self._reported_s, self._reported_cpu_s = now_s, cpu_s
         lag = self._loop.lag.end_interval()
         if lag.frames:

@@ -11,7 +11,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any
 
-from underlay.emulation.mininet import upstream
+from underlay.emulation.mininet import tcp_timers, upstream
 from underlay.kernel.rtnetlink import (
     IPV4_FORWARDING,
     IPV4_RP_FILTER,
@@ -44,6 +44,8 @@ def configure_unnumbered(network: upstream.Mininet, addresses: Mapping[str, str]
         for interface in host.interfaces:
             interface.ip, interface.prefixLen, interface.borrowed = address, 32, True
             requests.append(set_link(interface.index, ipv4=settings))
+        if timers := tcp_timers.sysctls():
+            host.namespace.configure(timers)
         if strict:
             host.namespace.configure({"ipv4/conf/all/rp_filter": 0})
         if any(interface.channel for interface in host.interfaces):
@@ -105,6 +107,7 @@ def _set_routes(host: Any, wanted: dict[str, tuple[str, str]]) -> list[Request]:
                     via=gateway,
                     source=own,
                     congestion_control=CONGESTION_CONTROL,
+                    rto_min_s=tcp_timers.rto_min_s(),
                 )
             )
     host.routes = wanted

@@ -25,6 +25,7 @@ Hops = Mapping[str, Mapping[str, int]]
 RESOLVER, NSSWITCH = Path("/etc/resolv.conf"), Path("/etc/nsswitch.conf")
 SERVERS_MAX = 3
 """The C library reads at most this many `nameserver` lines (resolv.conf(5), MAXNS)."""
+_TOO_FAST = "cannot create control groups, so the devices' processors are not slowed down with the clock"
 
 
 class Assembly:
@@ -114,6 +115,8 @@ class Assembly:
             findings.append(
                 f"{device.name}: cannot create a control group, so CPU share and memory are not limited"
             )
+        elif made.cgroup is None and made.planned and _TOO_FAST not in findings:
+            findings.append(_TOO_FAST)
         return made
 
     def _configure_names(self, findings: list[str]) -> None:

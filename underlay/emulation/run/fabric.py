@@ -22,6 +22,7 @@ import msgspec
 from underlay.emulation.run.cleanup import Journal
 from underlay.errors import BirdhouseError, InputError, RunFailed, Unavailable
 from underlay.hosting.logs import last_lines
+from underlay.kernel.dilation import dilate
 from underlay.kernel.processes import fork_init, handling
 from underlay.plan import Plan
 
@@ -48,6 +49,8 @@ class Emulation:
         on_start: Callable[[], None] = lambda: None,
         on_notice: Callable[[str], None] | None = None,
         persistent: bool = False,
+        dilation: float = 1.0,
+        stop_if_late: bool = False,
     ) -> None:
         """Run `plan` and write `trace.jsonl`, `verdict.json`, `logs` and `devices` to `folder`.
 
@@ -62,6 +65,8 @@ class Emulation:
             on_start: called when the run's clock starts.
             on_notice: called with a line for the user, such as a process's death; default: print to stderr.
             persistent: the caller owns `folder`. Devices start from the disks in it, and nothing is removed.
+            dilation: run this many times slower than real time (`underlay.kernel.dilation`). Needs the ether.
+            stop_if_late: end the run, as invalid, once this machine has been too late for a valid one.
 
         Raises:
             Unavailable: this machine cannot emulate.
@@ -76,7 +81,7 @@ class Emulation:
         emulator = LINK_EMULATORS[enforcer]
         emulator.check_plan(plan, pcap=pcap)
         layout = Layout(folder, plan.trace_bytes_max)
-        options = Options(emulator, verify, pcap, cli, tuple(ways))
+        options = Options(emulator, verify, pcap, cli, tuple(ways), stop_if_late)
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with ours, theirs, _ended_by_sigterm(), Journal.open() as journal:
             journal.record("location", folder)
@@ -89,6 +94,7 @@ class Emulation:
 
             def main() -> NoReturn:
                 ours.close()
+                dilate(dilation)
                 supervise(Supervisor(plan, layout, journal, theirs, options), layout, theirs)
                 os._exit(0)
 

@@ -21,6 +21,7 @@ from underlay.device_usage import DeviceUsage
 from underlay.emulation.run.control import Injected
 from underlay.emulation.run.machine import Machine
 from underlay.emulation.run.medium import Medium
+from underlay.emulation.verify.lateness import CoreWaits
 from underlay.errors import InputError
 from underlay.faults import (
     AnyFault,
@@ -39,6 +40,8 @@ from underlay.faults.requests import FaultRequest, resolve
 from underlay.faults.state import Change, NetworkState
 from underlay.faults.verb import Pair
 from underlay.hosting.process import ClockState, DiskState
+from underlay.kernel import dilation
+from underlay.kernel.cgroups import SHARE_MIN
 from underlay.network import seeded
 from underlay.plan import DevicePlan, Plan, absence, providers
 from underlay.trace import NODES, Event, ProcessEnded
@@ -77,6 +80,7 @@ class Failures:
         self._run = run
         self._devices = {device.name: device for device in plan.network.devices}
         self._clocks = {device.name: SkewedClock(device.clock) for device in plan.network.devices}
+        self.core_waits = CoreWaits()
         self._rots: Counter[str] = Counter()
         self._events: deque[dict[str, Any]] = deque(maxlen=LISTED_MAX)
         for machine in machines.values():
@@ -156,6 +160,8 @@ class Failures:
     def _obstacle(self, fault: AnyFault) -> str:
         """Why the fault can have no effect in this run, or nothing."""
         if isinstance(fault, SlowDevice) and (machine := self._machines.get(fault.device)):
+            if fault.cpu_share < (least := SHARE_MIN * dilation.factor()):
+                return f"{describe(fault)} is not possible: the least share at this dilation is {least:g}"
             able = machine.processor.prepare(machine.host.namespace)
             return "" if able else f"{describe(fault)} has no effect: cannot create a control group"
         return absence(fault, self._plan)
@@ -184,7 +190,9 @@ class Failures:
         name, drive = machine.name, self._devices[machine.name].drive
         commit_s = self._state.slow_commit_s(name, drive.sync_ms if drive else self._plan.disk_sync_ms)
         if commit_s is None:
-            commit_s = drive.sync_ms * 1e-3 if drive else 0.0
+            # A real sync is not dilated, so it would look too quick.
+            usual_ms = self._plan.disk_sync_ms if dilation.factor() > 1 else 0.0
+            commit_s = 1e-3 * (drive.sync_ms if drive else usual_ms)
         machine.set_condition(DiskState(commit_s, self._state.disk_fails(name)))
 
     def _follow_power(self, machine: Machine, change: Change) -> None:
@@ -207,8 +215,11 @@ class Failures:
             self._run.at((t_s // interval_s + 1) * interval_s, self._record_usage)
             return
         name = devices[index].name
-        if (usage := self._machines[name].processor.usage()) != DeviceUsage():
+        processor = self._machines[name].processor
+        if (usage := processor.usage()) != DeviceUsage():
             self._run.write(usage, name)
+        if dilation.factor() > 1:
+            processor.count_waits(self.core_waits if usage.busy_s < interval_s / 2 else None)
         self._run.at(t_s, lambda: self._record_usage(index + 1))
 
     def _record(self, change: Change, t_s: float, until_s: float | None) -> None:

@@ -68,6 +68,9 @@ class LinkEmulator(Protocol):
     def disturb(self, a: str, b: str, faults: tuple[AnyFrameFault, ...]) -> None:
         """Set the frame faults between two neighbours. Raises InputError if they are not supported."""
 
+    def lags(self) -> dict[int, int]:
+        """How late frames were since the start, as a histogram (`ether.lag`). Empty if that is unknown."""
+
     def finish(self, network: Network) -> RunVerification:
         """Stop all traffic, complete the trace and check the frame counters."""
 
@@ -135,6 +138,9 @@ class NetemEmulator(Netem):
 
     def verify_links(self, graph: Graph, network: Network) -> LinkVerification:
         return netem_verification.verify_links(self, graph)
+
+    def lags(self) -> dict[int, int]:
+        return {}
 
     def finish(self, network: Network) -> RunVerification:
         self.stop()

@@ -8,7 +8,6 @@ import socket
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
-from time import monotonic
 from typing import Any, Protocol
 
 from underlay.emulation.run.processor import Processor
@@ -32,6 +31,7 @@ from underlay.hosting.process import (
     receive_message,
     send_message,
 )
+from underlay.kernel.dilation import monotonic
 from underlay.kernel.namespace import end_processes, signal_processes
 from underlay.kernel.processes import wait_for_exit
 from underlay.kernel.reactor import Reactor

@@ -9,14 +9,21 @@ from pathlib import Path
 from time import clock_gettime
 
 from underlay.device_usage import DeviceUsage
+from underlay.emulation.verify.lateness import CoreWaits
+from underlay.kernel import dilation
 from underlay.kernel.cgroups import Cgroup
 from underlay.kernel.namespace import Namespace, processes_in
 
 
 class Processor:
-    """`limit(share)` creates or changes the device's control group; see `cgroups.limit`."""
+    """`limit(share)` creates or changes the device's control group; see `cgroups.limit`.
+
+    In a dilated run, a device without a share gets that of one core. Otherwise it could do as many times
+    more work in a second of the experiment as the factor says, and would never be a bottleneck.
+    """
 
     def __init__(self, planned: float | None, limit: Callable[[float | None], Cgroup | None]) -> None:
+        planned = planned or (1.0 if dilation.factor() > 1 else None)
         self.planned = self._share = planned
         self.cgroup = limit(planned)
         self._limit = limit
@@ -25,6 +32,8 @@ class Processor:
         """CPU time of each process at the last reading."""
         self._busy_s = 0.0
         self._dropped = 0
+        self._waits: dict[int, tuple[int, int]] = {}
+        """Nanoseconds that each process had waited for a core at the last reading, and its turns."""
 
     def add(self, pid: int) -> None:
         """Limit and measure a new process."""
@@ -65,6 +74,16 @@ class Processor:
         if busy_s:
             self._dropped = max(before, _overflowed_datagrams(self._used_s))
         return DeviceUsage(round(busy_s, 6), self._dropped - before)
+
+    def count_waits(self, waits: CoreWaits | None) -> None:
+        """Add the waits since the last call, unless the device's own share may have caused them."""
+        before, self._waits = self._waits, {}
+        for pid in self._used_s:
+            with suppress(OSError):
+                _, waited_ns, turns = map(int, Path(f"/proc/{pid}/schedstat").read_text().split())
+                self._waits[pid] = waited_ns, turns
+                if waits is not None and pid in before and (self._share or 1.0) >= 1:
+                    waits.add(1e-9 * (waited_ns - before[pid][0]) / dilation.factor(), turns - before[pid][1])
 
     def _read_clocks(self) -> None:
         share = (self._share if self._adjustable else None) or 1.0

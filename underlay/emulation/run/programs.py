@@ -16,6 +16,7 @@ from subprocess import DEVNULL, STDOUT, Popen
 from typing import Any
 
 from underlay.errors import InputError
+from underlay.kernel import dilation
 from underlay.plan import ProgramPlan
 
 
@@ -23,7 +24,7 @@ class Program:
     """A program on the Mininet host `host`, across restarts. Creates `folder`; output goes to `log`."""
 
     def __init__(self, plan: ProgramPlan, host: Any, ip: str, folder: Path, log: Path) -> None:
-        self.plan = plan
+        self.plan = plan.dilated(dilation.factor()) if plan.dilated and dilation.factor() > 1 else plan
         self.log = log
         self.process: Popen[bytes] | None = None
         self._host = host
@@ -45,6 +46,7 @@ class Program:
             "PATH": f"{os.environ.get('PATH', '')}:/usr/local/sbin:/usr/sbin:/sbin",
             "BIRDHOUSE_DEVICE": self._host.name,
             "BIRDHOUSE_IP": self._ip,
+            "BIRDHOUSE_DILATION": f"{dilation.factor():g}",
             "BIRDHOUSE_DIR": str(self._folder),
             **{name: self._expand(value) for name, value in self.plan.environment.items()},
         }

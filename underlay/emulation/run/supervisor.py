@@ -14,14 +14,15 @@ import sys
 import traceback
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from functools import partial
 from math import inf
 from pathlib import Path
-from time import monotonic
 from typing import Any
 
 import msgspec
 
-from underlay.emulation.mininet import upstream
+from underlay.emulation.ether.lag import beyond_repair
+from underlay.emulation.mininet import tcp_timers, upstream
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.mininet.unnumbered import configure_unnumbered, route_table
 from underlay.emulation.run.assembly import Assembly
@@ -35,7 +36,9 @@ from underlay.emulation.run.machine import Machine
 from underlay.emulation.run.medium import Medium, hop_counts
 from underlay.emulation.run.network_builder import addresses, build_network
 from underlay.emulation.run.trace_follower import TraceFollower
-from underlay.emulation.verify.health import CpuMonitor, WakeLagMonitor, assess_validity
+from underlay.emulation.verify.health import CpuMonitor, assess_validity
+from underlay.emulation.verify.lateness import MEAN_WAIT_MAX_MS, WAKE_LAG_MAX_MS, WakeLagMonitor
+from underlay.emulation.verify.probe_checks import DELAY_ERROR_MAX_MS
 from underlay.emulation.verify.verification import LinkVerification
 from underlay.errors import InputError, RunFailed
 from underlay.faults.state import NetworkState
@@ -43,6 +46,7 @@ from underlay.faults.watching import WatchedRun
 from underlay.hosting.logs import rotate_logs
 from underlay.hosting.preload import one_of_each_kind, preload
 from underlay.hosting.trace_file import trace_file
+from underlay.kernel.dilation import monotonic
 from underlay.kernel.processes import default_signals, fork, prepare_log
 from underlay.kernel.reactor import Reactor
 from underlay.plan import Plan
@@ -75,6 +79,7 @@ class Options(msgspec.Struct, frozen=True):
     pcap: bool = False
     cli: bool = False
     forwards: tuple[PortForward, ...] = ()
+    stop_if_late: bool = False
 
 
 class Supervisor:
@@ -96,6 +101,7 @@ class Supervisor:
         self._findings: list[str] = []
         self._problem: RunFailed | None = None
         self._stopped = False
+        self._given_up_s: float | None = None
         self._t0_s: float | None = None
         self._hops: dict[str, dict[str, int]] = {}
         self._forwarder: int | None = None
@@ -124,8 +130,13 @@ class Supervisor:
                 self._stop_forwarder()
                 self._emulator.kill()
             self._trace.flush()
-        health = self._cpu.summary(), self._wake_lag.summary()
-        self._layout.finish(t_s, assess_validity(before, after, *health, self._findings))
+        health = (
+            self._cpu.summary(),
+            self._wake_lag.summary(),
+            self._findings,
+            self._failures.core_waits.mean_ms,
+        )
+        self._layout.finish(t_s, assess_validity(before, after, *health, self._given_up_s))
 
     def t(self) -> float:
         """Seconds since the run's start, 0 before."""
@@ -135,6 +146,9 @@ class Supervisor:
 
     def _build(self) -> Network:
         graph = self._plan.network
+        self._findings += tcp_timers.slow_down_handshakes(
+            self._journal.run, partial(self._journal.record, "cgroup")
+        )
         self._state = NetworkState(graph, self._plan.faults)
         self._routing = Routing(self._plan, self._state)
         routes = shortest_paths(graph, cut=self._routing.cut, moving=self._routing.moving)
@@ -190,12 +204,26 @@ class Supervisor:
         self._failures.start()
         self._cpu.start(self._reactor)
         self._wake_lag.start(self._reactor)
+        if self._options.stop_if_late:
+            self.at(0.0, lambda: self._give_up_if_late(probes_late=before is not None and before.late))
         self._send(PREPARED)
         if self._options.forwards:
             self._start_forwarder()
         if self._options.cli:
             self._open_cli(network)
         return before
+
+    def _give_up_if_late(self, probes_late: bool = False) -> None:
+        """End the run as soon as the rest of it cannot make up for the lateness so far."""
+        done_ratio = self.t() / self._plan.duration_s
+        if (
+            probes_late
+            or beyond_repair(self._emulator.lags(), DELAY_ERROR_MAX_MS, done_ratio)
+            or beyond_repair(self._wake_lag.counts, WAKE_LAG_MAX_MS, done_ratio)
+            or (self._failures.core_waits.mean_ms or 0.0) * done_ratio > MEAN_WAIT_MAX_MS
+        ):
+            self._stopped, self._given_up_s = True, self.t()
+        self.at(self.t() + 1.0, self._give_up_if_late)
 
     def _open_cli(self, network: Network) -> None:
         """Run Mininet's command line in a child, so that it does not block the run."""

@@ -11,6 +11,7 @@ from time import process_time
 import msgspec
 
 from underlay.faults.watching import Readers, WatchedRun
+from underlay.kernel.dilation import factor
 from underlay.trace import Record
 
 POLL_S = 0.004
@@ -32,7 +33,7 @@ class TraceFollower:
         """Poll now, and until the run ends."""
         began_s = process_time()
         self.poll(run.now())
-        pause_s = max(POLL_S, (process_time() - began_s) / _CPU_RATIO_MAX)
+        pause_s = max(POLL_S, (process_time() - began_s) / _CPU_RATIO_MAX / factor())
         run.at(run.now() + pause_s, lambda: self.follow(run))
 
     def poll(self, now_s: float) -> None:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from pathlib import Path
-from time import monotonic
 from typing import Any
 
 import msgspec
 
-from underlay.emulation.ether.lag import BUCKETS_PER_S, LagSummary, summarize
+from underlay.emulation.ether.lag import LagSummary
+from underlay.emulation.verify.lateness import MEAN_WAIT_MAX_MS, WAKE_LAG_MAX_MS
+from underlay.emulation.verify.probe_checks import DELAY_ERROR_MAX_MS
 from underlay.emulation.verify.verification import (
     Finding,
     LinkVerification,
@@ -16,15 +17,13 @@ from underlay.emulation.verify.verification import (
     Validity,
     overall,
 )
+from underlay.kernel.dilation import monotonic
 from underlay.kernel.reactor import Reactor
 
-WAKE_LAG_MAX_MS = 5.0
-"""Limit for the p99 wake-up lag at a node's priority. A larger lag makes the run invalid."""
 SATURATED_RATIO = 0.98
 """A second counts as saturated if all cores were this busy."""
 
 _INTERVAL_S = 1.0
-_WAKE_INTERVAL_S = 0.02
 
 
 class CpuSummary(msgspec.Struct, frozen=True):
@@ -47,7 +46,7 @@ class ValidityReport(msgspec.Struct, frozen=True):
     """One row per direction: specified and measured values, and the frame counts of the run."""
     health: dict[str, Any]
     """`lag_p50_ms`, `lag_p99_ms`, `lag_max_ms`, `ether_cpu_ratio`; `wake_lag_p99_ms`, `wake_lag_max_ms`;
-    `cpu_ratio`, `cpu`; `findings`."""
+    `core_wait_ms`; `late_ratio`, the worst of those over its limit; `cpu_ratio`, `cpu`; `findings`."""
     late: bool
     """Whether a timing check failed. A busy machine causes that, so a second run may be valid."""
 
@@ -58,10 +57,13 @@ def assess_validity(
     cpu: CpuSummary,
     wake_lag: LagSummary,
     findings: list[str],
+    core_wait_ms: float | None = None,
+    stopped_s: float | None = None,
 ) -> ValidityReport:
     """Return the worst validity of all checks.
 
     `before` is None if the links were not probed. `wake_lag` is the supervisor's and stands for the nodes'.
+    `core_wait_ms` is that of `CoreWaits`. `stopped_s` is when the run was given up because it was late.
     """
     found: list[Finding] = [
         (before.validity, before.reason)
@@ -73,6 +75,22 @@ def assess_validity(
     if woke_late:
         lag = f"the nodes woke up late: p99 {wake_lag.p99_ms:.1f} ms, at most {WAKE_LAG_MAX_MS} ms allowed"
         found.append(("invalid", f"{lag}; the machine was {cpu.mean_ratio:.0%} busy"))
+    queued = core_wait_ms is not None and core_wait_ms > MEAN_WAIT_MAX_MS
+    if queued:
+        wait = f"{core_wait_ms:.2f} ms on average, at most {MEAN_WAIT_MAX_MS} ms allowed"
+        found.append(("invalid", f"the nodes waited for a core: {wait}"))
+    if stopped_s is not None:
+        found.append(("invalid", f"stopped at {stopped_s:.0f} s"))
+    if before is not None and len(before.directions) < len(after.directions):
+        sample = (
+            f"probes measured a sample of {len(before.directions):,} of {len(after.directions):,} directions"
+        )
+        findings = [*findings, f"{sample}; frames were counted on all"]
+    lateness = (
+        max(after.lag.p99_ms, (before and before.delay_error_ms_p99) or 0.0) / DELAY_ERROR_MAX_MS,
+        wake_lag.p99_ms / WAKE_LAG_MAX_MS,
+        (core_wait_ms or 0.0) / MEAN_WAIT_MAX_MS,
+    )
     validity, reason = overall(found)
     rows: dict[tuple[str, str, str], dict[str, Any]] = {}
     for direction in before.directions if before else ():
@@ -92,11 +110,17 @@ def assess_validity(
             "ether_cpu_ratio": after.cpu_ratio,
             "wake_lag_p99_ms": wake_lag.p99_ms,
             "wake_lag_max_ms": wake_lag.max_ms,
+            "core_wait_ms": core_wait_ms,
+            "late_ratio": round(max(lateness), 2),
             "cpu_ratio": cpu.mean_ratio,
             "cpu": msgspec.to_builtins(cpu),
             "findings": findings,
         },
-        late=woke_late or after.late or (before is not None and before.late),
+        late=woke_late
+        or queued
+        or stopped_s is not None
+        or after.late
+        or (before is not None and before.late),
     )
 
 
@@ -133,27 +157,6 @@ class CpuMonitor:
         self._saturated += ratio >= SATURATED_RATIO
         self._last = now
         self._again(reactor)
-
-
-class WakeLagMonitor:
-    """Measures how late a timer fires, fifty times a second."""
-
-    def __init__(self) -> None:
-        self._counts: dict[int, int] = {}
-        """A histogram, so that memory stays bounded in long runs."""
-
-    def start(self, reactor: Reactor) -> None:
-        due_s = monotonic() + _WAKE_INTERVAL_S
-        reactor.at(due_s, lambda: self._awake(reactor, due_s))
-
-    def summary(self) -> LagSummary:
-        """Return the lag since `start`."""
-        return summarize(self._counts)
-
-    def _awake(self, reactor: Reactor, due_s: float) -> None:
-        bucket = int((monotonic() - due_s) * BUCKETS_PER_S)
-        self._counts[bucket] = self._counts.get(bucket, 0) + 1
-        self.start(reactor)
 
 
 def _busy_and_total() -> tuple[int, int]:

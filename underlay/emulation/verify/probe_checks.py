@@ -12,20 +12,21 @@ import msgspec
 
 from underlay.emulation.ether.messages import FrameOutcome
 from underlay.emulation.verify.probes import FRAMES_FOR_DELAY, FRAMES_FOR_RATE, Observations, Stream, key
+from underlay.kernel import dilation
 from underlay.link import CUT, QUEUE_FULL, LinkSpec
 
 DELAY_ERROR_MAX_MS = 1.0
 """Limit for the p99 difference between observed and modelled arrival times."""
 RATE_ERROR_MAX_RATIO = 0.05
 RATE_WINDOW_S = 5.0
-"""A rate measurement needs at least this long, and at least `FRAMES_FOR_RATE` frames."""
+"""A rate measurement needs at least this long in real time, and at least `FRAMES_FOR_RATE` frames."""
 
 Status = Literal["ok", "not verified", "invalid"]
 
 _CLOCK_STEP_MAX_S = 100e-6
 _PERIODS = 10
 _MOMENT_S = 0.3e-3
-"""Frames that were delayed by the same stall arrive within this time of each other."""
+"""Frames that were delayed by the same stall arrive within this real time of each other."""
 _STALLED_MEDIA_MIN = 2
 """A delay counts as a stall of the ether if this many other media were delayed too."""
 
@@ -109,7 +110,8 @@ def check_probes(
     offers: dict[tuple[str, str], list[FrameOutcome]] = {group: [] for group in places}
     for outcome in outcomes:
         group = outcome.medium, "*" if outcome.medium in shared else outcome.source
-        offers[group].append(outcome)
+        if group in offers:
+            offers[group].append(outcome)
     schedules = {group: _Schedule(places[group], offers[group]) for group in places}
     rates = {group: schedule.rate(seen) for group, schedule in schedules.items()}
     stalls = _Stalls(streams, decided, seen)
@@ -203,11 +205,12 @@ class _Stalls:
 
     def held_all(self, medium: str, due_s: float, received_s: float) -> bool:
         """Whether enough other media had frames due after `due_s`, and all waited until `received_s`."""
+        moment_s = _MOMENT_S / dilation.factor()
         low = bisect_left(self._arrivals, (due_s,))
-        high = bisect_left(self._arrivals, (received_s - _MOMENT_S,))
+        high = bisect_left(self._arrivals, (received_s - moment_s,))
         others = [(at_s, other) for _, at_s, other in self._arrivals[low:high] if other != medium]
         return len({other for _, other in others}) >= _STALLED_MEDIA_MIN and all(
-            at_s > received_s - _MOMENT_S for at_s, _ in others
+            at_s > received_s - moment_s for at_s, _ in others
         )
 
     def error_ms_p99(self) -> float | None:
@@ -317,7 +320,7 @@ def _delay_achieved_ms(
 def _rate_window_s(probe_spec: LinkSpec) -> float:
     """Return how long a rate must be observed. A recorded trace needs several of its periods."""
     period_ms = probe_spec.opportunities_ms[-1] if probe_spec.opportunities_ms else 0.0
-    return max(RATE_WINDOW_S, _PERIODS * period_ms * 1e-3)
+    return max(RATE_WINDOW_S / dilation.factor(), _PERIODS * period_ms * 1e-3)
 
 
 def percentile(values: Sequence[float], share: float) -> float | None:

@@ -1,4 +1,4 @@
-"""Sends probe frames over every link and records their arrival with kernel timestamps.
+"""Sends probe frames over the links and records their arrival with kernel timestamps.
 
 Probes go to the nearest-bridge address (IEEE 802.1Q, table 8-1), which no bridge forwards. It is a group
 address, so on a channel a probe is a broadcast. `probe_checks` evaluates the results.
@@ -10,6 +10,7 @@ import select
 import socket
 import struct
 import time
+from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from heapq import heapify, heapreplace
@@ -18,6 +19,8 @@ from math import ceil, inf
 import msgspec
 
 from underlay.emulation.ether.process import PROBE_ETHERTYPE
+from underlay.emulation.verify.sampling import sample, senders_of
+from underlay.kernel import dilation
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.realtime import PROBER_PRIORITY, realtime
 from underlay.kernel.timerfd import Timer
@@ -93,34 +96,28 @@ class Stream(msgspec.Struct, frozen=True):
     def longest_s(self) -> float:
         """Upper bound on the time until the last probe arrives."""
         waits_ms = self.probe_spec.delay_ms + self.probe_spec.jitter_ms
-        return self.frames * self.interval_s * 1.04 + waits_ms * 1e-3 + 0.1
+        return self.frames * self.interval_s * 1.04 + waits_ms * 1e-3 + 0.1 / dilation.factor()
 
 
 def plan_streams(network: Network) -> list[Stream]:
-    """Plan one stream per sender and medium, scaled to fit the time limit and the probe budget."""
-    directions = 2 * sum(1 for _ in network.edges())  # on a channel, a probe arrives at every hearer
+    """Plan a stream for each sender of a sample, scaled to fit the time limit and the probe budget."""
+    senders = sample(senders_of(network))
+    directions = sum(len(each.targets) for each in senders)  # on a channel, a probe arrives at every hearer
     per_s = min(_PER_STREAM_PER_S, _BUDGET_PER_S / max(1, directions))
-    streams = []
-    for link in network.links:
-        for source in (link.a, link.b):
-            target = link.other(source)
-            streams.append(_stream(link.name, source, (target,), link.spec_from(source), per_s))
-    for channel in network.channels:
-        heard: dict[str, list[str]] = {member: [] for member in channel.members}
-        for a, b in channel.pairs:
-            heard[a].append(b)
-            heard[b].append(a)
-        streams += [
-            _stream(channel.name, source, tuple(targets), channel.spec, per_s, len(heard))
-            for source, targets in heard.items()
-        ]
-    return streams
+    members = Counter(each.medium for each in senders if each.shared)
+    return [
+        _stream(each.medium, each.source, each.targets, each.spec, per_s, members[each.medium])
+        for each in senders
+    ]
 
 
 def _stream(
     medium: str, source: str, targets: tuple[str, ...], spec: LinkSpec, per_s: float, members: int = 0
 ) -> Stream:
-    """Plan a stream of about `per_s` probes a second. `members` is a channel's size, or 0 for a link."""
+    """Plan a stream of about `per_s` probes a real second. `members` send on a channel; 0 means a link.
+
+    A dilated run speeds up the probed link by its factor, so that probing takes no longer than in real time.
+    """
     senders = max(1, members)
     wanted = FRAMES_FOR_DELAY * 1.2 / max(0.1, 1.0 - spec.loss_ratio)
     window_s = min(_LONGEST_WINDOW_S, max(WINDOW_S, wanted / per_s))
@@ -141,6 +138,7 @@ def _stream(
         excess = able_per_s * time_scale / per_s
         rate_scale = 1.0 if excess <= 1.1 else 1.0 / excess
         sent_per_s = able_per_s * time_scale * rate_scale * _OVERLOAD_RATIO
+    time_scale *= dilation.factor()
     return Stream(
         medium=medium,
         source=source,
@@ -152,7 +150,7 @@ def _stream(
         rate_scale=rate_scale,
         size_bytes=size_bytes,
         frames=ceil(window_s * sent_per_s) + _HEAD_START_FRAMES,
-        interval_s=1.0 / sent_per_s,
+        interval_s=1.0 / sent_per_s / dilation.factor(),
     )
 
 
@@ -168,7 +166,7 @@ def _scaled(spec: LinkSpec, time_scale: float, rate_scale: float) -> LinkSpec:
 
 
 class Observations(msgspec.Struct, frozen=True):
-    """Send and arrival times of probes, in seconds of the monotonic clock."""
+    """Send and arrival times of probes, in seconds of `dilation.monotonic`."""
 
     sent_s: list[list[float]]
     """By stream and number."""
@@ -198,7 +196,8 @@ def probe(
         series: distinguishes these probes from earlier ones that may still arrive.
         under_way: returns the number of frames in flight.
     """
-    prober = _Prober(points, streams, series)
+    used = {(stream.medium, device) for stream in streams for device in (stream.source, *stream.targets)}
+    prober = _Prober([each for each in points if (each.medium, each.device) in used], streams, series)
     try:
         with realtime(PROBER_PRIORITY):
             return prober.run(under_way)
@@ -239,7 +238,7 @@ class _Prober:
 
     def run(self, under_way: Callable[[], int]) -> Observations:
         before_s = _wall_minus_monotonic_s()
-        start_s = time.monotonic() + 0.02
+        start_s = dilation.monotonic() + 0.02
         # Stagger the streams to avoid an unrealistic burst.
         schedule = [
             (start_s + stream.interval_s * place / len(self._streams), place)
@@ -249,7 +248,7 @@ class _Prober:
         heads = [self._head(stream) for stream in self._streams]
         end_s = start_s + max((stream.longest_s for stream in self._streams), default=0.0)
         while (due_s := min(schedule[0][0], end_s) if schedule else end_s) < inf:
-            now_s = time.monotonic()
+            now_s = dilation.monotonic()
             if now_s >= end_s:
                 break
             if due_s > now_s:
@@ -262,7 +261,7 @@ class _Prober:
                     break
                 heapreplace(schedule, (self._send(place, heads[place], due_s), place))
             self._receive(0, before_s)
-        while under_way() and time.monotonic() < end_s + _DRAIN_TIMEOUT_S:
+        while under_way() and dilation.monotonic() < end_s + _DRAIN_TIMEOUT_S:
             self._receive(0.01, before_s)
         self._receive(0, before_s)
         return Observations(
@@ -278,7 +277,7 @@ class _Prober:
         stream, sent_s = self._streams[place], self._sent_s[place]
         end, header, padding = head
         for _ in range(_HEAD_START_FRAMES if stream.limited and not sent_s else 1):
-            sent_s.append(time.monotonic())
+            sent_s.append(dilation.monotonic())
             end.send(header + key(place, len(sent_s) - 1, self._series) + padding)
         return due_s + stream.interval_s if len(sent_s) < stream.frames else inf
 
@@ -294,7 +293,7 @@ class _Prober:
                     if series != self._series:
                         continue
                     seconds, nanoseconds = _TIMESPEC.unpack_from(ancillary[0][2])
-                    at_s = seconds - wall_minus_monotonic_s + nanoseconds * 1e-9
+                    at_s = (seconds - wall_minus_monotonic_s + nanoseconds * 1e-9) / dilation.factor()
                     self._received_s[place].setdefault((number, device), at_s)
             except BlockingIOError:
                 pass

@@ -29,7 +29,7 @@ Validity = Literal["valid", "not verified", "invalid"]
 
 
 class LinkVerification(msgspec.Struct, frozen=True):
-    """The result of probing all directions before the run."""
+    """The result of probing before the run."""
 
     validity: Validity
     reason: str
@@ -93,7 +93,7 @@ class RunVerification(msgspec.Struct, frozen=True):
 
 
 def verify_links(ether: Ether, network: Network, points: Sequence[ProbePoint]) -> LinkVerification:
-    """Probe all directions concurrently, in under 15 s for up to about 300 links.
+    """Probe all directions, or a sample of them, concurrently and in under 15 s.
 
     Call this before `ether.start`, which resets the models and their random streams. Other traffic during
     probing is taken into account.

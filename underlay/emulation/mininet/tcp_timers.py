@@ -1,0 +1,52 @@
+"""Slows down the kernel's TCP in a dilated run, as far as a stock kernel allows.
+
+Most of TCP's timers follow the measured round trip, and so slow down by themselves. The others are constants
+in real time. Without these settings, a factor of 10 would shorten the least retransmission timeout to 20 ms
+of the experiment, and losses would cost far too little. docs/dilation.md lists the timers that remain.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import ceil
+from pathlib import Path
+
+from underlay.kernel import cgroups, dilation
+from underlay.kernel.syn_timeout import TIMEOUT_S_MAX, set_syn_timeout
+
+RTO_MIN_S = 0.2
+SYN_TIMEOUT_S = 1.0
+_DURATIONS = {"ipfrag_time": 30, "tcp_fin_timeout": 60, "tcp_comp_sack_delay_ns": 1_000_000}
+"""Linux's defaults."""
+_RETRIES = {"tcp_syn_retries": (6, 127.0), "tcp_synack_retries": (5, 63.0), "tcp_retries2": (15, 924.6)}
+"""Linux's defaults, and the seconds after which they give up."""
+_RETRIES_MAX = 127
+
+
+def rto_min_s() -> float | None:
+    """The least retransmission timeout for routes, in real seconds; None leaves it to the kernel."""
+    return dilation.real_s(RTO_MIN_S) if dilation.factor() > 1 else None
+
+
+def sysctls() -> dict[str, int]:
+    """The settings for each device's namespace. Further retries come at the kernel's longest timeout."""
+    if dilation.factor() == 1:
+        return {}
+    settings = {name: round(dilation.real_s(usual)) for name, usual in _DURATIONS.items()}
+    for name, (usual, total_s) in _RETRIES.items():
+        settings[name] = min(_RETRIES_MAX, usual + ceil((dilation.real_s(total_s) - total_s) / TIMEOUT_S_MAX))
+    return {f"ipv4/{name}": value for name, value in settings.items()}
+
+
+def slow_down_handshakes(run: str, record: Callable[[Path], None]) -> list[str]:
+    """Lengthen the first timeout for this process's future children. Returns a finding if that fails."""
+    if dilation.factor() == 1:
+        return []
+    try:
+        set_syn_timeout(cgroups.enter_run(run, record), dilation.real_s(SYN_TIMEOUT_S))
+    except OSError as error:
+        return [
+            f"TCP repeats a SYN after {SYN_TIMEOUT_S / dilation.factor():.2g} s instead of 1 s, "
+            f"because a BPF program cannot be attached to a control group here: {error.strerror}"
+        ]
+    return []

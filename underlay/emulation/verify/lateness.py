@@ -1,0 +1,84 @@
+"""Measures how late this machine wakes processes, before a run and during it."""
+
+from __future__ import annotations
+
+import time
+from contextlib import nullcontext
+from typing import NamedTuple
+
+from underlay.emulation.ether.lag import BUCKETS_PER_S, LagSummary, summarize
+from underlay.emulation.verify.probe_checks import percentile
+from underlay.kernel.dilation import monotonic
+from underlay.kernel.reactor import Reactor
+from underlay.kernel.realtime import ETHER_PRIORITY, realtime
+
+WAKE_LAG_MAX_MS = 5.0
+"""Limit for the p99 wake-up lag at a node's priority. A larger lag makes the run invalid."""
+MEAN_WAIT_MAX_MS = 0.5
+"""Limit for the nodes' mean wait for a core. Ten hops then add the 5 ms by which the fabrics may differ."""
+
+_WAKE_INTERVAL_S = 0.02
+_TRIES, _TRY_S = 200, 0.001
+
+
+class Lateness(NamedTuple):
+    """The p99 lag of a short sleep, in real milliseconds."""
+
+    ether_ms: float
+    node_ms: float
+
+
+def measure_lateness() -> Lateness:
+    """Sleep at the ether's priority and at a node's. This takes half a second."""
+    found = []
+    for priority in (realtime(ETHER_PRIORITY), nullcontext()):
+        lags_ms = []
+        with priority:
+            for _ in range(_TRIES):
+                due_s = time.monotonic() + _TRY_S
+                time.sleep(_TRY_S)
+                lags_ms.append(1e3 * (time.monotonic() - due_s))
+        found.append(percentile(lags_ms, 0.99) or 0.0)
+    return Lateness(*found)
+
+
+class WakeLagMonitor:
+    """Measures how late a timer fires, fifty times a second."""
+
+    def __init__(self) -> None:
+        self.counts: dict[int, int] = {}
+        """A histogram, so that memory stays bounded in long runs."""
+
+    def start(self, reactor: Reactor) -> None:
+        due_s = monotonic() + _WAKE_INTERVAL_S
+        reactor.at(due_s, lambda: self._awake(reactor, due_s))
+
+    def summary(self) -> LagSummary:
+        """Return the lag since `start`."""
+        return summarize(self.counts)
+
+    def _awake(self, reactor: Reactor, due_s: float) -> None:
+        bucket = int((monotonic() - due_s) * BUCKETS_PER_S)
+        self.counts[bucket] = self.counts.get(bucket, 0) + 1
+        self.start(reactor)
+
+
+class CoreWaits:
+    """How long the devices' processes waited for a core, by the kernel's own count.
+
+    In a dilated run, `WakeLagMonitor` is not enough. The scheduler favours a process that mostly sleeps, so
+    the supervisor may wake in time while hundreds of nodes queue for the cores.
+    """
+
+    def __init__(self) -> None:
+        self._waited_s = 0.0
+        self._turns = 0
+
+    def add(self, waited_s: float, turns: int) -> None:
+        self._waited_s += waited_s
+        self._turns += turns
+
+    @property
+    def mean_ms(self) -> float | None:
+        """For each time that a process got a core. None if nothing was measured."""
+        return round(1e3 * self._waited_s / self._turns, 3) if self._turns else None

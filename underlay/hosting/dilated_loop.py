@@ -1,0 +1,28 @@
+"""An asyncio loop on the experiment's clock. aiocoap and the other bindings take their timers from it."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextvars import Context
+from typing import Any
+
+import uvloop
+
+from underlay.kernel import dilation
+
+
+class DilatedLoop(uvloop.Loop):
+    """uvloop's `call_at` is built on these two methods."""
+
+    def time(self) -> float:
+        return super().time() / dilation.factor()
+
+    def call_later(  # type: ignore[override] # uvloop declares no variadic types
+        self, delay: float, callback: Callable[..., object], *args: Any, context: Context | None = None
+    ) -> asyncio.TimerHandle:
+        return super().call_later(dilation.real_s(delay), callback, *args, context=context)
+
+
+def new_loop() -> uvloop.Loop:
+    return DilatedLoop() if dilation.factor() > 1 else uvloop.new_event_loop()

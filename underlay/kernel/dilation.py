@@ -1,0 +1,43 @@
+"""The clock of an emulation, which may run slower than real time.
+
+With a *factor* of 4, one second of the experiment takes four real seconds. Every delay and timer is four
+times as long, and every rate a quarter. The machine then has four times as long for the same work, and a
+wake-up that is 2 ms late is only 0.5 ms late in the experiment.
+
+The factor belongs to the process. A run's supervisor sets it once, before it forks the ether and the devices,
+so they all read the same clock. All their times are the experiment's, and only the calls that hand a time to
+the kernel or to a library convert it, with `real_s`. Outside a dilated run, this is the ordinary clock.
+"""
+
+from __future__ import annotations
+
+import time
+
+_factor = 1.0
+_real_monotonic = time.monotonic
+_since_unix_s = 0.0
+
+
+def dilate(factor: float) -> None:
+    """Slow down the clock of this process and its future children. Earlier readings become meaningless."""
+    global _factor, _since_unix_s
+    _factor, _since_unix_s = factor, time.time()
+
+
+def factor() -> float:
+    return _factor
+
+
+def monotonic() -> float:
+    """Like `time.monotonic`, in the experiment's seconds."""
+    return _real_monotonic() / _factor
+
+
+def unix_s() -> float:
+    """The time of day. It was the real one at `dilate`, and has advanced at the experiment's pace since."""
+    return _since_unix_s + (time.time() - _since_unix_s) / _factor
+
+
+def real_s(seconds: float) -> float:
+    """A duration, or a reading of `monotonic`, in real seconds."""
+    return seconds * _factor
