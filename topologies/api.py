@@ -126,7 +126,8 @@ def compare(
         settings: lists of values by dotted key. More than one value makes a sweep.
         kill: crash 0, 1, ... up to this many devices, instead of the spec's faults.
         targeted: crash the busiest devices instead of random ones. All architectures lose the same devices.
-        repeat_late: repeat a run once if it is invalid because the machine was late.
+        repeat_late: repeat a run that is invalid because the machine was late: with a larger dilation if
+            that is `auto`, otherwise once.
         workers: simulations to run at once. With seeds, a sweep or `kill`, the default is one per core.
 
     Other arguments and errors are as in `run`. Finished runs survive an interrupt or a failed run.

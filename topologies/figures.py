@@ -133,6 +133,8 @@ class Run(Section, title="The run"):
     """Whether it fell back to the simulation."""
     validity = Figure("run.validity", one_of("valid", "not verified", "invalid"))
     """Whether the emulator was accurate enough."""
+    dilation = Figure("run.dilation", NOTE)
+    """How many times slower than real time the emulation ran."""
     subscribers = Figure("run.subscribers", NOTE)
     """Who must receive every observation: `storage` or `all`."""
     deadline_s = Figure("run.deadline_s", NOTE)

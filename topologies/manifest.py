@@ -149,6 +149,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """The spec's `[expect]`."""
     ways: tuple[Way, ...] = ()
     """Empty if nothing moves."""
+    dilation: float = 1.0
+    """How many times slower than real time the emulation ran. All other times are the experiment's."""
 
     @property
     def sinks(self) -> frozenset[str]:

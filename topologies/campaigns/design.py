@@ -95,13 +95,17 @@ class NumberedGrid(Grid):
         victims, weight = point.failures(condition.k, seed)
         return Trial(number, crashing(spec, victims), victims, weight, condition.k)
 
-    def check(self) -> Iterator[str]:
-        """Build the first run of each architecture and setting, and yield its warnings. Raises InputError."""
+    def check(self, *, here: bool = True) -> Iterator[str]:
+        """Build the first run of each architecture and setting, and yield its warnings. Raises InputError.
+
+        `here` says that the runs are made on this machine, which must then have their fabric.
+        """
         for point in self.points:
             for experiment in point.experiments(point.spec.seed):
                 with errors_in_file(self.design.file):
                     build_plan(experiment)
-                choose_fabric(point.spec, self.design.fabric, len(experiment.topology.roles))
+                if here:
+                    choose_fabric(point.spec, self.design.fabric, len(experiment.topology.roles))
                 yield from remarks_on(experiment)
 
     @cached_property

@@ -65,7 +65,7 @@ def campaign(
         shrink: how many different failures to shrink.
         figure: the share that the charts of a sweep show, such as `availability`.
         workers: simulations to run at once; by default one per core.
-        scheduler: the address of a Dask scheduler whose workers run the simulations.
+        scheduler: the address of a Dask scheduler whose workers make the runs. For Mininet they need root.
         timeout_s: a simulation that takes longer is an error. Resuming with more repeats those runs.
 
     Other arguments and errors are as in `compare`. A run that raises is an outcome, not an error.
@@ -87,15 +87,18 @@ def campaign(
         design, out = read_design(path), path
         design = design if seeds is None else replace(design, seeds=seeds)
     emulated = design.fabric == "mininet"
-    if emulated and (scheduler or (workers or 1) > 1):
-        raise InputError("Mininet makes one run at a time", hint="omit --workers and --scheduler")
+    if emulated and (workers or 1) > 1:
+        hint = "omit --workers, or use several machines with --scheduler"
+        raise InputError("Mininet makes one run at a time on a machine", hint=hint)
     count = 1 if emulated else worker_count(workers)
     grid = NumberedGrid(design)
-    for warning in dict.fromkeys(grid.check()):
+    for warning in dict.fromkeys(grid.check(here=not scheduler)):
         say(warning)
     design = grid.design = replace(design, inputs=grid.inputs)
     with ExitStack() as stack:
-        pool = stack.enter_context(dask_workers(scheduler) if scheduler else local_workers(count))
+        pool = stack.enter_context(
+            dask_workers(scheduler, one_each=emulated) if scheduler else local_workers(count)
+        )
         folder = folder_for(design, grid.points[0].spec.name, None if out is None else Path(out))
         with locked(folder) as scratch, stack:  # the workers end before their files are removed
             extend(folder, grid)
@@ -143,8 +146,13 @@ def _run_missing(begun: Campaign, pool: Workers, run: Callable[[Trial], Outcome]
     if before:
         say(f"resuming {begun.folder}: {before:,} of {len(grid):,} runs are done")
     if left and grid.design.fabric == "mininet":
-        least_s = sum(grid.point(number).spec.duration_s for number in begun.missing())
-        say(f"{left:,} runs on Mininet, one at a time, into {begun.folder}: at least {seconds(least_s)}")
+        specs = (grid.point(number).spec for number in begun.missing())
+        least_s = sum(
+            each.duration_s * (1 if each.fabric.dilation == "auto" else each.fabric.dilation)
+            for each in specs
+        )
+        at_once, least = "one" if pool.count == 1 else pool.count, seconds(least_s / min(left, pool.count))
+        say(f"{left:,} runs on Mininet, {at_once} at a time, into {begun.folder}: at least {least}")
     elif left:
         say(f"{left:,} simulations, {pool.count} at a time, into {begun.folder}")
     start_s = monotonic()

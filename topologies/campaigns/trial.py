@@ -108,11 +108,12 @@ def run_trial(scratch: Path | None, trial: Trial, timeout_s: float = TIMEOUT_S) 
     """Run in a temporary folder below `scratch`.
 
     An exception in the run becomes its outcome. Only bad input and a lack of disk or memory on this machine
-    raise. A run on Mininet is repeated once if it is invalid because the machine was late.
+    raise. A run on Mininet that is invalid because the machine was late is repeated: with a larger dilation
+    if that is `auto`, otherwise once.
     """
     experiment = build_experiment(trial.spec, trial.spec.architectures[0])
     attempt = partial(_attempt, scratch, trial, experiment)
-    if trial.spec.fabric.default == "mininet":  # it runs in real time, so it needs no limit
+    if trial.spec.fabric.default == "mininet":  # its duration is known, so it needs no limit
         outcome, late = attempt()
         return attempt()[0] if late else outcome
     try:
@@ -130,7 +131,7 @@ def _attempt(scratch: Path | None, trial: Trial, experiment: Experiment) -> tupl
             plan, chosen = build_plan(experiment), choose_fabric(trial.spec)
             manifest = record_run(experiment, plan, chosen, folder, kills=trial.kills, weight=trial.weight)
             outcome = _finished(trial, summary_of(TraceData.of(folder)))
-            late = manifest.verdict.machine_was_late
+            late = manifest.verdict.machine_was_late and not manifest.set_aside
         except (InputError, OSError, MemoryError):
             raise
         except Exception as error:

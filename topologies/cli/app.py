@@ -21,6 +21,7 @@ from topologies.cli.options import (
     AllOption,
     ArchitectureOption,
     ArchitecturesOption,
+    DilationOption,
     FabricOption,
     JsonOption,
     NodeArgument,
@@ -36,6 +37,7 @@ from topologies.cli.options import (
     command_line,
     log,
     log_once,
+    with_dilation,
 )
 from topologies.cli.settings import parse_ports, parse_settings, single_settings
 from topologies.cli.sudo import give_to_caller, owned_by_caller
@@ -185,6 +187,7 @@ def run(
     as_json: JsonOption = False,
     with_report: ReportOption = True,
     show_all: AllOption = False,
+    dilation: DilationOption = None,
 ) -> None:
     """Run one architecture of a spec."""
     from topologies.cli.expectations import exit_if_unmet
@@ -196,7 +199,7 @@ def run(
         architecture,
         fabric=fabric,
         seed=seed,
-        settings=single_settings(settings or []),
+        settings=single_settings(with_dilation(settings, dilation)),
         pcap=pcap,
         report=with_report,
         out=out,
@@ -242,10 +245,11 @@ def compare(
     as_json: JsonOption = False,
     with_report: ReportOption = True,
     repeat_late: Annotated[
-        bool, typer.Option(help="Repeat a run once if it is invalid because this machine was too slow.")
+        bool, typer.Option(help="Repeat a run that is invalid because this machine was too slow.")
     ] = True,
     workers: WorkersOption = None,
     show_all: AllOption = False,
+    dilation: DilationOption = None,
 ) -> None:
     """Run all architectures of a spec on the same network and compare them."""
     from topologies.cli.expectations import exit_if_unmet
@@ -258,7 +262,7 @@ def compare(
         fabric=fabric,
         seed=seed,
         seeds=seeds,
-        settings=parse_settings(settings or []),
+        settings=parse_settings(with_dilation(settings, dilation)),
         kill=kill,
         targeted=targeted,
         report=with_report,
@@ -310,6 +314,7 @@ def up(
         Path | None,
         typer.Option(metavar="FOLDER", help="Keep the stored data in this folder, and resume from it."),
     ] = None,
+    dilation: DilationOption = None,
 ) -> None:
     """Start a spec's network on Mininet and serve it on local ports until Ctrl-C."""
 
@@ -317,7 +322,7 @@ def up(
         spec,
         architecture,
         seed=seed,
-        settings=single_settings(settings or []),
+        settings=single_settings(with_dilation(settings, dilation)),
         cli=cli,
         ports=parse_ports(port or []),
         token=token,

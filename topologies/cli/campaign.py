@@ -9,6 +9,7 @@ import typer
 
 from topologies.cli.options import (
     ArchitecturesOption,
+    DilationOption,
     FabricName,
     JsonOption,
     OutOption,
@@ -17,6 +18,7 @@ from topologies.cli.options import (
     SweepOption,
     WorkersOption,
     log,
+    with_dilation,
 )
 
 if TYPE_CHECKING:
@@ -36,7 +38,9 @@ def campaign(
     architectures: ArchitecturesOption = None,
     fabric: Annotated[
         FabricName | None,
-        typer.Option(help="mininet needs root and makes one run at a time. auto is the simulation."),
+        typer.Option(
+            help="mininet needs root and makes one run at a time on each machine. auto is the simulation."
+        ),
     ] = None,
     seed: SeedOption = None,
     seeds: Annotated[
@@ -76,6 +80,7 @@ def campaign(
     as_json: JsonOption = False,
     with_report: ReportOption = True,
     show_all: Annotated[bool, typer.Option("--all", help="Print everything, not only one screen.")] = False,
+    dilation: DilationOption = None,
 ) -> None:
     """Run many seeds and fault schedules, find the worst, and shrink those that fail.
 
@@ -94,7 +99,7 @@ def campaign(
         fabric=fabric,
         seed=seed,
         seeds=seeds,
-        settings=parse_settings(settings or []),
+        settings=parse_settings(with_dilation(settings, dilation)),
         kill=kill,
         shrink=shrink,
         figure=figure,

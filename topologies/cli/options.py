@@ -12,6 +12,8 @@ from typing import Annotated
 
 import typer
 
+from topologies.running.messages import PROGRESS
+
 
 class FabricName(StrEnum):
     auto = "auto"
@@ -28,6 +30,14 @@ FabricOption = Annotated[
     typer.Option(
         help="mininet needs root, simulation does not; auto uses Mininet if it can. "
         "Default: the spec's fabric, or auto."
+    ),
+]
+DilationOption = Annotated[
+    str | None,
+    typer.Option(
+        metavar="K|auto",
+        help="Run Mininet K times slower than real time, which lets it emulate more. "
+        "Default: the spec's fabric.dilation, or auto.",
     ),
 ]
 SeedOption = Annotated[int | None, typer.Option(metavar="N", min=0, help="Override the spec's seed.")]
@@ -72,7 +82,13 @@ def log(text: str) -> None:
 
 def log_once() -> Callable[[str], None]:
     """Like `log`, but a warning that every seed or setting repeats is printed only once."""
-    return functools.cache(log)
+    once = functools.cache(log)
+    return lambda message: log(message) if message.startswith(PROGRESS) else once(message)
+
+
+def with_dilation(settings: list[str] | None, dilation: str | None) -> list[str]:
+    """`--dilation K` is short for `--set fabric.dilation=K`."""
+    return [*(settings or []), *([] if dilation is None else [f"fabric.dilation={dilation}"])]
 
 
 def command_line() -> str:

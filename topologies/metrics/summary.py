@@ -58,6 +58,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     deadline_s: float
     set_aside: tuple[str, ...] = ()
     """For each earlier attempt that this run replaces, why it was invalid."""
+    dilation: float = 1.0
+    """How many times slower than real time the emulation ran."""
 
     @property
     def to_all(self) -> bool:
@@ -252,4 +254,5 @@ def _run(manifest: Manifest) -> Run:
         stop_s=manifest.stop_s,
         deadline_s=manifest.deadline_s,
         set_aside=manifest.set_aside,
+        dilation=manifest.dilation,
     )

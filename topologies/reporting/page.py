@@ -15,6 +15,7 @@ from topologies.metrics.summary import Summary
 from topologies.reporting import charts, drawing, page_tables
 from topologies.reporting.answer import answer
 from topologies.reporting.contenders import swept_keys
+from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.grouping import architectures, counted, uncounted, unshared_outages
 from topologies.reporting.jobs import Jobs, job_sections
 from topologies.reporting.motion import motion_charts
@@ -77,6 +78,7 @@ def render(shown: Sequence[ShownRun], captures: Captures, jobs: Jobs, warnings: 
         check_titles=CHECK_TITLES,
         doubtful=[summary.run for summary in everything if summary.run.validity != "valid"],
         incidents=incidents_by_run(everything),
+        dilation=dilation_words(summary.run for summary in everything),
         set_aside=[(summary.run, reason) for summary in everything for reason in summary.run.set_aside],
         casualties=[
             *uncounted(everything),

@@ -32,6 +32,7 @@ from topologies.reporting.contenders import (
     ranked,
 )
 from topologies.reporting.contest import listed
+from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.network_sketch import printable
 from topologies.reporting.rows import PARTIAL
 from topologies.reporting.screen_table import entries, least_important, one_below_another, side_by_side
@@ -127,6 +128,7 @@ def _title(runs: Sequence[ShownRun]) -> list[Text]:
     seeds = max(len({run.seed for run in each.runs}) for each in contenders_of([each.row for each in runs]))
     seed = f"seed {run.seed}" if len({each.row.seed for each in runs}) == 1 else "one seed each"
     fabric = "SIMULATED" if any(each.summary.run.simulated for each in runs) else run.fabric
+    fabric += dilation_words(each.summary.run for each in runs)
     receivers = {"the sink" if each.summary.run.subscribers == "storage" else "every device" for each in runs}
     seeded = seed if seeds == 1 else f"means of {seeds} seeds"
     title = f"{run.name} · {fabric} · to {' or '.join(sorted(receivers))} · {seeded}"
@@ -165,7 +167,7 @@ def _warnings(runs: Sequence[ShownRun]) -> Iterable[Note]:
     if unverified := [run for run in runs if run.summary.run.validity == "not verified"]:
         yield Note(f"NOT VERIFIED: {among(unverified)}: {unverified[0].summary.run.reason}", 1)
     if repeated := [run for run in runs if run.summary.run.set_aside]:
-        yield Note(f"repeated after an INVALID attempt, which was set aside: {among(repeated)}", 2)
+        yield Note(f"repeated after an attempt that was late: {among(repeated)}", 2)
 
 
 def _explanations(

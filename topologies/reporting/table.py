@@ -13,6 +13,7 @@ from topologies.captures import CaptureAnalysis, protocol_rows
 from topologies.metrics.difference import Diff
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
+from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.grouping import architectures, uncounted, unshared_outages
 from topologies.reporting.rows import left_out, lines
 from topologies.reporting.verdicts import tally, verdict_lines
@@ -111,6 +112,7 @@ def _title(summaries: Sequence[Summary]) -> str:
     fabric = (
         "[bold yellow]SIMULATED[/]" if any(summary.run.simulated for summary in summaries) else run.fabric
     )
+    fabric += dilation_words(summary.run for summary in summaries)
     receivers = "the sink" if run.subscribers == "storage" else "every birdhouse and the sink"
     return f"{escape(run.name)} · {fabric} · to {receivers} · {seeded}"
 
@@ -124,7 +126,7 @@ def remarks(summaries: Sequence[Summary]) -> list[str]:
     ]
     happened = [f"{name}: {what}" for name, found in incidents_by_run(summaries) for what in found]
     repeated = [
-        f"{run.architecture}, seed {run.seed}: repeated; the first attempt was set aside, {reason}"
+        f"{run.architecture}, seed {run.seed}: repeated; an earlier attempt was set aside, {reason}"
         for run in (summary.run for summary in summaries)
         for reason in run.set_aside
     ]

@@ -22,6 +22,7 @@ from topologies.results import CaseRecord, Comparison, write_csv
 from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, keep_logs, new_folder
 from topologies.running.grid import Grid, Settings
+from topologies.running.messages import PROGRESS
 from topologies.running.parallel import local_workers, worker_count
 from topologies.running.runner import OnMessage, run_experiment, write_page
 from topologies.spec.model import Spec
@@ -189,10 +190,13 @@ class _Runner(msgspec.Struct, frozen=True):
         experiment = case.experiment if victims is None else with_crashes(case.experiment, victims)
         label = case.label(self.many_seeds)
         folder = self.partial / label
-        fields = {"command": self.command, "kills": case.kills, "weight": weight}
+        fields: dict[str, Any] = {"command": self.command, "kills": case.kills, "weight": weight}
         folder.mkdir()
-        validity = run_experiment(experiment, self.chosen, folder, say, **fields).verdict
-        if self.repeat_late and validity.machine_was_late:
+        manifest = run_experiment(
+            experiment, self.chosen, folder, say, repeat_late=self.repeat_late, **fields
+        )
+        validity = manifest.verdict
+        if self.repeat_late and validity.machine_was_late and not manifest.set_aside:
             say(f"{label}: INVALID, {validity.reason}; moving it to {SET_ASIDE}/ and repeating it once")
             (self.partial / SET_ASIDE).mkdir(exist_ok=True)
             folder.rename(self.partial / SET_ASIDE / label)
@@ -206,7 +210,7 @@ def _without_repeats(say: OnMessage) -> OnMessage:
     said: set[str] = set()
 
     def say_once(message: str) -> None:
-        if message not in said:
+        if message not in said or message.startswith(PROGRESS):
             said.add(message)
             say(message)
 

@@ -40,7 +40,15 @@ def choose_fabric(spec: Spec, asked: str | None = None, devices: int = 0) -> Fab
     return FabricChoice("mininet", enforcer, asked, why if asked == "auto" else f"asked for; {why}")
 
 
-def run_plan(plan: Plan, chosen: FabricChoice, folder: Path, *, pcap: bool = False) -> None:
+def run_plan(
+    plan: Plan,
+    chosen: FabricChoice,
+    folder: Path,
+    *,
+    pcap: bool = False,
+    dilation: float = 1.0,
+    stop_if_late: bool = False,
+) -> None:
     """Run `plan` and write the fabric's output to `folder`. Raises RunFailed."""
     if chosen.fabric == "simulation":
         from underlay.simulation import Simulation
@@ -49,7 +57,14 @@ def run_plan(plan: Plan, chosen: FabricChoice, folder: Path, *, pcap: bool = Fal
     else:
         from underlay.emulation.run.fabric import Emulation
 
-        Emulation().run(plan, folder.absolute(), pcap=pcap, enforcer=enforcer_of(chosen))
+        Emulation().run(
+            plan,
+            folder.absolute(),
+            pcap=pcap,
+            enforcer=enforcer_of(chosen),
+            dilation=dilation,
+            stop_if_late=stop_if_late,
+        )
 
 
 def enforcer_of(chosen: FabricChoice) -> Literal["ether", "netem"]:

@@ -13,6 +13,7 @@ import msgspec
 
 from topologies.planning.experiment import Experiment
 from topologies.planning.resumption import resume, resumed_plan
+from topologies.running.dilation import asked_factor
 from topologies.running.runner import OnMessage
 from topologies.spec.reader import errors_in_file
 from underlay.errors import InputError, Unavailable
@@ -65,6 +66,7 @@ def keep_up(
         with errors_in_file(folder.path):
             experiment, start = resume(experiment, folder.last, time.time())
         plan = resumed_plan(live_plan(experiment, token), start)
+        factor = asked_factor(experiment.spec, plan)
         ways = bind_ports(ports_to_forward(experiment, plan, ports or {}))
         plan = msgspec.structs.replace(with_redis_listeners(plan, ways), trace_bytes_max=TRACE_BYTES_MAX)
 
@@ -74,6 +76,8 @@ def keep_up(
             if not experiment.gateways:
                 say(_NO_GATEWAY)
             say(f"data is kept in {keep}" if keep else "data is deleted at the end; --keep FOLDER keeps it")
+            if factor > 1:
+                say(f"dilation {factor:g}: a second in the network takes {factor:g} real seconds")
             say(_UP)
             ready(describe_endpoints(experiment, ways))
 
@@ -92,6 +96,7 @@ def keep_up(
                 on_start=up,
                 on_notice=say,
                 persistent=True,
+                dilation=factor,
             )
         finally:
             for way in ways:

@@ -37,8 +37,11 @@ def local_workers(count: int | None = None) -> AbstractContextManager[Workers]:
 
 
 @contextmanager
-def dask_workers(scheduler: str) -> Iterator[Workers]:
-    """The workers of the Dask scheduler at an address. Raises Unavailable."""
+def dask_workers(scheduler: str, *, one_each: bool = False) -> Iterator[Workers]:
+    """The workers of the Dask scheduler at an address. Raises Unavailable.
+
+    With `one_each`, no worker may take two tasks at once.
+    """
     with dask_client(scheduler) as client:
         from distributed import KilledWorker
 
@@ -46,6 +49,11 @@ def dask_workers(scheduler: str) -> Iterator[Workers]:
         if not count:
             hint = f"start some with `dask worker {scheduler} --nworkers auto --nthreads 1`"
             raise Unavailable("the Dask scheduler has no workers", key="--scheduler", hint=hint)
+        if one_each and count > len(client.nthreads()):
+            hint = f"start one on each machine, as root, with `dask worker {scheduler} --nthreads 1`"
+            raise Unavailable(
+                "a Dask worker can make only one emulation at a time", key="--scheduler", hint=hint
+            )
         try:
             yield Workers(count, client.get_executor(pure=False).submit)
         except (KilledWorker, CancelledError) as error:

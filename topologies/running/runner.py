@@ -22,6 +22,7 @@ from topologies.planning.jobs import aggregation_tree
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.reporting.job_chart import draw_results
+from topologies.running.dilation import Attempts, emulate
 from topologies.running.fabrics import run_plan
 from topologies.spec.reader import to_toml
 from underlay.plan import Plan
@@ -37,7 +38,13 @@ def quiet(_: str) -> None:
 
 
 def run_experiment(
-    experiment: Experiment, chosen: FabricChoice, folder: Path, say: OnMessage = quiet, **fields: Any
+    experiment: Experiment,
+    chosen: FabricChoice,
+    folder: Path,
+    say: OnMessage = quiet,
+    *,
+    repeat_late: bool = True,
+    **fields: Any,
 ) -> Manifest:
     """Run an experiment into an existing empty folder. Raises RunFailed.
 
@@ -50,7 +57,9 @@ def run_experiment(
         say(remark)
     (folder / "spec.toml").write_text(to_toml(experiment.spec), encoding="utf-8")
     notes = (*(each.removeprefix(f"{experiment.name}: ") for each in remarks), *_not_modelled(plan, chosen))
-    manifest = record_run(experiment, plan, chosen, folder, notes=notes, **fields)
+    manifest = record_run(
+        experiment, plan, chosen, folder, say, repeat_late=repeat_late, notes=notes, **fields
+    )
     summarize(folder)
     if experiment.jobs:
         jobs = collect(folder, aggregation_tree(experiment.spec, experiment.topology, experiment.jobs))
@@ -61,12 +70,29 @@ def run_experiment(
 
 
 def record_run(
-    experiment: Experiment, plan: Plan, chosen: FabricChoice, folder: Path, **fields: Any
+    experiment: Experiment,
+    plan: Plan,
+    chosen: FabricChoice,
+    folder: Path,
+    say: OnMessage = quiet,
+    *,
+    repeat_late: bool = True,
+    **fields: Any,
 ) -> Manifest:
     """Run a plan and write only what metrics need: trace, schedule, and the manifest with `fields`."""
-    run_plan(plan, chosen, folder, pcap=experiment.spec.pcap)
-    manifest = manifest_of(experiment, chosen, _validity(folder, chosen))
-    manifest = msgspec.structs.replace(manifest, ports=plan.ports(), **fields)
+
+    def attempt(factor: float, stop_if_late: bool) -> EmulationValidity:
+        run_plan(plan, chosen, folder, pcap=experiment.spec.pcap, dilation=factor, stop_if_late=stop_if_late)
+        return _validity(folder, chosen)
+
+    if chosen.fabric == "mininet":
+        made = emulate(experiment.spec, plan, folder, attempt, say, repeat=repeat_late)
+    else:
+        made = Attempts(attempt(1.0, False))
+    fields = {"dilation": made.factor, "set_aside": made.set_aside, "ports": plan.ports()} | fields
+    manifest = msgspec.structs.replace(manifest_of(experiment, chosen, made.validity), **fields)
+    for finding in made.validity.health.get("findings", ()):
+        say(finding)
     manifest.write(folder)
     schedule_of(experiment).write(folder)
     return manifest

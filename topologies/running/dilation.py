@@ -1,0 +1,135 @@
+"""Chooses how much slower than real time an emulation runs, and repeats one that falls behind.
+
+A larger factor is always more accurate, but the user waits for it. So `auto` starts with the smallest factor
+that two estimates allow: the work that the run will cause, and how late this machine wakes a process. Both
+are rough, and neither decides a result. Validity is measured during the run, and a run that is late starts
+again with a larger factor.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections import Counter
+from collections.abc import Callable
+from pathlib import Path
+from time import process_time
+from typing import NamedTuple
+
+from topologies.formats import seconds
+from topologies.manifest import EmulationValidity
+from topologies.running.parallel import worker_count
+from topologies.spec.model import Spec
+from underlay.errors import InputError
+from underlay.kernel.cgroups import SHARE_MIN
+from underlay.plan import Plan
+
+FACTORS = (1, 2, 3, 4, 6, 8, 12, 16, 24, 32, 48, 64)
+"""What `auto` chooses from."""
+STEP_MAX = 4
+"""Overload makes queues grow without limit, so the lateness of an attempt overstates what the next needs."""
+MARGIN = 1.5
+"""The factor is this much larger than lateness alone requires, because lateness varies."""
+MESSAGE_CPU_S, FRAME_CPU_S = 300e-6, 40e-6
+"""What a message costs its sender and receiver, and a frame the ether and the kernel (docs/dilation.md)."""
+LOAD_RATIO = 0.5
+"""The share of the cores, and of the ether's one core, that the busiest second may take."""
+PREVIEW_CPU_S, PREVIEW_S_MIN = 2.0, 2.0
+"""The load is simulated for this long, and at least this far beyond the warm-up."""
+
+
+class Attempts(NamedTuple):
+    """How a run came about."""
+
+    validity: EmulationValidity
+    factor: float = 1.0
+    set_aside: tuple[str, ...] = ()
+    """Why each earlier attempt was given up."""
+
+
+Attempt = Callable[[float, bool], EmulationValidity]
+"""Runs with a factor. If the second argument is true, it stops as soon as it cannot become valid."""
+
+
+def emulate(
+    spec: Spec, plan: Plan, folder: Path, attempt: Attempt, say: Callable[[str], None], *, repeat: bool
+) -> Attempts:
+    """Make attempts into `folder` until one is not late, or no larger factor is left. Raises InputError."""
+    factors = _allowed(spec, plan)
+    factor, why = (factors[0], "") if len(factors) == 1 else _first(spec, plan, factors)
+    kept, set_aside = set(folder.iterdir()), list[str]()
+    while True:
+        if factor > 1:
+            takes = f"the run's {seconds(plan.duration_s)} take {seconds(factor * plan.duration_s)}"
+            say(f"dilation {factor:g}{why}: {takes}")
+        may_repeat = repeat and factor < factors[-1]
+        validity = attempt(factor, may_repeat)
+        if not (may_repeat and validity.machine_was_late):
+            return Attempts(validity, factor, tuple(set_aside))
+        set_aside.append(f"at dilation {factor:g}, {validity.reason}")
+        say(f"starting again: {set_aside[-1]}")
+        for path in sorted(set(folder.iterdir()) - kept):
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
+        step = min(STEP_MAX, max(2.0, MARGIN * validity.health.get("late_ratio", 1.0)))
+        factor, why = _at_least(step * factor, factors), ""
+
+
+def asked_factor(spec: Spec, plan: Plan) -> float:
+    """The factor in the spec, with `auto` as 1. Raises InputError if it is impossible."""
+    return _allowed(spec, plan)[0]
+
+
+def _allowed(spec: Spec, plan: Plan) -> tuple[float, ...]:
+    """The factors to choose from, in ascending order."""
+    asked, shares = spec.fabric.dilation, plan.cpu_shares()
+    most = min(shares, default=1.0) / SHARE_MIN
+    if asked == "auto":
+        programs = (program for device in plan.devices.values() for program in device.programs)
+        if spec.fabric.enforcer == "netem" or any(program.dilated is None for program in programs):
+            return (1,)
+        return tuple(factor for factor in FACTORS if factor <= max(1, most))
+    if asked > 1 and spec.fabric.enforcer == "netem":
+        raise InputError("netem runs only in real time", key="fabric.dilation", hint='use enforcer = "ether"')
+    if asked > max(1, most):
+        problem = f"a cpu_share of {min(shares):g} would be less than the kernel's least, {SHARE_MIN:g}"
+        raise InputError(problem, key="fabric.dilation", hint=f"use at most {max(1, most):g}")
+    return (asked,)
+
+
+def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, str]:
+    """The factor to start with, and the reason as a remark."""
+    from underlay.emulation.verify.lateness import WAKE_LAG_MAX_MS, measure_lateness  # needs Linux
+    from underlay.emulation.verify.probe_checks import DELAY_ERROR_MAX_MS
+
+    late = measure_lateness()
+    for_lateness = MARGIN * max(late.ether_ms / DELAY_ERROR_MAX_MS, late.node_ms / WAKE_LAG_MAX_MS)
+    messages, frames = peak_load(plan, spec.warmup_s)
+    ether_cores = frames * FRAME_CPU_S
+    for_load = max(ether_cores, (ether_cores + messages * MESSAGE_CPU_S) / worker_count()) / LOAD_RATIO
+    factor = _at_least(max(for_load, for_lateness), factors)
+    if factor == 1:
+        return factor, ""
+    if for_load > for_lateness:
+        return factor, f", for up to {messages:,} messages and {frames:,} frames a second"
+    return factor, f", because this machine wakes processes up to {max(late):.1f} ms late"
+
+
+def peak_load(plan: Plan, warmup_s: float) -> tuple[int, int]:
+    """The messages and the frames of the busiest second, in a simulation of the run's beginning."""
+    from underlay.simulation import World
+
+    world, until_s = World(plan), process_time() + PREVIEW_CPU_S
+    while world.now < plan.duration_s and (world.now < warmup_s + PREVIEW_S_MIN or process_time() < until_s):
+        world.run_until(min(plan.duration_s, world.now + 1.0))
+    world.finish()
+    messages, frames = Counter[float](), Counter[float]()
+    for record in world.records():
+        if record["event"] == "messages-sent":
+            messages[record["t"]] += record["count"]
+        elif record["event"] == "link-usage":
+            frames[record["t"]] += record.get("frames", 0)
+    peaks = (max(each.values(), default=0) / plan.usage_interval_s for each in (messages, frames))
+    return round(next(peaks)), round(next(peaks))
+
+
+def _at_least(wanted: float, factors: tuple[float, ...]) -> float:
+    return next((factor for factor in factors if factor >= wanted), factors[-1])
