@@ -15,6 +15,7 @@ BENCHMARKS = {
     "build": "building and removing networks, beside stock Mininet",
     "processes": "devices' processes with their real protocol engines",
     "ether": "lateness and throughput of the ether",
+    "dilation": "the largest valid emulations and their factors, and the demo on a busy machine",
     "simulation": "message deliveries a second, beside SimPy",
     "campaign": "1,000 simulated runs on two cores and on one, and their memory",
     "devices": "service time and commit time of each device profile on both fabrics",

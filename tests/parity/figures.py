@@ -119,7 +119,7 @@ def run(architecture: str, fabric: Literal["simulation", "mininet"], folder: Pat
         repeat_late=False,
         report=False,
         seeds=sample.simulated if fabric == "simulation" else sample.emulated,
-        settings={"links.radio.loss_ratio": [sample.loss_ratio]},
+        settings={"links.radio.loss_ratio": [sample.loss_ratio], "fabric.dilation": [1]},
         out=folder / f"{architecture}-{fabric}",
     )
     return [run.summary for run in comparison.runs]

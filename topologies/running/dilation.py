@@ -29,10 +29,11 @@ STEP_MAX = 4
 """Overload makes queues grow without limit, so the lateness of an attempt overstates what the next needs."""
 MARGIN = 1.5
 """The factor is this much larger than lateness alone requires, because lateness varies."""
-MESSAGE_CPU_S, FRAME_CPU_S = 300e-6, 40e-6
-"""What a message costs its sender and receiver, and a frame the ether and the kernel (docs/dilation.md)."""
-LOAD_RATIO = 0.5
-"""The share of the cores, and of the ether's one core, that the busiest second may take."""
+MESSAGE_CPU_S, FRAME_CPU_S, DEVICE_CPU_S = 500e-6, 80e-6, 700e-6
+"""What a message costs its two ends, a frame the ether, and a second an idle device. `bench.dilation` prints
+the cost of its runs beside this estimate."""
+LOAD_RATIO = 0.3
+"""The share of the cores that the busiest second may take. Work comes in bursts, so more would queue up."""
 PREVIEW_CPU_S, PREVIEW_S_MIN = 2.0, 2.0
 """The load is simulated for this long, and at least this far beyond the warm-up."""
 
@@ -44,6 +45,19 @@ class Attempts(NamedTuple):
     factor: float = 1.0
     set_aside: tuple[str, ...] = ()
     """Why each earlier attempt was given up."""
+
+
+class Load(NamedTuple):
+    """The work of one second of the experiment."""
+
+    messages: int
+    frames: int
+    devices: int
+
+    @property
+    def cores(self) -> float:
+        """The estimated CPU seconds."""
+        return self.messages * MESSAGE_CPU_S + self.frames * FRAME_CPU_S + self.devices * DEVICE_CPU_S
 
 
 Attempt = Callable[[float, bool], EmulationValidity]
@@ -102,19 +116,18 @@ def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, s
 
     late = measure_lateness()
     for_lateness = MARGIN * max(late.ether_ms / DELAY_ERROR_MAX_MS, late.node_ms / WAKE_LAG_MAX_MS)
-    messages, frames = peak_load(plan, spec.warmup_s)
-    ether_cores = frames * FRAME_CPU_S
-    for_load = max(ether_cores, (ether_cores + messages * MESSAGE_CPU_S) / worker_count()) / LOAD_RATIO
+    load = peak_load(plan, spec.warmup_s)
+    for_load = max(load.frames * FRAME_CPU_S, load.cores / worker_count()) / LOAD_RATIO
     factor = _at_least(max(for_load, for_lateness), factors)
     if factor == 1:
         return factor, ""
     if for_load > for_lateness:
-        return factor, f", for up to {messages:,} messages and {frames:,} frames a second"
+        return factor, f", for up to {load.messages:,} messages and {load.frames:,} frames a second"
     return factor, f", because this machine wakes processes up to {max(late):.1f} ms late"
 
 
-def peak_load(plan: Plan, warmup_s: float) -> tuple[int, int]:
-    """The messages and the frames of the busiest second, in a simulation of the run's beginning."""
+def peak_load(plan: Plan, warmup_s: float) -> Load:
+    """The busiest second after the warm-up, in a simulation of the run's beginning."""
     from underlay.simulation import World
 
     world, until_s = World(plan), process_time() + PREVIEW_CPU_S
@@ -123,12 +136,14 @@ def peak_load(plan: Plan, warmup_s: float) -> tuple[int, int]:
     world.finish()
     messages, frames = Counter[float](), Counter[float]()
     for record in world.records():
+        if record["t"] <= warmup_s:
+            continue
         if record["event"] == "messages-sent":
             messages[record["t"]] += record["count"]
         elif record["event"] == "link-usage":
             frames[record["t"]] += record.get("frames", 0)
     peaks = (max(each.values(), default=0) / plan.usage_interval_s for each in (messages, frames))
-    return round(next(peaks)), round(next(peaks))
+    return Load(round(next(peaks)), round(next(peaks)), len(plan.devices))
 
 
 def _at_least(wanted: float, factors: tuple[float, ...]) -> float:

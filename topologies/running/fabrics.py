@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
-from typing import Literal, get_args
+from typing import Any, Literal, get_args
 
 from topologies.manifest import FabricChoice
 from topologies.planning.experiment import options_of
@@ -40,16 +40,11 @@ def choose_fabric(spec: Spec, asked: str | None = None, devices: int = 0) -> Fab
     return FabricChoice("mininet", enforcer, asked, why if asked == "auto" else f"asked for; {why}")
 
 
-def run_plan(
-    plan: Plan,
-    chosen: FabricChoice,
-    folder: Path,
-    *,
-    pcap: bool = False,
-    dilation: float = 1.0,
-    stop_if_late: bool = False,
-) -> None:
-    """Run `plan` and write the fabric's output to `folder`. Raises RunFailed."""
+def run_plan(plan: Plan, chosen: FabricChoice, folder: Path, *, pcap: bool = False, **timing: Any) -> None:
+    """Run `plan` and write the fabric's output to `folder`. Raises RunFailed.
+
+    `timing` holds arguments of `Emulation.run`, such as `dilation`.
+    """
     if chosen.fabric == "simulation":
         from underlay.simulation import Simulation
 
@@ -57,14 +52,7 @@ def run_plan(
     else:
         from underlay.emulation.run.fabric import Emulation
 
-        Emulation().run(
-            plan,
-            folder.absolute(),
-            pcap=pcap,
-            enforcer=enforcer_of(chosen),
-            dilation=dilation,
-            stop_if_late=stop_if_late,
-        )
+        Emulation().run(plan, folder.absolute(), pcap=pcap, enforcer=enforcer_of(chosen), **timing)
 
 
 def enforcer_of(chosen: FabricChoice) -> Literal["ether", "netem"]:

@@ -82,7 +82,15 @@ def record_run(
     """Run a plan and write only what metrics need: trace, schedule, and the manifest with `fields`."""
 
     def attempt(factor: float, stop_if_late: bool) -> EmulationValidity:
-        run_plan(plan, chosen, folder, pcap=experiment.spec.pcap, dilation=factor, stop_if_late=stop_if_late)
+        run_plan(
+            plan,
+            chosen,
+            folder,
+            pcap=experiment.spec.pcap,
+            dilation=factor,
+            stop_if_late=stop_if_late,
+            warmup_s=experiment.spec.warmup_s,
+        )
         return _validity(folder, chosen)
 
     if chosen.fabric == "mininet":

@@ -48,6 +48,7 @@ from underlay.trace import (
 TURN_S = 0.02
 """After this long a turn commits and sends, however much is still waiting."""
 SLOW_HANDLER_S = 0.01
+USAGE_SPACING_S = 0.002
 INBOX_MAX = 2000
 """Above this many pending calls, external clients are not read. Above twice as many, datagrams are dropped.
 """
@@ -99,6 +100,10 @@ class DeviceLoop:
         self._late: list[_Action] = []
         self._unflushed: dict[Streams, None] = {}
         self._turn_due = False
+        self._interval_end_s = incarnation.usage_interval_s
+        devices = list(incarnation.addresses)
+        spacing_s = min(USAGE_SPACING_S, 0.9 * incarnation.usage_interval_s / len(devices))
+        self._usage_phase_s = spacing_s * devices.index(incarnation.device)
         self._sent: dict[tuple[str, str, bool], list[int]] = {}
 
     def start(self, t0_s: float) -> None:
@@ -185,6 +190,7 @@ class DeviceLoop:
         if self._disk_fails:
             raise DiskFailed("a fail-disk fault made the commit fail")
         if self._trace is not None:
+            self._close_interval(self.t())
             size_bytes = written_bytes(sum(store.batch_bytes for store in self.disk.dirty_stores()))
             if self.wear is not None:
                 self.wear.add(size_bytes)
@@ -243,30 +249,41 @@ class DeviceLoop:
         """Buffer a trace event of a node, or of the device if `node` is None."""
         t_s = self.t()
         if self._trace is not None and t_s <= self.incarnation.duration_s:
+            self._close_interval(t_s)
             self._trace.write(t_s, event, self.incarnation.device, node)
 
     def count(
         self, sender: str, message: str, payload: bool, size_bytes: int, hops: int, times: int = 1
     ) -> None:
         """Count for `MessagesSent`; `hops` and `size_bytes` are those of one message."""
-        if self._trace is None or self.t() > self.incarnation.duration_s:
+        if self._trace is None or (t_s := self.t()) > self.incarnation.duration_s:
             return
+        self._close_interval(t_s)
         counter = self._sent.setdefault((sender, message, payload), [0, 0, 0])
         counter[0] += times
         counter[1] += times * size_bytes
         counter[2] += times * hops
 
     def _count_usage(self, _token: int = 0) -> None:
-        interval_s = self.incarnation.usage_interval_s
-        if self.t() > 0:
-            self.flush_usage()
-        self.timers.set(("usage",), interval_s - self.t() % interval_s, self._count_usage)
+        """Wake a little after each interval, each device at another moment.
 
-    def flush_usage(self) -> None:
-        """Write the counters to the trace."""
+        If a thousand devices woke at the whole second, they would delay every message that is under way then.
+        """
+        self._close_interval(self.t())
+        self.timers.set(("usage",), self._interval_end_s + self._usage_phase_s - self.t(), self._count_usage)
+
+    def _close_interval(self, t_s: float) -> None:
+        """Write the counters of an interval that has ended, before anything later is counted or traced."""
+        if t_s >= self._interval_end_s:
+            interval_s = self.incarnation.usage_interval_s
+            self.flush_usage(self._interval_end_s)
+            self._interval_end_s = (t_s // interval_s + 1) * interval_s
+
+    def flush_usage(self, t_s: float | None = None) -> None:
+        """Write the counters to the trace, by default with the present time."""
         if self._trace is None:
             return
-        t_s = min(self.t(), self.incarnation.duration_s)
+        t_s = min(self.t() if t_s is None else t_s, self.incarnation.duration_s)
         for (sender, message, payload), (count, size_bytes, hops) in self._sent.items():
             self._trace.write(
                 t_s, MessagesSent(message, count, size_bytes, payload, hops), self.incarnation.device, sender

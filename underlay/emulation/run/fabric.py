@@ -51,6 +51,7 @@ class Emulation:
         persistent: bool = False,
         dilation: float = 1.0,
         stop_if_late: bool = False,
+        warmup_s: float = 0.0,
     ) -> None:
         """Run `plan` and write `trace.jsonl`, `verdict.json`, `logs` and `devices` to `folder`.
 
@@ -67,6 +68,7 @@ class Emulation:
             persistent: the caller owns `folder`. Devices start from the disks in it, and nothing is removed.
             dilation: run this many times slower than real time (`underlay.kernel.dilation`). Needs the ether.
             stop_if_late: end the run, as invalid, once this machine has been too late for a valid one.
+            warmup_s: nodes may be late until then.
 
         Raises:
             Unavailable: this machine cannot emulate.
@@ -81,7 +83,7 @@ class Emulation:
         emulator = LINK_EMULATORS[enforcer]
         emulator.check_plan(plan, pcap=pcap)
         layout = Layout(folder, plan.trace_bytes_max)
-        options = Options(emulator, verify, pcap, cli, tuple(ways), stop_if_late)
+        options = Options(emulator, verify, pcap, cli, tuple(ways), stop_if_late, warmup_s)
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with ours, theirs, _ended_by_sigterm(), Journal.open() as journal:
             journal.record("location", folder)

@@ -37,7 +37,7 @@ from underlay.emulation.run.medium import Medium, hop_counts
 from underlay.emulation.run.network_builder import addresses, build_network
 from underlay.emulation.run.trace_follower import TraceFollower
 from underlay.emulation.verify.health import CpuMonitor, assess_validity
-from underlay.emulation.verify.lateness import MEAN_WAIT_MAX_MS, WAKE_LAG_MAX_MS, WakeLagMonitor
+from underlay.emulation.verify.lateness import MEAN_WAIT_MAX_MS, WAKE_LAG_MAX_MS, CoreWaits, WakeLagMonitor
 from underlay.emulation.verify.probe_checks import DELAY_ERROR_MAX_MS
 from underlay.emulation.verify.verification import LinkVerification
 from underlay.errors import InputError, RunFailed
@@ -80,6 +80,7 @@ class Options(msgspec.Struct, frozen=True):
     cli: bool = False
     forwards: tuple[PortForward, ...] = ()
     stop_if_late: bool = False
+    warmup_s: float = 0.0
 
 
 class Supervisor:
@@ -203,9 +204,9 @@ class Supervisor:
             TraceFollower(self._layout.shards, self._plan.watcher(run)).follow(run)
         self._failures.start()
         self._cpu.start(self._reactor)
-        self._wake_lag.start(self._reactor)
-        if self._options.stop_if_late:
-            self.at(0.0, lambda: self._give_up_if_late(probes_late=before is not None and before.late))
+        self.at(self._options.warmup_s, self._watch_lateness)
+        if self._options.stop_if_late and before is not None and before.late:
+            self._stopped, self._given_up_s = True, 0.0
         self._send(PREPARED)
         if self._options.forwards:
             self._start_forwarder()
@@ -213,12 +214,19 @@ class Supervisor:
             self._open_cli(network)
         return before
 
-    def _give_up_if_late(self, probes_late: bool = False) -> None:
+    def _watch_lateness(self) -> None:
+        """All nodes start at once, and so wait for each other. No figure depends on that."""
+        self._wake_lag.start(self._reactor)
+        self._failures.core_waits = CoreWaits()
+        if self._options.stop_if_late:
+            self._give_up_if_late()
+
+    def _give_up_if_late(self) -> None:
         """End the run as soon as the rest of it cannot make up for the lateness so far."""
-        done_ratio = self.t() / self._plan.duration_s
+        t_s, duration_s, warmup_s = self.t(), self._plan.duration_s, self._options.warmup_s
+        done_ratio = (t_s - warmup_s) / (duration_s - warmup_s)
         if (
-            probes_late
-            or beyond_repair(self._emulator.lags(), DELAY_ERROR_MAX_MS, done_ratio)
+            beyond_repair(self._emulator.lags(), DELAY_ERROR_MAX_MS, t_s / duration_s)
             or beyond_repair(self._wake_lag.counts, WAKE_LAG_MAX_MS, done_ratio)
             or (self._failures.core_waits.mean_ms or 0.0) * done_ratio > MEAN_WAIT_MAX_MS
         ):
