@@ -199,7 +199,7 @@ def test_a_job_says_the_same_of_a_run_on_mininet_and_of_its_simulation(tmp_path:
     spec.write_text(BOTH_FABRICS)
     jobs: list[JobResult] = []
     for fabric in ("simulation", "mininet"):
-        made = topologies.run(spec, fabric=fabric, out=tmp_path / fabric)
+        made = topologies.run(spec, fabric=fabric, settings={"fabric.dilation": 1}, out=tmp_path / fabric)
         jobs += read_jobs(made.folder)
         assert made.verdict.named("broken") == ()
         assert made.verdict.checks["out_of_order"].result == "passed"

@@ -97,3 +97,13 @@ def test_a_stall_of_all_links_during_probing(monkeypatch):
 )
 def test_lateness_during_the_run(before, run, expected):
     assert outcome(before, **run) == expected
+
+
+@pytest.mark.parametrize(
+    ("wait_ms", "stopped_s", "late"), [(0.2, None, False), (2.0, None, True), (0.2, 3.0, True)]
+)
+def test_nodes_that_queue_for_a_core_and_a_run_that_was_stopped_are_late(wait_ms, stopped_s, late):
+    after = verification.verify_run(Totals([LEDGER], [], LAG, 0.1), {})
+    before, cpu = on_ether(observed(200)), CpuSummary(2, 0.5, 0.5, 9, 0)
+    report = assess_validity(before, after, cpu, LAG, [], wait_ms, stopped_s)
+    assert (report.validity, report.late) == (LATE if late else VALID)
