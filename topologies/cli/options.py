@@ -12,8 +12,6 @@ from typing import Annotated
 
 import typer
 
-from topologies.running.messages import PROGRESS
-
 
 class FabricName(StrEnum):
     auto = "auto"
@@ -82,8 +80,7 @@ def log(text: str) -> None:
 
 def log_once() -> Callable[[str], None]:
     """Like `log`, but a warning that every seed or setting repeats is printed only once."""
-    once = functools.cache(log)
-    return lambda message: log(message) if message.startswith(PROGRESS) else once(message)
+    return functools.cache(log)
 
 
 def with_dilation(settings: list[str] | None, dilation: str | None) -> list[str]:

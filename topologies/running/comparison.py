@@ -22,7 +22,6 @@ from topologies.results import CaseRecord, Comparison, write_csv
 from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, keep_logs, new_folder
 from topologies.running.grid import Grid, Settings
-from topologies.running.messages import PROGRESS
 from topologies.running.parallel import local_workers, worker_count
 from topologies.running.runner import OnMessage, run_experiment, write_page
 from topologies.spec.model import Spec
@@ -210,7 +209,7 @@ def _without_repeats(say: OnMessage) -> OnMessage:
     said: set[str] = set()
 
     def say_once(message: str) -> None:
-        if message not in said or message.startswith(PROGRESS):
+        if message not in said:
             said.add(message)
             say(message)
 

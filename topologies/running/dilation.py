@@ -74,17 +74,16 @@ def emulate(
     while True:
         if factor > 1:
             takes = f"the run's {seconds(plan.duration_s)} take {seconds(factor * plan.duration_s)}"
-            say(f"dilation {factor:g}{why}: {takes}")
+            say(f"dilation {factor:g}: {takes}" + f" ({why})" * bool(why))
         may_repeat = repeat and factor < factors[-1]
         validity = attempt(factor, may_repeat)
         if not (may_repeat and validity.machine_was_late):
             return Attempts(validity, factor, tuple(set_aside))
         set_aside.append(f"at dilation {factor:g}, {validity.reason}")
-        say(f"starting again: {set_aside[-1]}")
         for path in sorted(set(folder.iterdir()) - kept):
             shutil.rmtree(path) if path.is_dir() else path.unlink()
         step = min(STEP_MAX, max(2.0, MARGIN * validity.health.get("late_ratio", 1.0)))
-        factor, why = _at_least(step * factor, factors), ""
+        factor, why = _at_least(step * factor, factors), f"starting again, because {set_aside[-1]}"
 
 
 def asked_factor(spec: Spec, plan: Plan) -> float:
@@ -122,8 +121,8 @@ def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, s
     if factor == 1:
         return factor, ""
     if for_load > for_lateness:
-        return factor, f", for up to {load.messages:,} messages and {load.frames:,} frames a second"
-    return factor, f", because this machine wakes processes up to {max(late):.1f} ms late"
+        return factor, f"for up to {load.messages:,} messages and {load.frames:,} frames a second"
+    return factor, f"this machine wakes processes up to {max(late):.1f} ms late"
 
 
 def peak_load(plan: Plan, warmup_s: float) -> Load:

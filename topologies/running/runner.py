@@ -94,7 +94,14 @@ def record_run(
         return _validity(folder, chosen)
 
     if chosen.fabric == "mininet":
-        made = emulate(experiment.spec, plan, folder, attempt, say, repeat=repeat_late)
+        made = emulate(
+            experiment.spec,
+            plan,
+            folder,
+            attempt,
+            lambda text: say(f"{experiment.name}: {text}"),
+            repeat=repeat_late,
+        )
     else:
         made = Attempts(attempt(1.0, False))
     fields = {"dilation": made.factor, "set_aside": made.set_aside, "ports": plan.ports()} | fields
