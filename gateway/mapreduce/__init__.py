@@ -2,33 +2,38 @@
 
 `model` defines jobs, `compute` runs single tasks, `engine` distributes them over the storage hosts,
 `executors` run a job from a client, and `output` formats the result. `sql` answers queries instead.
+The names are imported on first use: the aggregates need numpy, and a gateway without jobs does not.
 
 Source: Dean and Ghemawat, "MapReduce: Simplified Data Processing on Large Clusters" (OSDI 2004).
 """
 
-from gateway.mapreduce.aggregates import (
-    Aggregate,
-    Count,
-    Distinct,
-    First,
-    Gaps,
-    Histogram,
-    Last,
-    Max,
-    Mean,
-    Min,
-    MinMax,
-    Quantile,
-    Sum,
-    TopK,
-    Variance,
-)
-from gateway.mapreduce.model.counters import count
-from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.job import Job, JobSource
-from gateway.mapreduce.model.query import Observations
-from gateway.mapreduce.model.records import Line, Record
-from underlay.tables.options import TableOptions
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from gateway.mapreduce.aggregates import (
+        Aggregate,
+        Count,
+        Distinct,
+        First,
+        Gaps,
+        Histogram,
+        Last,
+        Max,
+        Mean,
+        Min,
+        MinMax,
+        Quantile,
+        Sum,
+        TopK,
+        Variance,
+    )
+    from gateway.mapreduce.model.counters import count
+    from gateway.mapreduce.model.errors import JobFailed
+    from gateway.mapreduce.model.job import Job, JobSource
+    from gateway.mapreduce.model.query import Observations
+    from gateway.mapreduce.model.records import Line, Record
+    from underlay.tables.options import TableOptions
 
 __all__ = [
     "Aggregate",
@@ -55,3 +60,24 @@ __all__ = [
     "Variance",
     "count",
 ]
+
+_NOT_AGGREGATES = {
+    "Job": "gateway.mapreduce.model.job",
+    "JobFailed": "gateway.mapreduce.model.errors",
+    "JobSource": "gateway.mapreduce.model.job",
+    "Line": "gateway.mapreduce.model.records",
+    "Observations": "gateway.mapreduce.model.query",
+    "Record": "gateway.mapreduce.model.records",
+    "TableOptions": "underlay.tables.options",
+    "count": "gateway.mapreduce.model.counters",
+}
+
+if not TYPE_CHECKING:  # type checkers would otherwise accept misspelt names
+
+    def __getattr__(name: str) -> object:
+        if name not in __all__:
+            raise AttributeError(f"module 'gateway.mapreduce' has no attribute {name!r}")
+        return getattr(import_module(_NOT_AGGREGATES.get(name, "gateway.mapreduce.aggregates")), name)
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})

@@ -5,12 +5,16 @@ Exit codes: 0 success, 1 the run failed, 2 invalid input, 3 an expectation was n
 
 from __future__ import annotations
 
+import gc
 import io
 import signal
 import sys
 from typing import NoReturn
 
+from typer.main import get_command
+
 from topologies.cli.app import app
+from topologies.cli.startup import loading, narrowed
 from topologies.cli.sudo import disable_bytecode
 
 
@@ -22,7 +26,12 @@ def main() -> NoReturn:
     signal.signal(signal.SIGTERM, _interrupt)
     if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # not under nohup
         signal.signal(signal.SIGHUP, _hang_up)
-    app()
+    with loading():
+        command = get_command(narrowed(app, sys.argv[1:]))
+    try:
+        command()
+    finally:
+        gc.freeze()  # spares the collections during the interpreter's exit
     raise SystemExit(0)
 
 

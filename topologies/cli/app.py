@@ -38,6 +38,7 @@ from topologies.cli.options import (
     log_once,
 )
 from topologies.cli.settings import parse_ports, parse_settings, single_settings
+from topologies.cli.startup import loading
 from topologies.cli.sudo import give_to_caller, owned_by_caller
 
 ROOT_PANEL = "Commands that need root (sudo)"
@@ -137,9 +138,10 @@ def check(
     ] = None,
 ) -> None:
     """Validate a spec, describe and draw its network, and warn about overloaded links."""
-    from topologies.checking import check_spec
-    from topologies.cli.tables import check_table, console, print_json
-    from topologies.reporting.network_text import network_text
+    with loading():
+        from topologies.checking import check_spec
+        from topologies.cli.tables import check_table, console, print_json
+        from topologies.reporting.network_text import network_text
 
     with owned_by_caller(plot) if plot else nullcontext():
         checked, topology = check_spec(spec, single_settings(settings or []), plot)
@@ -187,9 +189,10 @@ def run(
     show_all: AllOption = False,
 ) -> None:
     """Run one architecture of a spec."""
-    from topologies.cli.expectations import exit_if_unmet
-    from topologies.cli.outcome import print_run
-    from topologies.cli.tables import print_json
+    with loading():
+        from topologies.cli.expectations import exit_if_unmet
+        from topologies.cli.outcome import print_run
+        from topologies.cli.tables import print_json
 
     result = topologies.run(
         spec,
@@ -248,9 +251,10 @@ def compare(
     show_all: AllOption = False,
 ) -> None:
     """Run all architectures of a spec on the same network and compare them."""
-    from topologies.cli.expectations import exit_if_unmet
-    from topologies.cli.outcome import answer_of, print_comparison
-    from topologies.cli.tables import print_json
+    with loading():
+        from topologies.cli.expectations import exit_if_unmet
+        from topologies.cli.outcome import answer_of, print_comparison
+        from topologies.cli.tables import print_json
 
     comparison = topologies.compare(
         spec,
@@ -373,9 +377,12 @@ def report(
     out: Annotated[Path | None, typer.Option(help="Default: report.html in the first folder.")] = None,
 ) -> None:
     """Write a report from the folders of earlier runs."""
+    with loading():
+        from topologies import api
+
     target = out or folders[0] / "report.html"
     with owned_by_caller(target):
-        print(topologies.report(folders, target))
+        print(api.report(folders, target))
 
 
 @app.command()

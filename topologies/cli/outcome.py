@@ -9,8 +9,8 @@ from rich.table import Table
 from rich.text import Text
 
 from topologies.captures import read_analysis
-from topologies.cli.job_tables import print_run_jobs
-from topologies.cli.tables import comparison_tables, console, survival_table
+from topologies.cli.full_tables import comparison_tables, survival_table
+from topologies.cli.tables import console
 from topologies.job_results import read_jobs
 from topologies.reporting import table
 from topologies.reporting.answer import answer
@@ -45,6 +45,8 @@ def answer_of(comparison: Comparison) -> list[str]:
 
 
 def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) -> None:
+    from topologies.cli.job_tables import print_run_jobs  # imports the job engine
+
     for each in tables:
         console().print(each)
     analyses = {run.folder.name: found for run in runs if (found := read_analysis(run.folder)) is not None}

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Iterable, Mapping
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from rich import box
@@ -14,15 +14,12 @@ from rich.measure import measure_renderables
 from rich.table import Table
 from rich.text import Text
 
-from topologies.checking import Checked
-from topologies.metrics.failed_machines import failed_machine_notes
-from topologies.metrics.survivability import shared_reachability, survivability
-from topologies.reporting.grouping import counted, uncounted
 from topologies.reporting.network_sketch import printable
-from topologies.reporting.table import comparison as table_of
-from topologies.reporting.table import remarks
-from topologies.results import Comparison, Row
 from underlay.faults import AnyFault, describe
+
+if TYPE_CHECKING:
+    from topologies.checking import Checked
+    from topologies.results import Row
 
 _PLAIN_WIDTH = 160
 DEVICES_SHOWN = 8
@@ -39,48 +36,8 @@ def print_json(value: Any) -> None:
     print(msgspec.json.format(msgspec.json.encode(value), indent=2).decode())
 
 
-def comparison_tables(comparison: Comparison) -> Iterator[Table]:
-    """One table for each combination of swept settings."""
-    for group in comparison.together():
-        table = table_of(group.summaries)
-        setting = ", ".join(f"{key} = {_plain(value)}" for key, value in group.settings.items())
-        if setting:
-            table.title = f"{table.title}\n{escape(setting)}"
-        yield table
-
-
-def survival_table(comparison: Comparison) -> Table:
-    """Delivery among survivors by number of failures, with its upper bound and the failed devices."""
-    named = [run.summary.called(name) for name, run in zip(comparison.names(), comparison.runs, strict=True)]
-    curves = survivability(counted(named))
-    numbers = sorted({point.k for curve in curves for point in curve.points})
-    table = _table("delivered in time among survivors, after k failures: mean, 95 % interval")
-    table.add_column("architecture", overflow="fold")
-    for heading in (*(f"k = {k}" for k in numbers), "area"):
-        table.add_column(heading, justify="right", overflow="fold")
-    for curve in curves:
-        cells = {
-            p.k: f"{p.ratio:.1%}\n{p.estimate.interval}" + " %" * (p.basis == "sample") for p in curve.points
-        }
-        area = "-" if curve.area is None else f"{curve.area:.3f}"
-        table.add_row(escape(curve.architecture), *(cells.get(k, "-") for k in numbers), area)
-    for label, row in shared_reachability(curves).items():
-        table.add_row(escape(label), *(f"{row[k]:.1%}" if k in row else "-" for k in numbers))
-    notes = failed_machine_notes([(run.manifest, run.summary) for run in comparison.runs])
-    notes += [
-        f"{curve.architecture}, k = {point.k}: {point.left_out} left out, without a surviving source"
-        for curve in curves
-        for point in curve.points
-        if point.left_out
-    ]
-    notes += uncounted(named)
-    notes += remarks([run.summary.called(run.folder.name) for run in comparison.runs])
-    table.caption, table.caption_justify = escape("\n".join(notes)), "left"
-    return table
-
-
 def check_table(checked: Checked) -> Table:
-    table = _table(checked.name)
+    table = empty_table(checked.name)
     table.show_header = False
     table.add_row("architectures", ", ".join(checked.architectures))
     table.add_row(
@@ -136,11 +93,11 @@ def _literal(lines: Iterable[str]) -> Text:
 def rows_table(rows: Iterable[Row]) -> Table:
     """A table with the rows' keys as headings."""
     rows = list(rows)
-    table = _table("")
+    table = empty_table("")
     for column in rows[0] if rows else ():
         table.add_column(column)
     for row in rows:
-        table.add_row(*(escape(_plain(value)) for value in row.values()))
+        table.add_row(*(escape(cell_text(value)) for value in row.values()))
     return fitted(table)
 
 
@@ -165,7 +122,7 @@ def fitted(table: Table) -> Table:
 
 def _as_records(table: Table) -> Table:
     first, *others = table.columns
-    records = _table(str(table.title or ""))
+    records = empty_table(str(table.title or ""))
     records.add_column(first.header, overflow="fold")
     records.add_column(overflow="fold")
     for name, *cells in zip(*(column.cells for column in table.columns), strict=True):
@@ -181,18 +138,18 @@ def _fault_text(fault: Mapping[str, Any]) -> str:
     return describe(verb) + " | the rest" * (verb.takes == "groups")
 
 
-def _table(title: str) -> Table:
+def empty_table(title: str) -> Table:
     return Table(box=box.SIMPLE_HEAD, title=title or None, title_justify="left", title_style="bold")
 
 
-def _plain(value: Any) -> str:
+def cell_text(value: Any) -> str:
     match value:
         case None:
             return "-"
         case float():
             return f"{value:,.4g}" if abs(value) < 1e4 else f"{value:,.0f}"
         case list() | tuple():
-            return ", ".join(_plain(item) for item in value)
+            return ", ".join(cell_text(item) for item in value)
         case dict():
-            return ", ".join(f"{k} = {_plain(v)}" for k, v in value.items())
+            return ", ".join(f"{k} = {cell_text(v)}" for k, v in value.items())
     return str(value)

@@ -10,9 +10,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from topologies.captures import read_analysis
-from topologies.job_results import read_jobs
-from topologies.results import Comparison
 from underlay.errors import InputError
 
 
@@ -22,8 +19,12 @@ def write(folders: Sequence[Path], target: Path, names: Sequence[str] = ()) -> N
     `names` labels the runs if their architectures do not distinguish them. Raises InputError if `folders` is
     empty or contains something other than a run folder.
     """
+    # Here, because `birdhouse check` draws its network with this package and needs no metrics.
+    from topologies.captures import read_analysis
+    from topologies.job_results import read_jobs
     from topologies.reporting.page import render
     from topologies.reporting.shown_runs import shown_runs
+    from topologies.results import Comparison
 
     if not folders:
         raise InputError("there is no run to report on")

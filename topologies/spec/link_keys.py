@@ -11,6 +11,7 @@ from msgspec import Meta
 from topologies.spec.values import Kbps, Seconds, Table
 from underlay.link import LINK_KEYS, LinkSpec
 
+_TYPES = get_type_hints(LinkSpec)
 _RELEASED_TYPES = {
     "rate_kbps": Kbps,
     "delay_ms": Seconds,
@@ -31,7 +32,7 @@ class LinkValues(Table, frozen=True, kw_only=True):
 
 
 def _field(name: str) -> tuple[str, Any, None]:
-    key, number = LINK_KEYS[name], get_type_hints(LinkSpec)[name]
+    key, number = LINK_KEYS[name], _TYPES[name]
     ends = {"gt" if key.above_low else "ge": key.low} | ({"le": key.high} if key.high < inf else {})
     # Whole bounds become ints, because the released schema writes 1 and not 1.0.
     bounds: dict[str, Any] = {word: int(end) if end == int(end) else end for word, end in ends.items()}

@@ -76,9 +76,12 @@ def parse_spec(
         file_seed = raw.get("seed", Spec().seed)
         for key, value in overrides:
             _put(raw, key, value)
-        _check_keys(inspect.type_info(Spec), raw, "")
-        spec = _with_placement_seed(_convert(raw), file_seed)
-        spec = _with_auto_profiles(spec, raw)
+        try:
+            spec = _convert(raw)
+        except InputError:
+            _check_keys(inspect.type_info(Spec), raw, "")  # slow, and only gives a better message
+            raise
+        spec = _with_auto_profiles(_with_placement_seed(spec, file_seed), raw)
         _check_rules(spec)
         if not unending:
             _check_duration(spec)

@@ -1,0 +1,52 @@
+"""Shortens the start of a command. `bench/start.py` measures it."""
+
+from __future__ import annotations
+
+import gc
+import os
+import sys
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from copy import copy
+
+import typer
+
+_BLAS_THREADS = "OPENBLAS_NUM_THREADS"
+
+
+@contextmanager
+def loading() -> Iterator[None]:
+    """Make the imports in the block cheaper.
+
+    Classes and functions live until the process ends, so they are hidden from the garbage collector, which
+    would scan them again and again. And numpy's OpenBLAS gets no threads: it would start one for each core,
+    and they would spin for a while without ever getting work.
+    """
+    modules, enabled, threads_chosen = len(sys.modules), gc.isenabled(), _BLAS_THREADS in os.environ
+    gc.disable()
+    os.environ.setdefault(_BLAS_THREADS, "1")
+    try:
+        yield
+    finally:
+        if not threads_chosen:
+            del os.environ[_BLAS_THREADS]  # the user's programs would inherit it
+        if len(sys.modules) > modules:
+            gc.freeze()
+        if enabled:
+            gc.enable()
+
+
+def narrowed(app: typer.Typer, arguments: Sequence[str]) -> typer.Typer:
+    """`app` with only the command that the first argument names. If it names none, all of `app`.
+
+    Typer builds the parser of every command before it looks at the arguments.
+    """
+    first = list(arguments[:1])
+    narrow = copy(app)
+    narrow.registered_groups = [group for group in app.registered_groups if group.name in first]
+    narrow.registered_commands = [
+        command
+        for command in app.registered_commands
+        if command.callback and (command.name or command.callback.__name__) in first
+    ]
+    return narrow if narrow.registered_groups or narrow.registered_commands else app
