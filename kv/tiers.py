@@ -19,7 +19,6 @@ from kv.machine import KeyValueMachine
 from kv.messages import group_of
 from kv.paxos import Settings, paxos
 from kv.redis import directory
-from kv.redis.binding import redis_port
 from kv.redis.router import NODE, Router
 from kv.server import Server
 from kv.sharding.config import GROUPS_MAX, REPLICAS_MAX, Configuration, check_group, join
@@ -75,6 +74,8 @@ class Tier(msgspec.Struct, frozen=True):
 
     def devices(self) -> dict[str, DevicePlan]:
         """The plan of each host: its replicas, router and Redis port."""
+        from kv.redis.binding import redis_port  # noqa: PLC0415 (imports asyncio)
+
         redis = redis_port(self.hosts)
         return {host: DevicePlan((self.router(), *nodes), (redis,)) for host, nodes in self.nodes().items()}
 

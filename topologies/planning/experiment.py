@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cached_property, partial
 from math import inf
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -19,10 +19,6 @@ from gateway.delivery.destinations.dispatch import bindings as destination_bindi
 from gateway.delivery.routing.config import Routing
 from gateway.history import RecordingClient
 from gateway.ingest.share import NODE as SHARE
-from gateway.mapreduce.in_network import NAME as COMBINE
-from gateway.mapreduce.in_network import PORT as COMBINE_PORT
-from gateway.mapreduce.in_network import Combine
-from gateway.mapreduce.model.job import JobSource
 from gateway.messages import NODE as GATEWAY
 from gateway.node import Gateway, GatewayConfig
 from kv.client import Client, RetryPolicy
@@ -31,7 +27,6 @@ from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
 from topologies.network.topology import Topology, build_topology
 from topologies.planning.gateways import forwards_to, gateways_of, retention_of
-from topologies.planning.jobs import aggregation_tree, load_job
 from topologies.planning.replays import Replay, load_replay
 from topologies.planning.roaming import cells_of
 from topologies.planning.sensors import sensors_of
@@ -45,6 +40,9 @@ from underlay.faults import TimedFault
 from underlay.node import Context, Node
 from underlay.plan import FIRST_PORT, DevicePlan, NodePlan, ProgramPlan
 from underlay.transmissions import weighed
+
+if TYPE_CHECKING:
+    from gateway.mapreduce.model.job import JobSource
 
 SENSORS, SINK, TRAFFIC = "sensors", "sink", "traffic"
 PORTS = {name: FIRST_PORT + n for n, name in enumerate((SENSORS, SINK, TRAFFIC, *ARCHITECTURES, GATEWAY))}
@@ -151,9 +149,11 @@ def build_experiment(
         topology = msgspec.structs.replace(topology, network=weighed(topology.network, spec.seed))
     architecture, options = options_of(spec, name)
     faults = timeline(spec, topology)
-    jobs = tuple(
-        (spec.submitted_s(job), load_job(job, f"job[{n}]", folder)) for n, job in enumerate(spec.job)
-    )
+    jobs: tuple[tuple[float, JobSource], ...] = ()
+    if spec.job:
+        from topologies.planning.jobs import load_jobs  # imports the job engine and numpy
+
+        jobs = load_jobs(spec, folder)
     replays = {
         n: load_replay(each, f"sensor[{n}]", folder) for n, each in enumerate(spec.sensor) if each.file
     }
@@ -195,11 +195,15 @@ def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
     def add(device: str, name: str, make: Callable[..., Node], *args: Any) -> None:
         nodes[device].append(NodePlan(name, partial(make, *args), PORTS[name]))
 
-    combining = aggregation_tree(spec, topology, experiment.jobs) if experiment.jobs else {}
-    for device, place in combining.items():
-        nodes[device].append(NodePlan(COMBINE, partial(Combine, place), COMBINE_PORT))
+    combining: dict[str, NodePlan] = {}
+    if experiment.jobs:
+        from topologies.planning.jobs import combining_nodes
+
+        combining = combining_nodes(spec, topology, experiment.jobs)
+    for device, node in combining.items():
+        nodes[device].append(node)
     for device, sensors in experiment.sources.items():
-        also = (COMBINE,) if device in combining else ()
+        also = (combining[device].name,) if device in combining else ()
         add(device, SENSORS, Sensors, sensors, experiment.architecture, *also)
     if experiment.tier is None:
         add(topology.sink, SINK, Sink, _read_back_at_s(experiment, topology.sink))

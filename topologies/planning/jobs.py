@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -10,7 +11,9 @@ import msgspec
 from gateway.mapreduce.engine.coordinator import CoordinatorConfig
 from gateway.mapreduce.engine.deployment import Connect, jobs_plan
 from gateway.mapreduce.engine.rpc import stubs_plan
-from gateway.mapreduce.in_network import CombineConfig, combinable, tree
+from gateway.mapreduce.in_network import NAME as COMBINE
+from gateway.mapreduce.in_network import PORT as COMBINE_PORT
+from gateway.mapreduce.in_network import Combine, CombineConfig, combinable, tree
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import JobSource, load
@@ -19,7 +22,7 @@ from topologies.spec.graph import hops_from
 from topologies.spec.model import JobSettings, Spec
 from underlay.errors import InputError
 from underlay.network import Network
-from underlay.plan import DevicePlan, merge_plans
+from underlay.plan import DevicePlan, NodePlan, merge_plans
 from underlay.routes import Router
 
 REPORT_BEFORE_END_S = 1.0
@@ -52,6 +55,13 @@ def engine_plan(
     return plans
 
 
+def load_jobs(spec: Spec, folder: Path) -> tuple[tuple[float, JobSource], ...]:
+    """The spec's jobs with their submission times. Raises InputError."""
+    return tuple(
+        (spec.submitted_s(job), load_job(job, f"job[{n}]", folder)) for n, job in enumerate(spec.job)
+    )
+
+
 def load_job(settings: JobSettings, key: str, folder: Path) -> JobSource:
     """Load a job. File names are relative to `folder`. Raises InputError for `key`."""
     try:
@@ -71,6 +81,14 @@ def load_job(settings: JobSettings, key: str, folder: Path) -> JobSource:
     except JobFailed as error:
         raise InputError(str(error), key=f"{key}.job") from error
     return source
+
+
+def combining_nodes(
+    spec: Spec, topology: Topology, jobs: tuple[tuple[float, JobSource], ...]
+) -> dict[str, NodePlan]:
+    """The node of each device in the aggregation tree."""
+    places = aggregation_tree(spec, topology, jobs)
+    return {name: NodePlan(COMBINE, partial(Combine, place), COMBINE_PORT) for name, place in places.items()}
 
 
 def aggregation_tree(

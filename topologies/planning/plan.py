@@ -17,7 +17,6 @@ from gateway.ingest.share import Share
 from topologies.faults.triggers import watcher_of
 from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import Experiment, client_of, workload
-from topologies.planning.jobs import engine_plan
 from topologies.planning.roaming import with_roaming
 from underlay.errors import InputError
 from underlay.plan import DevicePlan, NodePlan, Plan, merge_plans
@@ -41,6 +40,8 @@ def build_plan(experiment: Experiment) -> Plan:
     for routing in experiment.gateways.values():
         _add_brokers(routing, devices)
     if experiment.tier is not None and (experiment.jobs or experiment.unending):
+        from topologies.planning.jobs import engine_plan  # imports the job engine and numpy
+
         connect = partial(client_of, experiment.tier, experiment.timing.retries(*topology.sinks))
         api_devices = tuple(experiment.gateways) if experiment.unending else ()
         for device, more in engine_plan(topology, connect, experiment.jobs, api_devices).items():

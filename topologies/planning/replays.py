@@ -17,7 +17,6 @@ from underlay.errors import InputError, unknown
 from underlay.tables.blocks import blocks
 from underlay.tables.options import TableOptions, as_spec_keys
 from underlay.tables.sniffing import sniff
-from underlay.tables.survey import survey
 
 
 class Replay(msgspec.Struct, frozen=True):
@@ -54,6 +53,8 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
 
 
 def _replay(recording: Recording, label: str) -> Replay:
+    from underlay.tables.survey import survey  # imports numpy
+
     path, wanted = Path(recording.path), recording.wanted_kind
     layout = sniff(path, recording.options, wanted)
     if (layout.native or layout.payload >= 0) and not (layout.value and layout.value.name == "value"):

@@ -18,10 +18,8 @@ from topologies.metrics import summarize
 from topologies.network.motion.ways import ways_of
 from topologies.planning.experiment import Experiment
 from topologies.planning.feasibility import remarks_on
-from topologies.planning.jobs import aggregation_tree
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
-from topologies.reporting.job_chart import draw_results
 from topologies.running.fabrics import run_plan
 from topologies.spec.reader import to_toml
 from underlay.plan import Plan
@@ -53,6 +51,9 @@ def run_experiment(
     manifest = record_run(experiment, plan, chosen, folder, notes=notes, **fields)
     summarize(folder)
     if experiment.jobs:
+        from topologies.planning.jobs import aggregation_tree  # imports the job engine
+        from topologies.reporting.job_chart import draw_results
+
         jobs = collect(folder, aggregation_tree(experiment.spec, experiment.topology, experiment.jobs))
         draw_results(jobs, folder)
     if experiment.spec.pcap:

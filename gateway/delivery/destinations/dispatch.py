@@ -7,7 +7,6 @@ from math import ceil
 
 import msgspec
 
-from gateway.delivery.destinations.disk import files_binding
 from gateway.delivery.destinations.files import Files
 from gateway.delivery.destinations.topics import Topics, topics_binding
 from gateway.delivery.destinations.upstream import TIMEOUT_S, Upstream
@@ -97,6 +96,8 @@ def bindings(
     on_disk = {name: each for name, each in destinations.items() if isinstance(each, OnDisk)}
     found = []
     if on_disk:
+        from gateway.delivery.destinations.disk import files_binding  # imports asyncio
+
         found.append(files_binding(on_disk, bounds or Bounds()))
     if any(isinstance(each, Topic) for each in destinations.values()):
         found.append(topics_binding())
