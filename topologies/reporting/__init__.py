@@ -25,6 +25,7 @@ def write(folders: Sequence[Path], target: Path, names: Sequence[str] = ()) -> N
     from topologies.reporting.page import render
     from topologies.reporting.shown_runs import shown_runs
     from topologies.results import Comparison
+    from underlay.simulation.collector import rare_collections
 
     if not folders:
         raise InputError("there is no run to report on")
@@ -35,4 +36,5 @@ def write(folders: Sequence[Path], target: Path, names: Sequence[str] = ()) -> N
     jobs = [(run.manifest.architecture, read_jobs(run.folder)) for run in runs]
     markers = dict.fromkeys(folder.parent / Comparison.INCOMPLETE for folder in folders)
     incomplete = [path.read_text(encoding="utf-8").strip() for path in markers if path.exists()]
-    target.write_text(render(runs, captures, jobs, incomplete), encoding="utf-8")
+    with rare_collections():  # importing matplotlib and drawing make many objects that stay
+        target.write_text(render(runs, captures, jobs, incomplete), encoding="utf-8")

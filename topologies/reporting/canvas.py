@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from html import escape
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from topologies.reporting.images import svg_element
 from topologies.reporting.palette import GRID, MUTED, PAPER, Palette
@@ -25,6 +25,7 @@ LETTER_PX = 7.6
 
 Curve = Mapping[float, Estimate]
 """Estimates by their position on the x axis."""
+Segment = tuple[tuple[float, float], tuple[float, float]]
 
 
 def label_margin_px(names: Iterable[str]) -> float:
@@ -86,9 +87,20 @@ class Canvas:
             self.axes.plot(xs, means, color=colour, linewidth=1.8)
         self.label_end(means[-1], name, colour)
 
+    def segments(self, ends: Sequence[Segment], colour: str, **style: Any) -> None:
+        """Draw straight lines with round ends, in far less time than a `plot` for each."""
+        from matplotlib.collections import LineCollection
+
+        self.axes.add_collection(LineCollection(ends, colors=colour, capstyle="round", **style))
+
     def svg(self, name: str, about: str, palette: Palette) -> str:
         """Render an `<svg>` element. `name` must be unique in the page; `about` is for screen readers."""
         self._write_end_labels()
+        # To place a title or a label, even an empty one, matplotlib measures all tick labels once more.
+        self.axes.set_title("", y=1)
+        for axis in (self.axes.xaxis, self.axes.yaxis):
+            if not axis.get_label_text():
+                axis.set_label_coords(0, 0)
         drawing = svg_element(self.figure, name)
         # Make ids unique in the page, and drop unreferenced ones.
         referred = set(re.findall(r'(?:url\(#|href="#)([^)"]+)', drawing))
@@ -138,7 +150,7 @@ class Canvas:
         for side in ("top", "right", "left"):
             axes.spines[side].set_visible(False)
         axes.spines["bottom"].set_color(MUTED)
-        axes.tick_params(length=0, labelsize=SMALL_PX, labelcolor=MUTED, pad=5)
+        axes.tick_params(bottom=False, left=False, length=0, labelsize=SMALL_PX, labelcolor=MUTED, pad=5)
         axes.tick_params(axis="x", pad=8)
         axes.grid(axis="y", color=GRID, linewidth=1)
         axes.set_axisbelow(True)

@@ -209,9 +209,8 @@ def _by_device(
     axes = canvas.axes
     highest = max((value for row in values.values() for value in row.values()), default=1.0) or 1.0
     rows = range(len(devices))
-    for y, device in zip(rows, devices, strict=True):
-        there = [row[device] for row in values.values() if device in row]
-        axes.plot([min(there), max(there)], [y, y], color=GRID, linewidth=3, solid_capstyle="round", zorder=1)
+    there = ([row[device] for row in values.values() if device in row] for device in devices)
+    canvas.segments([((min(xs), y), (max(xs), y)) for y, xs in enumerate(there)], GRID, linewidth=3, zorder=1)
     for n, (architecture, row) in enumerate(values.items()):
         xs = [row.get(device, float("nan")) for device in devices]
         # Offset the dots, so that equal values stay visible.

@@ -56,21 +56,10 @@ def topology(
     at = places(manifest)
     colour = palette[manifest.architecture]
     bytes_by_link = carried(runs)
-    for link in manifest.links:
-        (x1, y1), (x2, y2) = at[link.a], at[link.b]
-        axes.plot([x1, x2], [y1, y2], color=GRID, linewidth=1, zorder=1)
-        share = bytes_by_link.get(link.name, 0.0) / most_bytes if most_bytes else 0.0
-        if share:
-            width = 0.8 + 8.0 * sqrt(share)
-            axes.plot(
-                [x1, x2],
-                [y1, y2],
-                color=colour,
-                linewidth=width,
-                alpha=0.85,
-                solid_capstyle="round",
-                zorder=2,
-            )
+    canvas.segments([(at[link.a], at[link.b]) for link in manifest.links], GRID, linewidth=1, zorder=1)
+    used = [link for link in manifest.links if bytes_by_link.get(link.name)]
+    widths = [0.8 + 8.0 * sqrt(bytes_by_link[link.name] / most_bytes) for link in used]
+    canvas.segments([(at[link.a], at[link.b]) for link in used], colour, lw=widths, alpha=0.85, zorder=2)
     labels = short_names(manifest.birdhouses) | {d.name: d.label for d in manifest.devices if d.label}
     roles = {device.name: device.role for device in manifest.devices}
     crashed = {outage.subject for run in runs for outage in run.outages if outage.kind == "crash"}
@@ -80,36 +69,49 @@ def topology(
         peers[link.a].append(link.b)
         peers[link.b].append(link.a)
     senders = {key.partition("/")[2]: amount for key, amount in bytes_by_link.items() if "/" in key}
+    alike: defaultdict[tuple[str, bool], list[tuple[float, float]]] = defaultdict(list)
     for device, (x, y) in at.items():
+        alike[roles[device], device in crashed].append((x, y))
         if senders.get(device):
             halo = 10 + 22 * sqrt(senders[device] / most_bytes)
             axes.plot([x], [y], "o", color=colour, alpha=0.30, markersize=halo, markeredgewidth=0, zorder=2)
         above = sum(y - at[peer][1] for peer in peers[device]) < 0
         label = labels.get(device, device)
-        _device(canvas, label, roles[device], x, y, crashed=device in crashed, small=small, above=above)
+        _label(canvas, label, roles[device], x, y, crashed=device in crashed, small=small, above=above)
+    for (role, is_crashed), points in alike.items():
+        _markers(canvas, role, points, crashed=is_crashed, small=small)
     axes.set_xlim(_range([x for x, _ in at.values()]))
     axes.set_ylim(_range([y for _, y in at.values()])[::-1])  # y grows downwards
     return canvas.svg(name, f"Bytes on each link, {manifest.architecture}", palette)
 
 
-def _device(
-    canvas: Canvas, label: str, role: str, x: float, y: float, *, crashed: bool, small: bool, above: bool
+def _markers(
+    canvas: Canvas, role: str, points: Sequence[tuple[float, float]], *, crashed: bool, small: bool
 ) -> None:
-    axes = canvas.axes
-    plain = role == "birdhouse"
+    axes, size = canvas.axes, _marker_px(role, small=small)
+    xs, ys = zip(*points, strict=True)
     edge = ALERT if crashed else INK
     marker = "s" if role in ("sink", "storage") else "o"
-    size = (5.0 if small else 8.0) if plain or role == "storage" else 12.0
     fill = INK if role == "sink" else PAPER
     axes.plot(
-        [x], [y], marker, color=fill, markersize=size, markeredgecolor=edge, zorder=4,
+        xs, ys, marker, color=fill, markersize=size, markeredgecolor=edge, zorder=4,
         markeredgewidth=2.2 if crashed else 1.4,
     )  # fmt: skip
     if crashed:
-        axes.plot([x], [y], "x", color=ALERT, markersize=size * 0.55, markeredgewidth=2, zorder=5)
+        axes.plot(xs, ys, "x", color=ALERT, markersize=size * 0.55, markeredgewidth=2, zorder=5)
+
+
+def _marker_px(role: str, *, small: bool) -> float:
+    return (5.0 if small else 8.0) if role in ("birdhouse", "storage") else 12.0
+
+
+def _label(
+    canvas: Canvas, label: str, role: str, x: float, y: float, *, crashed: bool, small: bool, above: bool
+) -> None:
+    plain, size = role == "birdhouse", _marker_px(role, small=small)
     if plain and small and not crashed:
         return
-    axes.annotate(
+    canvas.axes.annotate(
         label,
         (x, y),
         xytext=(0, (size * 0.5 + 4) * (1 if above else -1)),
