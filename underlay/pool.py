@@ -6,6 +6,8 @@ Functions must be importable; items and results must be picklable. A worker star
   of `multiprocessing`, it exits at once when its parent is killed.
 - As a fork. It starts in milliseconds, has all that its parent has loaded, and shares the terminal, so a
   debugger works in it. If its parent is killed, it exits after the current call.
+
+During a call, a worker process can send notes to its parent with `send_note`.
 """
 
 from __future__ import annotations
@@ -40,6 +42,8 @@ _START = (
     "import signal, sys; signal.signal(signal.SIGINT, signal.SIG_IGN); sys.path[:] = sys.argv[1:]; "
     "from underlay.pool import serve; serve()"
 )
+_replies: list[IO[bytes]] = []
+"""In a worker process, the pipe to its parent is the last entry."""
 
 
 @dataclass(frozen=True)
@@ -89,12 +93,15 @@ class WorkerDied(RunFailed):
 
 
 @contextmanager
-def process_pool(count: int, after_fork: Callable[[], None] | None = None) -> Iterator[Workers]:
+def process_pool(
+    count: int, after_fork: Callable[[], None] | None = None, on_note: Callable[[Any], None] = lambda _: None
+) -> Iterator[Workers]:
     """Worker processes that are killed when the block ends. A call raises WorkerDied if its process does.
 
     They are fresh interpreters, started on demand. With `after_fork`, they are forks that call it first.
+    `on_note` gets what they pass to `send_note`, in other threads.
     """
-    processes = _Processes()
+    processes = _Processes(on_note)
     with ThreadPoolExecutor(count) as threads:
         try:
             if after_fork:  # now, because the threads start with the first call and must not be forked
@@ -104,6 +111,12 @@ def process_pool(count: int, after_fork: Callable[[], None] | None = None) -> It
             processes.kill()
             threads.shutdown(cancel_futures=True)
             processes.close()
+
+
+def send_note(note: object) -> None:
+    """In a call on a worker of `process_pool`: pass a picklable value to the pool's `on_note`."""
+    pickle.dump(_Note(note), _replies[-1])
+    _replies[-1].flush()
 
 
 @contextmanager
@@ -130,6 +143,11 @@ def dask_client(scheduler: str, workers: int = 1) -> Iterator[Client]:
             problem = f"no Dask scheduler answers at {scheduler}"
             raise Unavailable(problem, key="--scheduler", hint="start one with `dask scheduler`") from error
         yield stack.enter_context(client)
+
+
+@dataclass(frozen=True)
+class _Note:
+    value: object
 
 
 class _Fork:
@@ -164,7 +182,8 @@ class _Fork:
 class _Processes:
     """The processes of a pool. Each calling thread keeps its own, so a death fails the right call."""
 
-    def __init__(self) -> None:
+    def __init__(self, on_note: Callable[[Any], None]) -> None:
+        self._on_note = on_note
         self._all: list[subprocess.Popen[bytes] | _Fork] = []
         self._by_thread: dict[int, subprocess.Popen[bytes] | _Fork] = {}
         self._lock = threading.Lock()
@@ -177,13 +196,11 @@ class _Processes:
         request = pickle.dumps((function, item))
         process = self._own()
         assert process.stdin is not None
-        assert process.stdout is not None
-        try:
+        with suppress(OSError):  # if the worker is dead, reading fails too
             pickle.dump(request, process.stdin)
             process.stdin.flush()
-            reply = pickle.load(process.stdout)
-        except (OSError, EOFError, pickle.UnpicklingError):
-            raise WorkerDied(process.wait()) from None
+        while isinstance(reply := _receive(process), _Note):
+            self._on_note(reply.value)
         result, error = pickle.loads(reply)
         if error is not None:
             raise error
@@ -216,6 +233,14 @@ class _Processes:
             return self._by_thread[thread]
 
 
+def _receive(process: subprocess.Popen[bytes] | _Fork) -> Any:
+    assert process.stdout is not None
+    try:
+        return pickle.load(process.stdout)
+    except (OSError, EOFError, pickle.UnpicklingError):
+        raise WorkerDied(process.wait()) from None
+
+
 def _pipe() -> tuple[IO[bytes], IO[bytes]]:
     reading, writing = os.pipe()
     return os.fdopen(reading, "rb"), os.fdopen(writing, "wb")
@@ -239,6 +264,7 @@ def serve() -> None:
 
 
 def _answer_all(next_request: Callable[[], bytes], replies: IO[bytes]) -> None:
+    _replies.append(replies)
     with suppress(BrokenPipeError, EOFError):
         while True:
             pickle.dump(_answer(next_request()), replies)

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import functools
+import os
 import shlex
+import shutil
 import sys
+import threading
 from collections.abc import Callable
+from contextlib import suppress
 from enum import StrEnum
 from pathlib import Path
 from typing import Annotated
@@ -71,8 +75,37 @@ def log(text: str) -> None:
 
 
 def log_once() -> Callable[[str], None]:
-    """Like `log`, but a warning that every seed or setting repeats is printed only once."""
+    """Like `log`, but a warning that every seed or setting repeats is printed only once.
+
+    On a terminal, the result is also a `topologies.running.progress.StatusLine`.
+    """
+    if sys.stderr.isatty() and os.environ.get("TERM") != "dumb":
+        return _Terminal(functools.cache(log))
     return functools.cache(log)
+
+
+class _Terminal:
+    """Prints messages, and below them one line that is rewritten."""
+
+    def __init__(self, say: Callable[[str], None]) -> None:
+        self._say = say
+        self._status = ""
+        self._lock = threading.RLock()
+
+    def __call__(self, text: str) -> None:
+        with self._lock:
+            status = self._status
+            self.status("")
+            self._say(text)
+            self.status(status)
+
+    def status(self, text: str) -> None:
+        with self._lock, suppress(OSError):  # after SIGHUP the terminal is gone
+            if text != self._status:
+                self._status = text
+                # A line that wraps could not be erased.
+                line = f"birdhouse: {text}"[: shutil.get_terminal_size().columns - 1] if text else ""
+                print(f"\r{line}\x1b[K", end="", file=sys.stderr, flush=True)
 
 
 def command_line() -> str:

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+import gc
 import os
+import signal
+import sys
+import threading
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import CancelledError
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from functools import partial
+from importlib import import_module
+from typing import Any
 
 from underlay.errors import InputError, RunFailed, Unavailable
 from underlay.pool import Item, Result, Workers, dask_client, process_pool
+from underlay.simulation.collector import rare_collections
 
 WORKERS_MAX = 1024
 
@@ -34,6 +42,36 @@ def local_workers(count: int | None = None) -> AbstractContextManager[Workers]:
     """Processes that start on demand and end with the block. A single worker is this process itself."""
     count = worker_count(count)
     return nullcontext(Workers()) if count == 1 else process_pool(count)
+
+
+def prompt_workers(
+    count: int, on_note: Callable[[Any], None], preload: Iterable[str] = ()
+) -> AbstractContextManager[Workers]:
+    """Like `local_workers`, but forks where that is safe, so that even runs of a second gain by them.
+
+    A fresh interpreter first repeats this process's imports. Forks share them, and the modules in `preload`.
+    `on_note` is as in `underlay.pool.process_pool`.
+    """
+    if count == 1:
+        return nullcontext(Workers())
+    if not sys.platform.startswith("linux") or threading.active_count() > 1:  # a thread might hold a lock
+        return process_pool(count, on_note=on_note)
+    with rare_collections():
+        for module in preload:
+            import_module(module)
+    with suppress(AttributeError, OSError, ValueError):  # it may be missing or closed
+        sys.stdout.flush()  # or each fork would print the buffer again
+    return process_pool(count, partial(_prepare_fork, os.getpid()), on_note)
+
+
+def _prepare_fork(parent: int) -> None:
+    from underlay.kernel.processes import die_with_parent
+
+    die_with_parent()
+    if os.getppid() != parent:
+        os._exit(1)
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches all processes, and the parent ends them
+    gc.freeze()  # a collection would copy every page that is shared with the parent
 
 
 @contextmanager

@@ -45,3 +45,20 @@ def test_a_script_needs_no_main_guard_and_its_workers_die_with_it(tmp_path):
         parent.kill()
         assert parent.stderr.read() == b"", "the pipe ends only when the workers have exited"
         assert parent.stdout.read() == b"once\n"
+
+
+def test_forks_repeat_no_output_and_die_with_their_parent():
+    code = (
+        "from topologies.running.parallel import prompt_workers\n"
+        "print('once')\n"
+        "busy = 'import os, sys, time; sys.stdout.flush(); os.write(2, b\"busy\"); time.sleep(1e6)'\n"
+        "with prompt_workers(2, print) as pool: list(pool.map(exec, [busy, busy]))\n"
+    )
+    pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(
+        [sys.executable, "-c", code], env=os.environ | {"PYTHONUNBUFFERED": ""}, **pipes
+    ) as parent:
+        assert parent.stderr.read(8) == b"busybusy"
+        parent.kill()
+        assert parent.stderr.read() == b"", "the pipe ends only when the workers have exited"
+        assert parent.stdout.read() == b"once\n"

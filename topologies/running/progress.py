@@ -1,0 +1,182 @@
+"""Forecasts how long simulations will take, and shows their progress if that is over a minute.
+
+The cost of a run depends on the protocol, the network and the machine, so nothing is assumed about it. A run
+is `watched`: it pauses at fixed points of its virtual time and reports the share that is done. `Progress`
+collects these reports, from this process or from workers. A pause schedules no event, so the trace is the
+same as without it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from threading import Lock
+from time import monotonic
+from typing import NamedTuple, Protocol, runtime_checkable
+
+from topologies.formats import seconds
+from topologies.planning.experiment import Experiment
+
+LONG_S = 60.0
+"""Nothing is said about work that is expected to take less."""
+PLAIN_INTERVAL_S = 30.0
+"""Without a terminal, lines are at least this far apart. They get rarer as the work goes on."""
+_PAUSES = 1000
+_REPORT_INTERVAL_S = 0.5
+_SETTLED_S, _SETTLED_SHARE, _PATIENCE_S = 3.0, 0.02, 10.0
+
+
+class Step(NamedTuple):
+    """What a run reports."""
+
+    run: str
+    architecture: str
+    share: float | None
+    """Of the virtual time. None when the run has ended and its results are written."""
+
+
+OnStep = Callable[[Step], None]
+
+
+@runtime_checkable
+class StatusLine(Protocol):
+    """A receiver of messages that can also rewrite one line, as on a terminal."""
+
+    def __call__(self, text: str, /) -> None:
+        """Print a message."""
+
+    def status(self, text: str) -> None:
+        """Replace the line. An empty text removes it."""
+
+
+@contextmanager
+def watched(report: OnStep, run: str, experiment: Experiment) -> Iterator[Iterator[float]]:
+    """Report on the run in the block, which must pause at the virtual times that this yields."""
+
+    def pauses() -> Iterator[float]:
+        due_s = 0.0
+        for share in (n / _PAUSES for n in range(1, _PAUSES + 1)):
+            yield share * experiment.spec.duration_s
+            if share == 1 or monotonic() >= due_s:
+                report(Step(run, experiment.name, share))
+                due_s = monotonic() + _REPORT_INTERVAL_S
+
+    report(Step(run, experiment.name, 0.0))
+    yield pauses()
+    report(Step(run, experiment.name, None))
+
+
+class Progress:
+    """Tells `say` about simulations that take long. `update` may be called from any thread.
+
+    Args:
+        architectures: that of each planned run.
+        at_once: the number of runs at a time.
+    """
+
+    def __init__(self, say: Callable[[str], None], architectures: Iterable[str], at_once: int = 1) -> None:
+        self._say = say
+        self._line = say if isinstance(say, StatusLine) else None
+        self._at_once = at_once
+        self._waiting = Counter(architectures)
+        self._planned = self._waiting.total()
+        self._running: dict[str, _Pace] = {}
+        self._ended: Counter[str] = Counter()
+        self._spent_s: dict[str, float] = {}
+        """By architecture, like `_ended`."""
+        self._start_s = monotonic()
+        self._said_s: float | None = None
+        self._lock = Lock()
+
+    def __enter__(self) -> Progress:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        if self._line is not None:
+            self._line.status("")
+
+    def update(self, step: Step) -> None:
+        with self._lock:
+            now_s = monotonic() - self._start_s
+            self._note(step, now_s)
+            if (left_s := self._left_s()) is not None:
+                self._tell(now_s, left_s)
+
+    def _note(self, step: Step, now_s: float) -> None:
+        name = step.architecture
+        if step.run not in self._running:
+            self._waiting[name] -= 1
+            self._running[step.run] = _Pace(name, now_s)
+        if step.share is None:
+            self._ended[name] += 1
+            self._spent_s[name] = self._spent_s.get(name, 0.0) + now_s - self._running.pop(step.run).start_s
+        else:
+            self._running[step.run].add(now_s, step.share)
+
+    def _left_s(self) -> float | None:
+        """None while no run has shown its pace.
+
+        A run without a pace of its own is taken to be like the others of its architecture, or else like the
+        mean of all architectures. So the forecast can grow when a slow architecture begins.
+        """
+        runs, total_s = self._ended.copy(), dict(self._spent_s)
+        for pace in self._running.values():
+            if pace.left_s is not None:
+                runs[pace.architecture] += 1
+                total_s[pace.architecture] = total_s.get(pace.architecture, 0.0) + pace.spent_s + pace.left_s
+        if not runs:
+            return None
+        means_s = {name: total_s[name] / count for name, count in runs.items()}
+        usual_s = dict.fromkeys(self._waiting, sum(means_s.values()) / len(means_s)) | means_s
+        running_s = [
+            max(usual_s[pace.architecture] - pace.spent_s, 0.0) if pace.left_s is None else pace.left_s
+            for pace in self._running.values()
+        ]
+        waiting_s = sum(count * usual_s[name] for name, count in self._waiting.items())
+        return max([*running_s, (sum(running_s) + waiting_s) / self._at_once])
+
+    def _tell(self, now_s: float, left_s: float) -> None:
+        if self._said_s is None:
+            if now_s + left_s <= LONG_S or now_s < _SETTLED_S or left_s < _SETTLED_S:
+                return
+            self._said_s = now_s
+            self._say(f"simulating will take about {_roughly(now_s + left_s)}")
+        done = (self._ended.total() + sum(pace.share for pace in self._running.values())) / self._planned
+        text = f"{int(100 * done)} % simulated, about {_roughly(left_s)} left"
+        if self._line is not None:
+            self._line.status(text if done < 1 else "writing the results")
+        elif done < 1 and now_s - self._said_s >= max(PLAIN_INTERVAL_S, now_s / 5):
+            self._said_s = now_s
+            self._say(text)
+
+
+class _Pace:
+    """The forecast for one run, from the later half of the time that it has had.
+
+    A run begins with building the network and with all devices connecting at once. That says little about
+    the rest. So there is no forecast before the run is well under way, or has been slow for long.
+    """
+
+    def __init__(self, architecture: str, start_s: float) -> None:
+        self.architecture = architecture
+        self.start_s = start_s
+        self.spent_s = self.share = 0.0
+        self.left_s: float | None = None
+        self._recent = deque[tuple[float, float]]()
+        """Time spent and share done."""
+
+    def add(self, now_s: float, share: float) -> None:
+        self.spent_s, self.share = now_s - self.start_s, share
+        self._recent.append((self.spent_s, share))
+        while len(self._recent) > 2 and (self._recent[1][0] <= self.spent_s / 2 or not self._recent[0][1]):
+            self._recent.popleft()
+        then_s, then_share = self._recent[0]
+        settled = self.spent_s >= (_SETTLED_S if share >= _SETTLED_SHARE else _PATIENCE_S)
+        if settled and share > then_share > 0:
+            self.left_s = (1 - share) * (self.spent_s - then_s) / (share - then_share)
+
+
+def _roughly(time_s: float) -> str:
+    """A forecast deserves no more than two digits."""
+    return f"{time_s / 60:.0f} min" if 100 <= time_s < 600 else seconds(max(round(time_s), 1))
