@@ -32,6 +32,7 @@ from topologies.running.comparison import plan_comparison, run_comparison
 from topologies.running.fabrics import choose_fabric, enforcer_of
 from topologies.running.folders import atomic_folder, new_folder, writing
 from topologies.running.grid import Settings
+from topologies.running.progress import Progress, watched
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
 from topologies.spec.reader import errors_in_file
 from topologies.spec.reader import load_spec as load_spec
@@ -86,13 +87,18 @@ def run(
     chosen = choose_fabric(experiment.spec, fabric, len(experiment.topology.roles))
     say(f"{chosen.fabric} ({chosen.reason})")
     folder = new_folder(experiment.spec.name, out)
-    with atomic_folder(folder) as partial:
-        run_experiment(experiment, chosen, partial, say, command=command)
-        if (baseline := baseline_of(experiment.spec)) is not None:
+    baseline = baseline_of(experiment.spec)
+    planned = [experiment.name] * (1 if baseline is None else 2)
+    progress = Progress(say if chosen.fabric == "simulation" else quiet, planned)
+    with atomic_folder(folder) as partial, progress:
+        with watched(progress.update, experiment.name, experiment) as pauses:
+            run_experiment(experiment, chosen, partial, say, pauses, command=command)
+        if baseline is not None:
             say("the same run without the roaming controller")
             (partial / Run.BASELINE).mkdir()
             alone = msgspec.structs.replace(experiment, spec=baseline)
-            run_experiment(alone, chosen, partial / Run.BASELINE, command=command)
+            with watched(progress.update, Run.BASELINE, alone) as pauses:
+                run_experiment(alone, chosen, partial / Run.BASELINE, quiet, pauses, command=command)
         if report:
             shown = Run(partial).with_baseline()
             write_page([each.folder for each in shown.runs], partial / "report.html", shown.names)
@@ -127,7 +133,7 @@ def compare(
         kill: crash 0, 1, ... up to this many devices, instead of the spec's faults.
         targeted: crash the busiest devices instead of random ones. All architectures lose the same devices.
         repeat_late: repeat a run once if it is invalid because the machine was late.
-        workers: simulations to run at once. With seeds, a sweep or `kill`, the default is one per core.
+        workers: simulations to run at once. The default is one per core.
 
     Other arguments and errors are as in `run`. Finished runs survive an interrupt or a failed run.
     """

@@ -22,12 +22,13 @@ from topologies.results import CaseRecord, Comparison, write_csv
 from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, keep_logs, new_folder
 from topologies.running.grid import Grid, Settings
-from topologies.running.parallel import local_workers, worker_count
-from topologies.running.runner import OnMessage, run_experiment, write_page
+from topologies.running.parallel import prompt_workers, worker_count
+from topologies.running.progress import OnStep, Progress, watched
+from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file, load_spec
 from underlay.errors import InputError, RunFailed
-from underlay.pool import Workers
+from underlay.pool import Workers, send_note
 
 SET_ASIDE = "set-aside"
 """The subfolder for invalid attempts that were repeated. They count in no metric."""
@@ -102,16 +103,18 @@ def run_comparison(
     chosen = choose_fabric(first, fabric, max(len(case.experiment.topology.roles) for case in cases))
     say(f"{chosen.fabric} ({chosen.reason})")
     count = min(worker_count(workers), len(cases))
-    few = workers is None and len(cases) == len(first.architectures)  # not worth starting processes
+    simulated = chosen.fabric == "simulation"
+    progress = Progress(say if simulated else quiet, (case.experiment.name for case in cases), count)
+    preload = ["matplotlib.figure"] if first.job else []  # each run draws the results of its jobs
     many_seeds = len({case.spec.seed for case in cases}) > 1
     folder = new_folder(first.name, out)
     records: list[CaseRecord] = []
     stopped: BaseException | None = None
     with atomic_folder(folder) as partial:
         try:
-            with local_workers(1 if few or chosen.fabric == "mininet" else count) as pool:
+            with progress, prompt_workers(count if simulated else 1, progress.update, preload) as pool:
                 runner = _Runner(chosen, partial, command, repeat_late, many_seeds)
-                runner.run_all(cases, pool, records, _without_repeats(say))
+                runner.run_all(cases, pool, records, _without_repeats(say), progress.update)
             _write_index(partial, records)
             if report:
                 _write_reports(Comparison(partial))
@@ -161,7 +164,7 @@ class _Runner(msgspec.Struct, frozen=True):
     many_seeds: bool
 
     def run_all(
-        self, cases: Sequence[Case], pool: Workers, records: list[CaseRecord], say: OnMessage
+        self, cases: Sequence[Case], pool: Workers, records: list[CaseRecord], say: OnMessage, on_step: OnStep
     ) -> None:
         """Append the record of each finished run to `records`, in the order of the cases.
 
@@ -175,23 +178,24 @@ class _Runner(msgspec.Struct, frozen=True):
             for case in group:
                 label = case.label(self.many_seeds)
                 say(f"[{len(records) + 1}/{len(cases)}] {label}: {case.spec.duration_s:g} s")
-                record, messages = next(results) if pool.count > 1 else (self._run(case, say), [])
+                record, messages = next(results) if pool.count > 1 else (self._run(case, say, on_step), [])
                 records.append(record)
                 for message in messages:
                     say(message)
 
     def _run_in_worker(self, case: Case) -> tuple[CaseRecord, list[str]]:
         messages: list[str] = []
-        return self._run(case, messages.append), messages
+        return self._run(case, messages.append, send_note), messages
 
-    def _run(self, case: Case, say: OnMessage) -> CaseRecord:
+    def _run(self, case: Case, say: OnMessage, on_step: OnStep) -> CaseRecord:
         victims, weight = case.failures or (None, 1.0)
         experiment = case.experiment if victims is None else with_crashes(case.experiment, victims)
         label = case.label(self.many_seeds)
         folder = self.partial / label
-        fields = {"command": self.command, "kills": case.kills, "weight": weight}
+        fields: dict[str, Any] = {"command": self.command, "kills": case.kills, "weight": weight}
         folder.mkdir()
-        validity = run_experiment(experiment, self.chosen, folder, say, **fields).verdict
+        with watched(on_step, label, experiment) as pauses:
+            validity = run_experiment(experiment, self.chosen, folder, say, pauses, **fields).verdict
         if self.repeat_late and validity.machine_was_late:
             say(f"{label}: INVALID, {validity.reason}; moving it to {SET_ASIDE}/ and repeating it once")
             (self.partial / SET_ASIDE).mkdir(exist_ok=True)

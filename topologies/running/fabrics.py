@@ -6,6 +6,7 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Literal, get_args
 
@@ -40,12 +41,14 @@ def choose_fabric(spec: Spec, asked: str | None = None, devices: int = 0) -> Fab
     return FabricChoice("mininet", enforcer, asked, why if asked == "auto" else f"asked for; {why}")
 
 
-def run_plan(plan: Plan, chosen: FabricChoice, folder: Path, *, pcap: bool = False) -> None:
+def run_plan(
+    plan: Plan, chosen: FabricChoice, folder: Path, *, pcap: bool = False, pauses: Iterable[float] = ()
+) -> None:
     """Run `plan` and write the fabric's output to `folder`. Raises RunFailed."""
     if chosen.fabric == "simulation":
         from underlay.simulation import Simulation
 
-        Simulation().run(plan, folder)
+        Simulation().run(plan, folder, pauses)
     else:
         from underlay.emulation.run.fabric import Emulation
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import platform
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import cache
 from importlib import metadata
@@ -35,10 +35,16 @@ def quiet(_: str) -> None:
 
 
 def run_experiment(
-    experiment: Experiment, chosen: FabricChoice, folder: Path, say: OnMessage = quiet, **fields: Any
+    experiment: Experiment,
+    chosen: FabricChoice,
+    folder: Path,
+    say: OnMessage = quiet,
+    pauses: Iterable[float] = (),
+    **fields: Any,
 ) -> Manifest:
     """Run an experiment into an existing empty folder. Raises RunFailed.
 
+    `pauses` are for the simulation (`topologies.running.progress`).
     `fields` are those of the manifest that only the caller knows, such as `command` and `kills`.
     """
     plan = build_plan(experiment)
@@ -48,7 +54,7 @@ def run_experiment(
         say(remark)
     (folder / "spec.toml").write_text(to_toml(experiment.spec), encoding="utf-8")
     notes = (*(each.removeprefix(f"{experiment.name}: ") for each in remarks), *_not_modelled(plan, chosen))
-    manifest = record_run(experiment, plan, chosen, folder, notes=notes, **fields)
+    manifest = record_run(experiment, plan, chosen, folder, pauses, notes=notes, **fields)
     summarize(folder)
     if experiment.jobs:
         from topologies.planning.jobs import aggregation_tree  # imports the job engine
@@ -62,10 +68,15 @@ def run_experiment(
 
 
 def record_run(
-    experiment: Experiment, plan: Plan, chosen: FabricChoice, folder: Path, **fields: Any
+    experiment: Experiment,
+    plan: Plan,
+    chosen: FabricChoice,
+    folder: Path,
+    pauses: Iterable[float] = (),
+    **fields: Any,
 ) -> Manifest:
     """Run a plan and write only what metrics need: trace, schedule, and the manifest with `fields`."""
-    run_plan(plan, chosen, folder, pcap=experiment.spec.pcap)
+    run_plan(plan, chosen, folder, pcap=experiment.spec.pcap, pauses=pauses)
     manifest = manifest_of(experiment, chosen, _validity(folder, chosen))
     manifest = msgspec.structs.replace(manifest, ports=plan.ports(), **fields)
     manifest.write(folder)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import BinaryIO, ClassVar
 
@@ -22,11 +22,16 @@ class Simulation:
     def __init__(self, *, check_codec: bool = False) -> None:
         self._check_codec = check_codec
 
-    def run(self, plan: Plan, folder: Path) -> None:
-        """Run `plan` to its end, leaving `trace.jsonl` in `folder`; RunFailed if that cannot be written."""
+    def run(self, plan: Plan, folder: Path, pauses: Iterable[float] = ()) -> None:
+        """Run `plan` to its end, leaving `trace.jsonl` in `folder`; RunFailed if that cannot be written.
+
+        `pauses` are rising times of the run. Each is drawn when the run has reached the one before.
+        """
         try:
             with (folder / "trace.jsonl").open("wb") as trace_file, rare_collections():
                 world = World(plan, trace_file, check_codec=self._check_codec)
+                for time_s in pauses:
+                    world.run_until(min(time_s, plan.duration_s))
                 world.run_until(plan.duration_s)
                 world.finish()
                 # Free its cycles while they are young. Full collections are rare, so runs would pile up.
