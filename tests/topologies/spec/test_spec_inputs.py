@@ -9,6 +9,7 @@ import pytest
 
 import topologies
 from gateway.validation import NAME
+from topologies import schema
 from topologies.network.topology import build_topology
 from topologies.planning.architectures import caching
 from topologies.planning.experiment import build_experiment
@@ -189,3 +190,9 @@ def test_default_timers_suit_the_duty_cycle_of_the_lora_example(tmp_path, archit
 def test_a_variant_of_the_spec_hides_a_newer_built_in_one():
     spec = parse_spec('[variant.unconfirmed]\nof = "gossip"')
     assert build_experiment(spec, "unconfirmed").architecture == "gossip"
+
+
+def test_every_table_rejects_unknown_keys_by_itself():
+    """The reader looks for misspelt keys only after msgspec has refused the spec."""
+    tables = schema._STRUCTS.items()
+    assert [name for name, table in tables if not table.__struct_config__.forbid_unknown_fields] == []
