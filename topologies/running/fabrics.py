@@ -40,19 +40,19 @@ def choose_fabric(spec: Spec, asked: str | None = None, devices: int = 0) -> Fab
     return FabricChoice("mininet", enforcer, asked, why if asked == "auto" else f"asked for; {why}")
 
 
-def run_plan(plan: Plan, chosen: FabricChoice, folder: Path, *, pcap: bool = False, **timing: Any) -> None:
+def run_plan(plan: Plan, chosen: FabricChoice, folder: Path, **options: Any) -> None:
     """Run `plan` and write the fabric's output to `folder`. Raises RunFailed.
 
-    `timing` holds arguments of `Emulation.run`, such as `dilation`.
+    `options` are those of the chosen fabric's `run`.
     """
     if chosen.fabric == "simulation":
         from underlay.simulation import Simulation
 
-        Simulation().run(plan, folder)
+        Simulation().run(plan, folder, **options)
     else:
         from underlay.emulation.run.fabric import Emulation
 
-        Emulation().run(plan, folder.absolute(), pcap=pcap, enforcer=enforcer_of(chosen), **timing)
+        Emulation().run(plan, folder.absolute(), enforcer=enforcer_of(chosen), **options)
 
 
 def enforcer_of(chosen: FabricChoice) -> Literal["ether", "netem"]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import platform
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import cache
 from importlib import metadata
@@ -18,10 +18,8 @@ from topologies.metrics import summarize
 from topologies.network.motion.ways import ways_of
 from topologies.planning.experiment import Experiment
 from topologies.planning.feasibility import remarks_on
-from topologies.planning.jobs import aggregation_tree
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
-from topologies.reporting.job_chart import draw_results
 from topologies.running.dilation import Attempts, emulate
 from topologies.running.fabrics import run_plan
 from topologies.spec.reader import to_toml
@@ -42,12 +40,14 @@ def run_experiment(
     chosen: FabricChoice,
     folder: Path,
     say: OnMessage = quiet,
+    pauses: Iterable[float] = (),
     *,
     repeat_late: bool = True,
     **fields: Any,
 ) -> Manifest:
     """Run an experiment into an existing empty folder. Raises RunFailed.
 
+    `pauses` are for the simulation (`topologies.running.progress`).
     `fields` are those of the manifest that only the caller knows, such as `command` and `kills`.
     """
     plan = build_plan(experiment)
@@ -58,10 +58,13 @@ def run_experiment(
     (folder / "spec.toml").write_text(to_toml(experiment.spec), encoding="utf-8")
     notes = (*(each.removeprefix(f"{experiment.name}: ") for each in remarks), *_not_modelled(plan, chosen))
     manifest = record_run(
-        experiment, plan, chosen, folder, say, repeat_late=repeat_late, notes=notes, **fields
+        experiment, plan, chosen, folder, say, pauses, repeat_late=repeat_late, notes=notes, **fields
     )
     summarize(folder)
     if experiment.jobs:
+        from topologies.planning.jobs import aggregation_tree  # imports the job engine
+        from topologies.reporting.job_chart import draw_results
+
         jobs = collect(folder, aggregation_tree(experiment.spec, experiment.topology, experiment.jobs))
         draw_results(jobs, folder)
     if experiment.spec.pcap:
@@ -75,35 +78,27 @@ def record_run(
     chosen: FabricChoice,
     folder: Path,
     say: OnMessage = quiet,
+    pauses: Iterable[float] = (),
     *,
     repeat_late: bool = True,
     **fields: Any,
 ) -> Manifest:
     """Run a plan and write only what metrics need: trace, schedule, and the manifest with `fields`."""
+    spec = experiment.spec
 
     def attempt(factor: float, stop_if_late: bool) -> EmulationValidity:
-        run_plan(
-            plan,
-            chosen,
-            folder,
-            pcap=experiment.spec.pcap,
-            dilation=factor,
-            stop_if_late=stop_if_late,
-            warmup_s=experiment.spec.warmup_s,
-        )
+        timing = {"dilation": factor, "stop_if_late": stop_if_late, "warmup_s": spec.warmup_s}
+        run_plan(plan, chosen, folder, pcap=spec.pcap, **timing)
         return _validity(folder, chosen)
 
+    def tell(text: str) -> None:
+        say(f"{experiment.name}: {text}")
+
     if chosen.fabric == "mininet":
-        made = emulate(
-            experiment.spec,
-            plan,
-            folder,
-            attempt,
-            lambda text: say(f"{experiment.name}: {text}"),
-            repeat=repeat_late,
-        )
+        made = emulate(spec, plan, folder, attempt, tell, repeat=repeat_late)
     else:
-        made = Attempts(attempt(1.0, False))
+        run_plan(plan, chosen, folder, pauses=pauses)
+        made = Attempts(_validity(folder, chosen))
     fields = {"dilation": made.factor, "set_aside": made.set_aside, "ports": plan.ports()} | fields
     manifest = msgspec.structs.replace(manifest_of(experiment, chosen, made.validity), **fields)
     for finding in made.validity.health.get("findings", ()):
