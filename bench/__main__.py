@@ -17,6 +17,7 @@ BENCHMARKS = {
     "ether": "lateness and throughput of the ether",
     "dilation": "the largest valid emulations and their factors, and the demo on a busy machine",
     "simulation": "message deliveries a second, beside SimPy",
+    "start": "the whole commands check, run, report and compare on small specs",
     "campaign": "1,000 simulated runs on two cores and on one, and their memory",
     "devices": "service time and commit time of each device profile on both fabrics",
     "faults": "how soon a fault takes effect on Mininet",

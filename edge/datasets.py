@@ -117,13 +117,11 @@ def weather(station: str) -> tuple[WeatherReading, ...]:
     """Return a station's readings in time order, with gaps. Raises InputError for an unknown station."""
     if station not in STATIONS:
         raise unknown("weather station", station, STATIONS)
+    # Every `check` and run reads these 8,700 rows, and `_rows` would take three times as long.
+    _header, *rows = csv.reader(_lines(f"weather-{station}.csv"))
     return tuple(
-        WeatherReading(
-            t_s=YEAR_START_S + int(row["hour"]) * HOUR_S,
-            temperature_hundredths_c=_int_or_none(row["temperature_hundredths_c"]),
-            humidity_hundredths_percent=_int_or_none(row["humidity_hundredths_percent"]),
-        )
-        for row in _rows(f"weather-{station}.csv")
+        WeatherReading(YEAR_START_S + int(hour) * HOUR_S, _int_or_none(temperature), _int_or_none(humidity))
+        for hour, temperature, humidity in rows
     )
 
 
@@ -321,8 +319,12 @@ def _photograph(name: str, sha256: str) -> Photograph:
 
 
 def _rows(path: str) -> Iterator[dict[str, str]]:
+    return csv.DictReader(_lines(path))
+
+
+def _lines(path: str) -> list[str]:
     lines = _DATA.joinpath(path).read_text(encoding="ascii").splitlines()
-    return csv.DictReader(line for line in lines if not line.startswith("#"))
+    return [line for line in lines if not line.startswith("#")]
 
 
 def _int_or_none(text: str) -> int | None:
