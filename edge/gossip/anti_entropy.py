@@ -154,18 +154,16 @@ class AntiEntropy(OnChannel):
             return
         if not at_once:
             self._replies[peer] = (now + pause_s, min(self.tree.retry_max_s(peer), 2 * pause_s))
-        changed = [stream for stream in self._listed(group, now) if stream in listed]
-        ctx.send(
-            self._address_of(peer), self._digest(group, (self._unlisted(ctx, listed) + changed)[:STREAMS_MAX])
-        )
+        streams = self._unlisted(ctx, listed)
+        if len(streams) < STREAMS_MAX:
+            streams += [stream for stream in self._listed(group, now) if stream in listed]
+        ctx.send(self._address_of(peer), self._digest(group, streams[:STREAMS_MAX]))
 
     def _unlisted(self, ctx: Context, listed: Collection[StreamId]) -> list[StreamId]:
         """Return the streams not in `listed`, or a random slice of them if there are too many."""
-        others = [stream for stream in self.item_store.streams() if stream not in listed]
-        if len(others) > STREAMS_MAX:
-            start = ctx.rng.randrange(len(others))
-            others = (others[start:] + others[:start])[:STREAMS_MAX]
-        return others
+        count = self.item_store.count_unlisted(listed)
+        start = ctx.rng.randrange(count) if count > STREAMS_MAX else 0
+        return self.item_store.unlisted(listed, start, min(count, STREAMS_MAX))
 
     # Repair
 

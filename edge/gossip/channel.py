@@ -148,7 +148,7 @@ class OnChannel(Overlay):
             if key not in self.fetch.missing:
                 self.requests.on_announced(key, peer, due_s, certain=certain)
             elif certain:
-                self.fetch.missing[key].sources[peer] = None
+                self.fetch.on_announced((key,), peer, ctx.now, 0.0)
         if due_s < self._round_s:
             self._schedule_round(ctx)
 

@@ -4,6 +4,10 @@ A small item is requested once the tree is later than usual. A large item is req
 window per neighbour. As in LEDBAT (RFC 6817), the window shrinks when the queueing delay exceeds
 `QUEUEING_S`, so photographs do not starve readings. Timeouts follow RFC 6298, which avoids repeating requests
 whose replies are still queued.
+
+A node that has fallen behind misses a thousand items, and each answer makes room for one more request. So no
+step may visit all of them. An `Agenda` keeps them in order, and the search for requests ends as soon as every
+neighbour that has a due item is busy.
 """
 
 from __future__ import annotations
@@ -13,6 +17,7 @@ from dataclasses import dataclass, field
 from itertools import islice
 from math import inf
 
+from edge.gossip.agenda import Agenda
 from edge.gossip.config import CONTROL_BYTES, GossipConfig
 from edge.gossip.item_store import ItemStore
 from edge.gossip.messages import WANTS_MAX, ItemId, Want
@@ -93,8 +98,10 @@ class Source:
 class MissingItem:
     """Fetch state of one missing item."""
 
+    serial: int
+    """Items are requested in the order in which they were announced."""
     announced_s: float
-    due_s: float
+    due_s: float = inf
     """Time of the next request."""
     count: int = 0
     """Number of chunks, or 0 until an Offer arrives."""
@@ -127,6 +134,12 @@ class FetchScheduler:
         """Whether a due request waits for room in a window."""
         self._asked_s = -inf
         self._config = config
+        self._serial = 0
+        self._agenda = Agenda()
+        self._awaited: dict[str, None] = {}
+        """The sources of all due items, and possibly other neighbours."""
+        self._asking: dict[ItemId, MissingItem] = {}
+        """All items with outstanding requests, and possibly others."""
 
     def on_announced(self, items: Iterable[ItemId], peer: str, now: float, hold_s: float) -> None:
         """Record that `peer` has these missing items. They are requested after `hold_s`."""
@@ -145,7 +158,7 @@ class FetchScheduler:
         if missing.count:
             return None
         missing.count, missing.hops = count, hops
-        missing.due_s = now + hold_s
+        self._set_due(key, missing, now + hold_s)
         return missing
 
     def on_chunk(self, key: ItemId, chunk: int, peer: str, now: float, hold_s: float = 0.0) -> None:
@@ -155,10 +168,10 @@ class FetchScheduler:
             return
         if self._release(missing, chunk if chunk in missing.asked else WHOLE_ITEM, peer, now):
             missing.tries = 0
-            missing.due_s = now
+            self._set_due(key, missing, now)
         else:
             # Another node on the channel is requesting this item, so wait for the broadcasts.
-            missing.due_s = max(missing.due_s, now + hold_s)
+            self._set_due(key, missing, max(missing.due_s, now + hold_s))
 
     def on_tree_delivery(self, key: ItemId, now: float) -> None:
         """Record that a small item arrived through the tree."""
@@ -172,41 +185,66 @@ class FetchScheduler:
         """Stop tracking an item that is complete or abandoned."""
         missing = self.missing.pop(key, None)
         if missing is not None:
+            self._agenda.remove(key)
+            self._asking.pop(key, None)
             for whom, _ in missing.asked.values():
                 self.sources[whom].asked -= 1
 
     def due(self, now: float, item_store: ItemStore) -> dict[str, list[Want]]:
         """Return the due requests by neighbour. Small items go first; each item uses one source at a time."""
         self._expire(now)
+        self._advance(now)
         wants: dict[str, list[Want]] = {}
-        due = [(key, missing) for key, missing in self.missing.items() if missing.due_s <= now]
-        for key, missing in sorted(due, key=lambda entry: entry[1].count > 1):
+        free = {peer for peer in self._awaited if self._room(peer, wants)}
+        asked = []
+        for key in self._agenda.due():
+            if not free:
+                break
+            missing = self.missing[key]
             busy = {whom for whom, _ in missing.asked.values()}
             for peer in missing.sources:
-                if busy and peer not in busy:
-                    continue
-                source = self.sources.get(peer)
-                if source is None:
-                    source = self.sources[peer] = Source(self.groups.of(peer).config)
-                room = int(source.window) - source.asked
-                if room > 0 and len(wants.get(peer, ())) < WANTS_MAX:
-                    asked = self._ask(key, missing, peer, room, now, item_store)
-                    if asked is not None:
-                        wants.setdefault(peer, []).append(asked)
+                if peer in free and (not busy or peer in busy):
+                    asked.append(key)
+                    if want := self._ask(key, missing, peer, self._room(peer, wants), now, item_store):
+                        wants.setdefault(peer, []).append(want)
+                    if not self._room(peer, wants):
+                        free.remove(peer)
                     break
-        self.blocked = any(missing.due_s <= now for _, missing in due)
+        for key in asked:  # a reply or a timeout triggers the next request
+            self._set_due(key, self.missing[key], inf)
+        if free:
+            self._awaited = {peer: None for key in self._agenda.due() for peer in self.missing[key].sources}
+        self.blocked = self._agenda.due_count > 0
         self._asked_s = now
         return wants
 
     def next_due_s(self) -> float:
         """The next time to call `due`, or infinity. While `blocked`, also call it when an item arrives."""
-        due_s = inf
-        for missing in self.missing.values():
-            if missing.due_s > self._asked_s or not self.blocked:
-                due_s = min(due_s, missing.due_s)
+        if self.blocked:
+            self._advance(self._asked_s)
+        due_s = self._agenda.next_s
+        for missing in self._asking.values():
             for whom, asked_s in missing.asked.values():
                 due_s = min(due_s, asked_s + self.sources[whom].timeout_s(missing.count))
         return due_s
+
+    def _set_due(self, key: ItemId, missing: MissingItem, due_s: float) -> None:
+        missing.due_s = due_s
+        if due_s < inf:
+            self._agenda.put(key, due_s, (missing.count > 1, missing.serial))
+        else:
+            self._agenda.remove(key)
+
+    def _advance(self, now: float) -> None:
+        for key in self._agenda.advance(now):
+            self._awaited |= self.missing[key].sources
+
+    def _room(self, peer: str, wants: dict[str, list[Want]]) -> int:
+        """The number of further chunks or small items that `peer` may be asked for."""
+        source = self.sources.get(peer)
+        if source is None:
+            source = self.sources[peer] = Source(self.groups.of(peer).config)
+        return max(0, int(source.window) - source.asked) if len(wants.get(peer, ())) < WANTS_MAX else 0
 
     def _track(self, key: ItemId, peer: str, now: float, hold_s: float) -> MissingItem | None:
         """Note `peer` as a source of the item. Returns None if too many items are tracked."""
@@ -215,7 +253,11 @@ class FetchScheduler:
             if len(self.missing) >= MISSING_MAX:
                 self.overflowed[peer] = None
                 return None
-            missing = self.missing[key] = MissingItem(now, now + hold_s)
+            self._serial += 1
+            missing = self.missing[key] = MissingItem(self._serial, now)
+            self._set_due(key, missing, now + hold_s)
+        else:
+            self._awaited[peer] = None
         missing.sources[peer] = None
         return missing
 
@@ -232,8 +274,7 @@ class FetchScheduler:
         for chunk in chunks:
             missing.asked[chunk] = (peer, now)
         self.sources[peer].asked += len(chunks)
-        # A reply or a timeout triggers the next request.
-        missing.due_s = inf
+        self._asking[key] = missing
         if not chunks:
             return None
         bits = 0 if chunks == [WHOLE_ITEM] else sum(1 << chunk for chunk in chunks)
@@ -253,8 +294,9 @@ class FetchScheduler:
 
     def _expire(self, now: float) -> None:
         failed: dict[str, None] = {}
-        for key, missing in list(self.missing.items()):
+        for key, missing in list(self._asking.items()):
             if not missing.asked:
+                del self._asking[key]
                 continue
             late = [
                 (chunk, whom)
@@ -269,7 +311,7 @@ class FetchScheduler:
                 # Try the other sources first.
                 missing.sources.pop(whom, None)
                 missing.sources[whom] = None
-                missing.due_s = now
+                self._set_due(key, missing, now)
             missing.tries += bool(late)
             if missing.tries > (_LONG_TRIES_MAX if missing.count > LONG_CHUNKS else TRIES_MAX):
                 self.done(key)

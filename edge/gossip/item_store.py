@@ -2,13 +2,19 @@
 
 Anti-entropy compares `digest` and `rest` (Demers et al., PODC 1987, with intervals instead of checksums over
 time). Item numbers are remembered after eviction, so no item is delivered twice.
+
+The nodes of a simulation mostly hold the same items, and read dozens of streams for each digest. If each had
+its own copy of a stream's summary, most of those reads would miss the processor's cache. So summaries are
+immutable, and nodes in one process share the equal ones. No result depends on that.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict, deque
 from collections.abc import Collection, Iterator
-from itertools import islice
+from dataclasses import dataclass
+from functools import lru_cache
+from itertools import chain, filterfalse, islice
 from zlib import crc32
 
 from edge.gossip.messages import BOUNDS_MAX, ItemId, StreamDigest, StreamId
@@ -19,57 +25,23 @@ STREAMS_KNOWN_MAX = 65_536
 _RECENT_MAX = 256
 _ITEM_BYTES = 300
 """Memory overhead of an item in CPython."""
+_SHARED_MAX = 1024
+"""Results that each pure function of this module keeps for other nodes."""
 
 
-class Stream:
-    """The item numbers received from one stream."""
+@dataclass(frozen=True, slots=True)
+class Summary:
+    """What a node tells others about one stream."""
 
-    __slots__ = ("_digest", "changed_s", "floor", "hash", "held", "id", "seed")
-
-    def __init__(self, key: StreamId) -> None:
-        self.id = key
-        self.held = Intervals()
-        self.floor = 0
-        """Items below it were evicted."""
-        self.changed_s = 0.0
-        self.hash = 0
-        """XOR of the hashes of all numbers in `held`."""
-        self.seed = crc32(f"{key.device}\x1f{key.epoch}".encode())
-
-        self._digest: StreamDigest | None = None
-
-    def add(self, number: int, now: float) -> int:
-        """Add a number and return its hash."""
-        self.held.add(number)
-        self.held.fill_gaps()
-        self.changed_s = now
-        self._digest = None
-        mark = self.hash_of(number)
-        self.hash ^= mark
-        return mark
-
-    def evict(self, number: int) -> None:
-        """Stop offering this number and all lower ones."""
-        self.floor = max(self.floor, number + 1)
-        self._digest = None
-
-    def digest(self) -> StreamDigest:
-        if self._digest is None:
-            self._digest = StreamDigest(self.id, self.floor, self.held.bounds(BOUNDS_MAX))
-        return self._digest
-
-    def hash_of(self, number: int) -> int:
-        """A 32-bit hash. The MurmurHash3 finalizer spreads consecutive numbers."""
-        x = (self.seed + number * 0x9E3779B1) & 0xFFFFFFFF
-        x = ((x ^ x >> 16) * 0x85EBCA6B) & 0xFFFFFFFF
-        x = ((x ^ x >> 13) * 0xC2B2AE35) & 0xFFFFFFFF
-        return x ^ x >> 16
+    digest: StreamDigest
+    hash: int
+    """XOR of the hashes of all items received."""
 
 
 class Item:
     """A complete or partial item."""
 
-    __slots__ = ("_absent", "_first_absent", "chunks", "eager", "hops", "since_s", "size_bytes")
+    __slots__ = ("_absent", "_first_absent", "chunks", "eager", "hops", "since_s", "size_bytes", "whole")
 
     def __init__(self, count: int, since_s: float) -> None:
         self.chunks: list[bytes | None] = [None] * count
@@ -80,12 +52,9 @@ class Item:
         self.hops = 0
         self.eager = True
         """Whether it came along the tree."""
+        self.whole = False
         self._absent = count
         self._first_absent = 0
-
-    @property
-    def whole(self) -> bool:
-        return not self._absent
 
     def put(self, chunk: int, data: bytes, now: float) -> None:
         """Store a chunk, which must not be present yet."""
@@ -93,6 +62,7 @@ class Item:
         self.size_bytes += len(data)
         self.since_s = now
         self._absent -= 1
+        self.whole = not self._absent
         while self._absent and self.chunks[self._first_absent] is not None:
             self._first_absent += 1
 
@@ -102,7 +72,7 @@ class Item:
 
     def joined(self) -> bytes:
         """Return the encoded observation. The item must be complete."""
-        return b"".join(data for data in self.chunks if data is not None)
+        return b"".join(filter(None, self.chunks))
 
 
 class ItemStore:
@@ -115,14 +85,17 @@ class ItemStore:
         """Hash of all item ids ever completed."""
         self.items: OrderedDict[ItemId, Item] = OrderedDict()
         self._bytes_max = bytes_max
-        self._streams: OrderedDict[StreamId, Stream] = OrderedDict()
+        self._held: dict[StreamId, Intervals] = {}
+        """The item numbers received from each stream."""
+        self._summaries: dict[StreamId, Summary] = {}
+        self._changed_s: dict[StreamId, float] = {}
         """Ordered by last change, oldest first."""
         self._recent: deque[tuple[float, StreamId, int]] = deque(maxlen=_RECENT_MAX)
 
     def whole(self, item: ItemId) -> bool:
         """Whether the item is complete, or was before its eviction."""
-        stream = self._streams.get(item.stream)
-        return stream is not None and item.number in stream.held
+        held = self._held.get(item.stream)
+        return held is not None and item.number in held
 
     def has(self, item: ItemId, chunk: int) -> bool:
         """Whether the chunk is stored or its item was ever complete."""
@@ -152,32 +125,41 @@ class ItemStore:
 
     def streams(self) -> list[StreamId]:
         """Return all streams, least recently changed first."""
-        return list(self._streams)
+        return list(self._changed_s)
+
+    def count_unlisted(self, listed: Collection[StreamId]) -> int:
+        return len(self._summaries) - sum(map(self._summaries.__contains__, listed))
+
+    def unlisted(self, listed: Collection[StreamId], start: int, count: int) -> list[StreamId]:
+        """Return a slice of the streams that are not listed, in the order of `streams`. It wraps around."""
+        twice = chain(self._changed_s, self._changed_s)
+        return list(islice(filterfalse(listed.__contains__, twice), start, start + count))
 
     def changed_since(self, t_s: float, at_most: int) -> list[StreamId]:
         """Return the streams that changed after `t_s`, most recent first."""
-        newest = islice(reversed(self._streams.items()), at_most)
-        return [key for key, stream in newest if stream.changed_s > t_s]
+        newest = islice(reversed(self._changed_s.items()), at_most)
+        return [key for key, changed_s in newest if changed_s > t_s]
 
     def digest(self, streams: Collection[StreamId]) -> tuple[StreamDigest, ...]:
-        return tuple([self._streams[key].digest() for key in streams])
+        summaries = self._summaries
+        return tuple([summaries[key].digest for key in streams])
 
     def differing(self, theirs: Collection[StreamDigest]) -> list[StreamDigest]:
         """Return the peer's digests that differ from the local ones."""
-        streams = self._streams
+        summaries = self._summaries
         return [
             their
             for their in theirs
-            if (mine := streams.get(their.stream)) is None or mine.digest().bounds != their.bounds
+            if (mine := summaries.get(their.stream)) is None
+            or (mine.digest is not their and mine.digest.bounds != their.bounds)
         ]
 
     def rest(self, listed: Collection[StreamId]) -> int:
         """Hash of everything but the listed streams."""
         rest = self.hash
-        for key in listed:
-            stream = self._streams.get(key)
-            if stream is not None:
-                rest ^= stream.hash
+        for summary in map(self._summaries.get, listed):
+            if summary is not None:
+                rest ^= summary.hash
         return rest
 
     def agrees(self, rest: int, listed: Collection[StreamId], since_s: float) -> bool:
@@ -200,42 +182,70 @@ class ItemStore:
 
     def lacking(self, theirs: StreamDigest) -> Iterator[ItemId]:
         """Yield the items that the peer offers and this node lacks, in ascending order."""
-        stream = self._streams.get(theirs.stream)
-        mine = _NOTHING if stream is None else stream.held
-        for number in Intervals(theirs.bounds).minus(mine, theirs.floor):
+        for number in _intervals(theirs.bounds).minus(self._held.get(theirs.stream, _NOTHING), theirs.floor):
             yield ItemId(theirs.stream, number)
 
     def surplus(self, theirs: StreamDigest) -> Iterator[tuple[ItemId, Item]]:
         """Yield the complete local items that the peer lacks, in ascending order."""
-        stream = self._streams.get(theirs.stream)
-        if stream is not None:
-            for number in stream.held.minus(Intervals(theirs.bounds), stream.floor):
+        held = self._held.get(theirs.stream)
+        if held is not None:
+            for number in held.minus(_intervals(theirs.bounds), self._summaries[theirs.stream].digest.floor):
                 key = ItemId(theirs.stream, number)
                 item = self.items.get(key)
                 if item is not None and item.whole:
                     yield key, item
 
     def _complete(self, key: ItemId, now: float) -> None:
-        stream = self._streams.get(key.stream)
-        if stream is None:
-            stream = self._streams[key.stream] = Stream(key.stream)
-            if len(self._streams) > STREAMS_KNOWN_MAX:
-                _, forgotten = self._streams.popitem(last=False)
-                self.hash ^= forgotten.hash
+        stream, mark = key.stream, _hash_of(key)
+        held = self._held.get(stream)
+        if held is None:
+            held = self._held[stream] = Intervals()
+            floor = marks = 0
         else:
-            self._streams.move_to_end(key.stream)
-        mark = stream.add(key.number, now)
+            before = self._summaries[stream]
+            floor, marks = before.digest.floor, before.hash
+            del self._changed_s[stream]
+        held.add(key.number)
+        held.fill_gaps()
+        self._summaries[stream] = _summary(stream, floor, held.bounds(BOUNDS_MAX), marks ^ mark)
+        self._changed_s[stream] = now
         self.hash ^= mark
-        self._recent.append((now, key.stream, mark))
+        self._recent.append((now, stream, mark))
+        if len(self._held) > STREAMS_KNOWN_MAX:
+            oldest = next(iter(self._changed_s))
+            del self._held[oldest], self._changed_s[oldest]
+            self.hash ^= self._summaries.pop(oldest).hash
 
     def _evict(self) -> None:
         while self.bytes > self._bytes_max and len(self.items) > 1:
             key, item = self.items.popitem(last=False)
             self.bytes -= item.size_bytes
             self.evicted += 1
-            stream = self._streams.get(key.stream)
-            if stream is not None and item.whole:
-                stream.evict(key.number)
+            before = self._summaries.get(key.stream)
+            if before is not None and item.whole:  # stop offering this number and all lower ones
+                floor = max(before.digest.floor, key.number + 1)
+                self._summaries[key.stream] = _summary(key.stream, floor, before.digest.bounds, before.hash)
+
+
+@lru_cache(_SHARED_MAX)
+def _summary(stream: StreamId, floor: int, bounds: tuple[int, ...], marks: int) -> Summary:
+    return Summary(StreamDigest(stream, floor, bounds), marks)
+
+
+@lru_cache(_SHARED_MAX)
+def _intervals(bounds: tuple[int, ...]) -> Intervals:
+    """The result is shared, so it must not be changed."""
+    return Intervals(bounds)
+
+
+@lru_cache(_SHARED_MAX)
+def _hash_of(key: ItemId) -> int:
+    """A 32-bit hash. The MurmurHash3 finalizer spreads consecutive numbers."""
+    seed = crc32(f"{key.stream.device}\x1f{key.stream.epoch}".encode())
+    x = (seed + key.number * 0x9E3779B1) & 0xFFFFFFFF
+    x = ((x ^ x >> 16) * 0x85EBCA6B) & 0xFFFFFFFF
+    x = ((x ^ x >> 13) * 0xC2B2AE35) & 0xFFFFFFFF
+    return x ^ x >> 16
 
 
 _NOTHING = Intervals()

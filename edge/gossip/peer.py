@@ -44,7 +44,7 @@ class GossipPeer(AntiEntropy):
         if isinstance(message, Observed):
             self._publish(ctx, message.observation)
             return
-        if isinstance(message, Kept | Busy):
+        if isinstance(message, (Kept, Busy)):
             self._on_sink_reply(ctx, message)
             return
         peer = device_of(sender)

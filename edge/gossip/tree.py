@@ -46,6 +46,9 @@ class Edge:
     """Time of the last message of any kind."""
     exchange_s: float
     """Time for a small request and its answer. The timers above are stretched to fit it."""
+    silence_min_s: float
+    silence_max_s: float
+    """The bounds of the silence that raises no suspicion."""
     eager: bool = False
     item_s: float = 0.0
     """Time of the last item, or of becoming eager."""
@@ -57,8 +60,6 @@ class Edge:
     """Time at which the edge becomes suspect."""
     quiet: int = 0
     """Probes answered since the last item. Each doubles the tolerated silence."""
-    probed_s: float | None = None
-    """Time of the outstanding probe, if any."""
     pruned_s: float = -inf
     failures: int = 0
     """Consecutive unanswered probes."""
@@ -71,11 +72,11 @@ class Tree:
 
     def __init__(self, config: GossipConfig, now: float, rng: Random) -> None:
         self.edges = {
-            peer: Edge(now, config.exchanges_s.get(peer, config.exchange_s))
-            for peer in config.neighbours
-            if peer not in config.on_channel
+            peer: _new_edge(config, peer, now) for peer in config.neighbours if peer not in config.on_channel
         }
         self.eager: dict[str, None] = {}
+        self._probed_s: dict[str, float] = {}
+        """The time of each outstanding probe."""
         self._eager_max = config.eager_max
         self._config = config
         self._pruning_s = max(
@@ -84,9 +85,10 @@ class Tree:
         self._items = 0
         self._item_s = 0.0
         self._item_gap_s = inf
-        self._turns = list(self.edges)
+        turns = list(self.edges)
+        rng.shuffle(turns)
+        self._turns = dict.fromkeys(turns)
         """Neighbours, least recently contacted first. The initial order is random."""
-        rng.shuffle(self._turns)
 
     def initial_eager(self, device: str) -> list[str]:
         """Return the initial eager neighbours: all of them if they fit, otherwise the parent by rank."""
@@ -129,10 +131,10 @@ class Tree:
                 return False
             edge.eager = True
             edge.item_s = now
-            edge.gap_s = self._silence_max_s(edge) / SUSPECT_AFTER_GAPS
+            edge.gap_s = edge.silence_max_s / SUSPECT_AFTER_GAPS
             edge.feeds = edge.quiet = 0
             edge.due_s = now + self._tolerated_s(edge)
-            edge.probed_s = None
+            self._probed_s.pop(peer, None)
             self.eager[peer] = None
         return True
 
@@ -160,38 +162,34 @@ class Tree:
         edge.heard_s = now
         edge.failures = 0
         edge.retry_s = -inf
-        if edge.probed_s is None:
+        if peer not in self._probed_s:
             return None
-        probed_s, edge.probed_s = edge.probed_s, None
         # The peer is alive and just had nothing to send.
         edge.quiet += 1
         edge.due_s = now + self._tolerated_s(edge)
-        return now - probed_s
+        return now - self._probed_s.pop(peer)
 
     def on_probe_sent(self, peer: str, now: float) -> None:
-        edge = self.edges[peer]
-        if edge.probed_s is None:
-            edge.probed_s = now
+        self._probed_s.setdefault(peer, now)
 
     def suspects(self, now: float) -> list[str]:
         """Return eager neighbours that have been silent for too long and have not been probed yet."""
-        return [
-            peer for peer in self.eager if (edge := self.edges[peer]).probed_s is None and now >= edge.due_s
-        ]
+        return [peer for peer in self.eager if peer not in self._probed_s and now >= self.edges[peer].due_s]
 
     def any_suspected(self) -> bool:
         """Whether an eager neighbour is suspected."""
-        return any(self.edges[peer].probed_s is not None for peer in self.eager)
+        return not self._probed_s.keys().isdisjoint(self.eager)
 
     def take_dead(self, now: float, answer_s: Callable[[str], float]) -> list[str]:
         """Detach and back off from neighbours whose probe has timed out. Returns those that were eager."""
         dead = []
-        for peer, edge in self.edges.items():
-            if edge.probed_s is not None and now - edge.probed_s >= answer_s(peer):
+        for peer, probed_s in list(self._probed_s.items()):
+            if now - probed_s >= answer_s(peer):
+                edge = self.edges[peer]
                 if edge.eager:
                     dead.append(peer)
                     self.detach(peer)
-                edge.probed_s = None
+                del self._probed_s[peer]
                 pause_s = max(RETRY_MIN_S, 2 * edge.exchange_s) * 2 ** min(edge.failures, _DOUBLINGS_MAX)
                 edge.retry_s = now + min(self.retry_max_s(peer), pause_s)
                 edge.failures += 1
@@ -199,45 +197,46 @@ class Tree:
 
     def next_check_s(self, answer_s: Callable[[str], float]) -> float:
         """The next time to call `suspects` and `take_dead`, or infinity."""
-        due_s = inf
-        for peer, edge in self.edges.items():
-            if edge.probed_s is not None:
-                due_s = min(due_s, edge.probed_s + answer_s(peer))
-            elif edge.eager:
-                due_s = min(due_s, edge.due_s)
-        return due_s
+        answers_s = [probed_s + answer_s(peer) for peer, probed_s in self._probed_s.items()]
+        silences_s = [self.edges[peer].due_s for peer in self.eager if peer not in self._probed_s]
+        return min(answers_s + silences_s, default=inf)
 
     def next_turn(
         self, now: float, at_most: int, *, lazy_only: bool = False, among: Callable[[str], bool] = bool
     ) -> list[str]:
         """Select neighbours round robin, skipping those presumed dead."""
         chosen = list(islice(filter(among, self._candidates(now, lazy_only)), at_most))
-        if chosen:
-            self._turns = [peer for peer in self._turns if peer not in chosen] + chosen
+        for peer in chosen:
+            self._turns[peer] = self._turns.pop(peer)
         return chosen
 
     def is_long_silent(self, peer: str, now: float, turn_s: float) -> bool:
         """Whether the peer has been silent for three rounds, at `turn_s` per neighbour."""
         edge = self.edges[peer]
-        return now - edge.heard_s > max(self._silence_max_s(edge), 3 * turn_s * len(self.edges))
+        return now - edge.heard_s > max(edge.silence_max_s, 3 * turn_s * len(self.edges))
 
     def retry_max_s(self, peer: str) -> float:
         """The longest pause between attempts to reach the peer."""
         return max(self._config.retry_max_s, SLOW_EXCHANGES * self.edges[peer].exchange_s)
 
-    def _silence_max_s(self, edge: Edge) -> float:
-        return max(self._config.timeout_max_s, SLOW_EXCHANGES * edge.exchange_s)
-
     def _tolerated_s(self, edge: Edge) -> float:
         """The longest silence that raises no suspicion."""
-        silence_s = max(SILENCE_MIN_S, 2 * edge.exchange_s, SUSPECT_AFTER_GAPS * edge.gap_s)
-        return min(self._silence_max_s(edge), silence_s * (1 << min(edge.quiet, _DOUBLINGS_MAX)))
+        silence_s = max(edge.silence_min_s, SUSPECT_AFTER_GAPS * edge.gap_s)
+        if edge.quiet:
+            silence_s *= 1 << min(edge.quiet, _DOUBLINGS_MAX)
+        return min(edge.silence_max_s, silence_s)
 
     def _candidates(self, now: float, lazy_only: bool) -> Iterator[str]:
         for peer in self._turns:
             edge = self.edges[peer]
             if edge.retry_s <= now and not (lazy_only and edge.eager):
                 yield peer
+
+
+def _new_edge(config: GossipConfig, peer: str, now: float) -> Edge:
+    exchange_s = config.exchanges_s.get(peer, config.exchange_s)
+    silence_max_s = max(config.timeout_max_s, SLOW_EXCHANGES * exchange_s)
+    return Edge(now, exchange_s, max(SILENCE_MIN_S, 2 * exchange_s), silence_max_s)
 
 
 def _parent(position: int, arity: int) -> int:
