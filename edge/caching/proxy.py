@@ -29,6 +29,7 @@ from typing import Literal
 
 import msgspec
 
+from edge.caching.avoidance import Avoidance
 from edge.caching.cache import Cache, CacheEntry
 from edge.caching.parts import continues_entry
 from edge.caching.timing import Timing, Timings, Uniform
@@ -117,6 +118,8 @@ class Upstream:
     """The upstream request or observation for one resource, and its clients."""
 
     path: Path
+    serial: int
+    """Older upstreams have lower numbers."""
     waiting: list[Waiter] = field(default_factory=list)
     observers: dict[int, None] = field(default_factory=dict)
     tried: list[str] = field(default_factory=list)
@@ -153,10 +156,10 @@ class Proxy:
         """The path that each active client requested, and the tuning of its leg."""
         self._last_responder: dict[str, str] = {}
         """By birdhouse: the parent that replied most recently."""
-        self._avoided_until_s: dict[str, float] = {}
+        self._avoidance = Avoidance()
         self._responsive_until_s: dict[str, float] = {}
         self._failed_until_s = BoundedMap[Path, float](FAILED_PATHS_MAX)
-        self._tokens = 0
+        self._tokens = self._serial = 0
 
     @property
     def failed_paths(self) -> tuple[Path, ...]:
@@ -231,7 +234,7 @@ class Proxy:
                     self._avoid(ctx, upstream.parent)
                 self._ask_next(ctx, upstream)
             case Answered(_, representation, observed):
-                self._avoided_until_s.pop(upstream.parent, None)
+                self._avoidance.on_answer(upstream.parent)
                 if representation.code >> 5 == 5:
                     self._release(ctx, upstream)
                     self._ask_next(ctx, upstream)
@@ -267,9 +270,10 @@ class Proxy:
         self._last_responder[path[0]] = upstream.parent
         upstream.pending = False
         self._stop_timers(ctx, upstream)
-        if not observed:
-            self._by_token.pop(upstream.token, None)
-            upstream.token = 0
+        if observed:  # all parents are untried again
+            self._avoidance.watch(upstream.parent, upstream.token)
+        else:
+            self._forget_token(upstream)
         if stored is None:  # the validated entry was evicted, so fetch it in full
             self._renew(ctx, upstream)
             return
@@ -318,6 +322,7 @@ class Proxy:
         self._tokens += 1
         token = upstream.token = self._tokens
         self._by_token[token] = upstream
+        self._avoidance.watch(parent, token)
         stored = self._cache.get(upstream.path)
         etag = stored.representation.etag if stored and stored.representation.code == CONTENT else None
         observe = bool(upstream.observers)
@@ -344,20 +349,22 @@ class Proxy:
         return self._config.parents[upstream.path[0]]
 
     def _is_avoided(self, parent: str, now_s: float) -> bool:
-        return self._avoided_until_s.get(parent, now_s) > now_s
+        return self._avoidance.is_avoided(parent, now_s)
 
     def _avoid(self, ctx: Context, parent: str) -> None:
         """Mark a parent as silent, and move its requests to other parents where possible."""
         if not self._is_avoided(parent, ctx.now):
             ctx.emit(SessionChanged("disconnected", parent))
-        self._avoided_until_s[parent] = ctx.now + self._timings.of_parent(parent).avoid_s
-        for upstream in [p for p in self._upstreams.values() if p.parent == parent and p.token]:
+        tokens = self._avoidance.avoid(parent, ctx.now, self._timings.of_parent(parent).avoid_s)
+        for upstream in sorted(filter(None, map(self._by_token.get, tokens)), key=lambda each: each.serial):
             others = self._untried(ctx, upstream)
             if others and not self._is_avoided(others[0], ctx.now):
                 self._release(ctx, upstream, cancel=True)
                 if parent not in upstream.tried:
                     upstream.tried.append(parent)
                 self._ask_next(ctx, upstream)
+            else:
+                self._avoidance.park(parent, upstream.token, others)
 
     def _fail_clients(self, ctx: Context, upstream: Upstream) -> None:
         """Answer all clients after every parent has failed."""
@@ -427,7 +434,8 @@ class Proxy:
     def _upstream(self, path: Path) -> Upstream:
         upstream = self._upstreams.get(path)
         if upstream is None:
-            upstream = self._upstreams[path] = Upstream(path)
+            self._serial += 1
+            upstream = self._upstreams[path] = Upstream(path, self._serial)
         return upstream
 
     def _end(self, ctx: Context, upstream: Upstream) -> None:
@@ -442,11 +450,15 @@ class Proxy:
         """Forget the current request to the parent."""
         if upstream.token:
             self._stop_timers(ctx, upstream)
-            self._by_token.pop(upstream.token, None)
             if cancel:
                 ctx.send(ENDPOINT, Cancel(upstream.token))
-            upstream.token = 0
+            self._forget_token(upstream)
         upstream.pending = False
+
+    def _forget_token(self, upstream: Upstream) -> None:
+        self._by_token.pop(upstream.token, None)
+        self._avoidance.forget(upstream.parent, upstream.token)
+        upstream.token = 0
 
     def _stop_timers(self, ctx: Context, upstream: Upstream) -> None:
         ctx.cancel_timer(("probe", upstream.token))

@@ -14,6 +14,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from edge.coap.by_peer import ByPeer
 from edge.coap.client_limits import BUSY_S
 from edge.coap.exchanges import MessageLayer
 from edge.coap.messages import (
@@ -74,9 +75,9 @@ class ModelEndpoint(Node):
         self._token = 0
         self._outgoing: dict[int, Outgoing] = {}
         """By the node's token."""
-        self._by_token: dict[tuple[Address, int], Outgoing] = {}
+        self._by_token = ByPeer[Outgoing]()
         self._incoming: dict[int, Incoming] = {}
-        self._by_client: dict[tuple[Address, int], Incoming] = {}
+        self._by_client = ByPeer[Incoming]()
         self._exchanges = 0
 
     def on_start(self, ctx: Context) -> None:
@@ -127,7 +128,7 @@ class ModelEndpoint(Node):
     def _request(self, ctx: Context, outgoing: Outgoing, token: int, block: Block | None = None) -> None:
         request = outgoing.request
         peer = outgoing.peer = address(request.device, ctx.address.partition("/")[2])
-        self._by_token[peer, token] = outgoing
+        self._by_token.put(peer, token, outgoing)
         packet: Packet
         if isinstance(request, Post):
             packet = post_packet(request, self._layer.next_mid(), token, outgoing.posted)
@@ -141,7 +142,7 @@ class ModelEndpoint(Node):
     def _on_response(self, ctx: Context, peer: Address, packet: ResponsePacket) -> None:
         if packet.mtype == "ACK":
             self._layer.on_acknowledged(ctx, peer, packet.mid)
-        outgoing = self._by_token.get((peer, packet.token))
+        outgoing = self._by_token.get(peer, packet.token)
         if outgoing is None:
             if packet.mtype == "CON":
                 self._layer.reset(ctx, peer, packet.mid)
@@ -158,14 +159,14 @@ class ModelEndpoint(Node):
             outgoing.notified = -1 if packet.observe is None else packet.observe
             outgoing.observed = packet.observe is not None and outgoing.request.observe
             if not outgoing.observed:
-                del self._by_token[peer, packet.token]
+                self._by_token.discard(peer, packet.token)
             outgoing.first = packet.representation
             outgoing.blocks.clear()
             if outgoing.block_token is not None:  # abandon the blocks of the previous notification
-                self._by_token.pop((peer, outgoing.block_token), None)
+                self._by_token.discard(peer, outgoing.block_token)
                 outgoing.block_token = None
         else:
-            del self._by_token[peer, packet.token]
+            self._by_token.discard(peer, packet.token)
             outgoing.block_token = None
         self._assemble(ctx, outgoing, packet)
 
@@ -223,7 +224,7 @@ class ModelEndpoint(Node):
     def _forget_tokens(self, outgoing: Outgoing) -> None:
         for token in (outgoing.token, outgoing.block_token):
             if token is not None:
-                self._by_token.pop((outgoing.peer, token), None)
+                self._by_token.discard(outgoing.peer, token)
 
     def _fail(self, ctx: Context, outgoing: Outgoing, reason: Failure) -> None:
         if self._drop(outgoing.request.token) is not None:
@@ -273,7 +274,7 @@ class ModelEndpoint(Node):
         """Return False for a duplicate. A new request ends any earlier exchange with the same token."""
         if self._layer.is_duplicate(ctx, peer, packet):
             return False
-        earlier = self._by_client.get((peer, packet.token))
+        earlier = self._by_client.get(peer, packet.token)
         if earlier is not None:
             self._withdraw(ctx, earlier)
         return True
@@ -310,7 +311,8 @@ class ModelEndpoint(Node):
             node=address(ctx.device, server),
             block1=packet.block1 if isinstance(packet, PostPacket) else None,
         )
-        self._incoming[incoming.number] = self._by_client[peer, packet.token] = incoming
+        self._incoming[incoming.number] = incoming
+        self._by_client.put(peer, packet.token, incoming)
         if incoming.to_acknowledge:
             ctx.set_timer(("acknowledge", incoming.number), EMPTY_ACK_DELAY_S)
         client = device_of(peer)
@@ -386,8 +388,8 @@ class ModelEndpoint(Node):
     def _forget(self, incoming: Incoming) -> None:
         self._incoming.pop(incoming.number, None)
         self._server.limits.release(incoming.number)
-        if self._by_client.get((incoming.peer, incoming.token)) is incoming:
-            del self._by_client[incoming.peer, incoming.token]
+        if self._by_client.get(incoming.peer, incoming.token) is incoming:
+            self._by_client.discard(incoming.peer, incoming.token)
 
     # -- client and server
 
@@ -398,22 +400,22 @@ class ModelEndpoint(Node):
         answered = self._layer.on_acknowledged(ctx, peer, packet.mid)
         match answered:
             case RequestPacket() | PostPacket():
-                outgoing = self._by_token.get((peer, answered.token))
+                outgoing = self._by_token.get(peer, answered.token)
                 if outgoing is not None and packet.mtype == "RST":
                     self._fail(ctx, outgoing, "reset")
                 elif outgoing is not None:
                     ctx.send(outgoing.node, Acknowledged(outgoing.request.token))
             case ResponsePacket() if packet.mtype == "RST":
-                incoming = self._by_client.get((peer, answered.token))
+                incoming = self._by_client.get(peer, answered.token)
                 if incoming is not None:
                     self._withdraw(ctx, incoming)
 
     def _on_peer_timeout(self, ctx: Context, peer: Address) -> None:
         """End all exchanges with a peer after the last retransmission has timed out."""
-        requests = {o.request.token: o for (other, _), o in self._by_token.items() if other == peer}
+        requests = {o.request.token: o for o in self._by_token.of(peer)}
         for outgoing in requests.values():
             self._fail(ctx, outgoing, "timeout")
-        for incoming in [i for i in self._incoming.values() if i.peer == peer]:
+        for incoming in self._by_client.of(peer):
             self._withdraw(ctx, incoming)
 
     def _next_token(self) -> int:

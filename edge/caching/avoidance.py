@@ -1,0 +1,68 @@
+"""The parents that a proxy avoids, and the requests that it might move away from them. It does no I/O.
+
+When a hub fails, thousands of requests time out one after another. Each timeout marks the hub as silent, and
+moves the other requests to better parents. Often there is none, because those are avoided too. If every
+timeout looked at all of these requests again, the work would grow with the square of their number.
+
+So a request that cannot move is *parked*. It is looked at again only after one of its other parents has
+answered, or may have reached the end of its avoidance. Requests are named by their tokens.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from heapq import heappop, heappush
+
+from edge.coap.by_peer import ByPeer
+
+
+class Avoidance:
+    """One proxy's silent parents."""
+
+    def __init__(self) -> None:
+        self._until_s: dict[str, float] = {}
+        self._watched = ByPeer[int]()
+        """The requests that are not parked, by their present parent."""
+        self._parked: dict[str, list[tuple[str, int]]] = {}
+        """By avoided parent: the present parent and token of each request that could move to it."""
+        self._ends: list[tuple[float, str]] = []
+        """A heap of the times at which the keys of `_parked` may be asked again."""
+
+    def is_avoided(self, parent: str, now_s: float) -> bool:
+        return self._until_s.get(parent, now_s) > now_s
+
+    def avoid(self, parent: str, now_s: float, for_s: float) -> list[int]:
+        """Avoid a parent, and return its requests that are not parked. Some may have ended.
+
+        The caller must move or `park` each one that has not.
+        """
+        self._until_s[parent] = now_s + for_s
+        while self._ends and self._ends[0][0] <= now_s:
+            self._unpark(heappop(self._ends)[1])
+        tokens = self._watched.of(parent)
+        for token in tokens:
+            self.forget(parent, token)
+        return tokens
+
+    def on_answer(self, parent: str) -> None:
+        """Stop avoiding a parent."""
+        if self._until_s.pop(parent, None) is not None:
+            self._unpark(parent)
+
+    def watch(self, parent: str, token: int) -> None:
+        """Record a request that is new, or may now try more parents."""
+        self._watched.put(parent, token, token)
+
+    def forget(self, parent: str, token: int) -> None:
+        self._watched.discard(parent, token)
+
+    def park(self, parent: str, token: int, others: Iterable[str]) -> None:
+        """Record that all `others`, to which the request could move, are avoided."""
+        for other in others:
+            if other not in self._parked:
+                heappush(self._ends, (self._until_s[other], other))
+            self._parked.setdefault(other, []).append((parent, token))
+
+    def _unpark(self, other: str) -> None:
+        for parent, token in self._parked.pop(other, ()):
+            self.watch(parent, token)
