@@ -46,6 +46,9 @@ class _Hop(NamedTuple):
     """A channel, or one direction of a link."""
     transmitter: str
     """What a duty cycle limits: a device on one channel, or on all its limited links together."""
+    airtime_s: float
+    one_way_s: float
+    """For a packet of `PACKET_BYTES`."""
 
 
 def paces(
@@ -62,10 +65,9 @@ def paces(
         routes = {client: list(_there_and_back(router, hops, client, server)) for client in clients}
         airtimes_s, turns_s = defaultdict[str, float](float), defaultdict[str, float](float)
         for hop in (hop for route in routes.values() for hop in route):
-            airtime_s = hop.spec.airtime_s(PACKET_BYTES)
-            airtimes_s[hop.medium] += airtime_s
+            airtimes_s[hop.medium] += hop.airtime_s
             if hop.duty_cycle_ratio < 1:
-                turns_s[hop.transmitter] += airtime_s / hop.duty_cycle_ratio
+                turns_s[hop.transmitter] += hop.airtime_s / hop.duty_cycle_ratio
         backlogs_s = defaultdict[str, float](float)
         for client, size_bytes in (largest_bytes or {}).items():
             for hop in routes[client][::2] if size_bytes > PACKET_BYTES else ():  # towards the server
@@ -76,7 +78,7 @@ def paces(
             backlog_s = max((backlogs_s[hop.medium] for hop in route), default=0.0)
             airtime_s = max((airtimes_s[hop.medium] for hop in route), default=0.0)
             turn_s = max((turns_s[hop.transmitter] for hop in route), default=0.0)
-            pace = sum(_one_way_s(hop.spec) for hop in route), airtime_s, max(airtime_s, turn_s), backlog_s
+            pace = sum(hop.one_way_s for hop in route), airtime_s, max(airtime_s, turn_s), backlog_s
             found[client] = Pace(*map(max, found[client], pace))
     return found
 
@@ -98,17 +100,17 @@ def _hops(network: Network) -> Iterator[tuple[tuple[str, str], _Hop]]:
         for pair in channel.pairs:
             for a, b in (pair, pair[::-1]):
                 spec = own.get(a) or own.get(b) or channel.spec
-                yield (a, b), _Hop(spec, channel.duty_cycle_ratio, channel.name, f"{a} on {channel.name}")
+                yield (a, b), _hop(spec, channel.duty_cycle_ratio, channel.name, f"{a} on {channel.name}")
     for link in network.links:
         for a, b in ((link.a, link.b), (link.b, link.a)):
             spec = link.spec_from(a)
             yield (
                 (a, b),
-                _Hop(spec, spec.duty_cycle_ratio, f"{a} to {b}", a if spec.duty_cycle_ratio < 1 else ""),
+                _hop(spec, spec.duty_cycle_ratio, f"{a} to {b}", a if spec.duty_cycle_ratio < 1 else ""),
             )
 
 
-def _one_way_s(spec: LinkSpec) -> float:
-    return (
-        (spec.delay_ms + spec.jitter_ms) * 1e-3 + spec.airtime_s(PACKET_BYTES) + spec.silence_s(PACKET_BYTES)
-    )
+def _hop(spec: LinkSpec, duty_cycle_ratio: float, medium: str, transmitter: str) -> _Hop:
+    airtime_s = spec.airtime_s(PACKET_BYTES)
+    one_way_s = (spec.delay_ms + spec.jitter_ms) * 1e-3 + airtime_s + spec.silence_s(PACKET_BYTES)
+    return _Hop(spec, duty_cycle_ratio, medium, transmitter, airtime_s, one_way_s)

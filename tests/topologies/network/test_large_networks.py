@@ -6,6 +6,7 @@ import networkx
 import pytest
 
 import topologies
+from tests.steps import steps
 from topologies.planning.architectures import caching
 from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
@@ -20,11 +21,31 @@ from underlay.simulation import Simulation
 @pytest.mark.parametrize("architecture", ["star", "caching", "gossip"])
 @pytest.mark.parametrize("shape", ["star", "tree", "grid"])
 def test_a_start_does_not_search_the_network_for_each_device(monkeypatch, shape, architecture):
-    steps, push = [], routes.heappush
-    monkeypatch.setattr(routes, "heappush", lambda heap, item: steps.append(1) or push(heap, item))
+    pushes, push = [], routes.heappush
+    monkeypatch.setattr(routes, "heappush", lambda heap, item: pushes.append(1) or push(heap, item))
     spec = parse_spec(f'network = {{shape = "{shape}", birdhouses = 600, relays = 6}}')
     Simulation.from_plan(build_plan(build_experiment(spec, architecture))).run_until(1.0)
-    assert len(steps) < 60 * 600
+    assert len(pushes) < 60 * 600
+
+
+def caching_steps(network, until_s, *folders, more=""):
+    plan = build_plan(build_experiment(parse_spec(f"network = {{{network}}}\n{more}"), "caching"))
+    return steps(lambda: Simulation.from_plan(plan).run_until(until_s), *folders)
+
+
+def test_caching_without_its_hub_takes_steps_in_proportion_to_the_birdhouses():
+    more = 'sensor = [{kind = "temperature", period_s = 20}]\n'
+    more += 'fault = [{at_s = 0, kind = "crash", device = "hub"}]'
+    few, many = (
+        caching_steps(f'shape = "star", birdhouses = {n}', 15.0, "edge/caching", "edge/coap", more=more)
+        for n in (30, 120)
+    )
+    assert many < 5 * few
+
+
+def test_the_caches_on_a_route_do_not_each_walk_it():
+    few, many = (caching_steps(f'shape = "line", birdhouses = {n}', 3.0, "caching_legs") for n in (12, 48))
+    assert many < 10 * few  # 14 times as many if they do
 
 
 def test_caching_without_side_routes_survives_the_hub(tmp_path, monkeypatch):

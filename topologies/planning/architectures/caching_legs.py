@@ -67,7 +67,8 @@ class Legs:
             self._hops[link.b, link.a] = _Hop(link.backward, link.forward)
         self._by_hops: dict[tuple[_Hop, ...], Timing] = {}
         self._between: dict[tuple[str, str], Timing] = {}
-        self._towards: dict[tuple[str, str], Timing] = {}
+        self._towards: dict[str, dict[str, Timing]] = {}
+        """By source and device."""
 
     @property
     def fetches_max(self) -> int:
@@ -88,14 +89,20 @@ class Legs:
         return self._between[client, server]
 
     def towards(self, device: str, source: str) -> Timing:
-        """The slowest leg from one cache to the next on the route from `device` to `source`."""
-        if (device, source) not in self._towards:
+        """The slowest leg from one cache to the next on the route from `device` to `source`.
+
+        The caches on the route ask the same in turn. Their answers are noted on the way back from the source,
+        so that a route is walked once, and not once for each of them.
+        """
+        known = self._towards.setdefault(source, {})
+        if device not in known:
             path = self._path(device, source)
             ends = [n for n, each in enumerate(path) if each in self._caches or each in (device, source)]
-            self._towards[device, source] = _slowest(
-                [self._along(path[a : b + 1]) for a, b in pairwise(ends)]
-            )
-        return self._towards[device, source]
+            slowest = None
+            for a, b in reversed(list(pairwise(ends))):
+                leg = self._along(path[a : b + 1])
+                slowest = known[path[a]] = _slowest((leg, slowest or leg))
+        return known[device]
 
     def off_period_s(self, source: str) -> float:
         """The longest that a duty cycle silences a sender between `source` and any subscriber."""
