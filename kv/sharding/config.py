@@ -127,6 +127,8 @@ def balance(table: list[str], groups: Iterable[str]) -> list[str]:
     The largest groups keep the remainder. Groups give up their highest slots, so that ranges stay long.
     """
     slots: dict[str, list[int]] = {group: [] for group in sorted(groups)}
+    if len(slots) == 1:
+        return list(slots) * len(table)
     spare: list[int] = []
     for slot, owner in enumerate(table):
         slots.get(owner, spare).append(slot)
