@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from math import inf
 
 import msgspec
@@ -32,7 +33,8 @@ class Registry:
     """The devices seen since the gateway started."""
 
     def __init__(self) -> None:
-        self._devices: dict[str, _DeviceRecord] = {}
+        self._devices: OrderedDict[str, _DeviceRecord] = OrderedDict()
+        """Least recently seen first."""
 
     def __len__(self) -> int:
         return len(self._devices)
@@ -90,9 +92,10 @@ class Registry:
     def _known(self, device: str, now: float) -> _DeviceRecord:
         known = self._devices.get(device)
         if known is None:
-            if len(self._devices) >= DEVICES_MAX:  # evict the least recently seen
-                del self._devices[min(self._devices, key=lambda name: self._devices[name].last_heard)]
+            if len(self._devices) >= DEVICES_MAX:
+                self._devices.popitem(last=False)
             known = self._devices[device] = _DeviceRecord()
+        self._devices.move_to_end(device)
         known.last_heard = now
         return known
 
