@@ -6,7 +6,7 @@ Each row is a whole `birdhouse run --no-report` in a new process: its processor 
 
 Gossip's work is to bring each item to each device. The network makes ten items a second at any size, and a
 run lasts until there are about `PAIRS` of item and device. The messages for each pair show whether the
-protocol itself does more, as it must where a device has more neighbours than `eager_max`.
+protocol itself does more.
 
 Under star and caching each birdhouse makes one reading. The growth is the time for a birdhouse, over that in
 the smallest run. The frames show whether the network itself does more, as on a grid, whose routes get longer.

@@ -129,3 +129,11 @@ def test_the_window_follows_a_long_path_and_a_small_one_is_named(tmp_path):
     assert fates.on_time == fates.scheduled
     reasons = simulate(spec | {"gossip": {"window_parts": 16}}, tmp_path / "small").summary.ledger.reasons
     assert "gossip.window_parts" in reasons[0].keys
+
+
+def test_all_leaves_of_a_large_hub_are_in_the_tree():
+    """A reading takes one hop of 3 ms and the cable. One that waits for a repair takes over 150 ms."""
+    star = {"shape": "star", "birdhouses": 40, "relays": 0}
+    times_s, messages = run(spec_of({"profile": "wifi-good", "loss_ratio": 0}, 4, 14, 2, star))
+    assert max(times_s[10:]) < 0.02
+    assert messages < 2 * 41

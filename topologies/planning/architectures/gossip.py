@@ -64,6 +64,7 @@ def deploy(experiment: Experiment) -> Deployment:
         main, *others = _speeds(options, media[device])
         knobs = msgspec.structs.asdict(options) | msgspec.structs.asdict(main) | {"neighbours": peers}
         knobs |= {"part_bytes": sizes.get(device, largest_part_bytes), "memory_bytes": memory_bytes}
+        knobs["eager_max"] = options.eager_max or _eager_max(peers, neighbours)
         if device in slowest:
             knobs |= channel_knobs(options, slowest[device], len(heard[device]))
         config = GossipConfig(
@@ -77,6 +78,16 @@ def deploy(experiment: Experiment) -> Deployment:
         )
         devices[device] = DevicePlan(nodes=(experiment.node(partial(GossipPeer, config)),))
     return Deployment(devices, partial(carries_payload, port=PORTS[experiment.architecture]))
+
+
+def _eager_max(peers: Iterable[str], neighbours: Mapping[str, tuple[str, ...]]) -> int:
+    """The usual limit, and room for the peers that have few others to turn to.
+
+    In a dense network a refused peer joins the tree elsewhere. A hub's leaves cannot, and would get and send
+    every item by repair.
+    """
+    usual = GossipConfig(()).eager_max
+    return usual + sum(len(neighbours[peer]) <= usual for peer in peers)
 
 
 def peers_of(experiment: Experiment) -> tuple[dict[str, tuple[str, ...]], dict[str, frozenset[str]]]:

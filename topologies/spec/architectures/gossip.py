@@ -16,8 +16,10 @@ _GOSSIP = GossipConfig(neighbours=())  # the node's defaults
 class GossipOptions(Options, frozen=True):
     """UDP: eager push along a tree, lazy announcements, repair (Plumtree), anti-entropy by digests."""
 
-    eager_max: PositiveInt = _GOSSIP.eager_max
-    """Maximum number of eager neighbours. It bounds a device's transmissions per item."""
+    eager_max: PositiveInt | None = None
+    """Maximum number of eager neighbours. It bounds a device's transmissions per item. Default: 8, and one
+    more for each neighbour that has at most 8 neighbours itself.
+    """
     announce_interval_s: Positive | None = None
     """Interval between announcements of new items. Default: 0.9 s, or ten times as long as a small message
     occupies the device's slowest link (duty cycle included), if that is longer.
