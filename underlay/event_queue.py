@@ -5,10 +5,14 @@ the real time. A call always sees the time at which it was due, so a late ether 
 punctual one.
 
 This is the simulation's hot loop, so an entry is a plain tuple and every callback takes two arguments.
+About half of all events are due at once, such as messages within a device. In the heap, each would rise to
+the top and make another entry sink to the bottom. They arise in order, so they wait in a plain queue, and the
+loop takes the earlier of the two heads.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Collection
 from heapq import heappop, heappush
 from itertools import count
@@ -26,16 +30,19 @@ class EventQueue:
     packet is crossing, or None.
     """
 
-    __slots__ = ("heap", "now", "sequence")
+    __slots__ = ("_soon", "heap", "now", "sequence")
 
     def __init__(self) -> None:
         self.now = 0.0
         self.heap: list[Entry] = []
+        self._soon: deque[Entry] = deque()
         self.sequence = count()
 
     @property
     def next_s(self) -> float:
         """The time of the next event, or infinity."""
+        if self._soon:
+            return self.now
         return self.heap[0][0] if self.heap else inf
 
     def at(self, t_s: float, call: Call, a: Any = None, b: Any = None, over: object = None) -> None:
@@ -44,13 +51,18 @@ class EventQueue:
 
     def soon(self, call: Call, a: Any = None, b: Any = None) -> None:
         """Schedule a call at the current time, after all events that are already due."""
-        heappush(self.heap, (self.now, next(self.sequence), call, a, b, None))
+        self._soon.append((self.now, next(self.sequence), call, a, b, None))
 
     def run_until(self, t_s: float) -> None:
         """Run all events up to and including `t_s`."""
-        heap = self.heap
-        while heap and heap[0][0] <= t_s:
-            self.now, _, call, a, b, _ = heappop(heap)
+        heap, soon = self.heap, self._soon
+        while True:
+            if soon and soon[0][0] <= t_s and (not heap or soon[0] < heap[0]):
+                self.now, _, call, a, b, _ = soon.popleft()
+            elif heap and heap[0][0] <= t_s:
+                self.now, _, call, a, b, _ = heappop(heap)
+            else:
+                break
             call(a, b)
         self.now = max(self.now, t_s)
 
