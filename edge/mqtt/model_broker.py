@@ -120,11 +120,14 @@ class ModelBroker(Node):
         """Open connections by client id."""
         self._clients: dict[tuple[Address, int], str] = {}
         """Client id by peer and connection number."""
+        self._subscribers: list[str] = []
+        """The ids of the sessions that have subscribed, some of which may have ended since."""
 
     def on_start(self, ctx: Context) -> None:
         saved = ctx.store.get(_DATABASE)
         if saved is not None:
             self._database = msgspec.msgpack.decode(saved, type=Database)
+            self._list_subscribers()
         for session in self._database.sessions.values():
             ctx.set_timer(("expire", session.client_id), session.expiry_s)
         if not self._config.autosave_on_changes:
@@ -264,6 +267,7 @@ class ModelBroker(Node):
         no_local = packet.no_local and is_5
         known = packet.filter in session.subscriptions
         session.subscriptions[packet.filter] = Subscription(packet.filter, packet.qos, no_local)
+        self._list_subscribers()
         ctx.send(link.peer, SubackPacket(link.number, packet.version, packet.packet_id, packet.qos))
         if known and packet.retained_if_new and is_5:
             return
@@ -272,13 +276,18 @@ class ModelBroker(Node):
                 qos = min(message.qos, packet.qos)
                 self._enqueue(ctx, session, Outgoing(topic, message.payload, qos, retain=True))
 
+    def _list_subscribers(self) -> None:
+        """Most clients only publish. Without this list, each message would cost a look at all of them."""
+        self._subscribers = [id_ for id_, session in self._database.sessions.items() if session.subscriptions]
+
     def _route(self, ctx: Context, source: Session, packet: PublishPacket) -> bool:
         """Enqueue a message for every matching subscription. Returns whether there was any."""
         if packet.retain:
             self._retain(packet)
         matched = False
-        for session in self._database.sessions.values():
-            if not session.subscriptions:
+        for client_id in self._subscribers:
+            session = self._database.sessions.get(client_id)
+            if session is None:
                 continue
             matching = [s for s in session.subscriptions.values() if topic_matches(s.filter, packet.topic)]
             matched = matched or bool(matching)
@@ -315,7 +324,7 @@ class ModelBroker(Node):
     def _fill(self, ctx: Context, session: Session) -> None:
         """Send queued messages until the client's window is full."""
         link = self._links.get(session.client_id)
-        if link is None:
+        if link is None or not session.queue:
             return
         free = session.receive_maximum - len(session.in_flight)
         for message in session.queue[: max(0, free)]:
