@@ -169,6 +169,8 @@ class Sensors(Node):
 
     def _sequence(self, i: int, k: int) -> int:
         """How many observations of the device are due before sample k of sensor i."""
+        if len(self._sensors) == 1:
+            return k
         due_s = self._due_s(i, k)
         return k + sum(self._earlier(j, due_s, i) for j in range(len(self._sensors)) if j != i)
 

@@ -27,7 +27,7 @@ class RttEstimator:
 
     __slots__ = (
         "_backoff", "_deviation_s", "_largest_s", "_round_from_s", "_variation_s", "latest_s", "min_s",
-        "smoothed_s",
+        "smoothed_s", "timeout_s",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -38,41 +38,49 @@ class RttEstimator:
         self._deviation_s = self._variation_s = self._largest_s = 0.0
         self._round_from_s = 0.0
         self._backoff = 1.0
-
-    @property
-    def timeout_s(self) -> float:
+        self.timeout_s = RTO_INITIAL_S
         """Seconds after which unacknowledged data is sent again."""
-        base_s = self.smoothed_s + self._variation_s if self.smoothed_s else RTO_INITIAL_S
-        timeout_s = base_s * self._backoff
-        return timeout_s if timeout_s < RTO_MAX_S else RTO_MAX_S
 
     def sample(self, rtt_s: float, now_s: float) -> None:
         self.latest_s = rtt_s
-        self.min_s = min(self.min_s, rtt_s)
+        if rtt_s < self.min_s:
+            self.min_s = rtt_s
         if not self.smoothed_s:
             self.smoothed_s = rtt_s
             self._deviation_s = rtt_s / 2.0
             self._largest_s = self._variation_s = max(4.0 * self._deviation_s, _VARIATION_MIN_S)
             self._round_from_s = now_s
+            self._set_timeout()
             return
         error_s = rtt_s - self.smoothed_s
         self.smoothed_s += error_s / 8.0
         change_s = abs(error_s) - self._deviation_s
         self._deviation_s += (change_s / 8.0 if error_s < 0.0 < change_s else change_s) / 4.0
-        self._largest_s = max(self._largest_s, 4.0 * self._deviation_s)
-        self._variation_s = max(self._variation_s, self._largest_s)
+        if 4.0 * self._deviation_s > self._largest_s:
+            self._largest_s = 4.0 * self._deviation_s
+        if self._largest_s > self._variation_s:
+            self._variation_s = self._largest_s
         if now_s - self._round_from_s >= self.smoothed_s:
             self._variation_s -= (self._variation_s - self._largest_s) / 4.0
             self._largest_s = _VARIATION_MIN_S
             self._round_from_s = now_s
+        self._set_timeout()
 
     def back_off(self) -> None:
         """Double the timeout after it expired."""
         self._backoff *= 2.0
+        self._set_timeout()
 
     def acknowledged(self) -> None:
         """Reset the backoff after new data was acknowledged."""
-        self._backoff = 1.0
+        if self._backoff != 1.0:
+            self._backoff = 1.0
+            self._set_timeout()
+
+    def _set_timeout(self) -> None:
+        base_s = self.smoothed_s + self._variation_s if self.smoothed_s else RTO_INITIAL_S
+        timeout_s = base_s * self._backoff
+        self.timeout_s = timeout_s if timeout_s < RTO_MAX_S else RTO_MAX_S
 
 
 class Cubic:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from functools import partial
 from operator import add
+
+import msgspec
 
 from underlay.access.contention import ContendedChannel
 from underlay.event_queue import Call, EventQueue
@@ -25,8 +26,7 @@ INTERFACE_MTU_BYTES = 1500
 IP_HEADER_BYTES = 20
 
 
-@dataclass(slots=True)
-class Packet:
+class Packet(msgspec.Struct):
     """An IP packet for `machine`. `call(a, b)` runs when it arrives."""
 
     machine: Machine

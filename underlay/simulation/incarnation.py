@@ -284,9 +284,12 @@ class Incarnation:
 
     def receive_local(self, sender: Address, message: Message) -> None:
         """Deliver a local message. Unlike a datagram, it is never dropped in a pause."""
-        if self.alive and not self.host.defer_if_paused(self.receive_local, sender, message):
+        if self.alive and self.host.paused:
+            self.host.backlog.append((self.receive_local, sender, message))
+        elif self.alive:
             self.handle(self, sender, message)
-            self.finish()
+            if self.uses_store:
+                self.finish()
 
     def finish(self) -> None:
         """After a handler, commit its writes as one batch and attach the held sends to that commit."""
@@ -325,11 +328,14 @@ class Incarnation:
 
     def _receive_streamed(self, peer: Address, message: Message) -> None:
         host = self.host
-        if self.alive and not host.defer_if_paused(self._receive_streamed, peer, message):
+        if self.alive and host.paused:
+            host.backlog.append((self._receive_streamed, peer, message))
+        elif self.alive:
             if host.service_s:
                 host.serve(self.endpoint.cpu_ratio)
             self.handle(self, peer, self.endpoint.recoded(message))
-            self.finish()
+            if self.uses_store:
+                self.finish()
 
     def _peer_down(self, peer: Address, _: object) -> None:
         if self.alive and not self.host.defer_if_paused(self._peer_down, peer, None):

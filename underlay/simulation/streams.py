@@ -113,10 +113,9 @@ class Streams:
             stream.send_syn(_SYN_TIMEOUT_S)
             if ours:
                 stream.send_hello()
-        stream.sender.write(message, size_bytes + FRAME_BYTES if ours else size_bytes, data)
-        if not ours:  # paho and mosquitto write each packet by itself
-            stream.sender.push(repair=False)
-        elif stream.sender.waiting > QUEUE_BYTES_MAX:
+        # paho and mosquitto write each packet by itself.
+        stream.sender.write(message, size_bytes + FRAME_BYTES if ours else size_bytes, data, at_once=not ours)
+        if ours and stream.sender.waiting > QUEUE_BYTES_MAX:
             stream.abort()
 
     def reset_stream(self, peer: Address, _: object = None) -> None:

@@ -106,12 +106,14 @@ class Sender:
         """Bytes written and not acknowledged."""
         return self._written - self._una
 
-    def write(self, message: Message | None, size_bytes: int, data: bool) -> None:
-        """Append a message, or None for a hello. Writes at the same instant share segments."""
+    def write(self, message: Message | None, size_bytes: int, data: bool, at_once: bool = False) -> None:
+        """Append a message, or None for a hello. Writes of one instant share segments, unless `at_once`."""
         self._written += size_bytes
         self._spans.append((self._written, data))
         self.outbox.append((self._written, message))
-        if not self._flushing:
+        if at_once:
+            self.push(repair=False)
+        if self._written > self.next and not self._flushing:
             self._flushing = True
             self._events.soon(self._flush)
 
@@ -308,9 +310,11 @@ class Sender:
             deadline_s = min(deadline_s, now_s + self._mark_lost())
         elif not self._probed and not self._repair:
             ack_delay_s = _DELAYED_ACK_MAX_S if len(self._flight) == 1 else _TICK_S
-            deadline_s = min(deadline_s, now_s + 2.0 * self.rtt.smoothed_s + ack_delay_s)
-        user_timeout_s = self._flight[0].first_s + self._user_timeout_s
-        self._deadline_s = max(now_s, min(deadline_s, user_timeout_s))
+            if (probe_s := now_s + 2.0 * self.rtt.smoothed_s + ack_delay_s) < deadline_s:
+                deadline_s = probe_s
+        if (give_up_s := self._flight[0].first_s + self._user_timeout_s) < deadline_s:
+            deadline_s = give_up_s
+        self._deadline_s = deadline_s if deadline_s > now_s else now_s
         if self._deadline_s < self._alarm_s:
             self._alarm_s = self._deadline_s
             self._events.at(self._alarm_s, self._on_alarm, self._alarm_s)
