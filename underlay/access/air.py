@@ -6,8 +6,9 @@ devices in range are equally strong. Signals take no time to travel.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from collections import deque
+
+import msgspec
 
 from underlay.radio.access_rules import DB_PER_FACTOR, Access, symbol_s
 from underlay.radio.coverage import Coverage
@@ -28,8 +29,7 @@ _MEMORY_S = 1e-3
 """How long an ended transmission is kept for carrier sense. It exceeds every interframe space."""
 
 
-@dataclass(slots=True, eq=False)
-class Transmission:
+class Transmission(msgspec.Struct, eq=False):
     """One frame on the air."""
 
     sender: str
@@ -41,7 +41,7 @@ class Transmission:
     """The end of the acknowledgement that the frame announces, or else `end_s`."""
     factor: int | None = None
     """LoRa's spreading factor."""
-    overlaps: list[Transmission] = field(default_factory=list)
+    overlaps: list[Transmission] = []
 
 
 class Air:
@@ -51,7 +51,8 @@ class Air:
         self._access = access
         self._coverage = coverage
         self._running: dict[Transmission, None] = {}
-        self._ended: list[Transmission] = []
+        self._recent: deque[Transmission] = deque()
+        """The running transmissions and the latest others, in the order of `begin`."""
 
     def begin(self, frame: Transmission) -> None:
         for other in self._running:
@@ -63,16 +64,17 @@ class Air:
                 other.overlaps.append(frame)
                 frame.overlaps.append(other)
         self._running[frame] = None
+        self._recent.append(frame)
 
     def end(self, frame: Transmission) -> None:
         del self._running[frame]
         frame.overlaps.clear()  # The ether collects no reference cycles.
-        self._ended = [each for each in self._ended if each.reserved_s + _MEMORY_S > frame.end_s]
-        self._ended.append(frame)
+        while self._recent and self._recent[0].reserved_s + _MEMORY_S <= frame.end_s:
+            self._recent.popleft()
 
-    def sensed_by(self, device: str) -> Iterator[Transmission]:
-        """The current and the latest transmissions that a device senses."""
-        return (frame for frame in (*self._running, *self._ended) if self.senses(device, frame))
+    def sensed_by(self, device: str, since_s: float) -> list[Transmission]:
+        """The transmissions that a device senses, and that reserve the medium beyond `since_s`."""
+        return [frame for frame in self._recent if frame.reserved_s > since_s and self.senses(device, frame)]
 
     def senses(self, device: str, frame: Transmission) -> bool:
         """Whether the frame is the device's own or audible there."""

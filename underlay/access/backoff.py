@@ -7,7 +7,8 @@ is to begin, with False if the device gives up. `random(n)` is the attempt's nth
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from dataclasses import dataclass
+
+import msgspec
 
 from underlay.access.air import Air, Transmission
 from underlay.radio.access_rules import Csma
@@ -42,7 +43,7 @@ class UnslottedCsma:
 
     def wait(self, device: str, now_s: float, attempt: int, random: Draws) -> Wait:
         csma = self._csma
-        for frame in self._air.sensed_by(device):
+        for frame in self._air.sensed_by(device, now_s - csma.spacing_s):
             if frame.sender == device:  # Assessment and turnaround count towards the spacing.
                 now_s = max(now_s, frame.reserved_s + csma.spacing_s - ASSESSMENT_S - csma.turnaround_s)
         for busy in range(ASSESSMENTS_MAX):
@@ -59,14 +60,14 @@ class UnslottedCsma:
 
     def _is_clear(self, device: str, now_s: float) -> bool:
         """An acknowledgement that the device is about to send also makes the medium busy."""
-        return not any(
-            frame.end_s > now_s - ASSESSMENT_S and (frame.start_s < now_s or frame.sender == device)
-            for frame in self._air.sensed_by(device)
-        )
+        since_s = now_s - ASSESSMENT_S
+        for frame in self._air.sensed_by(device, since_s):
+            if frame.end_s > since_s and (frame.start_s < now_s or frame.sender == device):
+                return False
+        return True
 
 
-@dataclass(slots=True)
-class _Countdown:
+class _Countdown(msgspec.Struct):
     from_s: float
     slots: int
 
@@ -85,7 +86,8 @@ class Dcf:
     def wait(self, device: str, now_s: float, attempt: int, random: Draws) -> Wait:
         csma = self._csma
         window = min(csma.window_min << attempt, csma.window_max)
-        idle_s = max([now_s, *(frame.reserved_s for frame in self._air.sensed_by(device))])
+        sensed = self._air.sensed_by(device, now_s)
+        idle_s = max([frame.reserved_s for frame in sensed]) if sensed else now_s
         countdown = self._counting[device] = _Countdown(idle_s + csma.spacing_s, int(random(0) * window))
         try:
             while (due_s := countdown.from_s + countdown.slots * csma.slot_s) > now_s:

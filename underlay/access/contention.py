@@ -23,7 +23,8 @@ from collections import defaultdict, deque
 from collections.abc import Callable, Generator, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import partial
+from functools import lru_cache, partial
+from heapq import heappush
 
 from underlay.access.air import Air, Transmission
 from underlay.access.backoff import backoff_of
@@ -87,6 +88,7 @@ class ContendedChannel(ChannelBase):
         self._name = channel.name
         self._events = events
         self._csma = channel.access.csma
+        self._byte_s = lru_cache(Csma.byte_s)
         self._factor = channel.access.spreading_factor
         self._spreading = dict(channel.access.spreading)
         self._class_a = frozenset(channel.access.class_a)
@@ -104,7 +106,7 @@ class ContendedChannel(ChannelBase):
         """Queue an IP packet for a neighbour, or with None for all. `decided` is called exactly once."""
         station = self._stations[sender]
         hearers = station.neighbours if target is None else [target]
-        missed = {hearer: CUT for hearer in hearers if hearer not in station.reach}
+        missed = {} if target in station.reach else {h: CUT for h in hearers if h not in station.reach}
         if len(missed) == len(hearers):
             decided(missed)
             return
@@ -120,8 +122,11 @@ class ContendedChannel(ChannelBase):
             return
         own = self._spreading.get(sender) or self._spreading.get(target or "")
         spec, factor = (own.spec, own.factor) if own else (self.spec, self._factor)
+        fragments = spec.fragments(size_bytes)
         queue.append(
-            Packet(station.packets, target, size_bytes, data, decided, spec, factor, hearers, missed)
+            Packet(
+                station.packets, target, size_bytes, data, decided, spec, factor, fragments, hearers, missed
+            )
         )
         if queue is not station.queue:
             return
@@ -152,8 +157,8 @@ class ContendedChannel(ChannelBase):
         return peak_bytes
 
     def mark_active(self, sender: str) -> None:
-        """Note that some counter of the sender has changed."""
-        self._tallies.setdefault(sender, _Tally())
+        if sender not in self._tallies:
+            self._tallies[sender] = _Tally()
 
     @property
     def active(self) -> list[str]:
@@ -182,7 +187,8 @@ class ContendedChannel(ChannelBase):
 
     def _resume(self, station: Station, process: Process) -> None:
         if (due_s := next(process, None)) is not None:
-            self._events.at(due_s, self._resume, station, process)
+            events = self._events
+            heappush(events.heap, (due_s, next(events.sequence), self._resume, station, process, None))
 
     def _drop_unreachable(self, station: Station) -> None:
         for packet in station.queue:
@@ -245,7 +251,7 @@ class ContendedChannel(ChannelBase):
         try:
             if (yield from self._send_fragment(station, packet, packet.fragments_sent)):
                 packet.fragments_sent += 1
-                more = packet.fragments_sent < packet.spec.fragments(packet.size_bytes)
+                more = packet.fragments_sent < packet.fragments
             else:
                 self._tallies[station.name].abandoned += 1
                 packet.missed = dict.fromkeys(packet.hearers, LOST) | packet.missed
@@ -282,25 +288,25 @@ class ContendedChannel(ChannelBase):
             failed = asleep | (yield from self._transmit(frame, awake, random))
             if station.name in self._class_a and packet.factor:
                 self._open_windows(station, packet.factor, [each for each in awake if each not in failed])
-            self._tallies[station.name].collisions += COLLIDED in failed.values()
-            missing = {hearer: failed[hearer] for hearer in missing if hearer in failed}
+            if COLLIDED in failed.values():
+                self._tallies[station.name].collisions += 1
+            missing = {hearer: failed[hearer] for hearer in missing if hearer in failed} if failed else {}
             if not missing and rest_bytes <= spec.mtu_bytes:
                 self._decide(station, packet)
             sent = not retries
             if csma and target and retries:
-                sent = not failed and (yield from self._acknowledge(csma, frame, target, random))
+                sent = not failed and not (
+                    yield from self._transmit(self._ack(csma, frame, target), [station.name], random)
+                )
                 if sent:
                     break
                 yield max(self._events.now, frame.end_s + csma.ack_timeout_s)
         packet.missed |= missing
         return sent
 
-    def _acknowledge(
-        self, csma: Csma, frame: Transmission, hearer: str, random: Callable[[str], float]
-    ) -> Generator[float, None, bool]:
+    def _ack(self, csma: Csma, frame: Transmission, hearer: str) -> Transmission:
         start_s, end_s = frame.end_s + csma.turnaround_s, frame.reserved_s
-        ack = Transmission(hearer, self._stations[hearer].reach, start_s, end_s, end_s, frame.factor)
-        return not (yield from self._transmit(ack, [frame.sender], random))
+        return Transmission(hearer, self._stations[hearer].reach, start_s, end_s, end_s, frame.factor)
 
     def _transmit(
         self, frame: Transmission, hearers: list[str], random: Callable[[str], float]
@@ -332,7 +338,7 @@ class ContendedChannel(ChannelBase):
         if csma is None:
             end_s = now_s + frame_bytes * 8e-3 / (packet.spec.rate_kbps * ratio)
         else:
-            end_s = now_s + csma.preamble_s + frame_bytes * csma.byte_s(packet.spec, ratio)
+            end_s = now_s + csma.preamble_s + frame_bytes * self._byte_s(csma, packet.spec, ratio)
         return Transmission(station.name, station.reach, now_s, end_s, end_s, packet.factor)
 
     def _count(self, sender: str, packet: Packet, frame_bytes: int, attempt: int) -> None:
@@ -357,12 +363,14 @@ class ContendedChannel(ChannelBase):
         decided, packet.decided = packet.decided, None
         if decided is None:
             return
-        fragments, fates = packet.spec.fragments(packet.size_bytes), {}
+        fates, all_cut = {}, True
         for hearer in packet.hearers:
-            arrival_s = self._hearers[station.name, hearer].arrival_s(self._events.now, fragments)
-            fates[hearer] = packet.missed.get(hearer, arrival_s) if hearer in station.reach else CUT
-            self.lost[station.name, hearer] += fates[hearer] in (LOST, COLLIDED)
-        if any(fate != CUT for fate in fates.values()):
+            arrival_s = self._hearers[station.name, hearer].arrival_s(self._events.now, packet.fragments)
+            fate = fates[hearer] = packet.missed.get(hearer, arrival_s) if hearer in station.reach else CUT
+            all_cut &= fate == CUT
+            if fate in (LOST, COLLIDED):
+                self.lost[station.name, hearer] += 1
+        if not all_cut:
             tally = self._tallies[station.name]
             tally.packets += 1
             tally.packet_bytes += self.spec.bytes_on_air(packet.size_bytes)

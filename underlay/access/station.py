@@ -6,6 +6,8 @@ from collections import deque
 from collections.abc import Callable, Generator
 from dataclasses import dataclass, field
 
+import msgspec
+
 from underlay.link import LinkSpec
 
 Decided = Callable[[dict[str, float]], None]
@@ -13,8 +15,7 @@ Decided = Callable[[dict[str, float]], None]
 Process = Generator[float, None, None]
 
 
-@dataclass(slots=True)
-class Packet:
+class Packet(msgspec.Struct):
     number: int
     target: str | None
     size_bytes: int
@@ -23,6 +24,7 @@ class Packet:
     """None once it has been called."""
     spec: LinkSpec
     factor: int | None
+    fragments: int
     hearers: list[str]
     missed: dict[str, float]
     """The addressees that cannot get the packet any more, with the reason."""
