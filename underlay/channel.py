@@ -63,6 +63,10 @@ class ChannelBase(ABC):
     def take_queue_peak_bytes(self, sender: str) -> int:
         """The greatest length of the sender's queue since the last call."""
 
+    @abstractmethod
+    def mark_active(self, sender: str) -> None:
+        """Note that some counter of the sender has changed, so that idle senders need not be metered."""
+
     def settle(self, now_s: float) -> None:  # noqa: B027
         """Bring the counters up to date, if they can lag."""
 
@@ -92,6 +96,7 @@ class ChannelModel(ChannelBase):
         self._reservations = _Reservations()
         self._settled_s = 0.0
         self._senders: defaultdict[str, _Sender] = defaultdict(_Sender)
+        self._active: set[str] = set()
 
     def transmit(
         self, sender: str, now_s: float, size_bytes: int, data: bool = False, target: str | None = None
@@ -104,6 +109,7 @@ class ChannelModel(ChannelBase):
         The signal at `target` sets the rate. None is a broadcast.
         """
         state = self._senders[sender]
+        self.mark_active(sender)
         if not state.queue.has_room(now_s, size_bytes, self.spec.queue_bytes):
             self.queue_dropped[sender] = self.queue_dropped.get(sender, 0) + 1
             return QUEUE_FULL
@@ -140,6 +146,16 @@ class ChannelModel(ChannelBase):
     def take_queue_peak_bytes(self, sender: str) -> int:
         return self._senders[sender].queue.take_peak_bytes()
 
+    def mark_active(self, sender: str) -> None:
+        self._active.add(sender)
+
+    def take_active(self, sender: str, now_s: float) -> bool:
+        """Whether a counter of the sender has changed since the last call."""
+        self.settle(now_s)
+        active = sender in self._active
+        self._active.discard(sender)
+        return active
+
     def settle(self, now_s: float) -> None:
         """Count the packets that waited for the duty cycle and have started by `now_s`."""
         if self.duty_cycle_ratio < 1.0 and now_s != self._settled_s:
@@ -164,6 +180,7 @@ class ChannelModel(ChannelBase):
                 self.lost[sender, hearer] += 1
 
     def _count(self, sender: str, target: str | None, size_bytes: int, data: bool, airtime_s: float) -> None:
+        self.mark_active(sender)
         self._addressed_s[sender, target] += airtime_s
         self.frames[sender] = self.frames.get(sender, 0) + 1
         on_air = self.spec.bytes_on_air(size_bytes)

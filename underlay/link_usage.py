@@ -54,13 +54,21 @@ class ChannelMeter:
     A radio that is always on receives every frame in range. One of the `sleepers` wakes only for the frames
     that are meant for it. The others pass in its idle time, of which it pays for `listen_ratio` anyway.
     The receive windows of a class A device are a record with that device as both source and target.
+    With `overheard`, the caller writes an `Overheard` record, so only sleepers get records of their time.
     """
 
-    __slots__ = ("_addressed_s", "_channel", "_missed", "_reported", "_sleepers", "_source")
+    __slots__ = ("_addressed_s", "_channel", "_missed", "_overheard", "_reported", "_sleepers", "_source")
 
     def __init__(
-        self, channel: str, source: str, cuts: Iterable[tuple[str, int]] = (), sleepers: Container[str] = ()
+        self,
+        channel: str,
+        source: str,
+        cuts: Iterable[tuple[str, int]] = (),
+        sleepers: Container[str] = (),
+        *,
+        overheard: bool = False,
     ) -> None:
+        self._overheard = overheard
         self._sleepers = sleepers
         self._addressed_s: dict[str, float] = {}
         self._channel = channel
@@ -100,7 +108,7 @@ class ChannelMeter:
         for target, cut_total in cuts:
             missed = (model.lost[source, target], cut_total)
             lost, cut = map(sub, missed, self._missed.get(target, (0, 0)))
-            received_s = airtime_s
+            received_s = 0.0 if self._overheard else airtime_s
             if target in self._sleepers:
                 received_s = self._since(target, model.addressed_s(source, target))
             if received_s or lost or cut:

@@ -3,12 +3,17 @@
 Every record has `t` (global seconds since the run's start, to the microsecond), `event`, and the fields of
 the event's struct. Records may also name a `device` and a `node`. This module defines the fabrics' events.
 Higher layers add their own, as in `edge.events`.
+
+Every radio in range receives a frame, so a channel has a `LinkUsage` record for each sender, hearer and
+second. Most of them only repeat the sender's airtime. The simulation leaves those out of the file, and names
+these hearers once, in `Overheard`. `Overhearing` restores them for `read_trace` and all other readers.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from io import BytesIO
+from math import nan
 from pathlib import Path
 from typing import Any, Literal, Protocol
 
@@ -68,6 +73,14 @@ class LinkUsage(Event, frozen=True, tag="link-usage"):
     """Packets dropped because of a fault."""
     queue_bytes_max: int | msgspec.UnsetType = msgspec.UNSET
     """The longest that the sender's queue was. Absent if no packet waited, and with netem."""
+
+
+class Overheard(Event, frozen=True, tag="overheard"):
+    """From here on, `hearers` receive all airtime of `source` on a channel, without records in the file."""
+
+    link: str
+    source: str
+    hearers: tuple[str, ...]
 
 
 class MessagesSent(Event, frozen=True, tag="messages-sent"):
@@ -151,6 +164,26 @@ class Malformed(Event, frozen=True, tag="malformed"):
 Record = dict[str, Any]
 
 
+class Overhearing:
+    """Restores the records that `Overheard` implies. It must see these events in the trace's order."""
+
+    def __init__(self) -> None:
+        self._hearers: dict[tuple[str, str], list[str]] = {}
+
+    def restore(self, records: Iterable[Record]) -> Iterator[Record]:
+        """Yield the records, each sender's followed by those of its hearers."""
+        for record in records:
+            yield record
+            event = record.get("event")
+            if event == "overheard":
+                self._hearers[record["link"], record["source"]] = record["hearers"]
+            elif self._hearers and event == "link-usage" and record["airtime_s"]:
+                link, source = record["link"], record["source"]
+                for hearer in self._hearers.get((link, source), ()):
+                    usage = LinkUsage(link, source, hearer, received_s=record["airtime_s"])
+                    yield {"t": record["t"], **msgspec.to_builtins(usage)}
+
+
 class TraceFile(Protocol):
     """The methods of a binary file that `TraceWriter` uses."""
 
@@ -168,10 +201,14 @@ class TraceWriter:
     def __init__(self, file: TraceFile) -> None:
         self.readers: Mapping[str, Iterable[Callable[[Record], None]]] = {}
         """Functions that get each record of an event as it is written."""
+        self._overhearing = Overhearing()
         self._file = file
         self._pending: list[bytes] = []
         self._encode = msgspec.json.Encoder().encode
         self._prefixes: dict[tuple[str | None, str | None], bytes] = {}
+        self._t_s = nan
+        self._stamp = b""
+        """How a record at `_t_s` begins. Most records have the time of the previous one."""
 
     def write(self, t_s: float, event: Event, device: str | None = None, node: str | None = None) -> None:
         prefix = self._prefixes.get((device, node))
@@ -179,11 +216,13 @@ class TraceWriter:
             names = {"device": device, "node": node}
             fields = self._encode({key: value for key, value in names.items() if value is not None})[1:-1]
             prefix = self._prefixes[device, node] = b"," + fields + b"," if fields else b","
-        self._pending.append(b'{"t":%.6f%b%b\n' % (t_s, prefix, self._encode(event)[1:]))
-        if self.readers and (readers := self.readers.get(str(event.__struct_config__.tag))):
-            record = msgspec.json.decode(self._pending[-1])
-            for read in readers:
-                read(record)
+        if t_s != self._t_s:
+            self._t_s, self._stamp = t_s, b'{"t":%.6f' % t_s
+        self._pending.append(b"".join((self._stamp, prefix, self._encode(event)[1:], b"\n")))
+        if self.readers and (event.__struct_config__.tag in self.readers or isinstance(event, Overheard)):
+            for record in self._overhearing.restore([msgspec.json.decode(self._pending[-1])]):
+                for read in self.readers.get(record["event"], ()):
+                    read(record)
         if len(self._pending) >= 4096:
             self.flush()
 
@@ -200,6 +239,11 @@ def read_trace(path: Path) -> Iterator[Record]:
 
     A truncated last line, left by a killed run, is ignored.
     """
+    return Overhearing().restore(read_written(path))
+
+
+def read_written(path: Path) -> Iterator[Record]:
+    """Like `read_trace`, without the records that `Overheard` implies."""
     decoder, lines_before = msgspec.json.Decoder(Record), 0
     with path.open("rb") as file:
         while chunk := file.read(_CHUNK_BYTES) + file.readline():

@@ -24,7 +24,7 @@ from topologies.schedule import RunSchedule
 from underlay.faults import Pause, SkewClock
 from underlay.faults.state import NetworkState
 from underlay.simulation.collector import rare_collections
-from underlay.trace import Record, read_trace
+from underlay.trace import Record, read_written
 
 
 @dataclass(repr=False)
@@ -46,7 +46,7 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
         manifest = Manifest.read(folder)
         trace = TraceData(manifest, RunSchedule.read(folder) or rebuilt_schedule(folder, manifest))
         find = handlers(trace, trace.custody, trace.sightings, trace.series).get
-        for record in read_trace(folder / "trace.jsonl"):
+        for record in read_written(folder / "trace.jsonl"):
             for take in find(record["event"], ()):
                 take(record)
         trace._withdraw_dead_letters()

@@ -34,15 +34,22 @@ class UsageSeries:
         self.dropped: defaultdict[str, Series] = defaultdict(dict)
         self.contended: set[str] = set()
         """The channels with collisions."""
+        self._hearers: dict[tuple[str, str], list[str]] = {}
+
+    @reads("overheard")
+    def _on_overheard(self, record: Record) -> None:
+        self._hearers[record["link"], record["source"]] = record["hearers"]
 
     @reads("link-usage")
     def _on_link_usage(self, record: Record) -> None:
         second = round(record["t"])
-        if amount := record["received_s"]:  # `_add`, inlined: most records of a channel have only this
-            series = self.received_s[record["link"], record["target"]]
-            series[second] = series.get(second, 0.0) + amount
+        link = record["link"]
+        if amount := record["received_s"]:
+            _add(self.received_s[link, record["target"]], second, amount)
         if amount := record["airtime_s"]:
-            _add(self.sent_s[record["link"], record["source"], record["target"]], second, amount)
+            _add(self.sent_s[link, record["source"], record["target"]], second, amount)
+            for hearer in self._hearers.get((link, record["source"]), ()):
+                _add(self.received_s[link, hearer], second, amount)
         if amount := record["lost"]:
             _add(self.lost[record["source"], record["target"]], second, amount)
         if amount := record["queue_dropped"]:

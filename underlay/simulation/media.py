@@ -16,7 +16,7 @@ from underlay.event_queue import EventQueue
 from underlay.link import DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter, sleepers_of
 from underlay.network import Channel, Link, Network, hearer_rng, link_rng
-from underlay.trace import LinkUsage
+from underlay.trace import LinkUsage, Overheard
 
 ArrivalOf = Callable[[float, int, bool], float]
 """`arrival_of(now_s, size_bytes, data)`: arrival time of an IP packet, or LOST or QUEUE_FULL (negative)."""
@@ -121,8 +121,7 @@ class ChannelHop:
 
     def count_cut(self) -> None:
         self.cut += 1
-        if self.contended:
-            self.contended.mark_active(self.source)
+        self.model.mark_active(self.source)
 
     def configure(self, spec: LinkSpec, nth: int) -> None:
         self.spec = spec
@@ -133,7 +132,7 @@ class ChannelHop:
 class Antenna:
     """A sender on a channel. A broadcast is one transmission with independent loss at each hearer."""
 
-    __slots__ = ("_meter", "hops", "model", "name", "source")
+    __slots__ = ("_meter", "_overheard", "hops", "model", "name", "source")
 
     def __init__(
         self,
@@ -143,7 +142,10 @@ class Antenna:
         hops: list[ChannelHop],
         sleepers: frozenset[str],
     ) -> None:
-        self._meter = ChannelMeter(channel.name, source, sleepers=sleepers)
+        awake = tuple(hop.target for hop in hops if hop.target not in sleepers)
+        self._meter = ChannelMeter(channel.name, source, sleepers=sleepers, overheard=True)
+        self._overheard = Overheard(channel.name, source, awake) if awake else None
+        """None once it is in the trace."""
         self.name = channel.name
         self.model = model
         self.source = source
@@ -161,8 +163,11 @@ class Antenna:
                 heard[index] = arrival_s if heard[index] >= 0.0 else heard[index]
         return heard
 
-    def usage(self, now_s: float) -> Iterator[LinkUsage]:
-        return self._meter.read(self.model, now_s, ((hop.target, hop.cut) for hop in self.hops))
+    def usage(self, now_s: float) -> Iterator[LinkUsage | Overheard]:
+        if self._overheard is not None:
+            yield self._overheard
+            self._overheard = None
+        yield from self._meter.read(self.model, now_s, ((hop.target, hop.cut) for hop in self.hops))
 
 
 class Media:
@@ -184,7 +189,10 @@ class Media:
         for channel in network.channels:
             self._add_channel(network, channel, seed)
         self._queued = [
-            each for own in self.antennas.values() for each in own if isinstance(each.model, ChannelModel)
+            (each, each.model)
+            for own in self.antennas.values()
+            for each in own
+            if isinstance(each.model, ChannelModel)
         ]
 
     def _add_channel(self, network: Network, channel: Channel, seed: int) -> None:
@@ -208,14 +216,15 @@ class Media:
         """The hops from `source` to `target`; empty if they are not neighbours."""
         return self.hops[source].get(target, [])
 
-    def usage(self, now_s: float) -> Iterator[LinkUsage | AccessUsage]:
+    def usage(self, now_s: float) -> Iterator[LinkUsage | Overheard | AccessUsage]:
         """Yield the usage of all active hops since the last call."""
         for hop in self._links:
             record = hop.usage(now_s)
             if record is not None:
                 yield record
-        for antenna in self._queued:
-            yield from antenna.usage(now_s)
+        for antenna, model in self._queued:
+            if model.take_active(antenna.source, now_s):
+                yield from antenna.usage(now_s)
         for channel in self.contended:
             for source in channel.active:
                 yield from next(each for each in self.antennas[source] if each.model is channel).usage(now_s)

@@ -31,6 +31,7 @@ from underlay.simulation.streams import Listeners
 from underlay.simulation.transport import Transports
 from underlay.trace import (
     Event,
+    Overhearing,
     Record,
     RunEnded,
     RunStarted,
@@ -154,7 +155,7 @@ class World:
             "the trace is in a file: read it with underlay.trace.read_trace"
         )
         self._trace.flush()
-        return [msgspec.json.decode(line) for line in self._file.getvalue().splitlines()]
+        return list(Overhearing().restore(map(msgspec.json.decode, self._file.getvalue().splitlines())))
 
     def _install(self, transports: Transports, kind: type[Endpoint]) -> None:
         devices = {device.name: device for device in self.plan.network.devices}
