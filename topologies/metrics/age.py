@@ -14,7 +14,7 @@ Averages are exact integrals.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from math import ceil, inf
@@ -94,18 +94,18 @@ class AgeCurve:
 
     def above(self, start_s: float, end_s: float, threshold_s: float) -> float:
         """Seconds spent above the threshold."""
+        segments = self._segments(start_s, end_s)
         return sum(
-            max(0.0, b - max(a, newest + threshold_s)) for a, b, newest in self._segments(start_s, end_s)
+            (b - max(a, newest + threshold_s) for a, b, newest in segments if b > newest + threshold_s), 0.0
         )
 
     def _segments(self, start_s: float, end_s: float) -> Iterable[tuple[float, float, float]]:
-        for i in range(max(0, bisect_right(self.starts_s, start_s) - 1), len(self.starts_s)):
-            a = max(start_s, self.starts_s[i])
-            b = min(end_s, self.starts_s[i + 1] if i + 1 < len(self.starts_s) else inf)
-            if a >= end_s:
-                return
-            if b > a:
-                yield a, b, self.newest_s[i]
+        """The start, end and `newest_s` of each tooth, cut to the period."""
+        first = max(0, bisect_right(self.starts_s, start_s) - 1)
+        last = bisect_left(self.starts_s, end_s)
+        edges_s = [max(start_s, self.starts_s[first]), *self.starts_s[first + 1 : last], end_s]
+        teeth = zip(edges_s, edges_s[1:], self.newest_s[first:last], strict=False)
+        return (tooth for tooth in teeth if tooth[1] > tooth[0])
 
 
 def age_curves(trace: TraceData) -> dict[str, AgeCurve]:

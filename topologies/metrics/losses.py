@@ -39,10 +39,10 @@ def lost_observations(trace: TraceData) -> dict[str, float] | None:
     lost |= {id_: t_s for id_, t_s in trace.evicted.items() if id_ not in trace.stored}
     wiped = wipes(trace)
     if manifest.storage == "sink":
-        on_disk = {id_: (manifest.sink, t_s) for id_, t_s in trace.last_stored.items()}
+        on_disk = ((id_, (manifest.sink, t_s)) for id_, t_s in trace.last_stored.items())
     else:  # a gateway's disk holds only what the tier has not acknowledged yet
-        on_disk = {id_: where for id_, where in trace.last_arrival.items() if id_ not in trace.stored}
-    for id_, (device, since_s) in on_disk.items() if wiped else ():
+        on_disk = ((id_, where) for id_, where in trace.last_arrival.items() if id_ not in trace.stored)
+    for id_, (device, since_s) in on_disk if wiped else ():
         wiped_s = min((t_s for t_s in wiped.get(device, ()) if t_s > since_s), default=inf)
         if wiped_s < inf and id_ not in trace.elsewhere and id_ not in trace.dead_letters:
             lost.setdefault(id_, wiped_s)
