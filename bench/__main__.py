@@ -16,6 +16,7 @@ BENCHMARKS = {
     "processes": "devices' processes with their real protocol engines",
     "ether": "lateness and throughput of the ether",
     "simulation": "message deliveries a second, beside SimPy",
+    "ns3": "whole simulated runs of TCP, Wi-Fi and 802.15.4, beside ns-3",
     "campaign": "1,000 simulated runs on two cores and on one, and their memory",
     "devices": "service time and commit time of each device profile on both fabrics",
     "faults": "how soon a fault takes effect on Mininet",

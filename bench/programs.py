@@ -14,6 +14,7 @@ PACKAGES = {
     "mosquitto": "mosquitto",
     "mosquitto_pub": "mosquitto-clients",
     "mosquitto_sub": "mosquitto-clients",
+    "ns3++": "libns3-dev",
     "redis-benchmark": "redis-tools",
     "redis-server": "redis-server",
 }
@@ -22,6 +23,7 @@ NEEDS = {
     "build": ("mnexec",),
     "processes": ("mnexec", "mosquitto"),
     "ether": ("iperf3",),
+    "ns3": ("ns3++",),  # It marks the package, which also brings g++.
     "kv": ("etcd", "etcdctl", "redis-server"),
     "kv_faults": ("redis-benchmark",),
     "gateway": ("mosquitto", "mosquitto_pub", "mosquitto_sub"),
