@@ -18,6 +18,7 @@ BENCHMARKS = {
     "dilation": "the largest valid emulations and their factors, and the demo on a busy machine",
     "simulation": "message deliveries a second, beside SimPy",
     "start": "the whole commands check, run, report and compare on small specs",
+    "ns3": "whole simulated runs of TCP, Wi-Fi and 802.15.4, beside ns-3",
     "campaign": "1,000 simulated runs on two cores and on one, and their memory",
     "devices": "service time and commit time of each device profile on both fabrics",
     "faults": "how soon a fault takes effect on Mininet",

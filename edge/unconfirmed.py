@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 
 import msgspec
 
 from edge.delivery_queue import RETRY_TIMER, DeliveryQueue
 from edge.events import Delivered, Discarded
-from edge.observation import Observation, ObservationId, Observed
+from edge.observation import Observation, Observed
 from edge.sink import Busy, Kept
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address
@@ -41,7 +41,7 @@ class Unconfirmed(Node):
     def __init__(self, config: UnconfirmedConfig) -> None:
         self._config = config
         self._waiting: deque[Observation] = deque()
-        self._recent: dict[str, deque[ObservationId]] = {}
+        self._recent: defaultdict[str, deque[int]] = defaultdict(lambda: deque(maxlen=_RECENT_MAX))
         self._deliveries = DeliveryQueue[Observation](config.deliver_to or "", lambda item: item)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
@@ -67,10 +67,10 @@ class Unconfirmed(Node):
             ctx.send(address(subscriber, NODE), uplink)
 
     def _deliver(self, ctx: Context, observation: Observation) -> None:
-        recent = self._recent.setdefault(observation.id.device, deque(maxlen=_RECENT_MAX))
-        if observation.id in recent:
+        recent = self._recent[observation.id.device]
+        if observation.id.sequence in recent:
             return
-        recent.append(observation.id)
+        recent.append(observation.id.sequence)
         if self._deliveries.pending >= PENDING_MAX:
             ctx.emit(Discarded(str(observation.id), "queue-full"))
             return
