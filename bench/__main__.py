@@ -25,7 +25,7 @@ BENCHMARKS = {
     "motion": "fifty moving devices on Mininet, beside the same at rest",
     "lifetime": "ten years of fifty birdhouses",
     "radio": "a day of 1,000 LoRa nodes around one gateway",
-    "scale": "check and the start of a run with up to ten thousand birdhouses",
+    "scale": "time and memory of whole simulated runs, up to ten thousand birdhouses",
     "kv": "the storage tier beside etcd",
     "kv_handlers": "the longest handler of a storage host, for commands at the limits",
     "kv_faults": "the storage tier without its leader, after a million writes, while keys move",

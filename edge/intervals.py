@@ -104,8 +104,9 @@ class Intervals:
     def bounds(self, newest: int | None = None) -> tuple[int, ...]:
         """Return `first, last, first, last, ...`, limited to the `newest` highest bounds if given."""
         start = 0 if newest is None else max(0, len(self._first) - newest // 2)
-        pairs = zip(self._first[start:], self._last[start:], strict=True)
-        return tuple(n for pair in pairs for n in pair)
+        bounds = 2 * self._first[start:]
+        bounds[0::2], bounds[1::2] = self._first[start:], self._last[start:]
+        return tuple(bounds)
 
     def minus(self, other: Intervals, floor: int = 0) -> Iterator[int]:
         """Ascending numbers from `floor` that are in `self` and not in `other`."""

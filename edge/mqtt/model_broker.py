@@ -118,7 +118,7 @@ class ModelBroker(Node):
         self._database = Database()
         self._links: dict[str, Link] = {}
         """Open connections by client id."""
-        self._clients: dict[tuple[Address, int], str] = {}
+        self._clients: dict[Address, dict[int, str]] = {}
         """Client id by peer and connection number."""
         self._subscribers: list[str] = []
         """The ids of the sessions that have subscribed, some of which may have ended since."""
@@ -138,7 +138,7 @@ class ModelBroker(Node):
         if isinstance(message, ConnectPacket):
             self._on_connect(ctx, sender, message)
         else:
-            client_id = self._clients.get((sender, message.connection))
+            client_id = self._clients.get(sender, {}).get(message.connection)
             if client_id is None:
                 return  # the connection is already closed
             self._links[client_id].heard_s = ctx.now
@@ -159,7 +159,7 @@ class ModelBroker(Node):
             self._check_alive(ctx, self._database.sessions[client_id])
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
-        for client_id in [c for (address, _), c in self._clients.items() if address == peer]:
+        for client_id in list(self._clients.get(peer, {}).values()):
             self._drop(ctx, client_id)
 
     # -- connections
@@ -187,7 +187,7 @@ class ModelBroker(Node):
         session.version = packet.version
         session.keepalive_s = packet.keepalive_s
         link = self._links[client_id] = Link(sender, packet.connection, ctx.now)
-        self._clients[sender, packet.connection] = client_id
+        self._clients.setdefault(sender, {})[packet.connection] = client_id
         ctx.send(
             sender, ConnackPacket(packet.connection, packet.version, present, self._config.max_in_flight)
         )
@@ -211,7 +211,7 @@ class ModelBroker(Node):
     def _drop(self, ctx: Context, client_id: str) -> None:
         """Remove the connection. The session remains until it expires."""
         link = self._links.pop(client_id)
-        del self._clients[link.peer, link.number]
+        del self._clients[link.peer][link.number]
         ctx.cancel_timer(("alive", client_id))
         session = self._database.sessions[client_id]
         if session.expiry_s:

@@ -14,7 +14,6 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from gateway.delivery.spool import OVER_SHARE
-from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, Finding, by_fault
 from topologies.metrics.ledger.flows import STEADY_RUN, Case
 from topologies.metrics.ledger.obstacles import Blockage, Obstacles, blocks
@@ -199,7 +198,7 @@ class Journeys:
         if self.relayed or self.trace.schedule.contacts:  # the real way may have been another
             anywhere = obstacles.limit(self.ways.resources.at_limit, start_s, until_s)
             yield anywhere[1] if anywhere and anywhere[0] >= least_s else None
-            yield obstacles.loss(self.hops_around(way), start_s, until_s)
+            yield obstacles.loss_around(way, start_s, until_s)
         yield (
             Finding("machine", keys=("fabric.default",))
             if self.trace.manifest.verdict.validity == "invalid"
@@ -240,13 +239,16 @@ class Journeys:
         """The failure of a relay or link beside the shortest route, if the flow `worked` until then."""
         if not self.relayed:
             return None
-        neighbours = self.ways.reachability.neighbours
-        near = {peer for device in way.hosts for peer in neighbours[device] if len(neighbours[peer]) > 1}
+        neighbours, media = self.ways.reachability.neighbours, self.ways.reachability.media
+
+        def is_near(device: str) -> bool:
+            return any((host, device) in media for host in way.hosts) and len(neighbours[device]) > 1
+
         outages = (
             each
             for each in self.ways.suspects.all.during(case.made_s - self.obstacles.aftermath_s, until_s)
             if each.kind in ("crash", "pause", "stop-service", *CUTTING_FAULTS)
-            and not near.isdisjoint(each.devices)
+            and any(map(is_near, each.devices))
             and worked(each.start_s)
         )
         blockage = self.obstacles.worst(case, legs, way, outages, until_s)
@@ -285,8 +287,3 @@ class Journeys:
             silent = case.flow.resumed_s(finding.faults[0].start_s) > case.made_s
             return finding._replace(cause="not-back") if silent else finding
         return finding
-
-    def hops_around(self, way: Way) -> dict[tuple[str, str], LinkInfo]:
-        reachability = self.ways.reachability
-        hops = ((device, peer) for device in way.hosts for peer in reachability.neighbours[device])
-        return {hop: reachability.media[hop] for a, b in hops for hop in ((a, b), (b, a))}

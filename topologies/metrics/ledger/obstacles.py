@@ -46,6 +46,7 @@ class Obstacles:
         self._lag_s = 0.0 if ways.convergence_s == inf else ways.convergence_s
         self.aftermath_s = patience_s + self._lag_s
         self._sums: dict[tuple[str, Hashable], tuple[list[int], list[float]]] = {}
+        self._lossiest: dict[tuple[str, int, int], Pair | None] = {}
 
     def blockage(self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float) -> Blockage | None:
         """The outage on the way that blocked the pair for the longest time before `until_s`."""
@@ -186,6 +187,20 @@ class Obstacles:
                 return by_fault(outage)
         key = "loss_ratio" if hops[hop].loss_ratio or not hops[hop].channel else "signal.tx_power_dbm"
         return Finding("air", f"{source} → {target}", keys=(f"{table}.{key}",))
+
+    def loss_around(self, way: Way, start_s: float, end_s: float) -> Finding | None:
+        """`loss` on all hops to and from the way's hosts. A hub's many hops are compared once a period."""
+        hops = {}
+        for device in way.hosts:
+            key = device, ceil(start_s), ceil(end_s)  # the records cover whole seconds
+            if key not in self._lossiest:
+                around = self._ways.hops_at(device)
+                self._lossiest[key] = max(
+                    around, key=lambda hop: self._count("lost", hop, start_s, end_s), default=None
+                )
+            if worst := self._lossiest[key]:
+                hops[worst] = self._ways.reachability.media[worst]
+        return self.loss(hops, start_s, end_s)
 
     def _count(self, counter: str, key: Hashable, start_s: float, end_s: float) -> float:
         """The sum of the records of one of the trace's series that cover a period."""

@@ -34,7 +34,8 @@ class StorageCauses:
         manifest = accounts.trace.manifest
         self._settling_s = SETTLING_S * accounts.trace.schedule.storage_stretch
         self._hosts = {each.name for each in manifest.devices if each.role == "storage"}
-        self._devices = self._hosts | manifest.sinks
+        self._sinks = manifest.sinks
+        self._devices = self._hosts | self._sinks
         self._limits = {
             resource: periods
             for resource, periods in accounts.resources.at_limit.items()
@@ -165,7 +166,7 @@ class StorageCauses:
         trace = self._accounts.trace
         if id_ in trace.evicted:
             return Finding("dropped-oldest", trace.manifest.sink, keys=("gateway.route.overflow",))
-        owners = self._hosts if self._hosts and id_ in trace.stored else trace.manifest.sinks
+        owners = self._hosts if self._hosts and id_ in trace.stored else self._sinks
         losses = [
             each for each in self._accounts.suspects.disk_losses.during(0.0, lost_s) if each.subject in owners
         ]

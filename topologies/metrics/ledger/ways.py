@@ -124,6 +124,11 @@ class Ways:
             self._known[key] = Way(key, self)
         return self._by_epochs.setdefault((legs, epochs), self._known[key])
 
+    def hops_at(self, device: str) -> list[Pair]:
+        """The hops from and to a device."""
+        peers = self.reachability.neighbours[device]
+        return [hop for peer in peers for hop in ((device, peer), (peer, device))]
+
     def cuts(self, way: Way, t_s: float) -> list[Outage]:
         """The outages that together left a way no detour at a time."""
         ends = dict.fromkeys((leg.start.device, leg.end.device) for leg in way.legs)

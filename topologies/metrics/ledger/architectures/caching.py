@@ -68,7 +68,7 @@ class CachingJourneys(Journeys):
 
     def waits_for(self, kind: str, name: str) -> bool:
         """A sink fetches no more while too much waits for its disk. A durable log notifies after a commit."""
-        return kind != "disk" or name in self.trace.manifest.sinks or self._durable
+        return kind != "disk" or name in self._sinks or self._durable
 
     @property
     def _durable(self) -> bool:

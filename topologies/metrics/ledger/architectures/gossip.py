@@ -70,7 +70,8 @@ class GossipJourneys(Journeys):
                 "windows", case.source, keys=("gossip.window_parts", "sensor.pictures", *self.delay_keys(way))
             )
         paced_s = self.trace.sightings.paced_s
-        near = {device: paced_s[device] for device, _ in self.hops_around(way) if device in paced_s}
+        hops = (hop for host in way.hosts for hop in self.ways.hops_at(host)) if paced_s else ()
+        near = {device: paced_s[device] for device, _ in hops if device in paced_s}
         times = Counter(
             {name: bisect(at_s, until_s) - bisect(at_s, case.made_s) for name, at_s in near.items()}
         )

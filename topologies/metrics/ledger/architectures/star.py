@@ -125,11 +125,10 @@ class StarJourneys(Journeys):
         full_s = self.trace.sightings.spool_full_s
         if case.source not in way.hosts and bisect_right(full_s, until_s) > bisect_right(full_s, case.made_s):
             yield Finding("spool", case.receiver, keys=("gateway.route.spool_max_observations", *SPOOL_KEYS))
-        rates = self._rates
-        window, rate = self._limits(case.source).send_window, rates[case.source]
+        window, rate = self._limits(case.source).send_window, self._rates[case.source]
         if case.source not in way.hosts:
             window = self._receive_window(case.receiver)
-            rate = sum(rates.values()) / len(self.targets(case.receiver))
+            rate = self._total_rate / len(self.targets(case.receiver))
         if self.options["qos"] and rate * way.round_trip_s * self.options["qos"] >= 0.8 * window:
             place = case.source if case.source in way.hosts else case.receiver
             yield Finding("window", place, keys=("star.in_flight_max", "star.qos", "sensor.period_s"))
@@ -145,7 +144,7 @@ class StarJourneys(Journeys):
         yield from self._no_connection(case, way)
 
     def remedies(self, outage: Outage) -> tuple[str, ...]:
-        if outage.subject in self.trace.manifest.sinks and len(self.trace.manifest.sinks) > 1:
+        if outage.subject in self._sinks and len(self._sinks) > 1:
             return ("storage.takeover_s",)
         if outage.subject in self.brokers and self._settings.standby:
             return ("star.keepalive_s", "star.failover_after")
@@ -157,7 +156,7 @@ class StarJourneys(Journeys):
             return True
         if name in self.brokers and self._settings.durable_broker:
             return True
-        return bool(self.options["qos" if name in self.trace.manifest.sinks else "durable_queue"])
+        return bool(self.options["qos" if name in self._sinks else "durable_queue"])
 
     @cached_property
     def _traces_copies(self) -> bool:
@@ -171,6 +170,10 @@ class StarJourneys(Journeys):
         for made in self.trace.counted.made.values():
             rates[made.source] += 1 / (manifest.stop_s - manifest.warmup_s)
         return rates
+
+    @cached_property
+    def _total_rate(self) -> float:
+        return sum(self._rates.values())
 
     def _limits(self, device: str) -> MqttLimits:
         return self.trace.sightings.mqtt_limits.get(device, self._older_limits)

@@ -66,7 +66,7 @@ class UnconfirmedJourneys(Journeys):
             or obstacles.link_fault(way, case.made_s, latest_s, inf)
             or self._outage(case, legs, self.ways.at(legs, case.made_s, latest_s, inf), latest_s)
             or obstacles.overflow(way, case.made_s, latest_s)
-            or obstacles.loss(self.hops_around(way), case.made_s, latest_s + 1)
+            or obstacles.loss_around(way, case.made_s, latest_s + 1)
         )
         return Place(case.source, case.made_s, loss or UNKNOWN)
 
