@@ -24,6 +24,7 @@ from topologies.running.dilation import Attempts, emulate
 from topologies.running.fabrics import run_plan
 from topologies.spec.reader import to_toml
 from underlay.plan import Plan
+from underlay.simulation.collector import rare_collections
 
 OnMessage = Callable[[str], None]
 """Receives progress messages and warnings."""
@@ -50,7 +51,8 @@ def run_experiment(
     `pauses` are for the simulation (`topologies.running.progress`).
     `fields` are those of the manifest that only the caller knows, such as `command` and `kills`.
     """
-    plan = build_plan(experiment)
+    with rare_collections():
+        plan = build_plan(experiment)
     unsimulated = _unsimulated(plan) if chosen.fabric == "simulation" else []
     remarks = [*remarks_on(experiment), *(f"{experiment.name}: {each}" for each in unsimulated)]
     for remark in remarks:
@@ -60,7 +62,8 @@ def run_experiment(
     manifest = record_run(
         experiment, plan, chosen, folder, say, pauses, repeat_late=repeat_late, notes=notes, **fields
     )
-    summarize(folder)
+    with rare_collections():
+        summarize(folder)
     if experiment.jobs:
         from topologies.planning.jobs import aggregation_tree  # imports the job engine
         from topologies.reporting.job_chart import draw_results

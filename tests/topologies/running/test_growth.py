@@ -1,15 +1,14 @@
 """A simulated run costs what happens in it, however many devices only look on."""
 
 import json
-import sys
 from collections import Counter
+from functools import partial
 
 import pytest
 
 import topologies
-from edge.mqtt import model_broker
+from tests.steps import steps
 from topologies.metrics import summarize
-from underlay import link_usage
 from underlay.trace import LinkUsage, Overheard, TraceWriter, read_trace, read_written
 
 TIMES = "duration_s = 12\nwarmup_s = 2\ndeadline_s = 2\n"
@@ -33,21 +32,6 @@ def room(birdhouses, access):
     """
 
 
-def lines_executed(module, function, *arguments):
-    lines, before = Counter(), sys.gettrace()
-
-    def count(frame, event, _):
-        lines[event] += 1
-        return count if frame.f_code.co_filename == module.__file__ else None
-
-    sys.settrace(count)
-    try:
-        function(*arguments)
-    finally:
-        sys.settrace(before)
-    return lines["line"]
-
-
 def test_the_broker_spends_no_time_on_other_publishers(tmp_path):
     def lines_each(birdhouses):
         text = f"""
@@ -55,7 +39,7 @@ def test_the_broker_spends_no_time_on_other_publishers(tmp_path):
             links.radio.profile = "ideal"
             sensor = [{{ kind = "temperature", period_s = 1 }}]
         """
-        return lines_executed(model_broker, simulate, tmp_path / str(birdhouses), "star", text) / birdhouses
+        return steps(partial(simulate, tmp_path / str(birdhouses), "star", text), "model_broker") / birdhouses
 
     assert lines_each(30) < 1.1 * lines_each(3)
 
@@ -73,7 +57,7 @@ def test_hearers_add_no_usage_records_to_the_file(tmp_path, access):
 def test_the_hearers_of_a_silent_device_are_not_metered(tmp_path):
     """With all pairs, four times the devices would cost ten times as much."""
     few, many = (
-        lines_executed(link_usage, simulate, tmp_path / str(size), "unconfirmed", room(size, "queue"))
+        steps(partial(simulate, tmp_path / str(size), "unconfirmed", room(size, "queue")), "link_usage")
         for size in (5, 20)
     )
     assert many < 4 * few
