@@ -5,7 +5,7 @@ from __future__ import annotations
 import csv
 import io
 from collections.abc import Mapping, Sequence
-from math import isinf
+from math import isclose, isinf
 
 
 def percent(ratio: float) -> str:
@@ -18,6 +18,9 @@ def percent(ratio: float) -> str:
         return f"{ratio * 100:.0f} %"
     shown = min(max(ratio * 100, 0.1), 99.9)
     return f"{shown:.1f} %" if shown < 10 or shown > 90 else f"{shown:.0f} %"
+
+
+_UNITS_S = {"ms": 1e-3, "s": 1, "min": 60, "h": 3600, "days": 86_400}
 
 
 def seconds(value_s: float) -> str:
@@ -38,6 +41,16 @@ def seconds(value_s: float) -> str:
     if value_s < 5400:
         return f"{value_s / 60:.0f} min"
     return f"{value_s / 3600:.1f} h" if value_s < 172_800 else f"{value_s / 86_400:.0f} days"
+
+
+def exact_seconds(value_s: float) -> str:
+    """Like `seconds`, for a setting, which must not be rounded.
+
+    >>> exact_seconds(0.25), exact_seconds(750), exact_seconds(720), exact_seconds(12.5), exact_seconds(7200)
+    ('250 ms', '750 s', '12 min', '12.5 s', '2.0 h')
+    """
+    number, _, unit = (text := seconds(value_s)).partition(" ")
+    return text if not unit or isclose(float(number) * _UNITS_S[unit], value_s) else f"{value_s:.10g} s"
 
 
 def age(value_s: float) -> str:

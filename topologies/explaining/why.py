@@ -108,7 +108,7 @@ def limit_line(limit: Limit) -> str:
     if limit.utilisation >= LIMIT_RATIO:
         return f"{text}, at its limit ({', '.join(limit.keys)})"
     if limit.peak_utilisation >= LIMIT_RATIO:
-        return f"{text}, but {percent(limit.peak_utilisation)} from {limit.peak_at_s:g} s"
+        return f"{text}, but {percent(limit.peak_utilisation)} in a peak at {limit.peak_at_s:g} s"
     return text
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
+from topologies.network.file_links import with_profile
 from topologies.network.links import class_of
 from topologies.network.roles import Roles
 from topologies.spec.graph import cut_off_by
@@ -41,6 +42,16 @@ def assumptions(spec: Spec, layout: Layout, network: Network, names: Roles) -> I
             )
     for kind in ("radio", "backhaul"):
         private = [link for link in network.links if _is_radio(link) and _kind(link, names) == kind]
+        if (settings := getattr(spec.links, kind)).shared:
+            profile = with_profile(settings).profile
+            if left := [
+                each.name for each in network.links if each.profile == profile and _kind(each, names) == kind
+            ]:
+                yield (
+                    f"a link with values of its own leaves the channel of links.{kind}, and so never shares "
+                    f"airtime, collides or sleeps ({abridged_list(left, 2)}); a degrade fault changes "
+                    "one pair on a channel"
+                )
         usual = Counter(link.profile for link in private).most_common(1)  # only like radios share a channel
         private = [link for link in private if link.profile == usual[0][0]]
         most = Counter(end for link in private for end in (link.a, link.b)).most_common(1)

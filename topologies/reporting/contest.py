@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from math import inf, isinf
 from typing import NamedTuple
 
-from topologies.formats import percent, seconds
+from topologies.formats import exact_seconds, percent
 from topologies.reporting import contenders as figures
 from topologies.reporting.contenders import (
     RELATIVE_TIE,
@@ -225,7 +225,7 @@ def of_what(runs: Sequence[RunRow], delivery: Criterion) -> str:
     whose = "survivors’ " if delivery is SURVIVORS else "scheduled " if delivery is SCHEDULED else ""
     deadlines_s = {run.row.get("deadline_s") or 0.0 for run in runs}
     deadline_s = min(deadlines_s) if len(deadlines_s) == 1 else None
-    return f"of the {whose}{things} {f'within {seconds(deadline_s)}' if deadline_s else 'on time'}"
+    return f"of the {whose}{things} {f'within {exact_seconds(deadline_s)}' if deadline_s else 'on time'}"
 
 
 def ranking(ranks: Sequence[Rank], figure: Criterion) -> str:

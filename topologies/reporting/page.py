@@ -7,7 +7,7 @@ from itertools import groupby
 from typing import Any, NamedTuple
 
 from topologies.captures import CaptureAnalysis, protocol_rows
-from topologies.formats import percent, seconds, size
+from topologies.formats import exact_seconds, percent, size
 from topologies.manifest import Manifest
 from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
@@ -54,7 +54,7 @@ def render(shown: Sequence[ShownRun], captures: Captures, jobs: Jobs, warnings: 
     manifests = {manifest.architecture: manifest for manifest, _ in reversed(runs)}
     groups = architectures(compared)
     palette = Palette(architectures(everything))
-    swept, deadline = swept_keys(rows), seconds(everything[0].run.deadline_s)
+    swept, deadline = swept_keys(rows), exact_seconds(everything[0].run.deadline_s)
     return render_page(
         "reporting/report.html.j2",
         everything[0].run.name,

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from topologies import figures
 from topologies.figures import AGE, COUNT, LATENCY, RATIO, SECONDS, Better, Figure, Unit
-from topologies.formats import percent, seconds
+from topologies.formats import exact_seconds, percent
 from topologies.metrics.effects import OutageEffect
 from topologies.metrics.naming import describe_outage
 from topologies.metrics.outages import Outage
@@ -195,7 +195,7 @@ class _Table:
         self.summaries = summaries
         self.groups = architectures(summaries)
         self._judged = all(summary.run.validity != "invalid" for summary in summaries)
-        self._deadline = seconds(summaries[0].run.deadline_s) if summaries else ""
+        self._deadline = exact_seconds(summaries[0].run.deadline_s) if summaries else ""
 
     def section(self, part: str, defined: Iterable[Figure]) -> list[Line]:
         """The rows of those figures that have a label, and whose condition holds."""

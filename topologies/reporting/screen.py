@@ -17,7 +17,7 @@ from rich.cells import cell_len
 from rich.console import Console
 from rich.text import Text
 
-from topologies.formats import seconds
+from topologies.formats import exact_seconds
 from topologies.job_results import read_jobs
 from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
@@ -135,7 +135,9 @@ def _title(runs: Sequence[ShownRun]) -> list[Text]:
     windows = {(each.manifest.warmup_s, each.manifest.stop_s, each.manifest.deadline_s) for each in runs}
     counted = "the counted time or the deadline differs between the runs"
     if len(windows) == 1:
-        counted = f"counted from {run.warmup_s:g} to {run.stop_s:g} s, deadline {seconds(run.deadline_s)}"
+        counted = (
+            f"counted from {run.warmup_s:g} to {run.stop_s:g} s, deadline {exact_seconds(run.deadline_s)}"
+        )
     if k := max(each.manifest.kills or 0 for each in runs):
         counted += f"; other rows: with {k} down"
     return [*_wrapped(title, 2, style="bold"), *_wrapped(counted, 2)]

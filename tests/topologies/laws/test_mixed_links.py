@@ -3,6 +3,9 @@
 import pytest
 
 from tests.topologies.laws.random_specs import simulate
+from topologies.planning.architectures import caching
+from topologies.planning.experiment import build_experiment
+from topologies.spec.reader import parse_spec
 
 
 @pytest.mark.parametrize("architecture", ["star", "caching", "gossip"])
@@ -21,3 +24,19 @@ def test_photographs_on_wifi_are_on_time_beside_a_slow_link(tmp_path, architectu
     }
     fates = simulate(spec, tmp_path / "run").summary.ledger.fates
     assert fates.on_time == fates.scheduled == 6
+
+
+def test_photographs_on_wifi_leave_the_timeout_on_lora_as_it_is():
+    def timing(kind):
+        spec = parse_spec(f"""
+            network = {{ shape = "star", birdhouses = 2, relays = 0 }}
+            link = [{{ between = ["cam2", "hub"], profile = "lora-sf7" }}]
+            sensor = [
+                {{ kind = "humidity", period_s = 300, devices = "cam2" }},
+                {{ kind = "{kind}", period_s = 60, devices = "cam1" }},
+            ]
+        """)
+        hub = caching.deploy(build_experiment(spec, "caching")).devices["hub"].nodes[0].make.args[0]
+        return hub.proxy.timings.of_parent("cam2")
+
+    assert timing("photograph") == timing("temperature")

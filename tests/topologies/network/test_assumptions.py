@@ -157,3 +157,12 @@ def test_a_default_that_would_decide_the_result_is_a_warning(tmp_path, text, wor
     (spec := tmp_path / "spec.toml").write_text(text)
     assert words in str(topologies.check(spec).warnings)
     assert words not in str(topologies.check(spec, settings=remedy).warnings)
+
+
+def test_a_link_that_leaves_its_channel_is_said(tmp_path):
+    text = 'network = { shape = "star", birdhouses = 3 }\n'
+    text += 'links.radio = { profile = "802.15.4", shared = true }\n'
+    (spec := tmp_path / "spec.toml").write_text(text)
+    assert "leaves the channel" not in str(topologies.check(spec))
+    spec.write_text(text + 'link = [{ between = ["cam2", "hub"], loss_ratio = 0 }]')
+    assert "leaves the channel of links.radio" in str(topologies.check(spec))

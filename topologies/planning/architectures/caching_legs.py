@@ -6,7 +6,7 @@ They are computed on demand, because a large network uses few of its possible le
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Container, Sequence
+from collections.abc import Collection, Container, Iterable, Sequence
 from functools import cached_property
 from itertools import pairwise
 from math import ceil
@@ -15,6 +15,7 @@ from typing import NamedTuple
 from edge.caching.timing import Timing
 from edge.coap.messages import Tuning
 from edge.coap.model import EMPTY_ACK_DELAY_S
+from edge.sensor import SensorConfig
 from topologies.planning.airtime import typical_bytes
 from topologies.planning.experiment import Experiment
 from topologies.spec.architectures.caching import CachingOptions
@@ -40,6 +41,8 @@ _REQUEST_BYTES, _BLOCK_BYTES, _HEADER_BYTES = 100, 1150, 60
 class _Hop(NamedTuple):
     there: LinkSpec
     back: LinkSpec
+    answer_bytes: int
+    """The largest packet in which observations cross it."""
     turn_s: float = 0.0
     """On a channel, the time in which every other device in range sends one packet."""
 
@@ -53,18 +56,19 @@ class Legs:
         self._options, self._router, self._caches = options, router, caches
         self._devices = experiment.topology.roles
         self._subscribers = experiment.subscribers
-        sizes = (
-            typical_bytes(each.kind, each.pictures, each.payload_bytes) for each in experiment.spec.sensor
-        )
-        self._answer_bytes = min(_HEADER_BYTES + max(sizes), _BLOCK_BYTES)
+        carried = _answer_bytes(experiment, router)
+        largest = max(map(_answer_bytes_of, experiment.sources.values()))
         self._hops: dict[tuple[str, str], _Hop] = {}
         for channel in experiment.topology.network.channels:
-            hop = _Hop(channel.spec, channel.spec, _turn_s(channel, self._answer_bytes))
+            sizes = (carried[hop] for pair in channel.pairs for hop in (pair, pair[::-1]) if hop in carried)
+            size_bytes = max(sizes, default=largest)
+            hop = _Hop(channel.spec, channel.spec, size_bytes, _turn_s(channel, size_bytes))
             for a, b in channel.pairs:
                 self._hops[a, b] = self._hops[b, a] = hop
         for link in experiment.topology.network.links:
-            self._hops[link.a, link.b] = _Hop(link.forward, link.backward)
-            self._hops[link.b, link.a] = _Hop(link.backward, link.forward)
+            size_bytes = carried.get((link.a, link.b)) or carried.get((link.b, link.a)) or largest
+            self._hops[link.a, link.b] = _Hop(link.forward, link.backward, size_bytes)
+            self._hops[link.b, link.a] = _Hop(link.backward, link.forward, size_bytes)
         self._by_hops: dict[tuple[_Hop, ...], Timing] = {}
         self._between: dict[tuple[str, str], Timing] = {}
         self._towards: dict[str, dict[str, Timing]] = {}
@@ -159,7 +163,7 @@ class Legs:
         queued = min(each.queue_bytes for each in media) // (2 * _BLOCK_BYTES)
         window = options.window or max(1, min(in_flight, queued, WINDOW_MAX))
         contention_s = min(window * max(hop.turn_s for hop in hops), CONTENTION_S_MAX)
-        queue_s = (window - 1) * _spacing_s(media, self._answer_bytes) + contention_s
+        queue_s = (window - 1) * _spacing_s(media, min(hop.answer_bytes for hop in hops)) + contention_s
         return Tuning(
             options.ack_timeout_s or max(ACK_TIMEOUT_S_MIN, EMPTY_ACK_DELAY_S + 1.5 * round_trip_s + queue_s),
             max_retransmit=options.max_retransmit,
@@ -169,10 +173,10 @@ class Legs:
 
     def _round_trip_s(self, hop: _Hop) -> float:
         """The time for a request and a full block, without queueing."""
-        there, back, _ = hop
+        there, back, answer_bytes, _ = hop
         flights_s = (there.delay_ms + there.jitter_ms + back.delay_ms + back.jitter_ms) * 1e-3
         silences_s = _off_period_s(there) + _off_period_s(back)
-        silences_s += there.silence_s(_REQUEST_BYTES) + back.silence_s(self._answer_bytes)
+        silences_s += there.silence_s(_REQUEST_BYTES) + back.silence_s(answer_bytes)
         return flights_s + silences_s + there.airtime_s(_REQUEST_BYTES) + back.airtime_s(_BLOCK_BYTES)
 
 
@@ -190,6 +194,26 @@ class DeviceLegs(NamedTuple):
 
     def of_source(self, source: str) -> Timing:
         return self.legs.towards(self.device, source)
+
+
+def _answer_bytes(experiment: Experiment, router: Router) -> dict[tuple[str, str], int]:
+    """The largest answer on each hop of the routes to the subscriber. Empty if there are several of those."""
+    sizes = {source: _answer_bytes_of(sensors) for source, sensors in experiment.sources.items()}
+    found: dict[tuple[str, str], int] = {}
+    if len(experiment.subscribers) == 1:
+        for source in sorted(sizes, key=lambda each: -sizes[each]):
+            here = source
+            while (following := router.next_hop(here, experiment.subscribers[0])) and (
+                here,
+                following,
+            ) not in found:
+                found[here, following], here = sizes[source], following
+    return found
+
+
+def _answer_bytes_of(sensors: Iterable[SensorConfig]) -> int:
+    sizes = (typical_bytes(each.kind, each.pictures, each.payload_bytes) for each in sensors)
+    return min(_HEADER_BYTES + max(sizes, default=0), _BLOCK_BYTES)
 
 
 def _slowest(timings: Sequence[Timing]) -> Timing:

@@ -100,6 +100,10 @@ class StarJourneys(Journeys):
             key = "star.qos" if self.options["persistent"] else "star.persistent"
             if self.options["persistent"] and self._session_expired(case.receiver, copied_s):
                 key = "star.session_expiry_s"
+            first_s = self._offline_periods(case.receiver)[:1]
+            if first_s and first_s[0][0] == 0 and copied_s < first_s[0][1] + self._round_trip_s(broker, case):
+                keys = ("warmup_s", *self._fired(case.receiver, case))  # it had not subscribed yet
+                return Place(broker, copied_s, Finding("no-session", broker, (), keys))
             return Place(broker, copied_s, Finding("no-session", broker, (), (key,), self.held_back(case)))
         return Place(broker)
 
@@ -174,6 +178,10 @@ class StarJourneys(Journeys):
     @cached_property
     def _total_rate(self) -> float:
         return sum(self._rates.values())
+
+    def _round_trip_s(self, broker: str, case: Case) -> float:
+        """Between the broker and the subscriber."""
+        return self.ways.at((Leg(Host(broker), Host(case.receiver)),), case.made_s).round_trip_s
 
     def _limits(self, device: str) -> MqttLimits:
         return self.trace.sightings.mqtt_limits.get(device, self._older_limits)
