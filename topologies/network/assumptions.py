@@ -40,6 +40,7 @@ def assumptions(spec: Spec, layout: Layout, network: Network, names: Roles) -> I
                 f"hub and relays that are neighbours have {spec.links.backhaul.profile} between them "
                 f"({abridged_list(wires, 2)}); links.backhaul chooses otherwise"
             )
+    yield from _without_profile(spec, layout, network, names)
     for kind in ("radio", "backhaul"):
         private = [link for link in network.links if _is_radio(link) and _kind(link, names) == kind]
         if (settings := getattr(spec.links, kind)).shared:
@@ -60,6 +61,27 @@ def assumptions(spec: Spec, layout: Layout, network: Network, names: Roles) -> I
                 f"{len(private):,} private links ({usual[0][0]}) never share airtime or collide, though "
                 f"{most[0][0]} has {most[0][1]:,} of them; links.{kind}.shared = true makes them one channel"
             )
+
+
+def _without_profile(spec: Spec, layout: Layout, network: Network, names: Roles) -> Iterator[str]:
+    """The spec's own channels and links that name no profile."""
+    if ideal := [channel.name for channel in spec.channel if channel.profile is None]:
+        yield (
+            f"a [[channel]] without a profile is ideal in all that it does not set, whatever links.radio "
+            f"says ({abridged_list(ideal, 2)}); its key profile chooses a medium"
+        )
+    bare = {frozenset(link.between) for link in spec.link if link.profile is None}
+    bare -= {frozenset((edge.a, edge.b)) for edge in layout.edges}
+    bare -= {frozenset(link.between) for link in spec.link if link.profile is not None}
+    taken: dict[tuple[str, str], list[str]] = {}
+    for link in network.links:
+        if frozenset((link.a, link.b)) in bare:
+            taken.setdefault((_kind(link, names), link.profile), []).append(link.name)
+    for (kind, profile), links in taken.items():
+        yield (
+            f"an added [[link]] without a profile takes what it does not set from links.{kind}, which is "
+            f"{profile} ({abridged_list(links, 2)}); its key profile chooses otherwise"
+        )
 
 
 def single_path_warnings(

@@ -166,3 +166,16 @@ def test_a_link_that_leaves_its_channel_is_said(tmp_path):
     assert "leaves the channel" not in str(topologies.check(spec))
     spec.write_text(text + 'link = [{ between = ["cam2", "hub"], loss_ratio = 0 }]')
     assert "leaves the channel of links.radio" in str(topologies.check(spec))
+
+
+@pytest.mark.parametrize(
+    ("table", "words"),
+    [
+        ('channel = [{ name = "room", members = ["hub", "cam*"]%s }]', "without a profile is ideal"),
+        ('link = [{ between = ["cam1", "sink"]%s }]', "from links.backhaul, which is ethernet-100m"),
+    ],
+)
+def test_a_medium_without_a_profile_is_said(tmp_path, table, words):
+    for profile, said in (("", True), (', profile = "lora-sf7"', False)):
+        (spec := tmp_path / "spec.toml").write_text(table % profile)
+        assert (words in str(topologies.check(spec))) == said

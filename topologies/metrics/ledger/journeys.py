@@ -49,6 +49,9 @@ class Journeys:
     brokers: Sequence[str] = ()
     """The devices that every observation must pass. Their death is a cause by itself."""
 
+    window_keys: tuple[str, ...] = ()
+    """The keys that limit how much is under way at once."""
+
     def __init__(self, trace: TraceData, ways: Ways) -> None:
         self.trace = trace
         self.ways = ways
@@ -144,6 +147,9 @@ class Journeys:
         legs = self.legs(case)
         way = self.ways.at(legs, case.made_s, until_s)
         finding = next(filter(None, self.findings(case, legs, way, until_s)), UNKNOWN)
+        if finding.cause in ("fault", "not-back", "air") and way.round_trip_s >= self.least_s:
+            # On such a path, a backlog drains at one window a round trip.
+            finding = finding._replace(keys=tuple(dict.fromkeys((*finding.keys, *self.window_keys))))
         if not case.flow.ever_on_time:
             finding = self._standing_cause(case, way, finding)
         self._previous[case.source, case.receiver] = case, finding

@@ -29,6 +29,8 @@ _KEYS = {
 
 
 class CachingJourneys(Journeys):
+    window_keys = ("caching.window",)
+
     def __init__(self, trace: TraceData, ways: Ways) -> None:
         super().__init__(trace, ways)
         self.patience_s = max(self.patience_s, PATIENCE_ACK_TIMEOUTS * trace.sightings.coap_timeout_s)

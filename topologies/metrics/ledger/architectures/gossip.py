@@ -24,6 +24,8 @@ _DEFAULTS = GossipConfig(neighbours=())
 
 
 class GossipJourneys(Journeys):
+    window_keys = ("gossip.window_parts",)
+
     def __init__(self, trace: TraceData, ways: Ways) -> None:
         super().__init__(trace, ways)
         # A repair is noticed at the next retry, or at the next announcement of an idle device.

@@ -34,6 +34,7 @@ _TIMER_KEYS = {"connect": "star.connect_timeout_s", "keepalive": "star.keepalive
 
 class StarJourneys(Journeys):
     relayed = False
+    window_keys = ("star.in_flight_max",)
 
     def __init__(self, trace: TraceData, ways: Ways) -> None:
         super().__init__(trace, ways)
@@ -100,11 +101,13 @@ class StarJourneys(Journeys):
             key = "star.qos" if self.options["persistent"] else "star.persistent"
             if self.options["persistent"] and self._session_expired(case.receiver, copied_s):
                 key = "star.session_expiry_s"
+            crashed = any(self.ways.suspects.memory_losses(broker, BROKER).during(0.0, copied_s))
+            keys = ("star.durable_broker", key) if crashed and not self._settings.durable_broker else (key,)
             first_s = self._offline_periods(case.receiver)[:1]
             if first_s and first_s[0][0] == 0 and copied_s < first_s[0][1] + self._round_trip_s(broker, case):
-                keys = ("warmup_s", *self._fired(case.receiver, case))  # it had not subscribed yet
-                return Place(broker, copied_s, Finding("no-session", broker, (), keys))
-            return Place(broker, copied_s, Finding("no-session", broker, (), (key,), self.held_back(case)))
+                early = ("warmup_s", *self._fired(case.receiver, case))  # it had not subscribed yet
+                return Place(broker, copied_s, Finding("no-session", broker, (), early))
+            return Place(broker, copied_s, Finding("no-session", broker, (), keys, self.held_back(case)))
         return Place(broker)
 
     def discarded(self, case: Case, device: str, t_s: float, reason: str) -> Place:
