@@ -12,6 +12,7 @@ from topologies.faults.triggers import describe_triggers
 from topologies.network.motion.reach import describe_motion
 from topologies.network.topology import Topology, build_topology
 from topologies.planning.experiment import build_experiment
+from topologies.planning.factors import allowed_factors
 from topologies.planning.feasibility import expected_observations, warnings_of
 from topologies.planning.plan import build_plan
 from topologies.spec.graph import hops_from
@@ -69,7 +70,7 @@ def check_spec(
         topology = build_topology(loaded, path.parent)
         experiments = [build_experiment(loaded, name, path.parent, topology) for name in loaded.architectures]
         for experiment in experiments:
-            build_plan(experiment)
+            allowed_factors(loaded, build_plan(experiment))
     warnings = [warning for experiment in experiments for warning in warnings_of(experiment)]
     hops = hops_from(topology.network.edges(), topology.sink)
     if plot is not None:

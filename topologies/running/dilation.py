@@ -17,14 +17,11 @@ from typing import NamedTuple
 
 from topologies.formats import seconds
 from topologies.manifest import EmulationValidity
+from topologies.planning.factors import allowed_factors
 from topologies.running.parallel import worker_count
 from topologies.spec.model import Spec
-from underlay.errors import InputError
-from underlay.kernel.cgroups import SHARE_MIN
 from underlay.plan import Plan
 
-FACTORS = (1, 2, 3, 4, 6, 8, 12, 16, 24, 32, 48, 64)
-"""What `auto` chooses from."""
 STEP_MAX = 4
 """Overload makes queues grow without limit, so the lateness of an attempt overstates what the next needs."""
 MARGIN = 1.5
@@ -68,7 +65,7 @@ def emulate(
     spec: Spec, plan: Plan, folder: Path, attempt: Attempt, say: Callable[[str], None], *, repeat: bool
 ) -> Attempts:
     """Make attempts into `folder` until one is not late, or no larger factor is left. Raises InputError."""
-    factors = _allowed(spec, plan)
+    factors = allowed_factors(spec, plan)
     factor, why = (factors[0], "") if len(factors) == 1 else _first(spec, plan, factors)
     kept, set_aside = set(folder.iterdir()), list[str]()
     while True:
@@ -84,28 +81,6 @@ def emulate(
             shutil.rmtree(path) if path.is_dir() else path.unlink()
         step = min(STEP_MAX, max(2.0, MARGIN * validity.health.get("late_ratio", 1.0)))
         factor, why = _at_least(step * factor, factors), f"starting again, because {set_aside[-1]}"
-
-
-def asked_factor(spec: Spec, plan: Plan) -> float:
-    """The factor in the spec, with `auto` as 1. Raises InputError if it is impossible."""
-    return _allowed(spec, plan)[0]
-
-
-def _allowed(spec: Spec, plan: Plan) -> tuple[float, ...]:
-    """The factors to choose from, in ascending order."""
-    asked, shares = spec.fabric.dilation, plan.cpu_shares()
-    most = min(shares, default=1.0) / SHARE_MIN
-    if asked == "auto":
-        programs = (program for device in plan.devices.values() for program in device.programs)
-        if spec.fabric.enforcer == "netem" or any(program.dilated is None for program in programs):
-            return (1,)
-        return tuple(factor for factor in FACTORS if factor <= max(1, most))
-    if asked > 1 and spec.fabric.enforcer == "netem":
-        raise InputError("netem runs only in real time", key="fabric.dilation", hint='use enforcer = "ether"')
-    if asked > max(1, most):
-        problem = f"a cpu_share of {min(shares):g} would be less than the kernel's least, {SHARE_MIN:g}"
-        raise InputError(problem, key="fabric.dilation", hint=f"use at most {max(1, most):g}")
-    return (asked,)
 
 
 def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, str]:

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from topologies.planning.experiment import Experiment
+from topologies.planning.factors import allowed_factors
 from topologies.planning.resumption import resume, resumed_plan
-from topologies.running.dilation import asked_factor
 from topologies.running.runner import OnMessage
 from topologies.spec.reader import errors_in_file
 from underlay.errors import InputError, Unavailable
@@ -61,12 +61,15 @@ def keep_up(
     from underlay.emulation.run.forwarding import bind_ports
     from underlay.emulation.run.network_builder import addresses
 
+    if keep is not None and experiment.spec.fabric.dilation not in ("auto", 1):
+        problem = "a dilated clock falls behind, so the kept data would age by a leap at the next start"
+        raise InputError(problem, key="--keep", hint="omit it, or use --dilation 1")
     with temporary_folder(f"{experiment.spec.name}-up") if keep is None else kept_folder(keep) as folder:
         experiment = unending(experiment)
         with errors_in_file(folder.path):
             experiment, start = resume(experiment, folder.last, time.time())
         plan = resumed_plan(live_plan(experiment, token), start)
-        factor = asked_factor(experiment.spec, plan)
+        factor = allowed_factors(experiment.spec, plan)[0]
         ways = bind_ports(ports_to_forward(experiment, plan, ports or {}))
         plan = msgspec.structs.replace(with_redis_listeners(plan, ways), trace_bytes_max=TRACE_BYTES_MAX)
 

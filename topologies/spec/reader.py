@@ -150,6 +150,10 @@ def _check_keys(kind: inspect.Type, value: Any, path: str) -> None:
                     valid = [*known, *sorted(tag)]
                     hint = suggestion(key, valid, f"valid keys are {', '.join(valid)}")
                     raise InputError("unknown key", key=_join(path, key), hint=hint)
+        case inspect.UnionType(types=(inspect.FloatType(), inspect.LiteralType(values=words))):
+            if isinstance(value, str | bool) and value not in words:
+                hint = f"use a number or {' or '.join(map(repr, words))}"
+                raise InputError(f"{_shown(value)} is not known", key=path, hint=hint)
         case inspect.UnionType(types=types):
             for each in _meant(types, value, path):
                 _check_keys(each, value, path)

@@ -7,6 +7,7 @@ from topologies.manifest import EmulationValidity
 from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.running import dilation
+from topologies.running.live import keep_up
 from topologies.spec.reader import parse_spec
 from underlay.emulation.verify import lateness
 from underlay.errors import InputError
@@ -102,12 +103,20 @@ def test_a_small_cpu_share_limits_the_factor(attempts):
         ('fabric = { dilation = 2, enforcer = "netem" }', "netem runs only in real time"),
         ('fabric.dilation = 8\ndevice = [{ devices = "cam1", cpu_share = 0.004 }]', "at most 4"),
         ("fabric.dilation = 0.5", "fabric.dilation"),
-        ('fabric.dilation = "fast"', "fabric.dilation"),
+        ('fabric.dilation = "fast"', "a number or 'auto'"),
     ],
 )
-def test_an_impossible_factor_is_refused(text, words):
+def test_an_impossible_factor_is_refused(tmp_path, text, words):
+    (spec := tmp_path / "spec.toml").write_text(SMALL + text)
     with pytest.raises(InputError, match=words):
-        dilation.asked_factor(*planned(text))
+        topologies.check(spec)
+
+
+def test_kept_data_cannot_be_dilated(tmp_path):
+    experiment = build_experiment(parse_spec(SMALL + "fabric.dilation = 2"), "unconfirmed")
+    with pytest.raises(InputError, match="--keep"):
+        keep_up(experiment, "ether", cli=False, say=print, keep=tmp_path / "kept")
+    assert not (tmp_path / "kept").exists()
 
 
 def test_the_load_is_that_of_the_readings():

@@ -16,7 +16,12 @@ from underlay.kernel.syn_timeout import TIMEOUT_S_MAX, set_syn_timeout
 
 RTO_MIN_S = 0.2
 SYN_TIMEOUT_S = 1.0
-_DURATIONS = {"ipfrag_time": 30, "tcp_fin_timeout": 60, "tcp_comp_sack_delay_ns": 1_000_000}
+_DURATIONS = {
+    "icmp_ratelimit": 1000,
+    "ipfrag_time": 30,
+    "tcp_fin_timeout": 60,
+    "tcp_comp_sack_delay_ns": 1_000_000,
+}
 """Linux's defaults."""
 _RETRIES = {"tcp_syn_retries": (6, 127.0), "tcp_synack_retries": (5, 63.0), "tcp_retries2": (15, 924.6)}
 """Linux's defaults, and the seconds after which they give up."""

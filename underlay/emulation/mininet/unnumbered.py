@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from underlay.emulation.mininet import tcp_timers, upstream
+from underlay.kernel.dilation import real_s
 from underlay.kernel.rtnetlink import (
     IPV4_FORWARDING,
     IPV4_RP_FILTER,
@@ -54,6 +55,20 @@ def configure_unnumbered(network: upstream.Mininet, addresses: Mapping[str, str]
         host.addresses, host.routes = addresses, {}
         host.params["ip"] = None  # Keeps Mininet from assigning an address of its own.
         host.namespace.submit(*requests, *_neighbours(host), *_changes(host, routes.get(name, ())))
+
+
+def silence_routers(network: upstream.Mininet) -> None:
+    """Let a packet without a route vanish, as in the simulation.
+
+    Linux would answer "net unreachable", and each answer undoes one of TCP's backoffs (RFC 6069). Their rate
+    has a limit in real time for the whole machine, so the recovery from an outage would depend on the
+    dilation. That limit saves up at most five seconds. A namespace that asks for a longer pause therefore
+    sends none.
+    """
+    pause_ms = round(max(_SILENCING_PAUSE_MS, real_s(1000)))
+    for host in network.hosts:
+        if not _is_leaf(host):
+            host.namespace.configure({"ipv4/icmp_ratelimit": pause_ms})
 
 
 def replace_routes(network: upstream.Mininet, routes: RouteTable) -> None:
@@ -128,5 +143,6 @@ def _is_leaf(host: Any) -> bool:
     return len(interfaces) == 1 and len(interfaces[0].peers()) <= 1
 
 
+_SILENCING_PAUSE_MS = 6000
 _INTERFACE_SETTINGS = {IPV4_RP_FILTER: 0, IPV4_SEND_REDIRECTS: 0}
 """Routes may be asymmetric."""

@@ -24,7 +24,7 @@ import msgspec
 from underlay.emulation.ether.lag import beyond_repair
 from underlay.emulation.mininet import tcp_timers, upstream
 from underlay.emulation.mininet.net import Network
-from underlay.emulation.mininet.unnumbered import configure_unnumbered, route_table
+from underlay.emulation.mininet.unnumbered import configure_unnumbered, route_table, silence_routers
 from underlay.emulation.run.assembly import Assembly
 from underlay.emulation.run.cleanup import Journal
 from underlay.emulation.run.control import Answer, ControlServer, Request, namespaces_of
@@ -157,6 +157,8 @@ class Supervisor:
         network = build_network(graph, self._options.emulator.link_class)
         try:
             configure_unnumbered(network, self._addresses, route_table(network, routes))
+            if self._plan.duration_s < inf:
+                silence_routers(network)
             assembly = Assembly(self._plan, self._layout, self._journal, self._addresses, lambda: self._hops)
             self._machines = assembly.machines(network, self._reactor, self, self._findings)
             self._attach_emulator(network, routes)

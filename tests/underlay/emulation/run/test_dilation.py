@@ -44,7 +44,7 @@ def test_delays_timers_faults_and_tcp_follow_the_factor(tmp_path):
         3.0,
         faults=((0.5, Crash("c")),),
         programs={"a": program, "b": program},
-        route_convergence_s=None,
+        route_convergence_s=0.1,
     )
     Emulation().run(given, tmp_path, verify=False, dilation=4)
     records = Records(tmp_path)
@@ -60,5 +60,5 @@ def test_delays_timers_faults_and_tcp_follow_the_factor(tmp_path):
     assert found["open"][1] >= 0.32 + 0.8
     findings = json.loads((tmp_path / "verdict.json").read_text())["health"]["findings"]
     told = any("SYN" in each for each in findings)
-    assert found["silent"][0] == SYN_SENT
+    assert found["silent"][0] == SYN_SENT, "b has no route to c, and does not say so"
     assert (found["silent"][1] == 4.0) != told
