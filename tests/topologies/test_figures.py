@@ -45,7 +45,16 @@ def test_every_column_that_measures_something_can_be_expected(tmp_path):
             parse_expectations({name: value if isinstance(value, str) else 0})
         except InputError:
             refused.add(name)
-    about_the_run = {"name", "architecture", "seed", "simulated", "subscribers", "tier_kind", "deadline_s"}
+    about_the_run = {
+        "dilation",
+        "name",
+        "architecture",
+        "seed",
+        "simulated",
+        "subscribers",
+        "tier_kind",
+        "deadline_s",
+    }
     assert refused == about_the_run | {"weight", "reason", "reason_group", "storage_reason", "limit"}
 
 

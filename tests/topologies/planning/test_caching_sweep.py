@@ -96,7 +96,7 @@ def test_a_photograph_pays_neither_for_each_block_nor_for_each_cache(run):
         (
             {"delay_ms": 200},
             {"caching": {"ack_timeout_s": 0.01}, "sensor": [readings(1)]},
-            "gave-up",
+            "short-timeout",
             "caching.ack_timeout_s",
         ),
         (

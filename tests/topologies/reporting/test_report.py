@@ -209,7 +209,7 @@ def test_the_page_says_what_its_figures_leave_out(tmp_path):
         "the highest 36 of 42 machines",
         "the highest 36 of 40 machines",
         "One stale answer was served, up to 7.0 s past Max-Age",
-        "One run was set aside",
+        "One attempt was set aside",
         "Stopped after 1 of 3 runs.",
         "the battery of cam1 would be empty after 18 s",
         "on cam3: nodes ended by a signal",
