@@ -18,7 +18,6 @@ import tempfile
 import threading
 import time
 from pathlib import Path
-from typing import Any
 
 import topologies
 from topologies.planning.experiment import build_experiment
@@ -50,13 +49,18 @@ def outcome(run: Run) -> str:
     return f"{manifest.verdict.validity} at dilation {manifest.dilation:g}, {attempts}"
 
 
+def command(spec: Path, architecture: str, fabric: str) -> Run:
+    out = spec.with_name(f"{architecture}-{fabric}")
+    arguments = ["run", str(spec), "-a", architecture, "--fabric", fabric, "--no-report", "--out", str(out)]
+    program = [sys.executable, "-c", "from topologies.cli import main; main()"]
+    subprocess.run([*program, *arguments], check=True, stdout=subprocess.DEVNULL)
+    return Run(out)
+
+
 def large(folder: Path, shape: str, birdhouses: int, relays: int, architecture: str) -> None:
     spec = folder / f"{shape}.toml"
     spec.write_text(LARGE % (shape, birdhouses, relays))
-    options: dict[str, Any] = {"report": False}
-    simulated = topologies.run(
-        spec, architecture, fabric="simulation", out=folder / f"s-{architecture}", **options
-    )
+    simulated = command(spec, architecture, "simulation")
     available_kb, done = [_available_kb()], threading.Event()
 
     def watch() -> None:
@@ -65,9 +69,7 @@ def large(folder: Path, shape: str, birdhouses: int, relays: int, architecture: 
 
     threading.Thread(target=watch, daemon=True).start()
     began_s = time.monotonic()
-    emulated = topologies.run(
-        spec, architecture, fabric="mininet", out=folder / f"m-{architecture}", say=print, **options
-    )
+    emulated = command(spec, architecture, "mininet")
     took_s = time.monotonic() - began_s
     done.set()
     experiment = build_experiment(topologies.load_spec(spec), architecture)

@@ -8,12 +8,16 @@ again with a larger factor.
 
 from __future__ import annotations
 
+import os
 import shutil
 from collections import Counter
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from time import process_time
 from typing import NamedTuple
+
+import msgspec
 
 from topologies.formats import seconds
 from topologies.manifest import EmulationValidity
@@ -90,7 +94,7 @@ def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, s
 
     late = measure_lateness()
     for_lateness = MARGIN * max(late.ether_ms / DELAY_ERROR_MAX_MS, late.node_ms / WAKE_LAG_MAX_MS)
-    load = peak_load(plan, spec.warmup_s)
+    load = _peak_load_in_child(plan, spec.warmup_s)
     for_load = max(load.frames * FRAME_CPU_S, load.cores / worker_count()) / LOAD_RATIO
     factor = _at_least(max(for_load, for_lateness), factors)
     if factor == 1:
@@ -98,6 +102,28 @@ def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, s
     if for_load > for_lateness:
         return factor, f"for up to {load.messages:,} messages and {load.frames:,} frames a second"
     return factor, f"this machine wakes processes up to {max(late):.1f} ms late"
+
+
+def _peak_load_in_child(plan: Plan, warmup_s: float) -> Load:
+    """The devices are forks of this process. Each would copy every page that a simulation left holes in.
+
+    If the simulation fails, the emulation will show why. Only its devices count then.
+    """
+    from underlay.kernel.processes import die_with_parent, fork, wait_for_exit  # needs Linux
+
+    reading, writing = os.pipe()
+
+    def simulate() -> None:
+        die_with_parent()
+        with suppress(Exception, KeyboardInterrupt):
+            os.write(writing, msgspec.json.encode(peak_load(plan, warmup_s)))
+
+    with open(reading, "rb") as pipe:
+        with open(writing, "wb"):
+            pid = fork(simulate)
+        data = pipe.read()
+    wait_for_exit(pid)
+    return msgspec.json.decode(data, type=Load) if data else Load(0, 0, len(plan.devices))
 
 
 def peak_load(plan: Plan, warmup_s: float) -> Load:
