@@ -179,3 +179,17 @@ def test_tcp_that_stalls_on_lost_fragments_is_warned_of_and_not_blamed_on_its_qu
     run = simulate(spec, tmp_path / "run")
     assert "% of those lose a fragment" in str(run.manifest.notes)
     assert "links.radio.loss_ratio" in run.summary.ledger.reasons[0].keys
+
+
+def test_slow_start_is_named_on_a_fast_and_long_path(tmp_path):
+    """60 kB leave in rounds of 10, 20 and 12 segments, so they take five times the delay."""
+    spec = {
+        "architectures": ["star"],
+        "duration_s": 120,
+        "warmup_s": 20,
+        "deadline_s": 4,
+        "network": {"shape": "star", "birdhouses": 1, "relays": 0},
+        "links": {"radio": {"profile": "ethernet-100m", "delay_ms": 1000}},
+        "sensor": [{"kind": "photograph", "period_s": 50, "payload_bytes": 60_000}],
+    }
+    assert [each.cause for each in simulate(spec, tmp_path / "run").summary.ledger.reasons] == ["slow-start"]

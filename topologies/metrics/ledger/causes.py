@@ -23,6 +23,7 @@ CAUSES: dict[str, str] = {
     "windows": "a large observation from {} needs a round trip for each window of its parts",
     "gave-up": "{} gave up on a parent that did not acknowledge in time",
     "short-timeout": "a round trip on the link {} takes longer than the ACK timeout",
+    "slow-start": "a large observation from {} needs several round trips for TCP's slow start",
     "polling": "{} had to wait for Max-Age before the next poll",
     "spread": "{} had to wait a random time before sending",
     "no-connection": "{} had no connection to the broker",

@@ -27,7 +27,19 @@ SHARE_MIN = 0.25
 PATIENCE_S = 90.0
 """Caching and gossip retry a dead neighbour after 60 s at most, and then need time to fetch."""
 _START = attrgetter("start_s")
-_LASTING = ("delay", "round-trips", "windows", "window", "link", "channel", "duty-cycle", "processor", "disk")
+_SMALL_WINDOW = 16
+_LASTING = (
+    "delay",
+    "slow-start",
+    "round-trips",
+    "windows",
+    "window",
+    "link",
+    "channel",
+    "duty-cycle",
+    "processor",
+    "disk",
+)
 
 
 class Place(NamedTuple):
@@ -66,6 +78,18 @@ class Journeys:
     @cached_property
     def obstacles(self) -> Obstacles:
         return Obstacles(self.trace, self.ways, self.patience_s)
+
+    @cached_property
+    def _rates(self) -> dict[str, float]:
+        """Observations a second, by source."""
+        manifest, rates = self.trace.manifest, defaultdict[str, float](float)
+        for made in self.trace.counted.made.values():
+            rates[made.source] += 1 / (manifest.stop_s - manifest.warmup_s)
+        return rates
+
+    @cached_property
+    def _total_rate(self) -> float:
+        return sum(self._rates.values())
 
     def targets(self, receiver: str) -> tuple[str, ...]:
         """The devices that stand for a subscriber."""
@@ -147,13 +171,17 @@ class Journeys:
         legs = self.legs(case)
         way = self.ways.at(legs, case.made_s, until_s)
         finding = next(filter(None, self.findings(case, legs, way, until_s)), UNKNOWN)
-        if finding.cause in ("fault", "not-back", "air") and way.round_trip_s >= self.least_s:
-            # On such a path, a backlog drains at one window a round trip.
+        if finding.cause in ("fault", "not-back", "air") and self._drains_slowly(finding, way, until_s):
             finding = finding._replace(keys=tuple(dict.fromkeys((*finding.keys, *self.window_keys))))
         if not case.flow.ever_on_time:
             finding = self._standing_cause(case, way, finding)
         self._previous[case.source, case.receiver] = case, finding
         return finding
+
+    def _drains_slowly(self, finding: Finding, way: Way, until_s: float) -> bool:
+        """Whether the backlog of a loss or an outage takes long, at one small window a round trip."""
+        lasted_s = max((each.until(until_s) - each.start_s for each in finding.faults), default=0.0)
+        return way.round_trip_s * max(1.0, lasted_s * self._total_rate / _SMALL_WINDOW) >= self.least_s
 
     def _standing_cause(self, case: Case, way: Way, finding: Finding) -> Finding:
         """A fault is not blamed in a flow that never works, and had failed steadily for a lasting cause."""

@@ -7,7 +7,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator
 from functools import cached_property
 from heapq import heappop, heappush
-from math import inf
+from math import ceil, inf, log2
 
 import msgspec
 
@@ -29,7 +29,17 @@ from topologies.spec.architectures.star import StarOptions
 
 _BROKER, _PUBLISH = BrokerConfig(), PublishConfig()
 _OLDER_KEEPALIVE_S = 5
+_FIRST_WINDOW_BYTES = 10 * 1448
 _TIMER_KEYS = {"connect": "star.connect_timeout_s", "keepalive": "star.keepalive_s"}
+
+
+def _slow_start_round_trips(size_bytes: int) -> int:
+    """The round trips before TCP sends the last byte. It sends ten segments, then twice as many.
+
+    >>> _slow_start_round_trips(14_000), _slow_start_round_trips(15_000), _slow_start_round_trips(60_000)
+    (0, 1, 2)
+    """
+    return max(0, ceil(log2(size_bytes / _FIRST_WINDOW_BYTES + 1)) - 1)
 
 
 class StarJourneys(Journeys):
@@ -139,6 +149,8 @@ class StarJourneys(Journeys):
         if self.options["qos"] and rate * way.round_trip_s * self.options["qos"] >= 0.8 * window:
             place = case.source if case.source in way.hosts else case.receiver
             yield Finding("window", place, keys=("star.in_flight_max", "star.qos", "sensor.period_s"))
+        if _slow_start_round_trips(case.size_bytes) * way.round_trip_s >= self.least_s:
+            yield Finding("slow-start", case.source, keys=("sensor.pictures", *self.delay_keys(way)))
         limits = self._limits(case.source)
         timeout_s = limits.connect_timeout_s
         if 2 * way.round_trip_s >= min(timeout_s, limits.keepalive_s) or case.made_s < timeout_s:
@@ -169,18 +181,6 @@ class StarJourneys(Journeys):
     def _traces_copies(self) -> bool:
         """Older runs do not say when the broker had an observation."""
         return bool(self.trace.sightings.copies or not self.trace.arrived)
-
-    @cached_property
-    def _rates(self) -> dict[str, float]:
-        """Observations a second, by source."""
-        manifest, rates = self.trace.manifest, defaultdict[str, float](float)
-        for made in self.trace.counted.made.values():
-            rates[made.source] += 1 / (manifest.stop_s - manifest.warmup_s)
-        return rates
-
-    @cached_property
-    def _total_rate(self) -> float:
-        return sum(self._rates.values())
 
     def _round_trip_s(self, broker: str, case: Case) -> float:
         """Between the broker and the subscriber."""
