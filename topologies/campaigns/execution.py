@@ -153,6 +153,8 @@ def _run_missing(begun: Campaign, pool: Workers, run: Callable[[Trial], Outcome]
         )
         at_once, least = "one" if pool.count == 1 else pool.count, seconds(least_s / min(left, pool.count))
         say(f"{left:,} runs on Mininet, {at_once} at a time, into {begun.folder}: at least {least}")
+        if any(point.spec.fabric.dilation == "auto" for point in grid.points):
+            say("each run finds its own dilation, and may take many times as long; --dilation fixes it")
     elif left:
         say(f"{left:,} simulations, {pool.count} at a time, into {begun.folder}")
     start_s = monotonic()

@@ -101,6 +101,10 @@ def notes(campaign: Campaign) -> Iterator[str]:
     else:
         rare = f"up to {percent(unseen_share(seeds))} of all seeds"
         yield f"{text}{seeds:,} seeds can miss an outage or a broken promise that hits {rare}."
+    if campaign.grid.design.fabric == "mininet":
+        factors = [row.get("dilation") or 1 for row in campaign.rows()]
+        if max(factors, default=1) > 1:
+            yield f"Mininet ran with a dilation of up to {max(factors):g}; summary.csv has each run's."
     if "exact" in bases:
         yield '"All sets" is exact over the victims. Another seed would still lose other packets.'
     if unchecked := counts["safe"] + counts["degraded"] - counts["promises_kept"]:
