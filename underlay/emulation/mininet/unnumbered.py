@@ -25,13 +25,16 @@ from underlay.kernel.rtnetlink import (
     set_neighbour,
     set_route,
 )
-from underlay.routes import Routes
+from underlay.network import Network
+from underlay.routes import Routes, hop_weight
 
 CONGESTION_CONTROL = "cubic"
 """The algorithm that the simulation models. Set per route, because the host may restrict the sysctl."""
 
 RouteTable = Mapping[str, Sequence[tuple[str, str, str]]]
 """For each device `(destination device, next device, own interface's name)`."""
+Media = Mapping[str, Mapping[str, str]]
+"""For each device and neighbour, the name of a link or channel."""
 
 
 def configure_unnumbered(network: upstream.Mininet, addresses: Mapping[str, str], routes: RouteTable) -> None:
@@ -84,12 +87,36 @@ def restore(host: Any) -> None:
     host.namespace.submit(*_neighbours(host), *_set_routes(host, forgotten))
 
 
-def route_table(network: upstream.Mininet, routes: Routes) -> dict[str, list[tuple[str, str, str]]]:
-    """Add the outgoing interface to each route. A leaf gets one entry, for its default route."""
+def best_media(graph: Network) -> Media:
+    """The medium on which each device sends to each neighbour: the lightest, as in the simulation.
+
+    Being on a channel together is not enough. A hub and a relay may both serve it and not hear each other.
+    """
+    hops = [
+        (link.name, a, link.other(a), link.spec_from(a)) for link in graph.links for a in (link.a, link.b)
+    ]
+    for channel in graph.channels:
+        hops += [(channel.name, a, b, channel.spec) for pair in channel.pairs for a, b in (pair, pair[::-1])]
+    found: dict[str, dict[str, str]] = {device.name: {} for device in graph.devices}
+    for medium, a, b, _ in sorted(hops, key=lambda hop: hop_weight(hop[3])):
+        found[a].setdefault(b, medium)
+    return found
+
+
+def route_table(
+    network: upstream.Mininet, routes: Routes, media: Media | None = None
+) -> dict[str, list[tuple[str, str, str]]]:
+    """Add the outgoing interface to each route. A leaf gets one entry, for its default route.
+
+    Without `media`, no two devices may be on more than one medium together.
+    """
     table: dict[str, list[tuple[str, str, str]]] = {}
     for name, next_hops in routes.items():
         host = network[name]
         interface_to = {peer.node.name: each.name for each in host.interfaces for peer in each.peers()}
+        if media is not None:
+            on = {(each.channel or each.link).name: each.name for each in host.interfaces}
+            interface_to = {peer: on[medium] for peer, medium in media[name].items()}
         hops = islice(next_hops.items(), 1 if _is_leaf(host) else None)
         table[name] = [(destination, via, interface_to[via]) for destination, via in hops]
     return table

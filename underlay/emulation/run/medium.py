@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 
 from underlay.emulation.mininet.net import Network
-from underlay.emulation.mininet.unnumbered import replace_routes, route_table
+from underlay.emulation.mininet.unnumbered import best_media, replace_routes, route_table
 from underlay.emulation.run.link_emulators import LinkEmulator
 from underlay.faults import AnyFault, Degrade, FrameFault
 from underlay.faults.state import Change, NetworkState, directions
@@ -22,6 +22,7 @@ class Medium:
     ) -> None:
         self.routes = routes
         self._graph = graph
+        self._media = best_media(graph)
         self._network = network
         self._emulator = emulator
         self._state = state
@@ -74,7 +75,7 @@ class Medium:
         if station is not None:
             outwards = sorted(routes, key=lambda device: len(path(routes, device, station) or ()))
             self.routes = {device: routes[device] for device in outwards}
-        replace_routes(self._network, route_table(self._network, self.routes))
+        replace_routes(self._network, route_table(self._network, self.routes, self._media))
         return sum(len(table) for table in self.routes.values())
 
     def _disturb(self, fault: FrameFault) -> None:

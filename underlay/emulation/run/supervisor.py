@@ -24,7 +24,12 @@ import msgspec
 from underlay.emulation.ether.lag import beyond_repair
 from underlay.emulation.mininet import tcp_timers, upstream
 from underlay.emulation.mininet.net import Network
-from underlay.emulation.mininet.unnumbered import configure_unnumbered, route_table, silence_routers
+from underlay.emulation.mininet.unnumbered import (
+    best_media,
+    configure_unnumbered,
+    route_table,
+    silence_routers,
+)
 from underlay.emulation.run.assembly import Assembly
 from underlay.emulation.run.cleanup import Journal
 from underlay.emulation.run.control import Answer, ControlServer, Request, namespaces_of
@@ -156,7 +161,7 @@ class Supervisor:
         self._hops = hop_counts(routes)
         network = build_network(graph, self._options.emulator.link_class)
         try:
-            configure_unnumbered(network, self._addresses, route_table(network, routes))
+            configure_unnumbered(network, self._addresses, route_table(network, routes, best_media(graph)))
             if self._plan.duration_s < inf:
                 silence_routers(network)
             assembly = Assembly(self._plan, self._layout, self._journal, self._addresses, lambda: self._hops)
