@@ -85,6 +85,7 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
     usage = list(trace.usage.values())
     bytes_on_air = sum(each.bytes_on_air for each in usage)
     cables = {link.name for link in trace.manifest.links if link.profile == ETHERNET}
+    all_cables = all(link.name in cables for link in trace.manifest.links)
     air_bytes = sum(each.bytes_on_air for (link, _, _), each in trace.usage.items() if link not in cables)
     payload_bytes = sum(each.data_bytes for each in usage)
     # netem cannot classify bytes, so it reports no payload even though observations arrive.
@@ -118,7 +119,7 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
         else None,
         last_hop_mean=round(sum(hops) / len(hops), 4) if hops else None,
         last_hop_max=max(hops, default=None),
-        air_bytes_per_delivered=per_delivered(air_bytes or bytes_on_air),
+        air_bytes_per_delivered=per_delivered(bytes_on_air if all_cables else air_bytes),
         messages=messages,
     )
 

@@ -11,8 +11,8 @@ from topologies.network.roles import Roles
 from topologies.spec.graph import cut_off_by
 from topologies.spec.layout import Edge, Layout
 from topologies.spec.model import BackhaulLinks, Spec
-from topologies.spec.profiles import link_profile
-from topologies.spec.shapes import Geometric, Grid, Line, Ring
+from topologies.spec.profiles import AUTO, link_profile
+from topologies.spec.shapes import Geometric, Grid, Line, NetworkFile, Ring
 from underlay.network import Link, Network
 from underlay.wording import abridged_list
 
@@ -40,6 +40,8 @@ def assumptions(spec: Spec, layout: Layout, network: Network, names: Roles) -> I
                 f"hub and relays that are neighbours have {spec.links.backhaul.profile} between them "
                 f"({abridged_list(wires, 2)}); links.backhaul chooses otherwise"
             )
+    if isinstance(spec.network, NetworkFile):
+        yield from _bare_cables(spec, layout, network, names)
     yield from _without_profile(spec, layout, network, names)
     for kind in ("radio", "backhaul"):
         private = [link for link in network.links if _is_radio(link) and _kind(link, names) == kind]
@@ -61,6 +63,25 @@ def assumptions(spec: Spec, layout: Layout, network: Network, names: Roles) -> I
                 f"{len(private):,} private links ({usual[0][0]}) never share airtime or collide, though "
                 f"{most[0][0]} has {most[0][1]:,} of them; links.{kind}.shared = true makes them one channel"
             )
+
+
+def _bare_cables(spec: Spec, layout: Layout, network: Network, names: Roles) -> Iterator[str]:
+    """A file's edges without values are radio at a birdhouse, unless their other end is the sink."""
+    given = {frozenset(link.between) for link in spec.link}
+    given |= {
+        frozenset((edge.a, edge.b)) for edge in layout.edges if edge.wired or "profile" in edge.attributes
+    }
+    cables = [
+        link
+        for link in network.links
+        if {names.roles[link.a], names.roles[link.b]} == {"birdhouse", "sink"}
+        and frozenset((link.a, link.b)) not in given
+    ]
+    if cables and spec.links.backhaul.profile == AUTO and not layout.provenance.sink_assumed:
+        yield (
+            f"an edge between a birdhouse and the sink is {cables[0].profile} and not radio "
+            f"({abridged_list([link.name for link in cables], 2)}); links.backhaul.profile chooses otherwise"
+        )
 
 
 def _without_profile(spec: Spec, layout: Layout, network: Network, names: Roles) -> Iterator[str]:

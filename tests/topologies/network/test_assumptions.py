@@ -179,3 +179,27 @@ def test_a_medium_without_a_profile_is_said(tmp_path, table, words):
     for profile, said in (("", True), (', profile = "lora-sf7"', False)):
         (spec := tmp_path / "spec.toml").write_text(table % profile)
         assert (words in str(topologies.check(spec))) == said
+
+
+def test_a_files_cable_from_a_birdhouse_to_the_sink_is_said(tmp_path):
+    roles = {"gw": "hub", "a": "birdhouse", "base": "sink"}
+    nodes = " ".join(f'node [ id {n} label "{name}" role "{roles[name]}" ]' for n, name in enumerate(roles))
+    edges = " ".join(f"edge [ source {a} target {b} ]" for a, b in ((0, 1), (0, 2), (1, 2)))
+    (tmp_path / "net.gml").write_text(f"graph [ {nodes} {edges} ]")
+    (spec := tmp_path / "spec.toml").write_text('network = { shape = "file", file = "net.gml" }')
+    assert "is ethernet-100m and not radio (a-" in str(topologies.check(spec))
+    assert "not radio" not in str(topologies.check(spec, settings={"links.backhaul.profile": "wifi-good"}))
+
+
+def test_a_radio_that_stays_silent_costs_no_bytes_on_air(tmp_path):
+    (spec := tmp_path / "spec.toml").write_text("""
+        duration_s = 12
+        deadline_s = 2
+        network = { shape = "star", birdhouses = 2, relays = 0 }
+        links.radio.profile = "ethernet-100m"
+        channel = [{ name = "spare", members = ["cam*"], profile = "802.15.4" }]
+        sensor = [{ kind = "temperature", period_s = 1 }]
+    """)
+    runs = topologies.compare(spec, fabric="simulation", out=tmp_path / "out", workers=1, report=False).runs
+    cost = {run.manifest.architecture: run.summary.row["air_bytes_per_delivered"] for run in runs}
+    assert cost["star"] == cost["caching"] == 0 < cost["gossip"]

@@ -28,6 +28,8 @@ PATIENCE_S = 90.0
 """Caching and gossip retry a dead neighbour after 60 s at most, and then need time to fetch."""
 _START = attrgetter("start_s")
 _SMALL_WINDOW = 16
+_OUTLASTS_TIMERS_S = 1.0
+"""A fault that adds this much delay can stall a protocol whose timers follow the healthy network."""
 _LASTING = (
     "delay",
     "slow-start",
@@ -219,6 +221,7 @@ class Journeys:
         if blockage and blockage.outage.kind != "pause":  # it destroyed packets, however short it was
             yield self._blamed(case, blockage, way)
         yield self._elsewhere(case, legs, way, until_s, case.flow.was_steady)
+        yield obstacles.link_fault(way, start_s, until_s, _OUTLASTS_TIMERS_S)
         yield obstacles.overflow(way, start_s, until_s)
         if 2 * transit_s >= max(self.deadline_s, (case.arrived_s - start_s) / 2):
             yield self.too_slow(way, slowest)

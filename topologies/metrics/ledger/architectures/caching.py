@@ -50,7 +50,8 @@ class CachingJourneys(Journeys):
         for finding in filter(None, super().findings(case, legs, way, until_s)):
             at_source = finding.cause == "disk" and finding.place == case.source
             own = ("caching.durable_log",) if at_source else _KEYS.get(finding.cause, ())
-            own += _REPAIR_KEYS if outpaced else ()
+            slowed = outpaced or any(each.kind == "degrade" for each in finding.faults)
+            own += _REPAIR_KEYS if slowed else ()
             yield finding._replace(keys=tuple(dict.fromkeys((*finding.keys, *own))))
         for device in way.hosts:
             changes = self.trace.sightings.sessions.get(device, ())
