@@ -29,6 +29,7 @@ from underlay.simulation.collector import rare_collections
 OnMessage = Callable[[str], None]
 """Receives progress messages and warnings."""
 
+_MORE_ACKS = "TCP's delayed ACKs cannot be dilated, so a busy connection can have a third more bytes"
 _VERSIONED = ("birdhouse", "mininet", "paho-mqtt", "aiocoap", "msgspec", "networkx")
 
 
@@ -103,6 +104,9 @@ def record_run(
         run_plan(plan, chosen, folder, pauses=pauses)
         made = Attempts(_validity(folder, chosen))
     fields = {"dilation": made.factor, "set_aside": made.set_aside, "ports": plan.ports()} | fields
+    if made.factor > 1 and experiment.architecture == "star":
+        tell(_MORE_ACKS)
+        fields["notes"] = (*fields.get("notes", ()), _MORE_ACKS)
     manifest = msgspec.structs.replace(manifest_of(experiment, chosen, made.validity), **fields)
     for finding in made.validity.health.get("findings", ()):
         say(finding)
