@@ -176,3 +176,8 @@ def test_the_ack_timeout_is_named_where_a_detour_outlasts_it(run):
     assert reasons
     assert all("caching.ack_timeout_s" in each.keys for each in reasons)
     assert all_on_time(run({}, [readings(2)], 100, 60, **keys, caching={"ack_timeout_s": 8}))
+
+
+def test_renewals_do_not_delay_readings_on_a_long_path(run):
+    """Two hops of 2.5 s take 5 s. A reading that met a renewal would take a round trip more."""
+    assert all_on_time(run({"delay_ms": 2500, "jitter_ms": 0}, [readings(15)], 300, 8, warmup_s=40))

@@ -193,3 +193,19 @@ def test_slow_start_is_named_on_a_fast_and_long_path(tmp_path):
         "sensor": [{"kind": "photograph", "period_s": 50, "payload_bytes": 60_000}],
     }
     assert [each.cause for each in simulate(spec, tmp_path / "run").summary.ledger.reasons] == ["slow-start"]
+
+
+def test_a_short_early_fault_is_not_blamed_for_a_client_that_can_never_connect(tmp_path):
+    spec = {
+        "architectures": ["star"],
+        "duration_s": 300,
+        "network": {"shape": "star", "birdhouses": 1, "relays": 0},
+        "links": {"radio": {"profile": "ethernet-100m", "delay_ms": 5000}},
+        "star": {"connect_timeout_s": 3},
+        "sensor": [{"kind": "temperature", "period_s": 5}],
+        "fault": [{"kind": "crash", "device": "hub", "at_s": 30, "for_s": 2}],
+    }
+    assert (
+        "star.connect_timeout_s" in (main := simulate(spec, tmp_path / "run").summary.ledger.reasons[0]).keys
+    )
+    assert main.cause == "no-connection"

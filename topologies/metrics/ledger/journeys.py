@@ -176,8 +176,19 @@ class Journeys:
         if finding.cause in ("fault", "not-back", "air") and self._drains_slowly(finding, way, until_s):
             finding = finding._replace(keys=tuple(dict.fromkeys((*finding.keys, *self.window_keys))))
         if not case.flow.ever_on_time:
+            finding = self._outlasting(case, legs, way, until_s, finding)
             finding = self._standing_cause(case, way, finding)
         self._previous[case.source, case.receiver] = case, finding
+        return finding
+
+    def _outlasting(
+        self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float, finding: Finding
+    ) -> Finding:
+        """In a flow that never works, a fault that is over yields to a cause that is still there."""
+        ended_s = max((each.until(inf) for each in finding.faults), default=inf)
+        if finding.cause in ("fault", "not-back") and ended_s < case.made_s:
+            others = filter(None, self.findings(case, legs, way, until_s))
+            return next((each for each in others if self._lasts(each, way)), finding)
         return finding
 
     def _drains_slowly(self, finding: Finding, way: Way, until_s: float) -> bool:
@@ -190,11 +201,13 @@ class Journeys:
         earlier = self._standing[case.source, case.receiver]
         if finding.cause == "fault" and len(earlier) >= STEADY_RUN:
             return earlier[-1]
-        if finding.cause in _LASTING or (
-            finding.cause == "no-connection" and way.round_trip_s >= self.least_s
-        ):
+        if self._lasts(finding, way):
             earlier.append(finding)
         return finding
+
+    def _lasts(self, finding: Finding, way: Way) -> bool:
+        slow_handshake = finding.cause == "no-connection" and way.round_trip_s >= self.least_s
+        return finding.cause in _LASTING or slow_handshake
 
     def findings(
         self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float
@@ -202,6 +215,7 @@ class Journeys:
         """What may have held the pair back between its making and `until_s`, the strongest evidence first."""
         obstacles, start_s = self.obstacles, case.made_s
         least_s = min(self.least_s, SHARE_MIN * (until_s - start_s))
+        yield self._asleep(legs, way)
         blockage = obstacles.blockage(case, legs, way, until_s)
         limits = {
             each: periods for each, periods in way.limits.items() if self.waits_for(each.kind, each.name)
@@ -212,7 +226,6 @@ class Journeys:
             if not overloaded and (blockage.needed or 2 * blockage.seconds >= limit_s):
                 yield self._blamed(case, blockage, way)
         yield self._slow_clock(case)
-        yield self._asleep(legs, way)
         yield limit if limit_s >= least_s else None
         yield obstacles.link_fault(way, start_s, until_s, self.least_s)
         transit_s, slowest = way.transit(case.size_bytes)

@@ -38,8 +38,10 @@ FRESH_S_MAX = 10.0
 """Max-Age is two sensor periods, so that one observation may be late. It is capped, because a silent cache
 goes unnoticed for that long.
 """
-FRESH_OFF_PERIODS = 20
-"""Under a duty cycle Max-Age may span this many off periods. Otherwise renewals would use all airtime."""
+FRESH_RENEWALS = 20
+"""Max-Age may span this many off periods or round trips. Otherwise renewals would use all of a duty cycle, or
+be open most of the time, during which a notification for the replaced registration is dropped.
+"""
 SURVEYED_PAIRS_MAX = 25_000
 """Up to this many (device, source) pairs, all parents are computed before the run."""
 SIDE_ROUTES_DEVICES_MAX = 500
@@ -88,7 +90,7 @@ def deploy(experiment: Experiment) -> Deployment:
                 timings=timings,
             ),
             origin=OriginConfig(
-                _max_age_s(options, sensors, max(FRESH_S_MAX, FRESH_OFF_PERIODS * legs.off_period_s(device))),
+                _max_age_s(options, sensors, max(FRESH_S_MAX, FRESH_RENEWALS * legs.renewal_s(device))),
                 log_bytes,
                 durable_log=options.durable_log,
                 timings=timings,

@@ -108,20 +108,20 @@ class Legs:
                 slowest = known[path[a]] = _slowest((leg, slowest or leg))
         return known[device]
 
-    def off_period_s(self, source: str) -> float:
-        """The longest that a duty cycle silences a sender between `source` and any subscriber."""
-        if not self._longest_off_period_s or len(self._subscribers) > 1:
-            return self._longest_off_period_s
+    def renewal_s(self, source: str) -> float:
+        """The longest off period or round trip of a hop between `source` and any subscriber."""
+        if len(self._subscribers) > 1:
+            return self._longest_renewal_s
         hops = (self._hops[pair] for pair in pairwise(self._path(source, self._subscribers[0])))
-        return max((_off_period_s(spec) for hop in hops for spec in (hop.there, hop.back)), default=0.0)
+        return max(map(_renewal_s, hops), default=0.0)
 
     @cached_property
     def _kinds(self) -> Collection[_Hop]:
         return dict.fromkeys(self._hops.values())
 
     @cached_property
-    def _longest_off_period_s(self) -> float:
-        return max(_off_period_s(hop.there) for hop in self._kinds)
+    def _longest_renewal_s(self) -> float:
+        return max(map(_renewal_s, self._kinds))
 
     def _path(self, start: str, end: str) -> list[str]:
         path = self._router.path(start, end)
@@ -230,6 +230,12 @@ def _turn_s(channel: Channel, size_bytes: int) -> float:
     """The time in which every other device in range of the busiest receiver sends one packet."""
     in_range = Counter(device for pair in channel.pairs for device in pair)
     return (max(in_range.values(), default=1) - 1) * channel.spec.airtime_s(size_bytes)
+
+
+def _renewal_s(hop: _Hop) -> float:
+    return max(
+        _off_period_s(hop.there), _off_period_s(hop.back), 1e-3 * (hop.there.delay_ms + hop.back.delay_ms)
+    )
 
 
 def _off_period_s(spec: LinkSpec) -> float:

@@ -21,6 +21,7 @@ _REPAIR_KEYS = ("caching.ack_timeout_s", "caching.max_retransmit")
 _KEYS = {
     "air": (*_REPAIR_KEYS, "caching.confirm_interval_s"),
     "collisions": (*_REPAIR_KEYS, "caching.window"),
+    "delay": ("caching.max_age_s",),
     "link-queue": ("caching.window",),
     "receive-buffer": ("caching.window",),
     "duty-cycle": ("caching.max_age_s", "caching.confirm_interval_s"),
