@@ -23,7 +23,7 @@ import topologies
 from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.results import Run
-from topologies.running.dilation import peak_load
+from topologies.running.dilation import busy_load
 
 LARGE = """
 duration_s = 24
@@ -73,7 +73,7 @@ def large(folder: Path, shape: str, birdhouses: int, relays: int, architecture: 
     took_s = time.monotonic() - began_s
     done.set()
     experiment = build_experiment(topologies.load_spec(spec), architecture)
-    estimate = peak_load(build_plan(experiment), experiment.spec.warmup_s).cores
+    estimate = busy_load(build_plan(experiment), experiment.spec.warmup_s).cores
     health = emulated.manifest.verdict.health
     used = health["cpu_ratio"] * health["cpu"]["cores"] * emulated.manifest.dilation
     print(f"{birdhouses:,} on a {shape}, {architecture}: {outcome(emulated)}")

@@ -34,7 +34,7 @@ MESSAGE_CPU_S, FRAME_CPU_S, DEVICE_CPU_S = 500e-6, 80e-6, 700e-6
 """What a message costs its two ends, a frame the ether, and a second an idle device. `bench.dilation` prints
 the cost of its runs beside this estimate."""
 LOAD_RATIO = 0.3
-"""The share of the cores that the busiest second may take. Work comes in bursts, so more would queue up."""
+"""The share of the cores that a busy second may take. Work comes in bursts, so more would queue up."""
 PREVIEW_CPU_S, PREVIEW_S_MIN = 2.0, 2.0
 """The load is simulated for this long, and at least this far beyond the warm-up."""
 
@@ -94,17 +94,17 @@ def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, s
 
     late = measure_lateness()
     for_lateness = MARGIN * max(late.ether_ms / DELAY_ERROR_MAX_MS, late.node_ms / WAKE_LAG_MAX_MS)
-    load = _peak_load_in_child(plan, spec.warmup_s)
+    load = _busy_load_in_child(plan, spec.warmup_s)
     for_load = max(load.frames * FRAME_CPU_S, load.cores / worker_count()) / LOAD_RATIO
     factor = _at_least(max(for_load, for_lateness), factors)
     if factor == 1:
         return factor, ""
     if for_load > for_lateness:
-        return factor, f"for up to {load.messages:,} messages and {load.frames:,} frames a second"
+        return factor, f"for about {load.messages:,} messages and {load.frames:,} frames a second"
     return factor, f"this machine wakes processes up to {max(late):.1f} ms late"
 
 
-def _peak_load_in_child(plan: Plan, warmup_s: float) -> Load:
+def _busy_load_in_child(plan: Plan, warmup_s: float) -> Load:
     """The devices are forks of this process. Each would copy every page that a simulation left holes in.
 
     If the simulation fails, the emulation will show why. Only its devices count then.
@@ -116,7 +116,7 @@ def _peak_load_in_child(plan: Plan, warmup_s: float) -> Load:
     def simulate() -> None:
         die_with_parent()
         with suppress(Exception, KeyboardInterrupt):
-            os.write(writing, msgspec.json.encode(peak_load(plan, warmup_s)))
+            os.write(writing, msgspec.json.encode(busy_load(plan, warmup_s)))
 
     with open(reading, "rb") as pipe:
         with open(writing, "wb"):
@@ -126,8 +126,8 @@ def _peak_load_in_child(plan: Plan, warmup_s: float) -> Load:
     return msgspec.json.decode(data, type=Load) if data else Load(0, 0, len(plan.devices))
 
 
-def peak_load(plan: Plan, warmup_s: float) -> Load:
-    """The busiest second after the warm-up, in a simulation of the run's beginning."""
+def busy_load(plan: Plan, warmup_s: float) -> Load:
+    """A busy second after the warm-up, in a simulation of the run's beginning."""
     from underlay.simulation import World
 
     world, until_s = World(plan), process_time() + PREVIEW_CPU_S
@@ -142,8 +142,13 @@ def peak_load(plan: Plan, warmup_s: float) -> Load:
             messages[record["t"]] += record["count"]
         elif record["event"] == "link-usage":
             frames[record["t"]] += record.get("frames", 0)
-    peaks = (max(each.values(), default=0) / plan.usage_interval_s for each in (messages, frames))
-    return Load(round(next(peaks)), round(next(peaks)), len(plan.devices))
+    return Load(_busy_rate(messages, plan), _busy_rate(frames, plan), len(plan.devices))
+
+
+def _busy_rate(counts: Counter[float], plan: Plan) -> int:
+    """The upper quartile. A short peak, as after an outage, fits into the share that `LOAD_RATIO` leaves."""
+    ordered = sorted(counts.values()) or [0]
+    return round(ordered[3 * len(ordered) // 4] / plan.usage_interval_s)
 
 
 def _at_least(wanted: float, factors: tuple[float, ...]) -> float:

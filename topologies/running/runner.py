@@ -103,7 +103,7 @@ def record_run(
     else:
         run_plan(plan, chosen, folder, pauses=pauses)
         made = Attempts(_validity(folder, chosen))
-    fields = {"dilation": made.factor, "set_aside": made.set_aside, "ports": plan.ports()} | fields
+    fields = {"dilation": made.factor, "set_aside": made.set_aside, "ports": plan.ports(), **fields}
     if made.factor > 1 and experiment.architecture == "star":
         tell(_MORE_ACKS)
         fields["notes"] = (*fields.get("notes", ()), _MORE_ACKS)

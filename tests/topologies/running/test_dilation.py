@@ -122,7 +122,7 @@ def test_kept_data_cannot_be_dilated(tmp_path):
 def test_the_load_is_that_of_the_readings():
     """Twenty readings a second from each birdhouse cross two and three links."""
     spec, plan = planned()
-    load = dilation.peak_load(plan, spec.warmup_s)
+    load = dilation.busy_load(plan, spec.warmup_s)
     assert (load.messages, load.frames) == (pytest.approx(40, abs=3), pytest.approx(100, abs=8))
 
 
