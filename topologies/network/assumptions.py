@@ -10,7 +10,7 @@ from topologies.network.links import class_of
 from topologies.network.roles import Roles
 from topologies.spec.graph import cut_off_by
 from topologies.spec.layout import Edge, Layout
-from topologies.spec.model import BackhaulLinks, Spec
+from topologies.spec.model import BackhaulLinks, RadioLinks, Spec
 from topologies.spec.profiles import AUTO, link_profile
 from topologies.spec.shapes import Geometric, Grid, Line, NetworkFile, Ring
 from underlay.network import Link, Network
@@ -42,6 +42,7 @@ def assumptions(spec: Spec, layout: Layout, network: Network, names: Roles) -> I
             )
     if isinstance(spec.network, NetworkFile):
         yield from _bare_cables(spec, layout, network, names)
+    yield from _inherited_loss(spec, network)
     yield from _without_profile(spec, layout, network, names)
     for kind in ("radio", "backhaul"):
         private = [link for link in network.links if _is_radio(link) and _kind(link, names) == kind]
@@ -63,6 +64,23 @@ def assumptions(spec: Spec, layout: Layout, network: Network, names: Roles) -> I
                 f"{len(private):,} private links ({usual[0][0]}) never share airtime or collide, though "
                 f"{most[0][0]} has {most[0][1]:,} of them; links.{kind}.shared = true makes them one channel"
             )
+
+
+def _inherited_loss(spec: Spec, network: Network) -> Iterator[str]:
+    """Whoever gives radios a rate or a delay of their own may not expect the default profile's loss."""
+    radio, default = spec.links.radio, RadioLinks().profile
+    media = [*(link.profile for link in network.links), *(channel.profile for channel in network.channels)]
+    given = radio.given().keys()
+    if (
+        radio.profile == default
+        and default in media
+        and given & {"rate_kbps", "delay_ms"}
+        and "loss_ratio" not in given
+    ):
+        yield (
+            f"links.radio takes what it does not set from {default}, which loses "
+            f"{link_profile(default).loss_ratio:.0%} of its frames; links.radio.loss_ratio chooses otherwise"
+        )
 
 
 def _bare_cables(spec: Spec, layout: Layout, network: Network, names: Roles) -> Iterator[str]:

@@ -159,6 +159,12 @@ def test_a_default_that_would_decide_the_result_is_a_warning(tmp_path, text, wor
     assert words not in str(topologies.check(spec, settings=remedy).warnings)
 
 
+def test_the_default_profiles_loss_is_said_of_a_radio_with_its_own_delay(tmp_path):
+    (spec := tmp_path / "spec.toml").write_text("links.radio.delay_ms = 100")
+    assert "wifi-edge, which loses 10%" in str(topologies.check(spec))
+    assert "which loses" not in str(topologies.check(spec, settings={"links.radio.loss_ratio": 0.1}))
+
+
 def test_a_link_that_leaves_its_channel_is_said(tmp_path):
     text = 'network = { shape = "star", birdhouses = 3 }\n'
     text += 'links.radio = { profile = "802.15.4", shared = true }\n'
