@@ -69,6 +69,8 @@ class Legs:
             size_bytes = carried.get((link.a, link.b)) or carried.get((link.b, link.a)) or largest
             self._hops[link.a, link.b] = _Hop(link.forward, link.backward, size_bytes)
             self._hops[link.b, link.a] = _Hop(link.backward, link.forward, size_bytes)
+        self._renewals_s = {self._subscribers[0]: 0.0}
+        """By device, so that each hop towards the subscriber is looked at once."""
         self._by_hops: dict[tuple[_Hop, ...], Timing] = {}
         self._between: dict[tuple[str, str], Timing] = {}
         self._towards: dict[str, dict[str, Timing]] = {}
@@ -112,8 +114,14 @@ class Legs:
         """The longest off period or round trip of a hop between `source` and any subscriber."""
         if len(self._subscribers) > 1:
             return self._longest_renewal_s
-        hops = (self._hops[pair] for pair in pairwise(self._path(source, self._subscribers[0])))
-        return max(map(_renewal_s, hops), default=0.0)
+        known, route = self._renewals_s, [source]
+        while route[-1] not in known:
+            following = self._router.next_hop(route[-1], self._subscribers[0])
+            assert following is not None, "a topology is connected"
+            route.append(following)
+        for a, b in reversed(list(pairwise(route))):
+            known[a] = max(known[b], _renewal_s(self._hops[a, b]))
+        return known[source]
 
     @cached_property
     def _kinds(self) -> Collection[_Hop]:
