@@ -4,7 +4,8 @@
 docs/results.md. The bands are those of the project's design. A percentile is that of the readings of all runs
 taken together: the 99th of a single run is decided by one or two lost packets, and so is a mean of such
 numbers. Both fabrics run the same seeds, and so lose the same packets. With gossip chance decides more than
-the seed does; simulated runs are cheap, so its 99th percentile is held against that of many.
+the seed does; simulated runs are cheap, so its percentiles are held against those of many. A few runs of
+it differ from each other by as much as a band, so the band grows by three standard errors.
 """
 
 from __future__ import annotations
@@ -14,7 +15,8 @@ import tempfile
 from collections.abc import Callable, Iterable, Sequence
 from math import ceil, inf
 from pathlib import Path
-from statistics import fmean
+from random import Random
+from statistics import fmean, pstdev
 from typing import Literal, NamedTuple
 
 import topologies
@@ -75,7 +77,13 @@ FIGURES = (
         absolute=2.0,
     ),
     Figure(
-        "latency p50", "ms", lambda runs: percentile_ms(runs, 0.5), ratio=0.1, absolute=5.0, of_valid=True
+        "latency p50",
+        "ms",
+        lambda runs: percentile_ms(runs, 0.5),
+        ratio=0.1,
+        absolute=5.0,
+        of_valid=True,
+        by_chance=True,
     ),
     Figure(
         "latency p99",
@@ -97,11 +105,13 @@ class Pair(NamedTuple):
     figure: Figure
     simulated: float
     emulated: float
+    chance: float = 0.0
+    """How far that many simulated runs stray from all of them."""
 
     @property
     def agrees(self) -> bool:
         allowed = max(self.figure.absolute, self.figure.ratio * self.simulated)
-        return abs(self.emulated - self.simulated) <= allowed
+        return abs(self.emulated - self.simulated) <= allowed + self.chance
 
     def __str__(self) -> str:
         name, unit = self.figure.name, self.figure.unit
@@ -134,7 +144,9 @@ def pairs(simulated: Sequence[Summary], emulated: Sequence[Summary]) -> list[Pai
         if len(counted) >= (VALID_MIN_BY_CHANCE if of_all else VALID_MIN):
             seeds = {summary.run.seed for summary in counted}
             held = [run for run in simulated if of_all or run.run.seed in seeds]
-            compared.append(Pair(figure, figure.of(held), figure.of(counted)))
+            rng = Random(0)
+            few = [figure.of(rng.choices(held, k=len(counted))) for _ in range(200)] if of_all else [0.0]
+            compared.append(Pair(figure, figure.of(held), figure.of(counted), 3 * pstdev(few)))
     return compared
 
 
@@ -162,7 +174,7 @@ def main() -> None:
             emulated = run(architecture, "mininet", Path(folder))
             for line in invalid(emulated):
                 print(f"{architecture}, {line}", file=sys.stderr)
-            for figure, ours, theirs in pairs(simulated, emulated):
+            for figure, ours, theirs, _ in pairs(simulated, emulated):
                 unit = figure.unit
                 difference = f"{theirs - ours:+.1f} {unit}"
                 if figure.ratio:
