@@ -2,7 +2,8 @@
 
 - Experiments: `compare`, `run`, `load` and the other commands as functions (docs/experiments.md).
 - Jobs: `Observations`, `Job`, and aggregates such as `Mean` (docs/jobs.md).
-- Your own protocols: `Node`, `Context`, `Message`, `Simulation`, faults (docs/guides/own-protocol.md).
+- Your own architecture: `Dissemination`, `Message`, `Options` (docs/guides/own-protocol.md).
+- Any other protocol in the simulation: `Node`, `Context`, `Simulation`, faults (docs/guides/own-nodes.md).
 - Storage: `kv` has the commands of `birdhouse kv` as functions; `Store` is the client (docs/storage.md).
 
 This package only re-exports. `__init__.pyi` lists the names, for type checkers and for this module. Each

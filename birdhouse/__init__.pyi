@@ -1,6 +1,10 @@
 # The public names. Type checkers read this file in place of `__init__.py`, which reads it at run time.
 # `X as X` is how a stub says that it exports X.
 
+from edge.dissemination import DeviceContext as DeviceContext
+from edge.dissemination import Dissemination as Dissemination
+from edge.observation import Observation as Observation
+from edge.observation import ObservationId as ObservationId
 from gateway.mapreduce import Job as Job
 from gateway.mapreduce import JobFailed as JobFailed
 from gateway.mapreduce import Line as Line
@@ -50,6 +54,8 @@ from topologies.faults.export import export_timeline as export_timeline
 from topologies.longterm.results import LifetimeStudy as LifetimeStudy
 from topologies.longterm.study import lifetime as lifetime
 from topologies.metrics.verdict import RunVerdict as RunVerdict
+from topologies.spec.architectures import Options as Options
+from topologies.spec.model import Spec as Spec
 from underlay.errors import BirdhouseError as BirdhouseError
 from underlay.errors import InputError as InputError
 from underlay.errors import RunFailed as RunFailed

@@ -98,6 +98,21 @@ class Copied(Event, frozen=True, tag="copied"):
     to: str
 
 
+class Handled(Event, frozen=True, omit_defaults=True, tag="handled"):
+    """An observation has reached a user's protocol on this device, or that sent it `to` other devices."""
+
+    id: str
+    to: tuple[str, ...] = ()
+
+
+class Claimed(Event, frozen=True, tag="claimed"):
+    """A user's protocol delivered an observation with this fingerprint, at this line of its file."""
+
+    id: str
+    digest: str
+    line: int
+
+
 class Evicted(Event, frozen=True, tag="evicted"):
     """A source's memory was full, so it forgot its oldest observation. That may have arrived long ago."""
 

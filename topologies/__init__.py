@@ -42,6 +42,12 @@ def quickstart() -> Path:
     return Path(str(resources.files("topologies") / "quickstart.toml"))
 
 
+def examples_folder() -> Path:
+    """A wheel has the examples inside this package, and a checkout has them beside it."""
+    package = quickstart().parent
+    return package / "examples" if (package / "examples").is_dir() else package.parent / "examples"
+
+
 if TYPE_CHECKING:
     from topologies.api import *  # noqa: F403
 else:

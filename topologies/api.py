@@ -10,17 +10,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from topologies import quickstart
+from topologies import examples_folder, quickstart
 from topologies.campaigns.execution import campaign as campaign
 from topologies.campaigns.results import Campaign as Campaign
 from topologies.checking import Checked as Checked
 from topologies.checking import check_spec
+from topologies.given import AnySpec, Architecture, Architectures, given, single, swept
 from topologies.metrics.difference import Diff
 from topologies.metrics.difference import diff as compare_runs
 from topologies.planning.experiment import Experiment, build_experiment
@@ -31,9 +32,10 @@ from topologies.results import load as load
 from topologies.running.comparison import plan_comparison, run_comparison
 from topologies.running.fabrics import choose_fabric, enforcer_of
 from topologies.running.folders import atomic_folder, new_folder, writing
-from topologies.running.grid import Settings
 from topologies.running.progress import Progress, watched
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
+from topologies.spec.model import Spec
+from topologies.spec.protocols import check_name, name_of
 from topologies.spec.reader import errors_in_file
 from topologies.spec.reader import load_spec as load_spec
 from topologies.studies import is_campaign, is_study
@@ -43,21 +45,27 @@ if TYPE_CHECKING:
     from topologies.planning.deployment import Endpoint
     from underlay.emulation.run.control import Injected
 
+Result = Path | str | Run | Comparison | Campaign
+
 
 def check(
-    spec: Path | str, *, settings: Mapping[str, Any] | None = None, plot: Path | str | None = None
+    spec: AnySpec,
+    *,
+    settings: Mapping[str, Any] | None = None,
+    plot: Path | str | None = None,
+    architectures: Architectures = (),
 ) -> Checked:
     """Read a spec and everything it refers to, and build its plans; nothing is run. Raises InputError.
 
-    `plot` is an SVG, PNG or PDF file to draw the network in.
+    `plot` is an SVG, PNG or PDF file to draw the network in. `architectures` replace the spec's list.
     """
-    checked, _ = check_spec(spec, settings, plot)
+    checked, _ = check_spec(spec, settings, plot, architectures)
     return checked
 
 
 def run(
-    spec: Path | str,
-    architecture: str | None = None,
+    spec: AnySpec,
+    architecture: Architecture | None = None,
     *,
     fabric: str | None = None,
     seed: int | None = None,
@@ -71,7 +79,9 @@ def run(
     """Run one architecture of a spec. The result folder appears when it is complete.
 
     Args:
-        architecture: defaults to the spec's first.
+        spec: a TOML file, a dict with the same keys, or a `Spec`. In the last two, the names of files start
+            from the working directory.
+        architecture: a name, a protocol's file, or a `Dissemination` class. Defaults to the spec's first.
         fabric: `auto`, `simulation` or `mininet`; defaults to the spec's.
         settings: overrides of the spec, by dotted key.
         out: a new or empty folder; defaults to `runs/<name>-<n>`.
@@ -83,7 +93,7 @@ def run(
         Unavailable: the requested fabric does not work on this machine.
         RunFailed: the run ended early. Its logs are in `<folder>.failed`.
     """
-    experiment = _experiment(Path(spec), architecture, seed, settings, pcap=pcap)
+    experiment = _experiment(spec, architecture, seed, settings, pcap=pcap)
     chosen = choose_fabric(experiment.spec, fabric, len(experiment.topology.roles))
     say(f"{chosen.fabric} ({chosen.reason})")
     folder = new_folder(experiment.spec.name, out)
@@ -106,13 +116,13 @@ def run(
 
 
 def compare(
-    spec: Path | str | None = None,
+    spec: AnySpec | None = None,
     *,
-    architectures: Sequence[str] = (),
+    architectures: Architectures = (),
     fabric: str | None = None,
     seed: int | None = None,
     seeds: int = 1,
-    settings: Settings | None = None,
+    settings: Mapping[str, Any] | None = None,
     kill: int | None = None,
     targeted: bool = False,
     pcap: bool = False,
@@ -129,7 +139,7 @@ def compare(
         spec: defaults to the bundled quickstart.
         architectures: replaces the spec's list.
         seeds: the number of seeds to run, from `seed` upwards.
-        settings: lists of values by dotted key. More than one value makes a sweep.
+        settings: a value or a list of values by dotted key. More than one value makes a sweep.
         kill: crash 0, 1, ... up to this many devices, instead of the spec's faults.
         targeted: crash the busiest devices instead of random ones. All architectures lose the same devices.
         repeat_late: repeat a run that is invalid because the machine was late: with a larger dilation if
@@ -138,9 +148,9 @@ def compare(
 
     Other arguments and errors are as in `run`. Finished runs survive an interrupt or a failed run.
     """
-    settings = {**(settings or {}), **({"pcap": [True]} if pcap else {})}
+    settings = {**swept(settings), **({"pcap": [True]} if pcap else {})}
     cases = plan_comparison(
-        Path(spec) if spec is not None else quickstart(),
+        spec,
         architectures=architectures,
         seed=seed,
         seeds=seeds,
@@ -161,8 +171,8 @@ def compare(
 
 
 def up(
-    spec: Path | str | None = None,
-    architecture: str | None = None,
+    spec: AnySpec | None = None,
+    architecture: Architecture | None = None,
     *,
     seed: int | None = None,
     settings: Mapping[str, Any] | None = None,
@@ -188,8 +198,7 @@ def up(
     """
     from topologies.running.live import keep_up
 
-    path = Path(spec) if spec is not None else quickstart()
-    experiment = _experiment(path, architecture, seed, settings, unending=True)
+    experiment = _experiment(spec, architecture, seed, settings, unending=True)
     chosen = choose_fabric(experiment.spec, "mininet", len(experiment.topology.roles))
     folder = None if keep is None else Path(keep)
     keep_up(
@@ -208,18 +217,19 @@ def fault(kind: str, *, run: str | None = None, **keys: Any) -> Injected:
     return inject({"kind": kind, **keys}, run)
 
 
-def report(folders: Iterable[Path | str], target: Path | str) -> Path:
-    """Write a self-contained HTML report from result folders and return its path.
+def report(folders: Iterable[Result] | Result, target: Path | str) -> Path:
+    """Write a self-contained HTML report from one or more results or their folders, and return its path.
 
     Raises InputError if a folder holds no results or the file cannot be written.
     """
-    folders = list(folders)
-    if len(folders) == 1 and is_study(Path(folders[0])):
-        return _write_study_report(Path(folders[0]), Path(target))
+    results = [folders] if isinstance(folders, str | Path) or hasattr(folders, "folder") else folders
+    paths = [_folder(each) for each in results]
+    if len(paths) == 1 and is_study(paths[0]):
+        return _write_study_report(paths[0], Path(target))
     runs: list[Path] = []
     names: list[str] = []
-    for folder in folders:
-        loaded = load(folder) if not (Path(folder) / "manifest.json").exists() else Run(folder)
+    for folder in paths:
+        loaded = load(folder) if not (folder / "manifest.json").exists() else Run(folder)
         if isinstance(loaded, Comparison):
             runs += [run.folder for run in loaded.runs]
             names += loaded.names()
@@ -232,19 +242,21 @@ def report(folders: Iterable[Path | str], target: Path | str) -> Path:
     return Path(target)
 
 
-def diff(a: Path | str, b: Path | str) -> Diff:
+def diff(a: Run | Path | str, b: Run | Path | str) -> Diff:
     """Compare two runs: their settings, their metrics, and where their traces diverge."""
-    return compare_runs(_single(a).folder, _single(b).folder)
+    return compare_runs(_single(_folder(a)).folder, _single(_folder(b)).folder)
 
 
-def new(path: Path | str) -> Path:
-    """Write a commented starter spec. Raises InputError if the file exists."""
-    from importlib import resources
-
+def new(path: Path | str, *, protocol: bool = False) -> Path:
+    """Write a commented starter spec, or a working protocol. Raises InputError if the file exists."""
     target = Path(path)
-    if target.suffix != ".toml":
-        target = target.with_name(target.name + ".toml")
-    template = (resources.files("topologies") / "new.toml").read_text(encoding="utf-8")
+    suffix = ".py" if protocol or target.suffix == ".py" else ".toml"
+    if target.suffix != suffix:
+        target = target.with_name(target.name + suffix)
+    if suffix == ".py":
+        check_name(name_of(str(target)), Spec.__struct_fields__)
+    original = examples_folder() / "flooding.py" if suffix == ".py" else quickstart().with_name("new.toml")
+    template = original.read_text(encoding="utf-8")
     try:
         with target.open("x", encoding="utf-8") as file:
             file.write(template.replace("NAME", _name(target.stem)))
@@ -273,6 +285,10 @@ def _write_study_report(folder: Path, target: Path) -> Path:
     return target
 
 
+def _folder(result: Any) -> Path:
+    return Path(getattr(result, "folder", result))
+
+
 def _single(folder: Path | str) -> Run:
     loaded = load(folder)
     if isinstance(loaded, Comparison):
@@ -282,18 +298,19 @@ def _single(folder: Path | str) -> Run:
 
 
 def _experiment(
-    path: Path,
-    architecture: str | None,
+    spec: AnySpec | None,
+    architecture: Architecture | None,
     seed: int | None,
     settings: Mapping[str, Any] | None,
     *,
     pcap: bool = False,
     unending: bool = False,
 ) -> Experiment:
-    spec = load_spec(path, (settings or {}).items(), unending=unending)
-    spec = msgspec.structs.replace(spec, seed=spec.seed if seed is None else seed, pcap=pcap or spec.pcap)
-    with errors_in_file(path):
-        return build_experiment(spec, architecture or spec.architectures[0], path.parent)
+    source = given(spec, architecture or ())
+    read = source.read(single(settings), unending=unending)
+    read = msgspec.structs.replace(read, seed=read.seed if seed is None else seed, pcap=pcap or read.pcap)
+    with errors_in_file(source.file):
+        return build_experiment(read, (source.architectures or read.architectures)[0], source.file.parent)
 
 
 def _name(stem: str) -> str:

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from topologies.faults.triggers import describe_triggers
+from topologies.given import AnySpec, Architectures, given, single
 from topologies.network.motion.reach import describe_motion
 from topologies.network.topology import Topology, build_topology
 from topologies.planning.experiment import build_experiment
@@ -17,7 +18,7 @@ from topologies.planning.feasibility import expected_observations, warnings_of
 from topologies.planning.plan import build_plan
 from topologies.spec.graph import hops_from
 from topologies.spec.model import Spec
-from topologies.spec.reader import errors_in_file, load_spec
+from topologies.spec.reader import errors_in_file
 from underlay.faults import TimedFault
 
 
@@ -61,11 +62,15 @@ class Checked(msgspec.Struct, frozen=True):
 
 
 def check_spec(
-    spec: Path | str, settings: Mapping[str, Any] | None, plot: Path | str | None
+    spec: AnySpec,
+    settings: Mapping[str, Any] | None,
+    plot: Path | str | None,
+    architectures: Architectures = (),
 ) -> tuple[Checked, Topology]:
     """Like `topologies.check`, and also return the network."""
-    path = Path(spec)
-    loaded = load_spec(path, list((settings or {}).items()))
+    source = given(spec, architectures)
+    path, loaded = source.file, source.read(single(settings))
+    loaded = msgspec.structs.replace(loaded, architectures=source.architectures or loaded.architectures)
     with errors_in_file(path):
         topology = build_topology(loaded, path.parent)
         experiments = [build_experiment(loaded, name, path.parent, topology) for name in loaded.architectures]

@@ -12,7 +12,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def test_the_guide_shows_the_example():
-    guide = (ROOT / "docs/guides/own-protocol.md").read_text(encoding="utf-8")
+    guide = (ROOT / "docs/guides/own-nodes.md").read_text(encoding="utf-8")
     assert (ROOT / "examples/rumour.py").read_text(encoding="utf-8") in guide
 
 

@@ -24,6 +24,7 @@ from topologies.campaigns.trial import Trial
 from topologies.faults.victims import crashing
 from topologies.planning.feasibility import remarks_on
 from topologies.planning.plan import build_plan
+from topologies.protocols.source import ProtocolSource
 from topologies.running.fabrics import choose_fabric
 from topologies.running.grid import Condition, Grid, Point
 from topologies.spec.model import Spec
@@ -65,6 +66,8 @@ class NumberedGrid(Grid):
         _check_kill(design)
         self.design = design
         self._files: list[Path] = []
+        self.protocols: dict[tuple[str, str | None], ProtocolSource] = {}
+        """The users' protocols as `check` read them, by name and file. Every run gets that text."""
         super().__init__(
             self._read,
             Path(design.file),
@@ -90,6 +93,12 @@ class NumberedGrid(Grid):
         point, condition = self.point(number), self.condition(number)
         seed = point.seeds[number // len(self.conditions)]
         spec = replace(point.spec, seed=seed, architectures=(condition.architecture,))
+        read = {
+            name: replace(settings, source=source.text)
+            for name, settings in spec.protocol.items()
+            if (source := self.protocols.get((name, settings.file)))
+        }
+        spec = replace(spec, protocol=spec.protocol | read)
         if condition.k is None:
             return Trial(number, spec)
         victims, weight = point.failures(condition.k, seed)
@@ -104,6 +113,8 @@ class NumberedGrid(Grid):
             for experiment in point.experiments(point.spec.seed):
                 with errors_in_file(self.design.file):
                     build_plan(experiment)
+                if source := experiment.protocol:
+                    self.protocols[source.name, point.spec.protocol[source.name].file] = source
                 if here:
                     choose_fabric(point.spec, self.design.fabric, len(experiment.topology.roles))
                 yield from remarks_on(experiment)
@@ -122,7 +133,7 @@ class NumberedGrid(Grid):
         """The spec with absolute file names."""
         fixed = [("fabric.default", self.design.fabric), ("pcap", False)]
         spec: Spec = self._anchored(parse_spec(self.design.text, [*overrides, *fixed], file=self.design.file))
-        return spec
+        return replace(spec, protocol={name: self._anchored(each) for name, each in spec.protocol.items()})
 
     def _anchored(self, value: Any, key: str = "") -> Any:
         """Make the file names in a part of a spec absolute, so that a copy of it runs from any folder."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from contextlib import ExitStack, suppress
 from functools import partial
 from math import inf
@@ -14,7 +14,6 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from topologies import quickstart
 from topologies.campaigns.design import Design, NumberedGrid
 from topologies.campaigns.extension import extend
 from topologies.campaigns.journal import RUNS, SHRUNK, Journal, folder_for, locked, read_design, write_json
@@ -22,11 +21,11 @@ from topologies.campaigns.probing import PROBES_MAX, Prober
 from topologies.campaigns.results import Campaign
 from topologies.campaigns.trial import FIGURES, TIMEOUT_S, Outcome, Trial, run_trial
 from topologies.formats import seconds
+from topologies.given import AnySpec, Architectures, Given, given, swept
 from topologies.results import write_csv
 from topologies.running.parallel import dask_workers, local_workers, worker_count
 from topologies.running.runner import OnMessage, quiet
-from topologies.spec.reader import load_spec, to_toml
-from topologies.spec.text_files import decode
+from topologies.spec.reader import to_toml
 from underlay.errors import InputError, unknown
 from underlay.pool import Workers
 
@@ -36,9 +35,9 @@ PROGRESS_INTERVAL_S = 20.0
 
 
 def campaign(
-    spec: Path | str | None = None,
+    spec: AnySpec | None = None,
     *,
-    architectures: Sequence[str] = (),
+    architectures: Architectures = (),
     fabric: str | None = None,
     seed: int | None = None,
     seeds: int | None = None,
@@ -70,21 +69,22 @@ def campaign(
 
     Other arguments and errors are as in `compare`. A run that raises is an outcome, not an error.
     """
-    path = quickstart() if spec is None else Path(spec)
     if figure is not None and figure not in FIGURES:
         raise unknown("figure", figure, FIGURES, "--figure")
     if not 0 < timeout_s < inf:
         raise InputError(
             f"cannot limit a run to {timeout_s:g} s", key="--timeout", hint="use a positive number"
         )
-    if not path.is_dir():
-        design = _design(path, settings or {}, fabric, SEEDS if seeds is None else seeds)
-        design = replace(design, architectures=tuple(architectures), seed=seed, kill=kill)
+    if not isinstance(spec, str | Path) or not Path(spec).is_dir():
+        design = _design(
+            given(spec, architectures), swept(settings), fabric, SEEDS if seeds is None else seeds
+        )
+        design = replace(design, seed=seed, kill=kill)
     elif architectures or settings or any(each is not None for each in (fabric, seed, kill, out)):
         hint = "of the options that choose runs, give only --seeds; or name a spec"
-        raise InputError("a campaign resumes with the runs that it planned", file=path, hint=hint)
+        raise InputError("a campaign resumes with the runs that it planned", file=spec, hint=hint)
     else:
-        design, out = read_design(path), path
+        design, out = read_design(Path(spec)), spec
         design = design if seeds is None else replace(design, seeds=seeds)
     emulated = design.fabric == "mininet"
     if emulated and (workers or 1) > 1:
@@ -102,10 +102,15 @@ def campaign(
         folder = folder_for(design, grid.points[0].spec.name, None if out is None else Path(out))
         with locked(folder) as scratch, stack:  # the workers end before their files are removed
             extend(folder, grid)
+            for source in grid.protocols.values():
+                source.keep_in(folder)
             run = partial(run_trial, None if scheduler else scratch, timeout_s=timeout_s)
             try:
-                _run_missing(Campaign(folder, timeout_s), pool, run, say)
+                begun = Campaign(folder, timeout_s)
+                begun.grid = grid  # which has read the protocols
+                _run_missing(begun, pool, run, say)
                 result = Campaign(folder)
+                result.grid = grid
                 _write_runs(result)
                 _shrink(result, shrink, pool, run, say)
             except (KeyboardInterrupt, Exception):
@@ -119,20 +124,15 @@ def campaign(
     return result
 
 
-def _design(path: Path, settings: Mapping[str, Any], fabric: str | None, seeds: int) -> Design:
-    lists = [
-        (key, each if isinstance(each, list | tuple | range) else [each]) for key, each in settings.items()
-    ]
-    try:  # as they will be read back
-        data = msgspec.json.encode([(key, list(values)) for key, values in lists])
-    except TypeError as error:
-        raise InputError(str(error), key="settings", hint="use lists of plain numbers and strings") from error
+def _design(source: Given, settings: Mapping[str, list[Any]], fabric: str | None, seeds: int) -> Design:
+    data = msgspec.json.encode(list(settings.items()))  # as they will be read back
     stored = msgspec.json.decode(data, type=tuple[tuple[str, tuple[Any, ...]], ...])
-    first = load_spec(path, [(key, values[0]) for key, values in stored if values])
+    first = source.read([(key, values[0]) for key, values in stored if values])
     fabric = str(fabric or first.fabric.default)
     return Design(
-        file=str(path.absolute()),
-        text=decode(path.read_bytes()),
+        file=str(source.file.absolute()),
+        text=source.text,
+        architectures=source.architectures,
         seeds=seeds,
         settings=stored,
         fabric="simulation" if fabric == "auto" else fabric,
@@ -154,7 +154,7 @@ def _run_missing(begun: Campaign, pool: Workers, run: Callable[[Trial], Outcome]
         at_once, least = "one" if pool.count == 1 else pool.count, seconds(least_s / min(left, pool.count))
         say(f"{left:,} runs on Mininet, {at_once} at a time, into {begun.folder}: at least {least}")
         if any(point.spec.fabric.dilation == "auto" for point in grid.points):
-            say("each run finds its own dilation, and may take many times as long; --dilation fixes it")
+            say("each run finds its own dilation, and may take many times as long; --dilation K sets one")
     elif left:
         say(f"{left:,} simulations, {pool.count} at a time, into {begun.folder}")
     start_s = monotonic()

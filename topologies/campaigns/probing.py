@@ -112,7 +112,8 @@ class Prober:
 def _probe(run: Callable[[Trial], Outcome], spec: Spec, candidate: tuple[str, Schedule]) -> Probe:
     digest, schedule = candidate
     try:
-        outcome = run(Trial(0, parse_spec(to_toml(_scheduled(spec, schedule)))))
+        checked = parse_spec(to_toml(_scheduled(spec, schedule)))
+        outcome = run(Trial(0, msgspec.structs.replace(checked, protocol=spec.protocol)))
     except (InputError, msgspec.ValidationError) as error:  # such as `for_s` on a fault that has no end
         return Probe(digest, (), str(error))
     return Probe(digest, outcome.failures, outcome.sentence)

@@ -20,6 +20,7 @@ from topologies.metrics.trace_data import TraceData
 from topologies.network.topology import build_topology
 from topologies.planning.experiment import Experiment, build_experiment
 from topologies.planning.plan import build_plan
+from topologies.protocols.guard import ProtocolFailed
 from topologies.running.fabrics import choose_fabric
 from topologies.running.runner import record_run
 from topologies.spec.faults import FaultSettings
@@ -174,13 +175,17 @@ def _finished(trial: Trial, summary: Summary) -> Outcome:
 
 def _raised(trial: Trial, error: BaseException) -> Outcome:
     text = "".join(traceback.format_exception(error))
-    while error.__cause__ is not None and error.__cause__.__traceback__ is not None:
-        error = error.__cause__
-    frame = traceback.extract_tb(error.__traceback__)[-1]
-    place = f"{type(error).__name__} in {frame.name} ({Path(frame.filename).name}:{frame.lineno})"
+    if isinstance(error, ProtocolFailed):
+        place, sentence = error.failure, str(error).partition("\n")[0][:400]
+    else:
+        while error.__cause__ is not None and error.__cause__.__traceback__ is not None:
+            error = error.__cause__
+        frame = traceback.extract_tb(error.__traceback__)[-1]
+        place = f"{type(error).__name__} in {frame.name} ({Path(frame.filename).name}:{frame.lineno})"
+        sentence = ": ".join([place, *str(error)[:300].splitlines()[:1]])
     return trial.outcome(
         state="error",
-        sentence=": ".join([place, *str(error)[:300].splitlines()[:1]]),
+        sentence=sentence,
         failures=(place,),
         figures={"safe": 0.0, "passed": 0.0},
         traceback=text,

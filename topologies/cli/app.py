@@ -5,6 +5,7 @@ Commands import heavy libraries themselves, so that `birdhouse --help` starts qu
 
 from __future__ import annotations
 
+import shlex
 import sys
 from contextlib import nullcontext
 from enum import StrEnum
@@ -123,11 +124,20 @@ def doctor(as_json: JsonOption = False) -> None:
 
 
 @app.command()
-def new(path: Annotated[Path, typer.Argument(metavar="FILE")] = Path("experiment.toml")) -> None:
-    """Write a commented spec to start from."""
-    written = topologies.new(path)
+def new(
+    path: Annotated[
+        Path | None, typer.Argument(metavar="FILE", help="Default: experiment.toml, or mine.py.")
+    ] = None,
+    protocol: Annotated[
+        bool, typer.Option("--protocol", help="Write a working protocol in Python instead.")
+    ] = False,
+) -> None:
+    """Write a commented spec, or a protocol, to start from."""
+    written = topologies.new(path or ("mine" if protocol else "experiment"), protocol=protocol)
     give_to_caller(written)
     print(f"wrote {written}")
+    if written.suffix == ".py":
+        print(f"try: birdhouse compare --fabric simulation -a {shlex.quote(str(written))} -a star -a gossip")
 
 
 @app.command()
@@ -138,6 +148,7 @@ def check(
     plot: Annotated[
         Path | None, typer.Option(metavar="FILE", help="Draw the network in an .svg, .png or .pdf file.")
     ] = None,
+    architectures: ArchitecturesOption = None,
 ) -> None:
     """Validate a spec, describe and draw its network, and warn about overloaded links."""
     with loading():
@@ -146,7 +157,7 @@ def check(
         from topologies.reporting.network_text import network_text
 
     with owned_by_caller(plot) if plot else nullcontext():
-        checked, topology = check_spec(spec, single_settings(settings or []), plot)
+        checked, topology = check_spec(spec, single_settings(settings or []), plot, architectures or ())
     if as_json:
         print_json(checked)
         return

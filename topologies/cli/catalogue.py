@@ -8,23 +8,25 @@ from collections.abc import Callable
 from math import isinf
 from pathlib import Path
 
-from topologies import quickstart
+from topologies import examples_folder, quickstart
 from topologies.results import Row
 from topologies.spec.options import VARIANTS
 from topologies.spec.profiles import device_profiles, disk_profiles, link_profiles
+from topologies.spec.protocols import offered
 from topologies.spec.shapes import SHAPES
 from underlay.faults.catalogue import KINDS, about
 
 
 def examples() -> list[Path]:
-    """The bundled specs. A wheel has the examples inside this package, and a checkout has them beside it."""
-    package = quickstart().parent
-    folder = package / "examples" if (package / "examples").is_dir() else package.parent / "examples"
-    return [quickstart(), *sorted(folder.glob("*.toml"))]
+    """The bundled specs."""
+    return [quickstart(), *sorted(examples_folder().glob("*.toml"))]
 
 
 def _architectures() -> list[Row]:
-    return [{"name": name, "of": variant.of, "about": variant.about} for name, variant in VARIANTS.items()]
+    return [
+        *({"name": name, "of": variant.of, "about": variant.about} for name, variant in VARIANTS.items()),
+        *({"name": name, "of": name, "about": f"from {module}"} for name, module in offered().items()),
+    ]
 
 
 def _profiles() -> list[Row]:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from functools import partial
 from pathlib import Path
 from typing import Any
 
+from topologies.given import AnySpec, Architectures, given, single, swept
 from topologies.longterm.histories import HOURS_PER_YEAR
 from topologies.longterm.outlook import leads_of, outlook_of
 from topologies.longterm.results import Lead, LifetimeStudy, Outlook
@@ -16,7 +16,7 @@ from topologies.running.grid import Condition, Grid
 from topologies.running.parallel import local_workers
 from topologies.running.runner import OnMessage, quiet
 from topologies.spec.profiles import device_profiles, disk_profiles
-from topologies.spec.reader import errors_in_file, load_spec, to_toml
+from topologies.spec.reader import errors_in_file, to_toml
 from underlay.errors import InputError, unknown
 
 DEVICE_HISTORIES_MAX = 25_000
@@ -25,9 +25,9 @@ FAILURES_PER_PART_MAX = 1000
 
 
 def lifetime(
-    spec: Path | str,
+    spec: AnySpec,
     *,
-    architectures: Sequence[str] = (),
+    architectures: Architectures = (),
     seed: int | None = None,
     settings: Mapping[str, Any] | None = None,
     sweep: Mapping[str, Sequence[Any]] | None = None,
@@ -42,9 +42,9 @@ def lifetime(
     `sweep` gives several values for some keys, and every combination is studied.
     `workers` defaults to one per core. Other arguments and errors are as in `run`.
     """
-    path = Path(spec)
-    values = {key: [value] for key, value in (settings or {}).items()} | dict(sweep or {})
-    grid = Grid(partial(load_spec, path), path, architectures=architectures, seed=seed, settings=values)
+    source = given(spec, architectures)
+    path, values = source.file, {key: [value] for key, value in single(settings)} | swept(sweep)
+    grid = Grid(source.read, path, architectures=source.architectures, seed=seed, settings=values)
     planned = [(point, point.experiments(point.spec.seed)) for point in grid.points]
     with errors_in_file(path):
         for _, experiments in planned:

@@ -3,10 +3,24 @@
 from __future__ import annotations
 
 from collections import defaultdict
+from sys import intern
 
 from edge.events import MqttLimits
 from topologies.metrics.records import reads
 from underlay.trace import Record
+
+
+class Track:
+    """Where a user's protocol took one observation."""
+
+    __slots__ = ("held_s", "reached_s", "unanswered")
+
+    def __init__(self) -> None:
+        self.reached_s: dict[str, float] = {}
+        self.held_s: dict[str, float] = {}
+        """By device, the time until it first sent the observation on."""
+        self.unanswered: dict[str, tuple[str, float]] = {}
+        """The devices that it was sent to and has not reached, with who last sent it there, and when."""
 
 
 class Sightings:
@@ -14,6 +28,7 @@ class Sightings:
 
     Attributes:
         copies: by id, when and to which devices it was copied from its source.
+        tracks: by id, for a user's protocol.
         discards: by id and device, when and why it was dropped.
         evicted_s: by id, when its source forgot it for lack of memory.
         paced_s: by device, when gossip left broadcasts to repairs, to keep to its share of a channel.
@@ -30,6 +45,7 @@ class Sightings:
 
     def __init__(self) -> None:
         self.copies: dict[str, list[tuple[float, str]]] = {}
+        self.tracks: dict[str, Track] = {}
         self.discards: dict[tuple[str, str], tuple[float, str]] = {}
         self.evicted_s: dict[str, float] = {}
         self.paced_s: dict[str, list[float]] = {}
@@ -66,6 +82,17 @@ class Sightings:
     @reads("copied")
     def _on_copied(self, record: Record) -> None:
         self.copies.setdefault(record["id"], []).append((record["t"], record["to"]))
+
+    @reads("handled")
+    def _on_handled(self, record: Record) -> None:
+        track = self.tracks.get(record["id"]) or self.tracks.setdefault(record["id"], Track())
+        device, t_s = intern(record["device"]), record["t"]
+        reached_s = track.reached_s.setdefault(device, t_s)
+        track.unanswered.pop(device, None)
+        for addressee in record.get("to", ()):
+            track.held_s.setdefault(device, t_s - reached_s)
+            if addressee not in track.reached_s:
+                track.unanswered[addressee] = device, t_s
 
     @reads("evicted")
     def _on_evicted(self, record: Record) -> None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from edge.dissemination import Placement
 from edge.sensor import SensorConfig, Sensors
 from edge.sink import Sink
 from gateway.delivery.destinations.dispatch import bindings as destination_bindings
@@ -32,10 +33,13 @@ from topologies.planning.roaming import cells_of
 from topologies.planning.sensors import sensors_of
 from topologies.planning.storage_timing import StorageTiming
 from topologies.planning.traffic import Flow, Traffic
+from topologies.protocols.source import ProtocolSource, read_source
 from topologies.spec.architectures import Options
 from topologies.spec.model import Spec
 from topologies.spec.options import ARCHITECTURES, VARIANTS
-from underlay.errors import InputError, unknown
+from topologies.spec.protocols import PROTOCOL, ProtocolOptions
+from topologies.spec.reader import unknown_architecture
+from underlay.errors import InputError
 from underlay.faults import TimedFault
 from underlay.node import Context, Node
 from underlay.plan import FIRST_PORT, DevicePlan, NodePlan, ProgramPlan
@@ -46,6 +50,7 @@ if TYPE_CHECKING:
 
 SENSORS, SINK, TRAFFIC = "sensors", "sink", "traffic"
 PORTS = {name: FIRST_PORT + n for n, name in enumerate((SENSORS, SINK, TRAFFIC, *ARCHITECTURES, GATEWAY))}
+PORTS[PROTOCOL] = FIRST_PORT + 70
 """The port of each node. The storage tier assigns its own (`kv.tiers`)."""
 SHARDS_PER_GATEWAY = 2
 READ_BACK_S = 2.0
@@ -74,6 +79,8 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     """Replaces the spec's sensors in a network that resumes from saved data, or to vary their phases."""
     replays: Mapping[int, Replay] = {}
     """The files of the spec's sensors, by the sensor's position."""
+    protocol: ProtocolSource | None = None
+    """The user's protocol, if the architecture is one."""
 
     @cached_property
     def subscribers(self) -> tuple[str, ...]:
@@ -93,6 +100,18 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
             return dict(self.resumed_sources)
         offsets_s = {device.name: device.clock.offset_s for device in self.topology.network.devices}
         return sensors_of(self.spec, self.topology, self.replays, offsets_s, self.unending)
+
+    def placement(self, device: str, roles: Mapping[str, str], neighbours: tuple[str, ...]) -> Placement:
+        """What a `Dissemination` on `device` knows. `roles` are those of the devices that run it."""
+        return Placement(
+            node=self.architecture,
+            roles=roles,
+            neighbours=neighbours,
+            sinks=self.topology.sinks,
+            subscribers=self.subscribers,
+            subscribes=self.subscribes(device),
+            deliver_to=self.deliver_to(device),
+        )
 
     def default_capacity(self, usual_bytes: int) -> int:
         """Scale a buffer to the size of the pictures, which it must not evict before they are passed on."""
@@ -148,6 +167,9 @@ def build_experiment(
     if spec.route_metric == "signal" and any(channel.signal for channel in topology.network.channels):
         topology = msgspec.structs.replace(topology, network=weighed(topology.network, spec.seed))
     architecture, options = options_of(spec, name)
+    protocol = None
+    if architecture == PROTOCOL:
+        protocol, options = _loaded_protocol(spec, name, folder)
     faults = timeline(spec, topology)
     jobs: tuple[tuple[float, JobSource], ...] = ()
     if spec.job:
@@ -157,7 +179,9 @@ def build_experiment(
     replays = {
         n: load_replay(each, f"sensor[{n}]", folder) for n, each in enumerate(spec.sensor) if each.file
     }
-    experiment = Experiment(spec, name, architecture, options, topology, faults, jobs, replays=replays)
+    experiment = Experiment(
+        spec, name, architecture, options, topology, faults, jobs, replays=replays, protocol=protocol
+    )
     if not experiment.sources:
         raise InputError("no device has a sensor", key="sensor")
     storing = next((sink for sink in topology.sinks if sink in experiment.sources), None)
@@ -175,16 +199,32 @@ def with_crashes(experiment: Experiment, victims: Sequence[str]) -> Experiment:
 
 
 def options_of(spec: Spec, name: str) -> tuple[str, Options]:
-    """The architecture and the effective options of the variant `name`."""
+    """The architecture and the effective options of the variant `name`.
+
+    A user's protocol is not executed here, so it has no options.
+    """
     variant = spec.variant.get(name) or VARIANTS.get(name)
+    if (name if variant is None else variant.of) in spec.protocol:
+        return PROTOCOL, ProtocolOptions(values={})
     if variant is None:
-        raise unknown("architecture", name, [*VARIANTS, *spec.variant], "architectures")
+        raise unknown_architecture(spec, name, "architectures")
     options: Options = getattr(spec, variant.of)
     merged = msgspec.to_builtins(options) | variant.options
     try:
         return variant.of, msgspec.convert(merged, type(options))
     except msgspec.ValidationError as error:
         raise InputError(str(error).replace("`", ""), key=f"variant.{name}.options") from error
+
+
+def _loaded_protocol(spec: Spec, name: str, folder: Path) -> tuple[ProtocolSource, Options]:
+    """Read and execute the protocol behind a variant, and check its options."""
+    from topologies.protocols.loading import load
+
+    variant = spec.variant.get(name)
+    own = name if variant is None else variant.of
+    source = read_source(own, spec.protocol[own], folder)
+    changes = [] if variant is None else [(f"variant.{name}.options", variant.options)]
+    return source, ProtocolOptions(values=load(source).options((own, spec.protocol[own].options), *changes))
 
 
 def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:

@@ -45,8 +45,9 @@ def _downlinks(experiment: Experiment) -> Iterator[str]:
     for channel in experiment.topology.network.channels:
         class_a = set(channel.access.class_a if channel.access else ())
         if class_a and (experiment.architecture != "unconfirmed" or class_a & set(experiment.subscribers)):
+            needs = "may need" if experiment.protocol else "needs"
             yield (
-                f"this run needs downlinks, but on the channel {channel.name} a device in class_a receives "
+                f"this run {needs} downlinks, but on the channel {channel.name} a device in class_a receives "
                 "at most one frame after each that it sends, and no broadcast"
             )
 

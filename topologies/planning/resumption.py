@@ -104,7 +104,7 @@ def _placement(experiment: Experiment) -> dict[str, str | int]:
     if storage.kind == "sharded":
         keys.append("groups")
     return {
-        "architecture": experiment.architecture,
+        "architecture": experiment.protocol.name if experiment.protocol else experiment.architecture,
         "sink": experiment.topology.sink,
         **{f"storage.{key}": getattr(storage, key) for key in keys},
     }

@@ -5,7 +5,6 @@ Simulations run in parallel. Runs on Mininet are sequential, because they would 
 
 from __future__ import annotations
 
-import functools
 import shlex
 import shutil
 from collections.abc import Iterable, Mapping, Sequence
@@ -16,6 +15,7 @@ from typing import Any
 import msgspec
 
 from topologies.faults.victims import FailureSet, busiest_first
+from topologies.given import AnySpec, Architectures, given
 from topologies.manifest import FabricChoice
 from topologies.planning.experiment import Experiment, with_crashes
 from topologies.results import CaseRecord, Comparison, write_csv
@@ -26,7 +26,7 @@ from topologies.running.parallel import prompt_workers, worker_count
 from topologies.running.progress import OnStep, Progress, watched
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
 from topologies.spec.model import Spec
-from topologies.spec.reader import errors_in_file, load_spec
+from topologies.spec.reader import errors_in_file
 from underlay.errors import InputError, RunFailed
 from underlay.pool import Workers, send_note
 
@@ -57,9 +57,9 @@ class Case(msgspec.Struct, frozen=True):
 
 
 def plan_comparison(
-    path: Path,
+    spec: AnySpec | None,
     *,
-    architectures: Sequence[str] = (),
+    architectures: Architectures = (),
     seed: int | None = None,
     seeds: int = 1,
     settings: Settings | None = None,
@@ -68,11 +68,12 @@ def plan_comparison(
 ) -> list[Case]:
     """Plan and validate all runs. The arguments are as in `topologies.compare`. Raises InputError."""
     settings = settings or {}
-    _check_distinct("--architecture", "an architecture", architectures)
+    source = given(spec, architectures)
+    path, names = source.file, source.architectures
+    _check_distinct("--architecture", "an architecture", names)
     for key, choices in settings.items():
         _check_distinct("--set", f"a value of {key}", choices)
-    read = functools.partial(load_spec, path)
-    grid = Grid(read, path, architectures=architectures, seed=seed, seeds=seeds, settings=settings, kill=kill)
+    grid = Grid(source.read, path, architectures=names, seed=seed, seeds=seeds, settings=settings, kill=kill)
     cases = []
     for point in grid.points:
         with errors_in_file(path):

@@ -1,6 +1,6 @@
 """Chooses how much slower than real time an emulation runs, and repeats one that falls behind.
 
-A larger factor is always more accurate, but the user waits for it. So `auto` starts with the smallest factor
+A larger factor gives the machine more time, but the user waits. So `auto` starts with the smallest factor
 that two estimates allow: the work that the run will cause, and how late this machine wakes a process. Both
 are rough, and neither decides a result. Validity is measured during the run, and a run that is late starts
 again with a larger factor.
@@ -105,7 +105,7 @@ def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, s
 
 
 def _busy_load_in_child(plan: Plan, warmup_s: float) -> Load:
-    """The devices are forks of this process. Each would copy every page that a simulation left holes in.
+    """Run `busy_load` in a child, so that the heap which the devices inherit from this process stays compact.
 
     If the simulation fails, the emulation will show why. Only its devices count then.
     """

@@ -22,6 +22,7 @@ from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.running.dilation import Attempts, emulate
 from topologies.running.fabrics import run_plan
+from topologies.spec.model import Spec
 from topologies.spec.reader import to_toml
 from underlay.plan import Plan
 from underlay.simulation.collector import rare_collections
@@ -58,7 +59,7 @@ def run_experiment(
     remarks = [*remarks_on(experiment), *(f"{experiment.name}: {each}" for each in unsimulated)]
     for remark in remarks:
         say(remark)
-    (folder / "spec.toml").write_text(to_toml(experiment.spec), encoding="utf-8")
+    (folder / "spec.toml").write_text(to_toml(_with_copy(experiment, folder)), encoding="utf-8")
     notes = (*(each.removeprefix(f"{experiment.name}: ") for each in remarks), *_not_modelled(plan, chosen))
     manifest = record_run(
         experiment, plan, chosen, folder, say, pauses, repeat_late=repeat_late, notes=notes, **fields
@@ -103,6 +104,10 @@ def record_run(
     else:
         run_plan(plan, chosen, folder, pauses=pauses)
         made = Attempts(_validity(folder, chosen))
+    if experiment.protocol:
+        from topologies.protocols.audit import audit
+
+        audit(experiment.protocol, folder / "trace.jsonl")
     fields = {"dilation": made.factor, "set_aside": made.set_aside, "ports": plan.ports(), **fields}
     if made.factor > 1 and experiment.architecture == "star":
         tell(_MORE_ACKS)
@@ -148,6 +153,19 @@ def versions() -> dict[str, str]:
         with suppress(metadata.PackageNotFoundError):
             found[name] = metadata.version(name)
     return found
+
+
+def _with_copy(experiment: Experiment, folder: Path) -> Spec:
+    """Keep a copy of a user's protocol in the folder, and return the spec that names it."""
+    spec, source = experiment.spec, experiment.protocol
+    if source is None:
+        return spec
+    copy = msgspec.structs.replace(
+        spec.protocol[source.name], source=None, class_name=None, file=source.keep_in(folder)
+    )
+    if copy.module:  # it may import the rest of its package
+        return spec
+    return msgspec.structs.replace(spec, protocol={**spec.protocol, source.name: copy})
 
 
 def _validity(folder: Path, chosen: FabricChoice) -> EmulationValidity:

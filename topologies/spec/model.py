@@ -23,6 +23,7 @@ from topologies.spec.lifetime import LifetimeSettings
 from topologies.spec.link_keys import AllKeys, DirectionKeys
 from topologies.spec.motion import Degrees, Position, SignalSettings, TrackSettings, Waypoints
 from topologies.spec.options import ARCHITECTURES
+from topologies.spec.protocols import ProtocolSettings
 from topologies.spec.roaming import RoamingSettings
 from topologies.spec.shapes import AnyShape, Tree
 from topologies.spec.values import Factor as Factor
@@ -38,17 +39,18 @@ SensorKind = Annotated[
         extra_json_schema={"anyOf": [{"enum": list(get_args(ObservationKind))}, {"type": "string"}]}
     ),
 ]
+ArchitectureName = Annotated[
+    str, msgspec.Meta(extra_json_schema={"anyOf": [{"enum": list(ARCHITECTURES)}, {"type": "string"}]})
+]
 _SPEC_NAME = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
 _PROGRAM_NAME = r"^[A-Za-z0-9_-]+$"
 """`Spec` checks these patterns itself, so that its errors can give them in words."""
 
 
-# These types are made from the registries, which a type checker cannot follow.
+# This type is made from the registry, which a type checker cannot follow.
 if TYPE_CHECKING:
-    ArchitectureName = str
     _OptionTables = Table
 else:
-    ArchitectureName = Literal[*ARCHITECTURES]
     _OptionTables = msgspec.defstruct(
         "_OptionTables",
         [(name, options, options()) for name, options in ARCHITECTURES.items()],
@@ -272,6 +274,7 @@ class Variant(Table, frozen=True, kw_only=True):
     """An architecture with changed options, under a name of its own."""
 
     of: ArchitectureName
+    """A built-in architecture, or your own protocol by its name or its file."""
     options: dict[str, Any] = msgspec.field(default_factory=dict)
     """Overrides for that architecture's table."""
 
@@ -308,7 +311,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     replay_speed: PositiveSeconds = 600.0
     """Seconds of the data set that pass in one second of the run."""
     architectures: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)] = ("star", "caching", "gossip")
-    """The variants to compare: names from `birdhouse list architectures` or from `[variant.NAME]`."""
+    """The variants to compare: from `birdhouse list architectures` or `[variant.NAME]`, or `.py` files."""
     network: AnyShape = Tree()
     links: Links = Links()
     link: tuple[ExplicitLink, ...] = ()
@@ -341,6 +344,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     """Whether to capture the packets of every link."""
     route_metric: Literal["signal", "nominal"] = "signal"
     """Whether routes weigh a hop by its signal, or take all hops of a channel to be equally good."""
+    protocol: dict[str, ProtocolSettings] = msgspec.field(default_factory=dict)
 
     def __post_init__(self) -> None:
         if not re.fullmatch(_SPEC_NAME, self.name):

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from copy import deepcopy
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 import tomli_w
@@ -24,6 +24,7 @@ from topologies.spec.limits import SPEC_BYTES_MAX
 from topologies.spec.model import ObservationKind, Spec
 from topologies.spec.options import ARCHITECTURES, VARIANTS
 from topologies.spec.profiles import AUTO, link_profile
+from topologies.spec.protocols import PROTOCOL, check_protocols, declare, move_options
 from topologies.spec.shapes import Geometric, NetworkFile
 from topologies.spec.text_files import decode
 from underlay.errors import InputError, suggestion, unknown
@@ -32,6 +33,7 @@ TIER_HINT = 'set storage.kind to "primary-backup", "paxos" or "sharded"'
 _RESERVED_VARIANTS = ("star", "star-standby", "caching", "caching-relays", "gossip")
 """A spec's variant hides any other built-in one, so that adding one breaks no spec."""
 
+_Options = TypeVar("_Options", bound=msgspec.Struct)
 Override = tuple[str, Any]
 """A dotted key and its value."""
 
@@ -45,7 +47,11 @@ def load_spec(path: Path | str, overrides: Iterable[Override] = (), *, unending:
     >>> load_spec(quickstart(), [("duration_s", 50.0)]).duration_s
     50.0
     """
-    path = Path(path)
+    return parse_spec(read_text(Path(path)), overrides, file=path, unending=unending)
+
+
+def read_text(path: Path) -> str:
+    """The text of a spec. Raises InputError."""
     try:
         with path.open("rb") as file:
             data = file.read(SPEC_BYTES_MAX + 1)
@@ -55,11 +61,20 @@ def load_spec(path: Path | str, overrides: Iterable[Override] = (), *, unending:
                 file=path,
                 hint="describe a large network by a shape or a GraphML file",
             )
-        text = decode(data)
+        return decode(data)
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else error
         raise InputError(f"cannot read the spec: {reason}", file=path) from error
-    return parse_spec(text, overrides, file=path, unending=unending)
+
+
+def parse_toml(text: str) -> dict[str, Any]:
+    """Raises InputError."""
+    try:
+        return tomllib.loads(text)
+    except tomllib.TOMLDecodeError as error:
+        raise InputError(f"invalid TOML: {error}") from error
+    except RecursionError as error:
+        raise InputError("lists or tables are nested too deeply") from error
 
 
 def parse_spec(
@@ -67,15 +82,12 @@ def parse_spec(
 ) -> Spec:
     """Like `load_spec`, from text. Errors name `file`."""
     with errors_in_file(file):
-        try:
-            raw = tomllib.loads(text)
-        except tomllib.TOMLDecodeError as error:
-            raise InputError(f"invalid TOML: {error}") from error
-        except RecursionError as error:
-            raise InputError("lists or tables are nested too deeply") from error
+        raw = parse_toml(text)
         file_seed = raw.get("seed", Spec().seed)
         for key, value in overrides:
             _put(raw, key, value)
+        declare(raw)
+        move_options(raw, Spec.__struct_fields__)
         try:
             spec = _convert(raw)
         except InputError:
@@ -101,7 +113,23 @@ def errors_in_file(file: Path | str | None) -> Iterator[None]:
 
 def to_toml(spec: Spec) -> str:
     """The spec as TOML, defaults included. Parsing the text gives an equal spec."""
-    return tomli_w.dumps(_without_none(msgspec.to_builtins(spec)))
+    raw = _without_none(msgspec.to_builtins(spec))
+    for table in raw[PROTOCOL].values():
+        if "file" in table or "module" in table:  # a campaign holds their text; a spec must follow edits
+            table.pop("source", None)
+    return tomli_w.dumps({key: value for key, value in raw.items() if value or key != PROTOCOL})
+
+
+def convert_options(values: dict[str, Any], kind: type[_Options], key: str) -> _Options:
+    """A table of options as their class. Raises InputError, which names the table as `key`."""
+    _check_keys(inspect.type_info(kind), values, key)
+    try:
+        return msgspec.convert(values, kind)
+    except msgspec.ValidationError as error:
+        problem, _, path = str(error).partition(" - at `$")
+        inside = path.rstrip("`").lstrip(".")
+        problem = _in_toml_terms(problem, _at(values, inside)) if inside else problem
+        raise InputError(problem, key=_join(key, inside).rstrip(".")) from error
 
 
 def _with_placement_seed(spec: Spec, file_seed: object) -> Spec:
@@ -315,6 +343,7 @@ def _check_rules(spec: Spec) -> None:
     check_faults(spec)
     parse_expectations(spec.expect)
     _check_storage(spec)
+    check_protocols(spec.protocol.items())
     _check_variants(spec)
     _check_links(spec)
 
@@ -349,12 +378,25 @@ def _check_variants(spec: Spec) -> None:
         if name in _RESERVED_VARIANTS:
             raise InputError("this variant is built in", key=f"variant.{name}", hint="choose another name")
     for n, name in enumerate(spec.architectures):
-        if name not in VARIANTS and name not in spec.variant:
-            raise unknown("architecture", name, [*VARIANTS, *spec.variant], f"architectures[{n}]")
+        if name not in VARIANTS and name not in spec.variant and name not in spec.protocol:
+            raise unknown_architecture(spec, name, f"architectures[{n}]")
     if len(set(spec.architectures)) != len(spec.architectures):
         raise InputError("an architecture is named twice", key="architectures")
     for name, variant in spec.variant.items():
-        _check_keys(inspect.type_info(ARCHITECTURES[variant.of]), variant.options, f"variant.{name}.options")
+        if variant.of not in spec.protocol:  # whose options only its code knows
+            _check_keys(
+                inspect.LiteralType((*ARCHITECTURES, *spec.protocol)), variant.of, f"variant.{name}.of"
+            )
+            _check_keys(
+                inspect.type_info(ARCHITECTURES[variant.of]), variant.options, f"variant.{name}.options"
+            )
+
+
+def unknown_architecture(spec: Spec, name: str, key: str) -> InputError:
+    known = [*VARIANTS, *spec.variant, *spec.protocol]
+    if Path(f"{name}.py").is_file():
+        known = [f"{name}.py"]
+    return unknown("architecture", name, known, key)
 
 
 def _check_links(spec: Spec) -> None:

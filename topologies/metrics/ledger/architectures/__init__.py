@@ -1,9 +1,10 @@
-"""What the ledger knows about each built-in architecture: where it keeps an observation, and why it waits."""
+"""What the ledger knows about each architecture: where it keeps an observation, and why it waits."""
 
 from __future__ import annotations
 
 from topologies.metrics.ledger.architectures.caching import CachingJourneys
 from topologies.metrics.ledger.architectures.gossip import GossipJourneys
+from topologies.metrics.ledger.architectures.protocol import ProtocolJourneys
 from topologies.metrics.ledger.architectures.star import StarJourneys
 from topologies.metrics.ledger.architectures.unconfirmed import UnconfirmedJourneys
 from topologies.metrics.ledger.journeys import Journeys
@@ -15,6 +16,7 @@ _JOURNEYS: dict[str, type[Journeys]] = {
     "caching": CachingJourneys,
     "gossip": GossipJourneys,
     "unconfirmed": UnconfirmedJourneys,
+    "protocol": ProtocolJourneys,
 }
 
 

@@ -53,7 +53,7 @@ class UnconfirmedJourneys(Journeys):
         waited_s = self._queued_until_s(way, due_s)
         latest_s = max(due_s, min(waited_s, overtaken_s))
         waiting = overtaken_s == inf and (latest_s >= end_s or self._receiver_paused(legs))
-        loss = self._outage(case, legs, way, due_s)
+        loss = self.outage(case, legs, way, due_s)
         if waiting and loss and case.source not in (name for each in loss.faults for name in each.devices):
             loss = None  # it may get there only after the repair
         loss = loss or self._overflow(case, way, due_s, not waiting)
@@ -64,13 +64,13 @@ class UnconfirmedJourneys(Journeys):
             loss
             or obstacles.loss(way.hops, case.made_s, latest_s + 1)
             or obstacles.link_fault(way, case.made_s, latest_s, inf)
-            or self._outage(case, legs, self.ways.at(legs, case.made_s, latest_s, inf), latest_s)
+            or self.outage(case, legs, self.ways.at(legs, case.made_s, latest_s, inf), latest_s)
             or obstacles.overflow(way, case.made_s, latest_s)
             or obstacles.loss_around(way, case.made_s, latest_s + 1)
         )
         return Place(case.source, case.made_s, loss or UNKNOWN)
 
-    def _outage(self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float) -> Finding | None:
+    def outage(self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float) -> Finding | None:
         """An outage on the route, or one after which the routers had not found a route again."""
         lag_s = self.ways.convergence_s
         start_s = case.made_s if self.ways.connected(legs, case.made_s - lag_s) else case.made_s - lag_s

@@ -1,0 +1,186 @@
+"""The interface of a dissemination protocol, and the node that runs one (docs/guides/own-protocol.md).
+
+The protocol's author decides only what to send. `DisseminationNode` connects that to the device: it takes
+observations from the sensors, records deliveries, and retries at a sink or gateway that is busy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Literal
+
+import msgspec
+
+from edge.delivery_queue import RETRY_TIMER, DeliveryQueue
+from edge.events import Delivered, Discarded
+from edge.observation import Observation, Observed
+from edge.sink import Busy, Kept
+from underlay.messages import Message
+from underlay.node import Address, Context, Node, Timer, address, device_of, in_range
+from underlay.store import Store
+
+if TYPE_CHECKING:
+    from random import Random
+
+PENDING_MAX = 10_000
+"""Observations that wait for a busy gateway. More are discarded, since nothing can slow the senders."""
+
+
+class Dissemination:
+    """A protocol that carries observations to the subscribers. Every device has one object of this class.
+
+    Handlers run one at a time. A crash discards the object; only `ctx.store` survives it.
+    """
+
+    options: Any
+    """Set before `__init__` runs. Annotate it with your subclass of `Options`."""
+
+    def on_start(self, ctx: DeviceContext) -> None:
+        """The device has started, for the first time or after a crash."""
+
+    def on_observation(self, ctx: DeviceContext, observation: Observation) -> None:
+        """A sensor of this device has made an observation."""
+        raise NotImplementedError(f"{type(self).__name__} has no on_observation")
+
+    def on_message(self, ctx: DeviceContext, sender: str, message: Any) -> None:
+        """A message has arrived from the device `sender`."""
+        raise NotImplementedError(f"a message arrived, but {type(self).__name__} has no on_message")
+
+    def on_timer(self, ctx: DeviceContext, timer: Any) -> None:
+        """The timer with this key has expired."""
+        raise NotImplementedError(f"a timer expired, but {type(self).__name__} has no on_timer")
+
+    def on_peer_down(self, ctx: DeviceContext, peer: str) -> None:
+        """The TCP connection to a device broke. Messages on it may or may not have arrived."""
+
+
+class Placement(msgspec.Struct, frozen=True):
+    """What a device knows of the network."""
+
+    node: str
+    """The name of the protocol's node on every device."""
+    roles: Mapping[str, str]
+    """Of all devices that run the protocol."""
+    neighbours: tuple[str, ...]
+    sinks: tuple[str, ...]
+    subscribers: tuple[str, ...]
+    subscribes: bool
+    deliver_to: str | None
+    """The local node that stores observations, on a sink."""
+
+
+class DeviceContext:
+    """A handler's access to its device and the network."""
+
+    __slots__ = ("_ctx", "_deliveries", "_placement")
+
+    def __init__(self, ctx: Context, placement: Placement, deliveries: DeliveryQueue[Observation]) -> None:
+        self._ctx = ctx
+        self._placement = placement
+        self._deliveries = deliveries
+
+    @property
+    def device(self) -> str:
+        """This device's name, such as `cam3`."""
+        return self._ctx.device
+
+    @property
+    def role(self) -> str:
+        """`birdhouse`, `relay`, `hub` or `sink`."""
+        return self._placement.roles[self.device]
+
+    @property
+    def neighbours(self) -> tuple[str, ...]:
+        """The devices one hop away, whether they are up or not. With motion, all that ever come in range."""
+        return self._placement.neighbours
+
+    @property
+    def sinks(self) -> tuple[str, ...]:
+        """The sink, or the redundant gateways. It is enough that one of them gets an observation."""
+        return self._placement.sinks
+
+    @property
+    def subscribers(self) -> tuple[str, ...]:
+        """The sinks, and with `subscribers = "all"` also the birdhouses."""
+        return self._placement.subscribers
+
+    @property
+    def now(self) -> float:
+        """The device's own clock, in seconds."""
+        return self._ctx.now
+
+    @property
+    def rng(self) -> Random:
+        """The device's random numbers, which follow from the run's seed."""
+        return self._ctx.rng
+
+    @property
+    def store(self) -> Store:
+        """The device's disk: an ordered map from bytes to bytes. Later messages wait for a write."""
+        return self._ctx.store
+
+    def send(self, device: str, message: Message) -> None:
+        """Send to one device. If it is no neighbour, routers forward the message, and no handler sees it."""
+        self._ctx.send(address(device, self._placement.node), message)
+
+    def broadcast(self, message: Message) -> None:
+        """Send a datagram to all neighbours: once on each link, and once on each shared channel."""
+        self._ctx.send(in_range(self._placement.node), message)
+
+    def deliver(self, observation: Observation, hops: int = 0) -> None:
+        """Hand an observation to this device's subscriber, if it has one. Only the first time counts."""
+        if not self._placement.subscribes:
+            return
+        if self._deliveries.pending >= PENDING_MAX:
+            self.discard(observation, "queue-full")
+            return
+        self._ctx.emit(Delivered(str(observation.id), hops))
+        if self._placement.deliver_to:
+            self._deliveries.offer(self._ctx, observation, observation)
+
+    def discard(self, observation: Observation, reason: Literal["too-large", "queue-full"]) -> None:
+        """Record that a source or a subscriber gives an observation up, so that `why` can say so."""
+        self._ctx.emit(Discarded(str(observation.id), reason))
+
+    def set_timer(self, key: Timer, delay_s: float) -> None:
+        """Call `on_timer(ctx, key)` once, after `delay_s`. Setting the same key again moves the timer."""
+        self._ctx.set_timer(key, delay_s)
+
+    def cancel_timer(self, key: Timer) -> None:
+        """Unknown keys are ignored."""
+        self._ctx.cancel_timer(key)
+
+
+class DisseminationNode(Node):
+    """Runs a `Dissemination`. A subclass sets `protocol`, which lists the messages."""
+
+    def __init__(self, make: Callable[[], Dissemination], placement: Placement) -> None:
+        self._make = make
+        self._placement = placement
+        self._deliveries = DeliveryQueue[Observation](placement.deliver_to or "", lambda item: item)
+
+    def on_start(self, ctx: Context) -> None:
+        self._dissemination = self._make()
+        self._dissemination.on_start(self._context(ctx))
+
+    def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        if isinstance(message, Observed):
+            self._dissemination.on_observation(self._context(ctx), message.observation)
+        elif isinstance(message, Kept):
+            self._deliveries.on_kept(ctx, message.id)
+        elif isinstance(message, Busy):
+            self._deliveries.on_busy(ctx, message)
+        else:
+            self._dissemination.on_message(self._context(ctx), device_of(sender), message)
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        if timer == RETRY_TIMER:
+            self._deliveries.on_timer(ctx)
+        else:
+            self._dissemination.on_timer(self._context(ctx), timer)
+
+    def on_peer_down(self, ctx: Context, peer: Address) -> None:
+        self._dissemination.on_peer_down(self._context(ctx), device_of(peer))
+
+    def _context(self, ctx: Context) -> DeviceContext:
+        return DeviceContext(ctx, self._placement, self._deliveries)

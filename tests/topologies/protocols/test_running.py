@@ -1,0 +1,186 @@
+"""A protocol file gets the figures that arithmetic predicts, and true reasons."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import tomli_w
+
+import birdhouse
+from tests.docs.manual import blocks
+from tests.topologies.protocols.line import FLOOD, SPEC, changed, reasons, run
+
+ACKED = next(each.text for each in blocks("docs/guides/own-protocol.md") if each.file == "acked.py")
+LOSSY = {"radio": {"profile": "ethernet-100m", "loss_ratio": 0.3}}
+CRASH = {"kind": "crash", "device": "cam1", "at_s": 5, "for_s": 3}
+
+
+def on_time(result):
+    return result.summary.ledger.fates.on_time
+
+
+def test_the_guide_shows_what_new_writes():
+    assert birdhouse.new("mine", protocol=True).read_text() == FLOOD
+    assert FLOOD in [each.text for each in blocks("docs/guides/own-protocol.md")]
+
+
+def test_a_flood_crosses_each_link_of_a_line_once():
+    result = run()
+    assert on_time(result) == 30
+    assert result.summary.traffic.transmissions_per_delivered == 4
+    assert result.summary.traffic.control_bytes == 0
+    assert (result.summary.traffic.last_hop_max, result.summary.verdict.state) == (4, "safe")
+
+
+def test_an_option_is_swept_and_the_protocol_gets_the_blame():
+    Path("mine.py").write_text(FLOOD)
+    sweep = birdhouse.compare(
+        SPEC, architectures="mine.py", settings={"mine.hops_max": [2, 3, 4]}, report=False
+    )
+    assert [on_time(each) for each in sweep.runs] == [10, 20, 30]
+    assert reasons(sweep.runs[1]) == {
+        "the protocol on the hub had it, and sent it to no device nearer to the subscriber": 10
+    }
+
+
+def test_a_variant_overrides_the_table_of_options():
+    Path("mine.py").write_text(FLOOD)
+    variant = {"far": {"of": "mine.py", "options": {"hops_max": 3}}}
+    spec = SPEC | {"architectures": ["mine.py", "far"], "mine": {"hops_max": 2}, "variant": variant}
+    near, far = birdhouse.compare(spec, report=False, workers=1).runs
+    assert (on_time(near), on_time(far)) == (10, 20)
+    again = birdhouse.run(near.folder / "spec.toml", settings={"mine.hops_max": 4}, report=False)
+    assert on_time(again) == 30
+
+
+def test_acknowledgements_repair_what_a_flood_loses():
+    flood, acked = run(links=LOSSY), run(ACKED, links=LOSSY, mine={"retry_s": 0.1})
+    assert on_time(flood) < 25
+    assert all(text.startswith("frames were lost") for text in reasons(flood))
+    assert on_time(acked) == 30
+    assert acked.summary.traffic.control_bytes > 0
+
+
+def test_a_crash_is_blamed_only_while_it_lasts():
+    assert reasons(run(fault=[CRASH], route_convergence_s=0)) == {"cam1 was down": 9}
+
+
+def test_a_protocol_that_does_not_deliver_is_told_so():
+    result = run(changed("ctx.deliver(message.observation, message.hops)", "pass"))
+    assert reasons(result) == {"the protocol on the sink received it and did not deliver it": 30}
+
+
+def test_a_protocol_that_waits_is_blamed_and_not_the_lossy_link():
+    waiting = changed(
+        "self.on_message(ctx, ctx.device, Flood(observation, hops=0))",
+        "ctx.set_timer(observation, 5)\n\n    def on_timer(self, ctx, key):\n"
+        "        self.on_message(ctx, '', Flood(key, 0))",
+    )
+    flow = {"source": "cam3", "target": "hub", "rate_kbps": 50}
+    result = run(waiting, links={"radio": {"profile": "ethernet-100m", "loss_ratio": 0.01}}, traffic=[flow])
+    assert result.summary.ledger.reasons[0].cause == "held"
+
+
+def test_devices_do_not_share_a_class_variable():
+    """If they did, the first device to see an observation would be the last."""
+    shared = changed(
+        "self.seen: set[ObservationId] = set()", "pass", "    options: F", "    seen = set()\n    options: F"
+    )
+    assert on_time(run(shared)) == 30
+
+
+def test_the_store_survives_a_crash_and_a_global_variable_does_not():
+    text = changed(
+        "class Flooding(D",
+        "starts = []\n\n\nclass Flooding(D",
+        "= set()\n",
+        "= set()\n        starts.append(1)\n        assert len(starts) == 1\n"
+        "        for _, data in ctx.store.scan():\n            ctx.deliver(Observation.decode(data))\n",
+        "ctx.deliver(message.observation, message.hops)",
+        "ctx.store.put(str(message.observation.id).encode(), message.observation.encode())",
+    )
+    fault = {"kind": "crash", "device": "sink", "at_s": 13, "for_s": 1}
+    fates = run(text, fault=[fault]).summary.ledger.fates
+    assert fates.on_time + fates.late == 30
+
+
+def test_observations_may_travel_as_bytes_or_over_tcp():
+    as_bytes = changed(
+        "    observation: Observation\n    hops: int\n",
+        "    transport = 'stream'\n    data: bytes\n    hops: int\n\n    @property\n"
+        "    def observation(self):\n        return Observation.decode(self.data)\n",
+        "Flood(observation,",
+        "Flood(observation.encode(),",
+        "Flood(message.observation,",
+        "Flood(message.data,",
+    )
+    pictures = [{"kind": "photograph", "period_s": 5, "pictures": "large"}]
+    result = run(as_bytes, sensor=pictures)
+    assert on_time(result) == 6
+    assert result.summary.traffic.payload_bytes > 6 * 4 * 80_000
+
+
+def test_a_loop_over_a_set_gives_the_same_trace_in_every_process():
+    Path("acked.py").write_text(ACKED)
+    Path("s.toml").write_text(
+        tomli_w.dumps(SPEC | {"network": {"shape": "grid", "birdhouses": 9}, "duration_s": 7})
+    )
+    for seed in "12":
+        command = [
+            Path(sys.executable).with_name("birdhouse"),
+            "run",
+            "s.toml",
+            "-a",
+            "acked.py",
+            "--no-report",
+        ]
+        subprocess.run([*command, "--out", seed], env=os.environ | {"PYTHONHASHSEED": seed}, check=True)
+    assert Path("1/trace.jsonl").read_bytes() == Path("2/trace.jsonl").read_bytes()
+
+
+def test_a_campaign_shrinks_the_faults_behind_an_exception():
+    text = changed("= set()\n", "= set()\n        assert ctx.device != 'cam2' or ctx.now < 1, 'restarted'\n")
+    Path("mine.py").write_text(text)
+    faults = [CRASH | {"device": name} for name in ("cam1", "cam2", "cam3")]
+    found = birdhouse.campaign(
+        SPEC | {"fault": faults}, architectures="mine.py", seeds=1, workers=1, report=False
+    )
+    (shrunk,) = found.shrunk
+    assert [fault["device"] for fault in shrunk.faults] == ["cam2"]
+    assert "AssertionError: restarted (in on_start on cam2" in shrunk.sentence
+    assert (found.folder / "mine.py").read_text() == text
+    Path("mine.py").write_text(FLOOD)
+    assert birdhouse.run(found.folder / shrunk.file, report=False).summary, "the spec follows the repair"
+
+
+def test_a_stored_run_is_never_executed():
+    result = run()
+    assert (result.folder / "mine.py").read_text() == FLOOD
+    found = birdhouse.campaign(SPEC, architectures="mine.py", seeds=1, workers=1, report=False)
+    for path in (Path("mine.py"), result.folder / "mine.py", found.folder / "mine.py"):
+        path.write_text("open('executed', 'w').close()")
+    (result.folder / "schedule.json").unlink()
+    (result.folder / "summary.json").unlink()
+    assert on_time(birdhouse.load(result.folder)) == 30
+    birdhouse.report(result, "run.html")
+    birdhouse.report(found, "campaign.html")
+    birdhouse.export_timeline(result.folder)
+    assert not Path("executed").exists()
+
+
+@pytest.mark.emulation
+def test_mininet_gives_the_simulations_counts():
+    simulated = run(ACKED, duration_s=9, deadline_s=2)
+    real = run(ACKED, duration_s=9, deadline_s=2, fabric={"default": "mininet", "dilation": 1})
+    assert on_time(real) == on_time(simulated) == 15
+    assert real.summary.traffic.payload_bytes == pytest.approx(
+        simulated.summary.traffic.payload_bytes, rel=0.1
+    )
+    assert real.summary.traffic.control_bytes == pytest.approx(
+        simulated.summary.traffic.control_bytes, rel=0.1
+    )
+    text = changed("= set()\n", "= set()\n        1 / (ctx.device != 'cam2')\n")
+    with pytest.raises(birdhouse.RunFailed, match=r"mine.py:\d+: ZeroDivisionError.*on_start on cam2"):
+        run(text, fabric={"default": "mininet", "dilation": 1})

@@ -1,0 +1,109 @@
+"""A user's protocol: its rules are unknown, but the trace says which devices had an observation.
+
+An observation that never arrived stopped at the device nearest to the subscriber that had it. If that device
+sent it to a nearer one, the network lost it on that leg. Otherwise the protocol kept it there. An
+observation that is sent as bytes leaves no such track, and gets the reasons that hold for any protocol.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cache, lru_cache
+from math import inf
+from typing import NamedTuple
+
+from topologies.metrics.ledger.architectures.unconfirmed import UnconfirmedJourneys
+from topologies.metrics.ledger.causes import Finding
+from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.journeys import Journeys, Place
+from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
+from topologies.metrics.outages import Outage
+from topologies.metrics.trace_data import TraceData
+from topologies.spec.graph import hops_from
+
+_HINDRANCES = ("fault", "out-of-range", "handover")
+_SLACK_S = 0.05
+"""For jitter and access to the medium."""
+
+
+class Stop(NamedTuple):
+    """The nearest device that had an observation, and a nearer one that it was last sent to in vain."""
+
+    holder: str = ""
+    addressee: str = ""
+    sent_s: float = 0.0
+
+
+class ProtocolJourneys(Journeys):
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        super().__init__(trace, ways)
+        edges = [(link.a, link.b) for link in trace.manifest.links]
+        self._hops_to = cache(lambda target: hops_from(edges, target))
+        self._stop = lru_cache(maxsize=1)(self._find_stop)
+        self._datagrams = UnconfirmedJourneys(trace, ways)
+
+    def legs(self, case: Case) -> tuple[Leg, ...]:
+        holder, addressee, _ = self._stop(case.id, case.receiver, case.arrived_s)
+        return (Leg(Host(holder), Host(addressee), answered=False),) if addressee else super().legs(case)
+
+    def severed_by(self, case: Case, device: str) -> Outage | None:
+        """The death of one addressee need not end the way of a protocol that has others."""
+        _, addressee, _ = self._stop(case.id, case.receiver, case.arrived_s)
+        return super().severed_by(case, device) if addressee in ("", *self.targets(case.receiver)) else None
+
+    def kept_at(self, case: Case) -> Place:
+        holder = self._stop(case.id, case.receiver, case.arrived_s).holder
+        return super().kept_at(case)._replace(device=holder or case.source)
+
+    def findings(
+        self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float
+    ) -> Iterator[Finding | None]:
+        holder, addressee, sent_s = self._stop(case.id, case.receiver, case.arrived_s)
+        usual = super().findings(case, legs, way, until_s)
+        if addressee:
+            yield from self._losses(case._replace(made_s=sent_s), legs)
+        elif holder in self.targets(case.receiver):
+            yield Finding("not-delivered", holder)
+        elif holder:
+            # In a flow that works otherwise, the protocol may have waited for a fault to end.
+            first = next(filter(None, usual), None) if case.flow.ever_on_time else None
+            yield Finding(
+                "not-sent-on", holder, behind=first if first and first.cause in _HINDRANCES else None
+            )
+        yield from usual
+
+    def own_findings(self, case: Case, way: Way, until_s: float) -> Iterator[Finding]:
+        track = self.trace.sightings.tracks.get(case.id)
+        if track is None or case.arrived_s == inf:
+            return
+        waits_s = {device: each for device, each in track.held_s.items() if device in way.hosts}
+        for target in self.targets(case.receiver):
+            waits_s[target] = max(0.0, case.arrived_s - track.reached_s.get(target, inf))
+        if sum(waits_s.values()) >= self.least_s:
+            yield Finding("held", max(waits_s, key=waits_s.__getitem__))
+
+    def _losses(self, sent: Case, legs: tuple[Leg, ...]) -> Iterator[Finding | None]:
+        """What can have destroyed a message that left at `sent.made_s`."""
+        way, obstacles = self.ways.at(legs, sent.made_s), self._datagrams.obstacles
+        due_s = sent.made_s + way.transit(sent.size_bytes)[0] + _SLACK_S
+        yield self._asleep(legs, way)
+        yield self._datagrams.outage(sent, legs, way, due_s)
+        yield obstacles.overflow(way, sent.made_s, due_s)
+        if due_s >= self.trace.manifest.duration_s:
+            yield self.too_slow(way, way.transit(sent.size_bytes)[1])
+        yield obstacles.loss(way.hops, sent.made_s, due_s + 1)
+
+    def _find_stop(self, id_: str, receiver: str, arrived_s: float) -> Stop:
+        track = self.trace.sightings.tracks.get(id_)
+        if track is None or arrived_s < inf:
+            return Stop()
+
+        def distance(device: str) -> float:
+            return min(self._hops_to(target).get(device, inf) for target in self.targets(receiver))
+
+        holder = min(track.reached_s, key=distance)
+        addressee = min(track.unanswered, key=distance, default=holder)
+        if distance(addressee) >= distance(holder):
+            return Stop(holder)
+        sender, sent_s = track.unanswered[addressee]
+        return Stop(sender, addressee, sent_s)

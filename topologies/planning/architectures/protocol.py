@@ -1,0 +1,39 @@
+"""A user's protocol: one guarded node on every device but the storage hosts."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from topologies.planning.architectures import Deployment
+from topologies.planning.architectures.gossip import peers_of
+from topologies.planning.experiment import PORTS, Experiment
+from topologies.protocols.guard import GuardedNode
+from topologies.protocols.loading import load
+from topologies.protocols.wire import carries_payload
+from topologies.spec.protocols import PROTOCOL, ProtocolOptions
+from underlay.plan import DevicePlan
+
+
+def deploy(experiment: Experiment) -> Deployment:
+    source, options = experiment.protocol, experiment.options
+    assert source is not None
+    assert isinstance(options, ProtocolOptions)
+    roles = {name: role for name, role in experiment.topology.roles.items() if role != "storage"}
+    neighbours, _ = peers_of(experiment)
+    devices = {}
+    for name in roles:
+        placement = experiment.placement(
+            name, roles, tuple(each for each in neighbours[name] if each in roles)
+        )
+        devices[name] = DevicePlan(
+            nodes=(experiment.node(partial(GuardedNode, source, options.values, placement)),)
+        )
+    twins = load(source).wire.protocol.types
+    datagrams, streamed = (
+        bytes(
+            tag for tag, each in enumerate(twins, 1) if each.carries_payload and each.transport == transport
+        )
+        for transport in ("datagram", "stream")
+    )
+    frame_class = partial(carries_payload, port=PORTS[PROTOCOL], datagrams=datagrams, streamed=streamed)
+    return Deployment(devices, frame_class)

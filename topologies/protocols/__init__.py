@@ -1,0 +1,6 @@
+"""Runs a user's protocol file as an architecture (docs/guides/own-protocol.md).
+
+`source` finds the text, `rules` checks and compiles it, and `loading` executes it. On each device, `guard`
+runs a copy of its own, and `wire` carries its messages. Afterwards, `audit` checks what it delivered.
+Only `loading` executes the user's code, and nothing that opens a stored run calls it.
+"""

@@ -1,0 +1,141 @@
+"""Turns a class from a script or a notebook into the text of a protocol file.
+
+A class cannot travel to workers or be kept in a run's folder, and its script cannot be executed again on
+every device. So this module collects the class's statement and all that it needs, and nothing else. A
+variable with a plain value gets the value that it has now.
+"""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import linecache
+import sys
+from collections.abc import Iterator
+from importlib.util import resolve_name
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from topologies.protocols.source import ORIGIN
+from underlay.errors import InputError
+
+_DEFINITIONS = (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
+
+
+class _Statement(NamedTuple):
+    file: str
+    text: str
+    node: ast.stmt
+
+
+def source_of(protocol: type) -> str:
+    """Raises InputError if the class's text cannot be found."""
+    namespace = vars(sys.modules[protocol.__module__])
+    if namespace.get(protocol.__name__) is not protocol:
+        hint = "define it at the top level of a script, a module or a cell, and pass its latest definition"
+        raise InputError(f"cannot find the text of the class {protocol.__qualname__}", hint=hint)
+    binding = {name: each for each in _statements(namespace) for name in _bound(each.node)}
+    parts = ["from __future__ import annotations"]
+    taken: set[str] = set()
+
+    def take(name: str) -> None:
+        if name in taken or name not in namespace or name.startswith("__"):
+            return
+        taken.add(name)
+        value, statement = namespace[name], binding.get(name)
+        if _is_plain(value):
+            parts.append(f"{name} = {value!r}")
+        elif inspect.ismodule(value):
+            parts.append(f"import {value.__name__} as {name}")
+        elif statement and isinstance(statement.node, ast.ImportFrom):
+            node = statement.node
+            module = resolve_name("." * node.level + (node.module or ""), namespace.get("__package__"))
+            original = next(each.name for each in node.names if (each.asname or each.name) == name)
+            parts.append(f"from {module} import {original} as {name}")
+        elif statement and not isinstance(statement.node, ast.Import):
+            for needed in _needed(statement):
+                take(needed)
+            parts.append(_with_origin(statement))
+            parts.extend(_changed_attributes(name, value, statement.node))
+        elif getattr(value, "__module__", protocol.__module__) != protocol.__module__ and inspect.isclass(
+            value
+        ):
+            parts.append(f"from {value.__module__} import {value.__name__} as {name}")
+        else:
+            hint = "save the protocol as a file, and pass the file's name"
+            raise InputError(f"cannot find the text of {name}, which {protocol.__name__} needs", hint=hint)
+
+    take(protocol.__name__)
+    return "\n\n".join(parts) + "\n"
+
+
+def _statements(namespace: dict[str, Any]) -> Iterator[_Statement]:
+    """The top level of a module's file, or of all cells that IPython has run."""
+    if "get_ipython" in namespace:
+        cells = enumerate(namespace.get("_ih", ()))
+        texts = [(f"cell {number}", text) for number, text in cells]
+    else:
+        file = namespace.get("__file__") or ""
+        texts = [(Path(file).name, "".join(linecache.getlines(file)))]
+    for file, text in texts:
+        try:
+            yield from (_Statement(file, text, node) for node in ast.parse(text).body)
+        except SyntaxError:  # such a cell never ran
+            continue
+
+
+def _bound(node: ast.stmt) -> list[str]:
+    if isinstance(node, _DEFINITIONS):
+        return [node.name]
+    if isinstance(node, ast.Import | ast.ImportFrom):
+        return [each.asname or each.name.partition(".")[0] for each in node.names]
+    if isinstance(node, ast.Assign | ast.AnnAssign):
+        names = (each for each in ast.walk(node) if isinstance(each, ast.Name))
+        return [each.id for each in names if isinstance(each.ctx, ast.Store)]
+    return []
+
+
+def _needed(statement: _Statement) -> list[str]:
+    """The global names that a statement uses, also in annotations."""
+    found: list[str] = []
+
+    def visit(node: ast.AST, local: frozenset[str]) -> None:
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef | ast.Lambda):
+            inside = list(ast.walk(node))
+            stored = {n.id for n in inside if isinstance(n, ast.Name) and not isinstance(n.ctx, ast.Load)}
+            stored |= {n.arg for n in inside if isinstance(n, ast.arg)}
+            local |= stored - {name for n in inside if isinstance(n, ast.Global) for name in n.names}
+        if isinstance(node, ast.Name) and node.id not in local and isinstance(node.ctx, ast.Load):
+            found.append(node.id)
+        elif isinstance(node, ast.Global):
+            found.extend(node.names)
+        for child in ast.iter_child_nodes(node):
+            visit(child, local)
+
+    visit(statement.node, frozenset())
+    return found
+
+
+def _with_origin(statement: _Statement) -> str:
+    node = statement.node
+    first = min(each.lineno for each in (node, *getattr(node, "decorator_list", ())))
+    lines = statement.text.split("\n")[first - 1 : node.end_lineno]
+    return "\n".join((ORIGIN.format(file=statement.file, line=first), *lines))
+
+
+def _changed_attributes(name: str, value: object, node: ast.stmt) -> Iterator[str]:
+    """Assignments for a protocol's constants, which may have been set after its definition."""
+    if isinstance(node, ast.ClassDef) and type(value) is type:
+        for key, item in vars(value).items():
+            if not key.startswith("_") and _is_plain(item):
+                yield f"{name}.{key} = {item!r}"
+
+
+def _is_plain(value: object) -> bool:
+    if not isinstance(value, int | float | str | bytes | tuple | list | dict | set | None):
+        return False
+    try:
+        copy = ast.literal_eval(repr(value))
+    except (ValueError, SyntaxError):
+        return False
+    return type(copy) is type(value) and bool(copy == value)

@@ -1,0 +1,193 @@
+"""Runs a user's protocol on one device, and turns its mistakes into messages that name its line.
+
+Unlike a built-in protocol, it tells the ledger nothing. So the guard records which observations reach the
+device and where they are sent (`Handled`).
+"""
+
+from __future__ import annotations
+
+import sys
+from collections import defaultdict
+from collections.abc import Callable, Iterable
+from math import isfinite
+from typing import Any, Literal
+
+import msgspec
+
+from edge.dissemination import DeviceContext, Dissemination, DisseminationNode, Placement
+from edge.events import Claimed, Handled
+from edge.intervals import Intervals
+from edge.observation import Observation, ObservationId, Observed
+from edge.sink import Busy, Kept
+from topologies.protocols.loading import execute, load, user_line
+from topologies.protocols.source import ProtocolSource
+from topologies.protocols.wire import Codec
+from underlay.errors import RunFailed
+from underlay.messages import Message
+from underlay.node import Address, Context, Timer
+from underlay.store import Damaged
+
+CALLS_AT_ONCE_MAX = 200_000
+"""Calls of one device's handlers at one instant. A simulation with more would never get past that instant."""
+
+
+class ProtocolFailed(RunFailed):
+    """A user's protocol raised an exception or broke a rule."""
+
+    def __init__(self, message: str, failure: str = "") -> None:
+        super().__init__(message)
+        self.failure = failure
+        """The kind of mistake and its line. It is equal for all runs that make this mistake."""
+
+
+def failure(source: ProtocolSource, line: int, kind: str, text: str) -> ProtocolFailed:
+    """The error for a mistake at a line of the protocol. Line 0 is unknown."""
+    place, shown = (source.place(line), f"\n    {source.line(line)}") if line else (source.file, "")
+    return ProtocolFailed(f"{place}: {kind}: {text}{shown}", f"{kind} at {place}")
+
+
+class GuardedNode(DisseminationNode):
+    """`options` are plain values."""
+
+    def __init__(self, source: ProtocolSource, options: dict[str, Any], placement: Placement) -> None:
+        super().__init__(self._instance, placement)
+        self._loaded = load(source)
+        self._options = options
+        self.protocol = self._loaded.wire.protocol  # type: ignore[misc]
+        self._instant_s, self._calls = -1.0, 0
+
+    def on_start(self, ctx: Context) -> None:
+        self._guarded("on_start", self._start, ctx)
+
+    def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        if isinstance(message, Kept | Busy):
+            super().on_message(ctx, sender, message)
+        elif isinstance(message, Observed):
+            self._guard.received((message.observation,))
+            self._guarded("on_observation", super().on_message, ctx, sender, message)
+        else:
+            self._guarded("on_message", self._receive, ctx, sender, message)
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        self._guarded("on_timer", super().on_timer, ctx, timer)
+
+    def on_peer_down(self, ctx: Context, peer: Address) -> None:
+        self._guarded("on_peer_down", super().on_peer_down, ctx, peer)
+
+    def _start(self, ctx: Context) -> None:
+        loaded = self._loaded
+        self._classes = execute(loaded.source, loaded.code, ctx.device)
+        self._codec = Codec(loaded.wire, self._classes.messages)
+        self._guard = _Guard(ctx, self._placement, self._deliveries)
+        self._guard.begin(self._codec, loaded.source, opaque=loaded.wire.opaque)
+        super().on_start(ctx)
+
+    def _instance(self) -> Dissemination:
+        kind = self._classes.protocol
+        protocol = kind.__new__(kind)
+        protocol.options = msgspec.convert(self._options, self._classes.options)
+        kind.__init__(protocol)
+        return protocol
+
+    def _context(self, ctx: Context) -> DeviceContext:
+        return self._guard
+
+    def _receive(self, ctx: Context, sender: Address, twin: Message) -> None:
+        message, observations = self._codec.incoming(twin)
+        self._guard.received(observations)
+        super().on_message(ctx, sender, message)
+
+    def _guarded(self, handler: str, call: Callable[..., None], ctx: Any, *arguments: object) -> None:
+        now_s = ctx.run_time_s
+        self._instant_s, self._calls = now_s, self._calls + 1 if now_s == self._instant_s else 0
+        try:
+            if self._calls > CALLS_AT_ONCE_MAX:
+                raise RuntimeError("handlers call each other without end; give timers a delay above 0")
+            call(ctx, *arguments)
+        except Damaged:
+            raise
+        except (Exception, SystemExit) as error:
+            source, when = self._loaded.source, f"in {handler} on {ctx.device} at {now_s:.3f} s"
+            line = user_line(error, source)
+            raise failure(source, line, type(error).__name__, f"{error} ({when})") from error
+        self._guard.record()
+
+
+class _Guard(DeviceContext):
+    """Checks the arguments of each call, so that a mistake raises at the line that makes it."""
+
+    __slots__ = ("_codec", "_handled", "_known", "_may_rebuild", "_source")
+
+    def begin(self, codec: Codec, source: ProtocolSource, *, opaque: bool) -> None:
+        self._codec = codec
+        self._source = source
+        self._may_rebuild = opaque
+        """Whether observations can come in a form that the guard does not see."""
+        self._known: defaultdict[str, Intervals] = defaultdict(Intervals)
+        """By source: the observations that have reached this device since it started."""
+        self._handled: dict[ObservationId, list[str]] = {}
+        """What the running handler received first, and where it sent what."""
+
+    def received(self, observations: Iterable[Observation]) -> None:
+        for observation in observations:
+            id_ = observation.id
+            if id_.sequence not in self._known[id_.device]:
+                self._known[id_.device].add(id_.sequence)
+                self._handled[id_] = []
+
+    def record(self) -> None:
+        """Call this after each handler."""
+        for id_, to in self._handled.items():
+            # A track must not end at the source merely because the observation left as bytes.
+            if to or id_.device != self.device or not self._may_rebuild:
+                self._ctx.emit(Handled(str(id_), tuple(dict.fromkeys(to))))
+        self._handled.clear()
+
+    def send(self, device: str, message: Message) -> None:
+        if not isinstance(device, str):
+            raise TypeError("ctx.send takes the name of one device, and then a message")
+        if device not in self._placement.roles:
+            raise ValueError(f"no device {device!r} runs the protocol; see ctx.neighbours and ctx.sinks")
+        super().send(device, self._outgoing(message, (device,)))
+
+    def broadcast(self, message: Message) -> None:
+        twin = self._outgoing(message, self.neighbours)
+        if twin.transport == "stream":
+            raise TypeError("a message on a stream cannot be broadcast; send it to each of ctx.neighbours")
+        super().broadcast(twin)
+
+    def deliver(self, observation: Observation, hops: int = 0) -> None:
+        if type(observation) is not Observation or type(observation.id) is not ObservationId:
+            raise TypeError(f"ctx.deliver takes an Observation, not this {type(observation).__name__}")
+        if type(hops) is not int or not 0 <= hops < 1 << 32:
+            raise TypeError(f"hops must be a whole number from 0, not {hops!r}")
+        if not self._placement.subscribes:
+            return
+        id_ = observation.id
+        known = self._may_rebuild or id_.sequence in self._known[id_.device]
+        if not known and next(self.store.scan(), None) is None:
+            raise ValueError(
+                f"it delivered {id_}, which this device has not received; "
+                "if a message holds it in another form, set carries_payload = True in that class"
+            )
+        caller = sys._getframe(1)
+        line = caller.f_lineno if caller.f_code.co_filename == self._source.file else 0
+        self._ctx.emit(Claimed(str(id_), observation.fingerprint().hex(), line))
+        super().deliver(observation, hops)
+
+    def discard(self, observation: Observation, reason: Literal["too-large", "queue-full"]) -> None:
+        if reason not in ("too-large", "queue-full"):
+            raise ValueError(f'the reason must be "too-large" or "queue-full", not {reason!r}')
+        super().discard(observation, reason)
+
+    def set_timer(self, key: Timer, delay_s: float) -> None:
+        if not isfinite(delay_s):
+            raise ValueError(f"a timer needs a finite delay, not {delay_s}")
+        hash(key)  # set order: only to raise here for a key that cannot be one
+        super().set_timer(key, delay_s)
+
+    def _outgoing(self, message: Message, to: Iterable[str]) -> Message:
+        twin, observations = self._codec.outgoing(message)
+        for observation in observations:
+            self._handled.setdefault(observation.id, []).extend(to)
+        return twin

@@ -1,0 +1,170 @@
+"""Executes a protocol's text, and finds its class, its options and its messages."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+import threading
+import traceback
+from contextvars import ContextVar
+from functools import lru_cache
+from types import CodeType, ModuleType
+from typing import Any, NamedTuple, TypeVar
+
+import msgspec
+
+from edge.dissemination import Dissemination
+from topologies.protocols.rules import HELPERS, compiled
+from topologies.protocols.source import ProtocolSource
+from topologies.protocols.wire import Wire
+from topologies.spec.architectures import Options
+from topologies.spec.reader import convert_options
+from underlay.errors import InputError, nearest, unknown
+from underlay.messages import Message
+
+_HANDLERS = [name for name in vars(Dissemination) if name.startswith("on_")]
+_executing = ContextVar("executing", default=False)
+_Base = TypeVar("_Base")
+
+
+class Classes(NamedTuple):
+    """What one execution of the text defines."""
+
+    protocol: type[Dissemination]
+    options: type[Options]
+    messages: list[type[Message]]
+
+
+class Loaded(NamedTuple):
+    """A protocol that has passed all checks."""
+
+    source: ProtocolSource
+    code: CodeType
+    classes: Classes
+    wire: Wire
+
+    def options(self, *tables: tuple[str, dict[str, Any]]) -> dict[str, Any]:
+        """All options as plain values. `tables` have a key for messages, and later ones override."""
+        values: dict[str, Any] = {}
+        for key, table in tables:
+            values = msgspec.to_builtins(convert_options(values | table, self.classes.options, key))
+        return values
+
+
+@lru_cache(maxsize=64)
+def load(source: ProtocolSource) -> Loaded:
+    """Raises InputError."""
+    if _executing.get():
+        hint = 'put that code below `if __name__ == "__main__":`'
+        raise InputError("starts an experiment whenever it is loaded", file=source.file, hint=hint)
+    code = compiled(source)
+    try:
+        classes = execute(source, code)
+        _check_handlers(classes.protocol, source)
+        _check_defaults(classes.options, source)
+        return Loaded(source, code, classes, Wire(source.name, classes.messages))
+    except InputError:
+        raise
+    except (Exception, SystemExit) as error:
+        missing = isinstance(error, ModuleNotFoundError)
+        remedy = "a protocol is one file; it can import only installed packages" if missing else None
+        line = user_line(error, source)
+        place = source.place(line) if line else source.file
+        raise InputError(f"{type(error).__name__}: {error}", file=place, hint=remedy) from error
+
+
+def execute(source: ProtocolSource, code: CodeType, device: str = "") -> Classes:
+    """Execute the text as a new module.
+
+    Each start of each device does so. Otherwise all devices of a simulation would share the global and class
+    variables, and keep them through a crash, which real devices do not.
+    """
+    module = ModuleType(f"birdhouse_protocol_{threading.get_ident()}_{device}")
+    vars(module).update(HELPERS, __file__=source.file, __package__=source.package)
+    sys.modules[module.__name__] = module  # where dataclasses and msgspec resolve annotations
+    token = _executing.set(True)
+    try:
+        exec(code, vars(module))
+    finally:
+        _executing.reset(token)
+    protocol = _protocol_class(module, source)
+    names = {**vars(module), **dict(inspect.getmembers(protocol))}
+    return Classes(protocol, _options_class(protocol, names, source), _subclasses(names, Message))
+
+
+def user_line(error: BaseException, source: ProtocolSource) -> int:
+    """The innermost line of the protocol in an exception's traceback, or 0."""
+    frames = traceback.walk_tb(error.__traceback__)
+    return [0, *(line for frame, line in frames if frame.f_code.co_filename == source.file)][-1]
+
+
+def _subclasses(names: dict[str, Any], base: type[_Base]) -> list[type[_Base]]:
+    classes = (each for each in names.values() if isinstance(each, type) and each is not base)
+    return [each for each in dict.fromkeys(classes) if base in each.__mro__]
+
+
+def _protocol_class(module: ModuleType, source: ProtocolSource) -> type[Dissemination]:
+    found = {each.__name__: each for each in _subclasses(vars(module), Dissemination)}
+    if source.class_name:
+        if source.class_name not in found:
+            raise unknown("subclass of Dissemination named", source.class_name, found, file=source.file)
+        return found[source.class_name]
+    own = [each for each in found.values() if each.__module__ == module.__name__]
+    if not own:
+        hint = "`birdhouse new --protocol FILE` writes an example"
+        raise InputError("defines no subclass of birdhouse.Dissemination", file=source.file, hint=hint)
+    if own[1:]:
+        problem = f"defines several protocols: {', '.join(each.__name__ for each in own)}"
+        raise InputError(problem, file=source.file, hint=f"name one, as in {source.file}:{own[-1].__name__}")
+    return own[0]
+
+
+def _options_class(
+    protocol: type[Dissemination], names: dict[str, Any], source: ProtocolSource
+) -> type[Options]:
+    """The class in the annotation of `options`, or else the only one that there is."""
+    for base in protocol.__mro__[: protocol.__mro__.index(Dissemination)]:
+        if (annotation := inspect.get_annotations(base).get("options")) is not None:
+            kind = names.get(annotation.rpartition(".")[2]) if isinstance(annotation, str) else annotation
+            if isinstance(kind, type) and issubclass(kind, Options):
+                return kind
+            raise InputError("the type of `options` is no subclass of birdhouse.Options", file=source.file)
+    first, *more = _subclasses(names, Options) or [Options]
+    if more:
+        hint = f"write `options: {first.__name__}` in {protocol.__name__}"
+        raise InputError("defines several classes of options", file=source.file, hint=hint)
+    return first
+
+
+def _check_defaults(options: type[Options], source: ProtocolSource) -> None:
+    for field in msgspec.structs.fields(options):
+        if field.required:
+            hint = f"write `{field.name}: TYPE = VALUE`"
+            raise InputError(f"the option {field.name} has no default", file=source.file, hint=hint)
+
+
+def _check_handlers(protocol: type[Dissemination], source: ProtocolSource) -> None:
+    """Refuse handlers that would never run, which would look like a protocol that delivers nothing."""
+    own = [
+        name for name in dir(protocol) if getattr(protocol, name) is not getattr(Dissemination, name, None)
+    ]
+    for name in (name for name in own if name.startswith("on_")):
+        handler = getattr(protocol, name)
+        place = source.place(handler.__code__.co_firstlineno) if inspect.isfunction(handler) else source.file
+        if name not in _HANDLERS:
+            meant = nearest(name, (each for each in _HANDLERS if each not in own))
+            if meant and source.text.count(name) == 1:
+                raise InputError(f"nothing calls {name}", file=place, hint=f"did you mean {meant!r}?")
+            continue
+        expected = list(inspect.signature(getattr(Dissemination, name)).parameters)
+        hint = f"write `def {name}({', '.join(expected)})`"
+        waits = (inspect.iscoroutinefunction, inspect.isgeneratorfunction, inspect.isasyncgenfunction)
+        if any(test(handler) for test in waits):
+            raise InputError(f"{name} cannot be async or yield", file=place, hint=hint)
+        try:
+            inspect.signature(handler).bind(*expected)
+        except TypeError:
+            raise InputError(f"{name} has the wrong arguments", file=place, hint=hint) from None
+    if "on_observation" not in own:
+        hint = "write `def on_observation(self, ctx, observation)`"
+        raise InputError(f"{protocol.__name__} takes no observations", file=source.file, hint=hint)

@@ -1,0 +1,149 @@
+"""Compiles a protocol so that a seed decides its run.
+
+It refuses the wall clock, global randomness and real I/O, by the names that the file imports. That catches
+mistakes and is no sandbox. It also makes loops over sets follow sorted order: Python orders a set of strings
+differently in every process, so such a loop would send its messages in another order each time.
+"""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Iterator
+from types import CodeType
+from typing import Any
+
+from topologies.protocols.source import ProtocolSource
+from underlay.errors import InputError
+
+_CLOCK = "reads the wall clock, which does not follow the run's time", "use ctx.now and ctx.set_timer"
+_CHANCE = "is randomness that the run's seed does not decide", "use ctx.rng, which is a random.Random"
+_OUTSIDE = "works outside the emulated device", "use ctx.send and ctx.set_timer; a handler never waits"
+_CLOCKS = ("time", "monotonic", "perf_counter", "process_time", "thread_time", "clock_gettime")
+_BANNED = {
+    **{f"time.{name}{unit}": _CLOCK for name in _CLOCKS for unit in ("", "_ns")},
+    **dict.fromkeys(("time.sleep", "time.*", "timeit", "sched", "os.times", "datetime.date.today"), _CLOCK),
+    **{f"datetime.datetime.{name}": _CLOCK for name in ("now", "utcnow", "today")},
+    **dict.fromkeys(("random", "numpy.random", "secrets", "os.urandom", "os.getrandom"), _CHANCE),
+    **dict.fromkeys(("uuid.uuid1", "uuid.uuid4", "os.getpid"), _CHANCE),
+    **dict.fromkeys(
+        ("socket", "threading", "asyncio", "subprocess", "multiprocessing", "concurrent"), _OUTSIDE
+    ),
+}
+"""A name also bans everything below it."""
+_NOW_BY_DEFAULT = ("time.gmtime", "time.localtime", "time.ctime", "time.asctime")
+_GENERATORS = ("random.Random", "numpy.random.default_rng", "numpy.random.RandomState")
+"""Allowed with a seed."""
+_ITERATING = {
+    "list", "tuple", "iter", "enumerate", "zip", "map", "filter", "sorted", "min", "max", "sum", "deque",
+    "islice", "chain", "cycle", "extend", "join", "fromkeys",
+}  # fmt: skip
+"""Functions and methods whose result can depend on the order of a set."""
+
+
+def compiled(source: ProtocolSource) -> CodeType:
+    """Raises InputError for a syntax error or a banned name. The code needs `HELPERS` in its globals."""
+    try:
+        tree = ast.parse(source.text, source.file)
+        _check(tree, source)
+        ordered = ast.fix_missing_locations(_OrderedSets().visit(tree))
+        code: CodeType = compile(ordered, source.file, "exec", dont_inherit=True)
+    except SyntaxError as error:
+        raise InputError(
+            f"{type(error).__name__}: {error.msg}", file=source.place(error.lineno or 1)
+        ) from None
+    except RecursionError:
+        raise InputError("an expression is nested too deeply", file=source.file) from None
+    return code
+
+
+def _check(tree: ast.Module, source: ProtocolSource) -> None:
+    nodes = list(_as_imported(tree))
+    imported: dict[str, str] = {}
+    for node in nodes:
+        if isinstance(node, ast.Import):
+            for each in node.names:
+                root = each.name.partition(".")[0]
+                imported[each.asname or root] = each.name if each.asname else root
+        elif isinstance(node, ast.ImportFrom):
+            imported |= {each.asname or each.name: f"{node.module}.{each.name}" for each in node.names}
+    calls = {node.func: node for node in nodes if isinstance(node, ast.Call)}
+    for node in nodes:
+        if isinstance(node, ast.ImportFrom) and node.names[0].name == "*":
+            name, rule = f"{node.module}.*", _rule(f"{node.module}.*", None)
+        elif isinstance(node, ast.Name | ast.Attribute) and (name := _dotted(node, imported)):
+            rule = _rule(name, calls.get(node))
+        else:
+            continue
+        if rule:
+            raise InputError(f"{name} {rule[0]}", file=source.place(node.lineno), hint=rule[1])
+
+
+def _as_imported(node: ast.AST) -> Iterator[ast.AST]:
+    """All nodes but those of a main block. Of a dotted name, only the whole."""
+    for child in ast.iter_child_nodes(node):
+        if isinstance(child, ast.If) and ast.unparse(child.test) == "__name__ == '__main__'":
+            continue
+        if not (isinstance(node, ast.Attribute) and isinstance(child, ast.Name | ast.Attribute)):
+            yield child
+        yield from _as_imported(child)
+
+
+def _dotted(node: ast.expr, imported: dict[str, str]) -> str:
+    """The full name of something that was imported, else an empty string."""
+    if isinstance(node, ast.Attribute):
+        above = _dotted(node.value, imported)
+        return above and f"{above}.{node.attr}"
+    return imported.get(node.id, "") if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Load) else ""
+
+
+def _rule(name: str, call: ast.Call | None) -> tuple[str, str] | None:
+    bare = call is not None and not (call.args or call.keywords)
+    if name in _GENERATORS:
+        return _CHANCE if bare else None
+    if name in _NOW_BY_DEFAULT:
+        return _CLOCK if bare else None
+    return next((rule for banned, rule in _BANNED.items() if f"{name}.".startswith(f"{banned}.")), None)
+
+
+class _OrderedSets(ast.NodeTransformer):
+    """Passes what is iterated through `_in_order`, and turns `x.pop()` into `_pop(x)`."""
+
+    def generic_visit(self, node: ast.AST) -> ast.AST:
+        super().generic_visit(node)
+        if isinstance(node, ast.For | ast.comprehension):
+            node.iter = _call("_birdhouse_in_order", node.iter)
+        elif isinstance(node, ast.Starred) and isinstance(node.ctx, ast.Load):
+            node.value = _call("_birdhouse_in_order", node.value)
+        elif isinstance(node, ast.Call):
+            name = getattr(node.func, "attr", None) or getattr(node.func, "id", None)
+            if name == "pop" and isinstance(node.func, ast.Attribute) and not (node.args or node.keywords):
+                return _call("_birdhouse_pop", node.func.value)
+            if name in _ITERATING:
+                node.args = [
+                    each if isinstance(each, ast.Starred) else _call("_birdhouse_in_order", each)
+                    for each in node.args
+                ]
+        return node
+
+
+def _call(function: str, argument: ast.expr) -> ast.expr:
+    return ast.copy_location(ast.Call(ast.Name(function, ast.Load()), [argument], []), argument)
+
+
+def _in_order(items: Any) -> Any:
+    if not isinstance(items, set | frozenset):
+        return items
+    try:
+        return sorted(items)
+    except TypeError:
+        return sorted(items, key=repr)
+
+
+def _pop(items: Any) -> Any:
+    if not isinstance(items, set) or not items:
+        return items.pop()
+    items.remove(first := _in_order(items)[0])
+    return first
+
+
+HELPERS = {"_birdhouse_in_order": _in_order, "_birdhouse_pop": _pop}

@@ -1,0 +1,87 @@
+"""Finds the text of a user's protocol. Nothing here executes it."""
+
+from __future__ import annotations
+
+import re
+from importlib.util import find_spec
+from pathlib import Path
+
+import msgspec
+
+from topologies.spec.protocols import ProtocolSettings, split_class
+from topologies.spec.text_files import decode
+from underlay.errors import InputError
+
+SOURCE_BYTES_MAX = 1_000_000
+ORIGIN = "# From {file}, line {line}"
+"""In a text that was collected from a script or a notebook, this line precedes each statement."""
+_ORIGIN = re.compile(ORIGIN.format(file="(.+)", line=r"(\d+)"))
+
+
+class ProtocolSource(msgspec.Struct, frozen=True):
+    """A protocol as it was read. Workers get this, so they need not see the file, and ignore later edits."""
+
+    name: str
+    file: str
+    """For messages."""
+    text: str
+    class_name: str = ""
+    """Empty if the text defines only one protocol."""
+    package: str = ""
+    """For relative imports."""
+
+    def place(self, line: int) -> str:
+        """Where the user wrote a line of the text, such as `mine.py:12`."""
+        for above, text in enumerate(reversed(self.text.split("\n")[: line - 1])):
+            if origin := _ORIGIN.fullmatch(text):
+                return f"{origin[1]}:{int(origin[2]) + above}"
+        return f"{self.file}:{line}"
+
+    def line(self, number: int) -> str:
+        return self.text.split("\n")[number - 1].strip()
+
+    def keep_in(self, folder: Path) -> str:
+        """Write a copy into a result's folder, and return the `file` that names it there."""
+        (folder / f"{self.name}.py").write_text(self.text, encoding="utf-8")
+        return f"{self.name}.py" + f":{self.class_name}" * bool(self.class_name)
+
+
+def read_source(name: str, settings: ProtocolSettings, folder: Path) -> ProtocolSource:
+    """A file's name is relative to `folder`. Raises InputError."""
+    key, package = f"protocol.{name}", ""
+    if settings.module:
+        module, _, class_name = settings.module.partition(":")
+        path, package = _module_file(module, key)
+    elif settings.file:
+        file, class_name = split_class(settings.file)
+        path = folder / Path(file).expanduser()
+    else:
+        return ProtocolSource(name, f"{name}.py", settings.source or "", settings.class_name or "")
+    shown = path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path
+    text = _read(shown) if settings.source is None else settings.source
+    return ProtocolSource(name, str(shown), text, class_name, package)
+
+
+def _read(path: Path) -> str:
+    try:
+        with path.open("rb") as file:
+            data = file.read(SOURCE_BYTES_MAX + 1)
+        if len(data) > SOURCE_BYTES_MAX:
+            raise ValueError(f"it is larger than {SOURCE_BYTES_MAX // 10**6} MB")
+        return decode(data)
+    except (OSError, ValueError) as error:
+        reason = error.strerror if isinstance(error, OSError) else error
+        hint = "`birdhouse new --protocol FILE` writes one" if isinstance(error, FileNotFoundError) else None
+        raise InputError(f"cannot read the protocol: {reason}", file=path, hint=hint) from error
+
+
+def _module_file(module: str, key: str) -> tuple[Path, str]:
+    """The file of an installed module, and its package."""
+    try:
+        found = find_spec(module)
+    except (ImportError, ValueError):
+        found = None
+    if found is None or not (found.origin or "").endswith(".py"):
+        problem = f"there is no Python source of the module {module!r}"
+        raise InputError(problem, key=f"{key}.module", hint="install the package that offers it")
+    return Path(str(found.origin)), found.parent or ""

@@ -1,0 +1,189 @@
+"""The messages of a user's protocol on the network.
+
+Every device has its own copy of the user's classes, but a fabric needs one set. So each class has a *twin*
+with the same name and fields, and a tag. A message is encoded and decoded on its way into the twin and out
+of it. That also checks its types at the sender, and leaves no list shared between two devices.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+from msgspec import inspect
+from msgspec.structs import astuple
+
+from edge.observation import Observation
+from underlay.messages import FRAME_BYTES_MAX, Message, Protocol
+
+DATAGRAM_BYTES_MAX = 65_507
+"""The most that UDP over IPv4 carries."""
+
+_TCP, _UDP = 6, 17
+_encode = msgspec.msgpack.Encoder().encode
+
+
+class Kind(NamedTuple):
+    """What the types of a message's fields allow."""
+
+    twin: type[Message]
+    observations: bool
+    """Whether it can hold an `Observation`."""
+    opaque: bool
+    """Whether it can hold bytes, which may be a part of an observation."""
+    untyped: bool
+
+
+class Wire:
+    """The twins of a protocol's messages. Raises TypeError for a class that cannot be sent."""
+
+    def __init__(self, name: str, messages: Sequence[type[Message]]) -> None:
+        self.kinds = [_kind(tag, message) for tag, message in enumerate(messages, 1)]
+        self.protocol = Protocol(name, *(kind.twin for kind in self.kinds))
+        self.opaque = any(kind.opaque for kind in self.kinds)
+
+
+class Codec:
+    """Converts between one device's classes and the twins."""
+
+    def __init__(self, wire: Wire, messages: Sequence[type[Message]]) -> None:
+        self._outgoing = {
+            own: (kind, _decoder(kind.twin, tagged=True))
+            for own, kind in zip(messages, wire.kinds, strict=True)
+        }
+        self._incoming = {
+            kind.twin: (kind, own, _decoder(own)) for own, kind in zip(messages, wire.kinds, strict=True)
+        }
+
+    def outgoing(self, message: Message) -> tuple[Message, list[Observation]]:
+        """The twin, and the observations in it. Raises TypeError or ValueError."""
+        name = type(message).__name__
+        if type(message) not in self._outgoing:
+            raise TypeError(
+                f"cannot send a {name}; send a subclass of Message from the top level of the file"
+            )
+        kind, decoder = self._outgoing[type(message)]
+        data = _encode((kind.twin.__struct_config__.tag, *astuple(message)))
+        if kind.twin.transport == "datagram" and len(data) > DATAGRAM_BYTES_MAX:
+            raise ValueError(
+                f"this {name} has {len(data):,} bytes, and a datagram holds {DATAGRAM_BYTES_MAX:,}; "
+                'send it in parts, or set transport = "stream" in its class'
+            )
+        if len(data) > FRAME_BYTES_MAX:
+            raise ValueError(f"this {name} has {len(data):,} bytes; the limit is {FRAME_BYTES_MAX:,}")
+        try:
+            twin = decoder.decode(data)
+        except msgspec.ValidationError as error:
+            problem, _, path = str(error).partition(" - at `$[")
+            field = message.__struct_fields__[int(path.partition("]")[0]) - 1]
+            raise TypeError(f"{name}.{field} does not have its declared type: {problem}") from None
+        if kind.untyped:
+            _check_unchanged(message, self.incoming(twin)[0])
+        return twin, list(_observations(twin)) if kind.observations else []
+
+    def incoming(self, twin: Message) -> tuple[Message, list[Observation]]:
+        """The message in the device's own class, and the observations in it."""
+        kind, own, decoder = self._incoming[type(twin)]
+        values = decoder.decode(_encode(astuple(twin)))
+        message = own(**dict(zip(own.__struct_fields__, values, strict=True)))
+        return message, list(_observations(twin)) if kind.observations else []
+
+
+def carries_payload(packet: memoryview, port: int, datagrams: bytes, streamed: bytes) -> bool:
+    """Whether a real IPv4 packet has a message to or from `port` with one of these tags (RFC 791, 768, 9293).
+
+    A later fragment or TCP segment has no tag. It counts, because only observations are that large.
+    """
+    if len(packet) < 28 or packet[0] >> 4 != 4 or packet[9] not in (_TCP, _UDP):
+        return False
+    if int.from_bytes(packet[6:8], "big") & 0x1FFF:
+        return True
+    segment = packet[(packet[0] & 0x0F) * 4 :]
+    if port.to_bytes(2, "big") not in (bytes(segment[:2]), bytes(segment[2:4])):
+        return False
+    if packet[9] == _UDP:
+        return _tag(segment[8:]) in datagrams
+    data = segment[(segment[12] >> 4) * 4 :]
+    begins_frame = len(data) > 5 and data[0] == 0 and data[4] >> 4 == 0x9  # a length, then an array
+    return _tag(data[4:]) in streamed if begins_frame else bool(streamed and data)
+
+
+def _tag(data: memoryview) -> int:
+    """The first element of a msgpack array, or 0."""
+    at = 3 if bytes(data[:1]) == b"\xdc" else 1
+    return data[at] if len(data) > at else 0
+
+
+def _kind(tag: int, message: type[Message]) -> Kind:
+    if message.transport not in ("datagram", "stream"):
+        raise TypeError(f'{message.__name__}.transport must be "datagram" or "stream"')
+    if tag > 127:
+        raise TypeError("a protocol has at most 127 classes of messages")
+    leaves = list(_leaves(inspect.type_info(message), set()))
+    if custom := next((each for each in leaves if isinstance(each, inspect.CustomType)), None):
+        raise TypeError(
+            f"{message.__name__} cannot carry a {custom.cls.__name__}; use numbers, text, bytes, "
+            "observations, dataclasses, and tuples, lists or dicts of them"
+        )
+    observations = any(isinstance(each, inspect.StructType) for each in leaves)
+    untyped = any(isinstance(each, inspect.AnyType) for each in leaves)
+    binary = any(isinstance(each, inspect.BytesType | inspect.ByteArrayType) for each in leaves)
+    said = any("carries_payload" in vars(base) for base in message.__mro__ if base is not Message)
+    payload = bool(message.carries_payload) if said else observations or binary
+    namespace = {"transport": message.transport, "carries_payload": payload, "bytes_max": FRAME_BYTES_MAX}
+    fields = [(field.name, field.type) for field in msgspec.structs.fields(message)]
+    twin: Any = msgspec.defstruct(message.__name__, fields, bases=(Message,), tag=tag, namespace=namespace)
+    return Kind(twin, observations, binary or untyped or (payload and not observations), untyped)
+
+
+def _leaves(kind: inspect.Type, seen: set[type]) -> Iterator[inspect.Type]:
+    """The types without parts inside a type. `Observation` is the only struct among them."""
+    if isinstance(kind, inspect.StructType) and kind.cls is Observation:
+        yield kind
+    elif (fields := getattr(kind, "fields", None)) is not None:
+        if (cls := astuple(kind)[0]) not in seen:
+            seen.add(cls)
+            for field in fields:
+                yield from _leaves(field.type, seen)
+    else:
+        values = (
+            each for value in astuple(kind) for each in (value if isinstance(value, tuple) else (value,))
+        )
+        parts = [each for each in values if isinstance(each, inspect.Type)]
+        for part in parts:
+            yield from _leaves(part, seen)
+        if not parts:
+            yield kind
+
+
+def _decoder(message: type[Message], *, tagged: bool = False) -> msgspec.msgpack.Decoder[Any]:
+    types = tuple(field.type for field in msgspec.structs.fields(message))
+    return msgspec.msgpack.Decoder(message if tagged else tuple[types])  # type: ignore[valid-type]
+
+
+def _observations(value: object) -> Iterator[Observation]:
+    if isinstance(value, Observation):
+        yield value
+        return
+    parts: Any = ()
+    if isinstance(value, msgspec.Struct):
+        parts = astuple(value)
+    elif isinstance(value, dict):
+        parts = value.values()
+    elif isinstance(value, list | tuple | set | frozenset):
+        parts = value
+    elif hasattr(value, "__dataclass_fields__"):
+        parts = [getattr(value, name) for name in value.__dataclass_fields__]
+    for part in parts:
+        yield from _observations(part)
+
+
+def _check_unchanged(sent: Message, received: Message) -> None:
+    """Without a type, an observation or a tuple would arrive as a list."""
+    for field, before, after in zip(sent.__struct_fields__, astuple(sent), astuple(received), strict=True):
+        if before != after and repr(before) != repr(after):
+            raise TypeError(
+                f"{type(sent).__name__}.{field} would arrive changed; "
+                "declare its whole type, such as list[Observation]"
+            )

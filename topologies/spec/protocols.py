@@ -1,0 +1,148 @@
+"""The table `[protocol.NAME]` of a spec, and its short forms. Nothing here reads or executes a protocol.
+
+`architectures = ["mine.py"]` is short for `[protocol.mine]` with `file = "mine.py"`, and a table `[mine]`
+for its `options`. A name that an installed package offers becomes such a table too.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from topologies.spec.architectures import Options
+from topologies.spec.options import VARIANTS
+from topologies.spec.values import Table
+from underlay.errors import InputError
+
+PROTOCOL = "protocol"
+"""The architecture, the node and the module in `topologies.planning.architectures` of all such protocols."""
+ENTRY_POINTS = "birdhouse.protocols"
+_FILE = re.compile(r"(.*\.py)(?::(\w+))?", re.DOTALL)
+
+
+class ProtocolSettings(Table, frozen=True, kw_only=True):
+    """Your own protocol (docs/guides/own-protocol.md). It needs one of `file`, `module` and `source`."""
+
+    file: str | None = None
+    """A Python file, relative to the spec. `mine.py:Flooding` names one of several classes."""
+    module: str | None = None
+    """An installed module, as `package.module` or `package.module:Class`."""
+    source: str | None = None
+    """The text of such a file."""
+    class_name: str | None = None
+    """One of several classes in `source`."""
+    options: dict[str, Any] = msgspec.field(default_factory=dict)
+    """Values for the protocol's class of options. A table `[NAME]` overrides them."""
+
+
+class ProtocolOptions(Options, frozen=True):
+    """A protocol's options as plain values, since its own class exists only where its file was executed."""
+
+    values: dict[str, Any]
+
+
+def is_file(architecture: object) -> bool:
+    return isinstance(architecture, str) and _FILE.fullmatch(architecture) is not None
+
+
+def split_class(file: str) -> tuple[str, str]:
+    """
+    >>> split_class("mine.py:Flooding"), split_class("mine.py")
+    (('mine.py', 'Flooding'), ('mine.py', ''))
+    """
+    match = _FILE.fullmatch(file)
+    return (match[1], match[2] or "") if match else (file, "")
+
+
+def name_of(file: str) -> str:
+    """
+    >>> name_of("work/my flood.py"), name_of("mine.py:Flooding")
+    ('my-flood', 'Flooding')
+    """
+    path, class_name = split_class(file)
+    return class_name or re.sub(r"[^\w-]", "-", Path(path).stem)
+
+
+@cache
+def offered() -> dict[str, str]:
+    """The `module` of each protocol that an installed package offers, by name."""
+    from importlib.metadata import entry_points
+
+    return {each.name: each.value for each in entry_points(group=ENTRY_POINTS) if each.name not in VARIANTS}
+
+
+def declare(raw: dict[str, Any]) -> None:
+    """Give each file and each package's protocol that a spec names its `[protocol.NAME]`, in place.
+
+    A value of the wrong type is left for the reader to refuse. Raises InputError.
+    """
+    variants = variants_of(raw)
+    tables = raw.get(PROTOCOL, {})
+    if not isinstance(tables, dict) or not all(isinstance(each, dict) for each in tables.values()):
+        return
+
+    def named(architecture: Any, key: str) -> Any:
+        if is_file(architecture):
+            name = name_of(architecture)
+            if tables.setdefault(name, {}).setdefault("file", architecture) != architecture:
+                raise same_name(tables[name]["file"], architecture, key)
+            return name
+        known = not isinstance(architecture, str) or any(
+            architecture in each for each in (VARIANTS, variants)
+        )
+        if not known and architecture in offered() and not _has_code(tables.get(architecture, {})):
+            tables.setdefault(architecture, {})["module"] = offered()[architecture]
+        return architecture
+
+    if isinstance(raw.get("architectures"), list):
+        raw["architectures"] = [named(each, "architectures") for each in raw["architectures"]]
+    for name, variant in variants.items():
+        if isinstance(variant, dict) and "of" in variant:
+            variant["of"] = named(variant["of"], f"variant.{name}.of")
+    if tables:
+        raw[PROTOCOL] = tables
+
+
+def move_options(raw: dict[str, Any], spec_keys: Collection[str]) -> None:
+    """Move each table `[NAME]` into the `options` of its protocol, in place. Raises InputError."""
+    tables = raw.get(PROTOCOL)
+    for name, table in tables.items() if isinstance(tables, dict) else ():
+        check_name(name, (*spec_keys, *variants_of(raw)))
+        if isinstance(table, dict) and isinstance(raw.get(name), dict):
+            options = table.setdefault("options", {})
+            if isinstance(options, dict):
+                options.update(raw.pop(name))
+
+
+def variants_of(raw: dict[str, Any]) -> dict[str, Any]:
+    variants = raw.get("variant")
+    return variants if isinstance(variants, dict) else {}
+
+
+def check_name(name: str, taken: Collection[str]) -> None:
+    if name in taken or name in VARIANTS:
+        problem = f"a protocol cannot be named {name!r}, like a key of a spec or another architecture"
+        raise InputError(problem, hint=f"name its file or class differently, such as my-{name}.py")
+
+
+def check_protocols(protocols: Iterable[tuple[str, ProtocolSettings]]) -> None:
+    for name, settings in protocols:
+        if not re.fullmatch(r"[\w-]+", name):
+            hint = "use letters, digits, '_' or '-'"
+            raise InputError(f"{name!r} cannot name a protocol", key=PROTOCOL, hint=hint)
+        if sum(each is not None for each in (settings.file, settings.module, settings.source)) != 1:
+            raise InputError("needs exactly one of file, module and source", key=f"{PROTOCOL}.{name}")
+
+
+def same_name(first: str, second: str, key: str) -> InputError:
+    hint = 'name each in the spec, as in [protocol.first] with file = "..."'
+    return InputError(f"{first} and {second} would have the same name", key=key, hint=hint)
+
+
+def _has_code(table: dict[str, Any]) -> bool:
+    return any(key in table for key in ("file", "module", "source"))
