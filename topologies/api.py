@@ -84,7 +84,7 @@ def run(
         RunFailed: the run ended early. Its logs are in `<folder>.failed`.
     """
     experiment = _experiment(Path(spec), architecture, seed, settings, pcap=pcap)
-    chosen = choose_fabric(experiment.spec, fabric, len(experiment.topology.roles))
+    chosen = choose_fabric(experiment.spec, fabric, len(experiment.topology.roles), [experiment.name])
     say(f"{chosen.fabric} ({chosen.reason})")
     folder = new_folder(experiment.spec.name, out)
     baseline = baseline_of(experiment.spec)
@@ -190,7 +190,7 @@ def up(
 
     path = Path(spec) if spec is not None else quickstart()
     experiment = _experiment(path, architecture, seed, settings, unending=True)
-    chosen = choose_fabric(experiment.spec, "mininet", len(experiment.topology.roles))
+    chosen = choose_fabric(experiment.spec, "mininet", len(experiment.topology.roles), [experiment.name])
     folder = None if keep is None else Path(keep)
     keep_up(
         experiment, enforcer_of(chosen), cli=cli, say=say, ports=ports, token=token, ready=ready, keep=folder

@@ -151,6 +151,8 @@ class Manifest(msgspec.Struct, frozen=True):
     """Empty if nothing moves."""
     dilation: float = 1.0
     """How many times slower than real time the emulation ran. All other times are the experiment's."""
+    has_sensors: bool = True
+    """Without any, there is no delivery to speak of."""
 
     @property
     def sinks(self) -> frozenset[str]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
-from typing import Protocol
+from typing import Literal, Protocol
 
 import msgspec
 
@@ -22,6 +22,8 @@ from underlay.trace import NODES, Event
 
 FIRST_PORT = 7000
 """Plans assign `NodePlan.port` upwards from this port."""
+SYSTEM_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
+"""Where programs are sought after the user's PATH."""
 
 
 class NodePlan(msgspec.Struct, frozen=True):
@@ -114,6 +116,8 @@ class ProgramPlan(msgspec.Struct, frozen=True):
     """If False, an exit is reported as a failure."""
     dilated: Callable[[float], ProgramPlan] | None = None
     """The same program with its timers stretched by a factor. With None, it is only told the factor."""
+    pipe: Literal["input", "output"] | None = None
+    """The standard stream that a binding of the device writes or reads (`underlay.emulation.run.pipes`)."""
 
 
 class DevicePlan(msgspec.Struct, frozen=True):

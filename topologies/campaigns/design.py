@@ -22,6 +22,7 @@ from msgspec.structs import replace
 
 from topologies.campaigns.trial import Trial
 from topologies.faults.victims import crashing
+from topologies.planning.commands import with_spec_dir
 from topologies.planning.feasibility import remarks_on
 from topologies.planning.plan import build_plan
 from topologies.running.fabrics import choose_fabric
@@ -122,7 +123,7 @@ class NumberedGrid(Grid):
         """The spec with absolute file names."""
         fixed = [("fabric.default", self.design.fabric), ("pcap", False)]
         spec: Spec = self._anchored(parse_spec(self.design.text, [*overrides, *fixed], file=self.design.file))
-        return spec
+        return with_spec_dir(spec, Path(self.design.file).parent)
 
     def _anchored(self, value: Any, key: str = "") -> Any:
         """Make the file names in a part of a spec absolute, so that a copy of it runs from any folder."""

@@ -12,9 +12,8 @@ from topologies.captures import read_analysis
 from topologies.cli.full_tables import comparison_tables, survival_table
 from topologies.cli.tables import console
 from topologies.job_results import read_jobs
-from topologies.reporting import table
-from topologies.reporting.answer import answer
-from topologies.reporting.screen import answer_lines, footer, screen
+from topologies.reporting import table, without_sensors
+from topologies.reporting.screen import answer_lines, answer_to, footer, screen
 from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.results import Comparison, Run
 
@@ -22,7 +21,7 @@ from topologies.results import Comparison, Run
 def print_run(run: Run, *, show_all: bool) -> None:
     group = run.with_baseline()
     runs = shown_runs([each.folder for each in group.runs], group.names)
-    if show_all:
+    if show_all or without_sensors.applies(group.summaries):
         _print_all([table.comparison(group.summaries)], runs, run.folder)
     else:
         _print_lines(screen(runs, run.folder))
@@ -30,7 +29,9 @@ def print_run(run: Run, *, show_all: bool) -> None:
 
 def print_comparison(comparison: Comparison, *, show_all: bool) -> None:
     runs = shown_runs([run.folder for run in comparison.runs], comparison.names())
-    if not show_all:
+    if without_sensors.applies([run.summary for run in runs]):
+        _print_all(comparison_tables(comparison), runs, comparison.folder)
+    elif not show_all:
         _print_lines(screen(runs, comparison.folder))
     elif any(run.row.killed for run in runs):
         _print_all([survival_table(comparison)], runs, comparison.folder)
@@ -39,9 +40,7 @@ def print_comparison(comparison: Comparison, *, show_all: bool) -> None:
 
 
 def answer_of(comparison: Comparison) -> list[str]:
-    return answer(
-        [run.row for run in shown_runs([run.folder for run in comparison.runs], comparison.names())]
-    )
+    return answer_to(shown_runs([run.folder for run in comparison.runs], comparison.names()))
 
 
 def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) -> None:

@@ -58,7 +58,7 @@ def check_table(checked: Checked) -> Table:
         if lines:
             table.add_row(heading, _literal(lines))
     counts = ", ".join(f"{count:,} {kind}" for kind, count in checked.observations.items())
-    table.add_row("observations counted", f"about {counts}")
+    table.add_row("observations counted", f"about {counts}" if counts else "none: the spec has no sensors")
     for n, fault in enumerate(checked.faults[:FAULTS_SHOWN]):
         table.add_row("faults" if n == 0 else "", f"{fault['at_s']:g} s  {_fault_text(fault)}")
     if len(checked.faults) > FAULTS_SHOWN:

@@ -104,6 +104,8 @@ def _answer(books: Books, result: Why) -> str:
         if main is None:
             return f"No delivery was late or missing because of {with_article(subject)}."
         return f"{held:,} deliveries were held back at {with_article(subject)}; the main reason: {main.text}."
+    if not books.trace.manifest.has_sensors:
+        return "The spec has no sensors, so there is no delivery to explain."
     if not fates.scheduled:
         return "No observation was due in the counted time."
     whose, share = f" from {subject}" if subject else "", percent(fates.ratio or 0.0)
@@ -128,7 +130,7 @@ def _notes(books: Books) -> Iterator[str]:
     trace = books.trace
     if trace.manifest.verdict.validity == "invalid":
         yield f"The run is INVALID, so the true reason may be this machine: {trace.manifest.verdict.reason}"
-    if not trace.counted.schedule_known:
+    if not trace.counted.schedule_known and trace.manifest.has_sensors:
         yield "The run's schedule is not known, so observations that were never made are not counted."
     if trace.schedule.architecture == "unconfirmed" and books.ledger.fates.under_way:
         start_s = trace.manifest.warmup_s
@@ -141,6 +143,10 @@ def _notes(books: Books) -> Iterator[str]:
                 f"Up to {unnamed:,} of the run's pairs under way were dropped at a full queue; "
                 "a longer cooldown_s tells which."
             )
+    if trace.schedule.architecture == "program":
+        if books.ledger.fates.lost:
+            yield "Birdhouse cannot see into your programs: what they still hold may count as lost."
+        yield from (f"Birdhouse {each}" for each in trace.programs.warnings())
     if early := ran_ahead(trace):
         yield early
     if not trace.complete:

@@ -60,6 +60,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     """For each earlier attempt that this run replaces, why it was invalid."""
     dilation: float = 1.0
     """How many times slower than real time the emulation ran."""
+    has_sensors: bool = True
 
     @property
     def to_all(self) -> bool:
@@ -77,7 +78,7 @@ class Health(msgspec.Struct, frozen=True):
     ended_processes: tuple[str, ...]
     """Processes that ended unexpectedly, with their last line of output."""
     warnings: tuple[str, ...] = ()
-    """Faults that had no effect, such as the restart of a running device."""
+    """Faults that had no effect, such as the restart of a running device, and a program's ignored lines."""
 
 
 class Summary(msgspec.Struct, frozen=True, kw_only=True):
@@ -227,7 +228,7 @@ def summary_of(trace: TraceData) -> Summary:
             slow_handlers=trace.slow_handlers,
             malformed=trace.malformed,
             ended_processes=tuple(trace.ended_processes),
-            warnings=tuple(trace.warnings),
+            warnings=(*trace.programs.warnings(), *trace.warnings),
         ),
         disk_losses=disk_losses(trace),
         dead_letters=dict(sorted(Counter(trace.dead_letters.values()).items())),
@@ -255,4 +256,5 @@ def _run(manifest: Manifest) -> Run:
         deadline_s=manifest.deadline_s,
         set_aside=manifest.set_aside,
         dilation=manifest.dilation,
+        has_sensors=manifest.has_sensors,
     )

@@ -16,6 +16,7 @@ from topologies.metrics.balance import gini, max_over_mean
 from topologies.metrics.delivery import Pairs
 from topologies.metrics.records.traffic import MessageType, Usage
 from topologies.metrics.trace_data import TraceData
+from topologies.spec.architectures.program import PROGRAM
 
 ETHERNET = "ethernet-100m"
 """The default profile of the backhaul. Its bytes cost nothing that matters beside those of a radio."""
@@ -93,6 +94,7 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
     messages = dict(sorted(trace.messages.items()))
     transmissions = sum(each.transmissions for each in messages.values())
     payload_transmissions = sum(each.transmissions for each in messages.values() if each.payload)
+    messages_known = trace.schedule.architecture != PROGRAM
     hops = [trace.hops[id_] for id_ in trace.counted.made if id_ in trace.hops]
 
     def per_delivered(amount: float) -> float | None:
@@ -112,8 +114,10 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
         control_bytes_per_delivered=per_delivered(bytes_on_air - payload_bytes) if classified else None,
         frames_per_delivered=per_delivered(sum(each.frames for each in usage)),
         transmissions=transmissions,
-        transmissions_per_delivered=per_delivered(transmissions),
-        redundancy=round(payload_transmissions / delivered - 1, 4) if delivered and messages else None,
+        transmissions_per_delivered=per_delivered(transmissions) if messages_known else None,
+        redundancy=round(payload_transmissions / delivered - 1, 4)
+        if delivered and messages and messages_known
+        else None,
         byte_redundancy=round(payload_bytes / delivered_bytes - 1, 4)
         if delivered_bytes and usage and classified
         else None,

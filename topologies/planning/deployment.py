@@ -169,14 +169,15 @@ def with_redis_listeners(plan: Plan, ways: list[PortForward]) -> Plan:
 
 def describe_endpoints(experiment: Experiment, ways: list[PortForward]) -> list[Endpoint]:
     """Describe each forwarded port, with an example command."""
-    source, sensors = next(iter(experiment.sources.items()))
+    source = next(iter(experiment.sources), experiment.topology.hub)
+    kind = experiment.sources[source][0].kind if experiment.sources else "temperature"
     found = []
     for way in ways:
         port = way.local_port
         command = {
             "http": f"curl http://127.0.0.1:{port}/api/v1/devices  # browser: http://127.0.0.1:{port}/",
-            "mqtt": f"mosquitto_sub -p {port} -t 'birdhouse/+/{sensors[0].kind}' -F '%t %l bytes'",
-            "coap": f"coap-client-notls -m get coap://127.0.0.1:{port}/{source}/{sensors[0].kind}",
+            "mqtt": f"mosquitto_sub -p {port} -t 'birdhouse/+/{kind}' -F '%t %l bytes'",
+            "coap": f"coap-client-notls -m get coap://127.0.0.1:{port}/{source}/{kind}",
             "coap-ingest": (
                 f"coap-client-notls -m post -t 50 -e '{_EXAMPLE}' coap://127.0.0.1:{port}/{RESOURCE}"
             ),

@@ -26,6 +26,7 @@ from kv.tiers import Tier, tier
 from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
 from topologies.network.topology import Topology, build_topology
+from topologies.planning.commands import check_commands, located
 from topologies.planning.gateways import forwards_to, gateways_of, retention_of
 from topologies.planning.replays import Replay, load_replay
 from topologies.planning.roaming import cells_of
@@ -33,6 +34,7 @@ from topologies.planning.sensors import sensors_of
 from topologies.planning.storage_timing import StorageTiming
 from topologies.planning.traffic import Flow, Traffic
 from topologies.spec.architectures import Options
+from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.model import Spec
 from topologies.spec.options import ARCHITECTURES, VARIANTS
 from underlay.errors import InputError, unknown
@@ -45,7 +47,9 @@ if TYPE_CHECKING:
     from gateway.mapreduce.model.job import JobSource
 
 SENSORS, SINK, TRAFFIC = "sensors", "sink", "traffic"
-PORTS = {name: FIRST_PORT + n for n, name in enumerate((SENSORS, SINK, TRAFFIC, *ARCHITECTURES, GATEWAY))}
+PORTS = {
+    name: FIRST_PORT + n for n, name in enumerate((SENSORS, SINK, TRAFFIC, *ARCHITECTURES, GATEWAY, PROGRAM))
+}
 """The port of each node. The storage tier assigns its own (`kv.tiers`)."""
 SHARDS_PER_GATEWAY = 2
 READ_BACK_S = 2.0
@@ -74,6 +78,8 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     """Replaces the spec's sensors in a network that resumes from saved data, or to vary their phases."""
     replays: Mapping[int, Replay] = {}
     """The files of the spec's sensors, by the sensor's position."""
+    folder: Path = Path()
+    """The spec's folder."""
 
     @cached_property
     def subscribers(self) -> tuple[str, ...]:
@@ -157,8 +163,11 @@ def build_experiment(
     replays = {
         n: load_replay(each, f"sensor[{n}]", folder) for n, each in enumerate(spec.sensor) if each.file
     }
-    experiment = Experiment(spec, name, architecture, options, topology, faults, jobs, replays=replays)
-    if not experiment.sources:
+    experiment = Experiment(
+        spec, name, architecture, options, topology, faults, jobs, replays=replays, folder=folder.absolute()
+    )
+    check_commands(name, options, folder)
+    if spec.sensor and not experiment.sources:
         raise InputError("no device has a sensor", key="sensor")
     storing = next((sink for sink in topology.sinks if sink in experiment.sources), None)
     if storing is not None:
@@ -179,7 +188,7 @@ def options_of(spec: Spec, name: str) -> tuple[str, Options]:
     variant = spec.variant.get(name) or VARIANTS.get(name)
     if variant is None:
         raise unknown("architecture", name, [*VARIANTS, *spec.variant], "architectures")
-    options: Options = getattr(spec, variant.of)
+    options: Options = ProgramOptions() if variant.of == PROGRAM else getattr(spec, variant.of)
     merged = msgspec.to_builtins(options) | variant.options
     try:
         return variant.of, msgspec.convert(merged, type(options))
@@ -274,7 +283,7 @@ def _programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
             expected_to_end=settings.expected_to_end,
         )
         for device in experiment.topology.devices(settings.devices, f"program[{n}].devices"):
-            found[device] = (*found.get(device, ()), program)
+            found[device] = (*found.get(device, ()), located(program, experiment.folder))
     return found
 
 

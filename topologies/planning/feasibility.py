@@ -25,6 +25,7 @@ from topologies.planning.architectures.gossip import (
     PART_HEADER_BYTES,
     part_sizes,
 )
+from topologies.planning.commands import command_warnings
 from topologies.planning.default_warnings import default_warnings
 from topologies.planning.experiment import Experiment
 from topologies.planning.gossip_load import gossip_warnings
@@ -78,7 +79,8 @@ def warnings_of(experiment: Experiment) -> list[str]:
         found += gossip_warnings(experiment, experiment.options)
     if experiment.architecture == "star":
         found += _ttl_warnings(experiment)
-    found += default_warnings(experiment)
+    found += default_warnings(experiment) if experiment.sources else ()
+    found += command_warnings(experiment.spec, experiment.options, experiment.folder)
     if experiment.architecture == "unconfirmed":
         found += _datagram_warnings(experiment)
     found += timeline_warnings(experiment.spec, experiment.topology)
@@ -118,7 +120,7 @@ def expected_observations(experiment: Experiment) -> dict[str, int]:
 
 def _packet_bytes(experiment: Experiment) -> int:
     """The packet size for large observations."""
-    if isinstance(experiment.options, GossipOptions):
+    if isinstance(experiment.options, GossipOptions) and experiment.sources:
         return max(part_sizes(experiment.options, experiment).values()) + PART_HEADER_BYTES
     return PACKET_BYTES
 

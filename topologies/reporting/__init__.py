@@ -22,6 +22,7 @@ def write(folders: Sequence[Path], target: Path, names: Sequence[str] = ()) -> N
     # Here, because `birdhouse check` draws its network with this package and needs no metrics.
     from topologies.captures import read_analysis
     from topologies.job_results import read_jobs
+    from topologies.reporting import without_sensors
     from topologies.reporting.page import render
     from topologies.reporting.shown_runs import shown_runs
     from topologies.results import Comparison
@@ -36,5 +37,8 @@ def write(folders: Sequence[Path], target: Path, names: Sequence[str] = ()) -> N
     jobs = [(run.manifest.architecture, read_jobs(run.folder)) for run in runs]
     markers = dict.fromkeys(folder.parent / Comparison.INCOMPLETE for folder in folders)
     incomplete = [path.read_text(encoding="utf-8").strip() for path in markers if path.exists()]
+    if without_sensors.applies([run.summary for run in runs]):
+        target.write_text(without_sensors.render(runs, incomplete), encoding="utf-8")
+        return
     with rare_collections():  # importing matplotlib and drawing make many objects that stay
         target.write_text(render(runs, captures, jobs, incomplete), encoding="utf-8")

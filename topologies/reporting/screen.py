@@ -21,6 +21,7 @@ from topologies.formats import exact_seconds
 from topologies.job_results import read_jobs
 from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
+from topologies.reporting import without_sensors
 from topologies.reporting.answer import answer
 from topologies.reporting.contenders import (
     Contender,
@@ -103,16 +104,25 @@ def screen(runs: Sequence[ShownRun], folder: Path) -> list[Text]:
             return lines
 
 
+def answer_to(runs: Sequence[ShownRun]) -> list[str]:
+    """The sentences of the answer."""
+    if without_sensors.applies([run.summary for run in runs]):
+        return [without_sensors.ANSWER]
+    return answer([run.row for run in runs])
+
+
 def answer_lines(runs: Sequence[ShownRun]) -> list[Text]:
     """The whole answer, wrapped."""
-    return [line for each in _wrapped_answer(answer([run.row for run in runs])) for line in each]
+    return [line for each in _wrapped_answer(answer_to(runs)) for line in each]
 
 
 def footer(runs: Sequence[ShownRun], folder: Path, *, folded: bool) -> list[Text]:
     """Where to read on. `why` is suggested for the run that missed the most."""
     worst = min(runs, key=lambda run: (run.row.invalid, run.row.row.get("scheduled_ratio") or 0.0))
     lines = ["more figures: --all"] * folded + [f"reasons: birdhouse why {shlex.quote(str(worst.folder))}"]
-    if cell_len(joined := "; ".join(lines)) <= WIDTH:
+    if without_sensors.applies([run.summary for run in runs]):
+        lines = []
+    elif cell_len(joined := "; ".join(lines)) <= WIDTH:
         lines = [joined]
     pages = sorted(folder.glob("report*.html"))
     if len(pages) > PAGES_MAX:

@@ -13,6 +13,7 @@ from topologies.captures import CaptureAnalysis, protocol_rows
 from topologies.metrics.difference import Diff
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
+from topologies.reporting import without_sensors
 from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.grouping import architectures, uncounted, unshared_outages
 from topologies.reporting.rows import left_out, lines
@@ -31,7 +32,11 @@ def comparison(summaries: Sequence[Summary]) -> Table:
     where lost data, dead processes and warnings are named too.
     """
     groups = architectures(summaries)
-    found = lines(summaries, OUTAGES_MAX)
+    found = (
+        without_sensors.lines(summaries)
+        if without_sensors.applies(summaries)
+        else lines(summaries, OUTAGES_MAX)
+    )
     notes = [
         *left_out(found),
         *uncounted(summaries),
@@ -113,6 +118,8 @@ def _title(summaries: Sequence[Summary]) -> str:
         "[bold yellow]SIMULATED[/]" if any(summary.run.simulated for summary in summaries) else run.fabric
     )
     fabric += dilation_words(summary.run for summary in summaries)
+    if without_sensors.applies(summaries):
+        return f"{escape(run.name)} · {fabric} · {seeded}\n{without_sensors.counted_time(summaries[0])}"
     receivers = "the sink" if run.subscribers == "storage" else "every birdhouse and the sink"
     return f"{escape(run.name)} · {fabric} · to {receivers} · {seeded}"
 

@@ -100,7 +100,10 @@ def run_comparison(
     After an interrupt or a failed run, the folder holds the finished runs, if there are any.
     """
     first = cases[0].spec
-    chosen = choose_fabric(first, fabric, max(len(case.experiment.topology.roles) for case in cases))
+    devices = max(len(case.experiment.topology.roles) for case in cases)
+    chosen = choose_fabric(
+        first, fabric, devices, list(dict.fromkeys(case.experiment.name for case in cases))
+    )
     say(f"{chosen.fabric} ({chosen.reason})")
     count = min(worker_count(workers), len(cases))
     simulated = chosen.fabric == "simulation"

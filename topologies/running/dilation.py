@@ -37,6 +37,10 @@ LOAD_RATIO = 0.3
 """The share of the cores that a busy second may take. Work comes in bursts, so more would queue up."""
 PREVIEW_CPU_S, PREVIEW_S_MIN = 2.0, 2.0
 """The load is simulated for this long, and at least this far beyond the warm-up."""
+_REAL_TIME = (
+    "this machine was late, and `auto` does not dilate your programs, whose timers run in real time; "
+    "if they have none, or multiply them by BIRDHOUSE_DILATION, try --dilation 4"
+)
 
 
 class Attempts(NamedTuple):
@@ -79,12 +83,18 @@ def emulate(
         may_repeat = repeat and factor < factors[-1]
         validity = attempt(factor, may_repeat)
         if not (may_repeat and validity.machine_was_late):
+            if validity.machine_was_late and spec.fabric.dilation == "auto" and _has_own_clocks(plan):
+                say(_REAL_TIME)
             return Attempts(validity, factor, tuple(set_aside))
         set_aside.append(f"at dilation {factor:g}, {validity.reason}")
         for path in sorted(set(folder.iterdir()) - kept):
             shutil.rmtree(path) if path.is_dir() else path.unlink()
         step = min(STEP_MAX, max(2.0, MARGIN * validity.health.get("late_ratio", 1.0)))
         factor, why = _at_least(step * factor, factors), f"starting again, because {set_aside[-1]}"
+
+
+def _has_own_clocks(plan: Plan) -> bool:
+    return any(program.dilated is None for device in plan.devices.values() for program in device.programs)
 
 
 def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, str]:

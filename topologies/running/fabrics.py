@@ -1,16 +1,20 @@
 """Chooses the fabric for a run and records the reason.
 
-`auto` falls back from Mininet to the simulation and says so. A fabric requested by name never falls back.
+`auto` falls back from Mininet to the simulation and says so. A fabric requested by name never falls back,
+and neither does an architecture of real programs.
 """
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Literal, get_args
 
 from topologies.manifest import FabricChoice
+from topologies.planning.commands import not_simulated
 from topologies.planning.experiment import options_of
+from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.limits import MININET_DEVICES_MAX
 from topologies.spec.model import Spec
 from underlay.errors import InputError, Unavailable, unknown
@@ -19,21 +23,32 @@ from underlay.plan import Plan
 Asked = Literal["auto", "simulation", "mininet"]
 
 
-def choose_fabric(spec: Spec, asked: str | None = None, devices: int = 0) -> FabricChoice:
-    """Choose a fabric. `asked` overrides the spec's default. Raises Unavailable or InputError."""
+def choose_fabric(
+    spec: Spec, asked: str | None = None, devices: int = 0, architectures: Sequence[str] = ()
+) -> FabricChoice:
+    """Choose a fabric. `asked` and `architectures` override the spec's. Raises Unavailable or InputError."""
     asked = asked or spec.fabric.default
     if asked not in get_args(Asked):
         raise unknown("fabric", asked, get_args(Asked), "fabric")
+    names = architectures or spec.architectures
+    real = next((name for name in names if name in spec.variant and spec.variant[name].of == PROGRAM), None)
     if asked == "simulation":
+        if real:
+            raise not_simulated(real)
         return FabricChoice("simulation", "simulation", asked, "asked for")
     if devices > MININET_DEVICES_MAX:
         problem = f"{devices:,} devices are too many for Mininet, which takes {MININET_DEVICES_MAX:,}"
+        if real:
+            raise InputError(problem, key="network", hint=f"use fewer: {real} cannot be simulated")
         if asked == "mininet":
             raise InputError(problem, key="network", hint="use fewer, or run with --fabric simulation")
         return FabricChoice("simulation", "simulation", asked, problem)
     try:
         enforcer, why = _probe_mininet(spec)
     except Unavailable as error:
+        if real:
+            problem = f"{real} runs real programs, which need Mininet: {error.problem}"
+            raise Unavailable(problem, hint="`birdhouse doctor` says what is missing") from error
         if asked == "mininet":
             raise
         return FabricChoice("simulation", "simulation", asked, f"Mininet is not possible here: {error}")

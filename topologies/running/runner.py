@@ -137,6 +137,7 @@ def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: Emulatio
         ways=ways_of(topology.network, spec.duration_s, spec.seed),
         versions=dict(versions()),
         expect=spec.expect,
+        has_sensors=bool(spec.sensor),
     )
 
 
@@ -170,6 +171,11 @@ def _not_modelled(plan: Plan, chosen: FabricChoice) -> list[str]:
         notes.append(f'senders take ideal turns on channels with access = "queue": {", ".join(queues)}')
     if len(plan.network.channels) > 1:
         notes.append("different channels do not disturb each other")
+    if any(program.pipe for device in plan.devices.values() for program in device.programs):
+        notes.append(
+            "Birdhouse sees only what your programs read and print: it cannot tell their payload from their "
+            "control traffic, and an observation that they still hold at the end may count as lost"
+        )
     if chosen.fabric == "mininet":
         notes.append("a crash discards a node's uncommitted writes, but not the kernel's page cache")
     return notes

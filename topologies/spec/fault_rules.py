@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from graphlib import CycleError, TopologicalSorter
 
+from topologies.spec.architectures.program import PROGRAM, ROLES
 from topologies.spec.faults import Cascade, Condition, FaultKeys, FaultSettings, RandomFault
 from topologies.spec.model import Spec
 from topologies.spec.values import Table
@@ -28,6 +29,7 @@ def fault_tables(spec: Spec) -> dict[str, FaultKeys]:
 def check_faults(spec: Spec) -> None:
     tables = fault_tables(spec)
     services = [*SERVICES, *(program.name for program in spec.program)]
+    services += ROLES if any(variant.of == PROGRAM for variant in spec.variant.values()) else ()
     _keys_by_name({f"site[{n}]": site.name for n, site in enumerate(spec.site)})
     for key, table in tables.items():
         with errors_in_table(key):

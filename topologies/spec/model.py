@@ -15,6 +15,7 @@ import msgspec
 from edge.datasets import Pictures
 from edge.observation import PAYLOAD_BYTES_MAX
 from gateway.delivery.routing.config import Routing
+from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.faults import Cascade, Site
 from topologies.spec.faults import FaultKind as FaultKind
 from topologies.spec.faults import FaultSettings as FaultSettings
@@ -48,7 +49,7 @@ if TYPE_CHECKING:
     ArchitectureName = str
     _OptionTables = Table
 else:
-    ArchitectureName = Literal[*ARCHITECTURES]
+    ArchitectureName = Literal[*ARCHITECTURES, PROGRAM]
     _OptionTables = msgspec.defstruct(
         "_OptionTables",
         [(name, options, options()) for name, options in ARCHITECTURES.items()],
@@ -217,7 +218,7 @@ class ProgramSettings(Table, frozen=True, kw_only=True):
     name: Annotated[str, msgspec.Meta(extra_json_schema={"pattern": _PROGRAM_NAME})]
     devices: Globs
     argv: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
-    """`{dir}` is the program's own folder, `{ip}` the device's address."""
+    """`{spec_dir}` is the spec's folder, `{dir}` the program's own, and `{ip}` the device's address."""
     environment: dict[str, str] = msgspec.field(default_factory=dict)
     expected_to_end: bool = False
 

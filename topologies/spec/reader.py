@@ -18,6 +18,7 @@ import tomli_w
 from msgspec import inspect
 
 from gateway.delivery.routing.config import Routing
+from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.expectations import parse_expectations
 from topologies.spec.fault_rules import check_faults
 from topologies.spec.limits import SPEC_BYTES_MAX
@@ -354,7 +355,8 @@ def _check_variants(spec: Spec) -> None:
     if len(set(spec.architectures)) != len(spec.architectures):
         raise InputError("an architecture is named twice", key="architectures")
     for name, variant in spec.variant.items():
-        _check_keys(inspect.type_info(ARCHITECTURES[variant.of]), variant.options, f"variant.{name}.options")
+        options = ProgramOptions if variant.of == PROGRAM else ARCHITECTURES[variant.of]
+        _check_keys(inspect.type_info(options), variant.options, f"variant.{name}.options")
 
 
 def _check_links(spec: Spec) -> None:

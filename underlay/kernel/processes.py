@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import os
 import signal
+import socket
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -22,6 +23,8 @@ from underlay.errors import Unavailable
 CLONE_NEWNS = 0x0002_0000
 CLONE_NEWNET = 0x4000_0000
 CLONE_NEWPID = 0x2000_0000
+_CLONE_NEWUTS = 0x0400_0000
+_HOSTNAME_BYTES_MAX = 64
 _MS_REC = 0x4000
 _MS_PRIVATE = 0x4_0000
 _MS_BIND = 0x1000
@@ -169,6 +172,19 @@ def unshare_mounts() -> None:
     """Move this process into a private mount namespace."""
     _check(_libc.unshare(CLONE_NEWNS), "cannot create a mount namespace")
     _mount(Path("none"), Path("/"), "", _MS_REC | _MS_PRIVATE)
+
+
+@contextmanager
+def hostname(name: str) -> Iterator[None]:
+    """Processes that start in the `with` block have this host name. The machine keeps its own."""
+    home = os.open("/proc/thread-self/ns/uts", os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        _check(_libc.unshare(_CLONE_NEWUTS), "cannot create a UTS namespace")
+        socket.sethostname(name.encode()[:_HOSTNAME_BYTES_MAX])
+        yield
+    finally:
+        join(home, _CLONE_NEWUTS)
+        os.close(home)
 
 
 def default_signals() -> None:

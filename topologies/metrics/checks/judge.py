@@ -20,6 +20,7 @@ from topologies.spec.expectations import parse_expectations
 
 _TIMED = ("not_recovered", "missed_deadline", "unavailable")
 """The checks that a late machine can fail through no fault of the protocol."""
+_ABOUT_OBSERVATIONS = ("lost", "stored_twice", "out_of_order", *_TIMED)
 _INVALID = "The run is INVALID, so it says nothing about the protocol."
 _NOT_JUDGED = Check("unknown", "The links did not behave as specified.")
 
@@ -41,7 +42,11 @@ def judge(books: Books) -> RunVerdict:
         "stale": service.stale(trace, blame),
         "died": service.died(trace, outages),
     }
+    if not trace.manifest.has_sensors:
+        checks |= dict.fromkeys(_ABOUT_OBSERVATIONS, Check("not applicable", "The spec has no sensors."))
     state, sentence = _conclusion(checks)
+    if state == "safe" and not trace.manifest.has_sensors:
+        sentence = checks["died"].sentence
     if trace.manifest.verdict.validity == "invalid":
         checks |= {name: _NOT_JUDGED for name in _TIMED if checks[name].result != "not applicable"}
         broken = [check.sentence for check in checks.values() if check.result == "broken"]

@@ -44,6 +44,11 @@ CAUSES: dict[str, str] = {
     "election": "the store was electing a leader",
     "write-window": "the gateway on {} wrote fewer observations in a round trip than arrived",
     "missing": "{} acknowledged it and no longer has it",
+    "not-read": "the source program on {} did not read its input",
+    "none-printed": "the sink program printed no observation of {} at all",
+    "not-printed": "the program on {} did not print it, and the network shows no reason",
+    "in-program": "the programs held back observations of {}, and the network shows no reason",
+    "altered": "the program on {} printed it with a changed payload",
     "machine": "this machine could not keep up with the emulation",
     "unknown": "the trace does not tell why",
 }

@@ -53,6 +53,8 @@ class TrafficRecords(Topic):
     @reads("link-usage")
     def _on_link_usage(self, record: Record) -> None:
         _, source, target = key = record["link"], record["source"], record["target"]
+        if not self.manifest.has_sensors:
+            self.counting = record["t"] > self.manifest.warmup_s
         kept = self.usage if self.counting else self.setup
         hosts, sinks = self._storage_hosts, self._sinks
         if source in hosts or target in hosts or (source in sinks and target in sinks):

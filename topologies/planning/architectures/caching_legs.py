@@ -57,7 +57,7 @@ class Legs:
         self._devices = experiment.topology.roles
         self._subscribers = experiment.subscribers
         carried = _answer_bytes(experiment, router)
-        largest = max(map(_answer_bytes_of, experiment.sources.values()))
+        largest = max(map(_answer_bytes_of, experiment.sources.values()), default=0)
         self._hops: dict[tuple[str, str], _Hop] = {}
         for channel in experiment.topology.network.channels:
             sizes = (carried[hop] for pair in channel.pairs for hop in (pair, pair[::-1]) if hop in carried)

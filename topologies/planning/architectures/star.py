@@ -101,7 +101,7 @@ class _Clients:
         }
         self._expiry_s = options.session_expiry_s if options.persistent else 0
         self.broker = BrokerConfig(
-            max_in_flight=max(_BROKER.max_in_flight, *self._send_windows.values()),
+            max_in_flight=max((_BROKER.max_in_flight, *self._send_windows.values())),
             max_queued=options.broker_queue_messages or 0,
             max_queued_bytes=options.broker_capacity_bytes(len(rates)),
             autosave_interval_s=options.broker_save_interval_s,

@@ -45,6 +45,7 @@ class Assembly:
         self._addresses = addresses
         self._hops = hops
         self._ports = plan.ports()
+        self._neighbours = plan.network.neighbours()
 
     def machines(
         self, network: Network, reactor: Reactor, watcher: Watcher, findings: list[str]
@@ -102,6 +103,8 @@ class Assembly:
                 self._addresses[device],
                 layout.devices / device / program.name,
                 layout.logs / f"{device}-{program.name}.log",
+                self._journal.run,
+                self._neighbours[device],
             )
             for program in self._device_plan(device).programs
         ]

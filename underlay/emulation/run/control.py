@@ -27,6 +27,7 @@ from underlay.kernel.processes import (
     CLONE_NEWPID,
     fork,
     handling,
+    hostname,
     join,
     wait_for_exit,
 )
@@ -40,7 +41,7 @@ _NAMESPACES = (CLONE_NEWNS, CLONE_NEWNET, CLONE_NEWPID)
 
 
 class Request(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A client's request. `do` is `status`, `enter`, `fault` or `stop`."""
+    """A client's request. `do` is `status`, `enter`, `output`, `fault` or `stop`."""
 
     do: str
     device: str = ""
@@ -79,7 +80,7 @@ class ControlServer:
         path = folder / SOCKET
         self._listener.bind(str(path))
         path.chmod(0o600)
-        self._listener.listen(16)
+        self._listener.listen(socket.SOMAXCONN)  # All devices may ask for their programs' output at once.
 
     def fileno(self) -> int:
         return self._listener.fileno()
@@ -146,10 +147,16 @@ def execute(device: str, argv: Sequence[str], run: str | None = None) -> int:
     _, fds = _ask(Request("enter", device), run)
     try:
         with handling(signal.SIGINT, signal.SIG_IGN):  # Ctrl-C is meant for the command.
-            return _shell_status(fork(lambda: _inside(fds, argv)))
+            return _shell_status(fork(lambda: _inside(device, fds, argv)))
     finally:
         for fd in fds:
             os.close(fd)
+
+
+def program_output(device: str, run: str) -> tuple[int, int]:
+    """Descriptors for reading what the device's program prints, and for appending to its log."""
+    _, (output, log) = _ask(Request("output", device), run)
+    return output, log
 
 
 def namespaces_of(network_fd: int) -> tuple[int, int, int]:
@@ -158,10 +165,11 @@ def namespaces_of(network_fd: int) -> tuple[int, int, int]:
     return mounts, network_fd, processes
 
 
-def _inside(fds: Sequence[int], argv: Sequence[str]) -> None:
+def _inside(device: str, fds: Sequence[int], argv: Sequence[str]) -> None:
     for fd, kind in zip(fds, _NAMESPACES, strict=True):
         join(fd, kind)
-    os._exit(_shell_status(fork(lambda: _exec(argv))))  # Only children enter the PID namespace.
+    with hostname(device):
+        os._exit(_shell_status(fork(lambda: _exec(argv))))  # Only children enter the PID namespace.
 
 
 def _exec(argv: Sequence[str]) -> None:

@@ -194,6 +194,9 @@ class Machine:
             end_processes([self.host.namespace])
             self._reap()
         destroy_sockets(self.host.namespace)
+        for program in self.programs:
+            if program.terminal is not None:
+                program.terminal.discard()
         self.up = self.paused = False
         self.failures.clear()
 
@@ -219,6 +222,13 @@ class Machine:
     def running(self) -> bool:
         """Whether the nodes' process lives."""
         return self.pid is not None
+
+    def program_output(self) -> tuple[int, ...]:
+        """The descriptors for the output that the nodes read, and for its program's log."""
+        for program in self.programs:
+            if program.terminal is not None:
+                return program.terminal.reader, program.terminal.log
+        return ()
 
     def status(self) -> dict[str, object]:
         """Return the device's entry in the run's status."""

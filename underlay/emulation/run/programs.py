@@ -11,25 +11,41 @@ import os
 import shutil
 import signal
 import socket
+from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
-from subprocess import DEVNULL, STDOUT, Popen
+from subprocess import DEVNULL, Popen
 from typing import Any
 
+from underlay.emulation.run.pipes import Terminal, new_input, shared_file
 from underlay.errors import InputError
 from underlay.kernel import dilation
-from underlay.plan import ProgramPlan
+from underlay.kernel.processes import hostname
+from underlay.plan import SYSTEM_PATH, ProgramPlan
 
 
 class Program:
     """A program on the Mininet host `host`, across restarts. Creates `folder`; output goes to `log`."""
 
-    def __init__(self, plan: ProgramPlan, host: Any, ip: str, folder: Path, log: Path) -> None:
+    def __init__(
+        self,
+        plan: ProgramPlan,
+        host: Any,
+        ip: str,
+        folder: Path,
+        log: Path,
+        run: str,
+        neighbours: Sequence[str],
+    ) -> None:
         self.plan = plan.dilated(dilation.factor()) if plan.dilated and dilation.factor() > 1 else plan
         self.log = log
         self.process: Popen[bytes] | None = None
         self._host = host
         self._ip = ip
         self._folder = folder
+        self._run = run
+        self._neighbours = neighbours
+        self.terminal = Terminal(log) if plan.pipe == "output" else None
         self.disk_lost = False
         """Its next start finds only the planned files."""
         self._write_files()
@@ -43,17 +59,23 @@ class Program:
         argv = [self._expand(word) for word in self.plan.argv]
         environment = {
             **os.environ,
-            "PATH": f"{os.environ.get('PATH', '')}:/usr/local/sbin:/usr/sbin:/sbin",
+            "PATH": f"{os.environ.get('PATH', '')}:{SYSTEM_PATH}",
             "BIRDHOUSE_DEVICE": self._host.name,
             "BIRDHOUSE_IP": self._ip,
+            "BIRDHOUSE_NEIGHBOURS": " ".join(self._neighbours),
             "BIRDHOUSE_DILATION": f"{dilation.factor():g}",
             "BIRDHOUSE_DIR": str(self._folder),
+            **({"PYTHONUNBUFFERED": "1"} if self.plan.dilated is None else {}),
             **{name: self._expand(value) for name, value in self.plan.environment.items()},
         }
-        with self.log.open("ab") as log:
+        with self.log.open("ab") as log, hostname(self._host.name), ExitStack() as opened:
+            stdin, stdout = DEVNULL, self.terminal.writer if self.terminal else log.fileno()
+            if self.plan.pipe == "input":
+                stdin = new_input(shared_file(self._run, self._host.name, self.plan.name))
+                opened.callback(os.close, stdin)
             try:
                 self.process = self._host.popen(
-                    argv, stdin=DEVNULL, stdout=log, stderr=STDOUT, env=environment, cwd=self._folder
+                    argv, stdin=stdin, stdout=stdout, stderr=log, env=environment, cwd=self._folder
                 )
             except OSError as problem:
                 raise InputError(

@@ -368,6 +368,8 @@ class Supervisor:
                 return Answer(status=self._status()), ()
             case "enter" if machine is not None:
                 return Answer(), namespaces_of(machine.host.namespace.fd)
+            case "output" if machine is not None:
+                return Answer(), machine.program_output()
             case "enter":
                 return Answer(problem=f"there is no device {request.device!r}"), ()
             case "fault" if self._t0_s is None or self._over():

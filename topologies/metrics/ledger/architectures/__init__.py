@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from topologies.metrics.ledger.architectures.caching import CachingJourneys
 from topologies.metrics.ledger.architectures.gossip import GossipJourneys
+from topologies.metrics.ledger.architectures.program import ProgramJourneys
 from topologies.metrics.ledger.architectures.star import StarJourneys
 from topologies.metrics.ledger.architectures.unconfirmed import UnconfirmedJourneys
 from topologies.metrics.ledger.journeys import Journeys
@@ -14,6 +15,7 @@ _JOURNEYS: dict[str, type[Journeys]] = {
     "star": StarJourneys,
     "caching": CachingJourneys,
     "gossip": GossipJourneys,
+    "program": ProgramJourneys,
     "unconfirmed": UnconfirmedJourneys,
 }
 

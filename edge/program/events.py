@@ -1,0 +1,28 @@
+"""Trace events about a program's input and output."""
+
+from __future__ import annotations
+
+from underlay.trace import Event
+
+NOT_RUNNING, INPUT_FULL, ALTERED = "not-running", "input-full", "altered"
+"""Reasons of `Discarded`."""
+
+
+class InputWaiting(Event, frozen=True, tag="input-waiting"):
+    """The source program has not read an observation that it was given a while ago."""
+
+    id: str
+
+
+class InputRead(Event, frozen=True, tag="input-read"):
+    """It has now read an observation that was waiting."""
+
+    id: str
+
+
+class OutputIgnored(Event, frozen=True, tag="output-ignored"):
+    """Lines of the sink program since the last such record that delivered nothing."""
+
+    problem: str
+    count: int
+    example: str

@@ -1,0 +1,71 @@
+"""Finds the observation behind an id, without the emulated network.
+
+A sink program may print only an id, but storage and jobs need the whole observation. Its content follows from
+the sensors' schedule. Whether it was made, and when, each source notes in a small file, its register.
+So an id that a program makes up, or guesses in advance, delivers nothing.
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+from bisect import bisect_left
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+
+from edge.observation import Observation, ObservationId
+from edge.sensor import SensorConfig, Sensors
+
+REGISTER = "made"
+_ENTRY = struct.Struct("<?d")
+"""Whether it was made, and its `t_gen`. The position is its sequence number."""
+_SEQUENCE_MAX = 2**48
+
+
+def register(path: Path, observation: Observation) -> None:
+    """Note in its device's register that an observation was made."""
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT, 0o600)
+    try:
+        os.pwrite(fd, _ENTRY.pack(True, observation.t_gen), _ENTRY.size * observation.id.sequence)
+    finally:
+        os.close(fd)
+
+
+class Originals:
+    """`register_of` gives the path of a device's register."""
+
+    def __init__(
+        self, sources: Mapping[str, tuple[SensorConfig, ...]], register_of: Callable[[str], Path]
+    ) -> None:
+        self._schedules = {device: _Schedule(device, sensors) for device, sensors in sources.items()}
+        self._register_of = register_of
+
+    def find(self, id_: ObservationId) -> Observation | None:
+        """None if no sensor has made it so far."""
+        if id_.device not in self._schedules or not 0 <= id_.sequence < _SEQUENCE_MAX:
+            return None
+        try:
+            with self._register_of(id_.device).open("rb", buffering=0) as file:
+                entry = os.pread(file.fileno(), _ENTRY.size, _ENTRY.size * id_.sequence)
+        except FileNotFoundError:
+            return None
+        made, t_gen = _ENTRY.unpack(entry.ljust(_ENTRY.size, b"\0"))
+        return self._schedules[id_.device].observation(id_, t_gen) if made else None
+
+
+class _Schedule(Sensors):
+    def __init__(self, device: str, sensors: tuple[SensorConfig, ...]) -> None:
+        super().__init__(sensors)
+        self._load_tracks(device)
+
+    def observation(self, id_: ObservationId, t_gen: float) -> Observation:
+        for i, sensor in enumerate(self._sensors):
+            number, sequence_of, beyond = id_.sequence - sensor.sequence_offset, partial(self._sequence, i), 1
+            while sequence_of(beyond) < number:
+                beyond *= 2
+            k = bisect_left(range(beyond), number, key=sequence_of)
+            if sequence_of(k) == number:
+                sample = self._tracks[i].sample(k, sensor.step_s)
+                return Observation(id_, sensor.kind, sample.t_event, t_gen, sensor.payload(sample, id_))
+        raise AssertionError(f"every number belongs to a sensor, but not {id_}")

@@ -1,0 +1,40 @@
+"""The records of what a user's programs read and printed."""
+
+from __future__ import annotations
+
+from collections import Counter
+from math import inf
+
+from topologies.intervals import Period
+from topologies.metrics.records import reads
+from underlay.trace import Record
+
+
+class ProgramRecords:
+    """`unread` holds, by id, from when to when an observation waited for its source program."""
+
+    def __init__(self) -> None:
+        self.unread: dict[str, Period] = {}
+        self._ignored: Counter[str] = Counter()
+        self._first: dict[str, Record] = {}
+
+    def warnings(self) -> list[str]:
+        """One sentence for each kind of line that delivered nothing."""
+        return [
+            f"ignored {count:,} {'line' if count == 1 else 'lines'} of the sink program ({problem}); "
+            f"the first, on {self._first[problem]['device']}: {self._first[problem]['example']!r}"
+            for problem, count in self._ignored.items()
+        ]
+
+    @reads("input-waiting")
+    def _on_input_waiting(self, record: Record) -> None:
+        self.unread[record["id"]] = record["t"], inf
+
+    @reads("input-read")
+    def _on_input_read(self, record: Record) -> None:
+        self.unread[record["id"]] = self.unread[record["id"]][0], record["t"]
+
+    @reads("output-ignored")
+    def _on_output_ignored(self, record: Record) -> None:
+        self._ignored[record["problem"]] += record["count"]
+        self._first.setdefault(record["problem"], record)

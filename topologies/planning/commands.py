@@ -1,0 +1,130 @@
+"""The commands of users' programs: expands `{spec_dir}`, and finds missing files before anything starts."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from topologies.spec.architectures import Options
+from topologies.spec.architectures.program import PROGRAM, ProgramOptions
+from topologies.spec.model import Spec
+from underlay.errors import InputError
+from underlay.plan import SYSTEM_PATH, ProgramPlan
+
+SPEC_DIR = "{spec_dir}"
+_SCRIPT = re.compile(r"[\w./-]+\.(py|sh|js|mjs|ts|rb|pl|lua|php|jar|exs)")
+_IN_TEXT = re.compile(r"\{spec_dir\}[\"']?/([\w./-]+)(?=$|[\s\"';|&)])")
+
+
+def located(program: ProgramPlan, folder: Path) -> ProgramPlan:
+    """The program with the spec's folder in place of `{spec_dir}`."""
+    argv, environment = _expanded((program.argv, program.environment), folder)
+    return replace(program, argv=argv, environment=environment)
+
+
+def with_spec_dir(spec: Spec, folder: Path) -> Spec:
+    """The spec with its folder in place of `{spec_dir}`, so that it means the same anywhere."""
+    programs = tuple(
+        replace(each, argv=_expanded(each.argv, folder), environment=_expanded(each.environment, folder))
+        for each in spec.program
+    )
+    variants = {
+        name: replace(each, options=_expanded(each.options, folder)) if each.of == PROGRAM else each
+        for name, each in spec.variant.items()
+    }
+    return replace(spec, program=programs, variant=variants)
+
+
+def not_simulated(name: str) -> InputError:
+    return InputError(
+        "real programs cannot run in the simulation",
+        key=f"variant.{name}",
+        hint="use `run` or `compare` with --fabric mininet, as root, or choose other architectures with -a",
+    )
+
+
+def check_commands(name: str, options: Options, folder: Path) -> None:
+    """Raises InputError if a program of the variant `name` cannot start."""
+    for role, argv in options.commands().items() if isinstance(options, ProgramOptions) else ():
+        key = f"variant.{name}.options.{role}"
+        if not argv:
+            raise InputError("is missing", key=key, hint=f'such as ["python3", "{SPEC_DIR}/{role}.py"]')
+        for problem in _problems(argv, folder):
+            if problem.certain:
+                raise InputError(problem.text, key=key, hint=problem.hint)
+
+
+def command_warnings(spec: Spec, options: Options, folder: Path) -> Iterator[str]:
+    """A `[[program]]` only gets warnings, because a spec that has one can also be simulated without it."""
+    commands = {f"program[{n}].argv": each.argv for n, each in enumerate(spec.program)}
+    if isinstance(options, ProgramOptions):
+        commands |= options.commands()
+    for key, argv in commands.items():
+        yield from (f"{key}: {each.text}; {each.hint}" for each in _problems(argv, folder))
+    factor = spec.fabric.dilation
+    if commands and factor != "auto" and factor > 1:
+        yield (
+            f"dilation {factor:g} does not slow the clock of your programs: their timers are "
+            f"{factor:g} times too short, unless they multiply them by BIRDHOUSE_DILATION"
+        )
+
+
+class _Problem(msgspec.Struct, frozen=True):
+    text: str
+    hint: str
+    certain: bool = True
+    """False for a file that the program may be about to create."""
+
+
+def _problems(argv: Sequence[str], folder: Path) -> Iterator[_Problem]:
+    for n, word in enumerate(argv):
+        is_run = n == 0 or (
+            all(each.startswith("-") for each in argv[1:n]) and bool(_SCRIPT.fullmatch(Path(word).name))
+        )
+        path = Path(_expanded(word, folder))
+        if "\0" in word:
+            yield _Problem("a command cannot hold a null character", "remove it")
+        elif "{dir}" in word or "{ip}" in word:
+            continue
+        elif (word.startswith(SPEC_DIR) and (is_run or " " not in word)) or (is_run and path.is_absolute()):
+            if not os.path.exists(path):
+                yield _Problem(f"there is no file {path}", f"{SPEC_DIR} is {folder.absolute()}", is_run)
+            elif n == 0 and not (path.is_file() and os.access(path, os.X_OK)):
+                yield _Problem(f"{path} is not executable", "use chmod +x, or name its interpreter first")
+        elif SPEC_DIR in word:
+            for missing in (each for each in _IN_TEXT.findall(word) if not os.path.exists(folder / each)):
+                yield _Problem(f"there is no file {missing}", f"{SPEC_DIR} is {folder.absolute()}", False)
+        elif n == 0 and _is_installed(word):
+            continue
+        elif not path.is_absolute() and (os.path.isfile(folder / word) or (is_run and n > 0)):
+            hint = f'write "{SPEC_DIR}/{path}" for a file beside the spec'
+            yield _Problem(f"a program starts in an empty folder, which has no {word}", hint, is_run)
+        elif n == 0:
+            hint = 'give each word of the command separately, as in ["sh", "-c", "..."]'
+            yield _Problem(
+                f"there is no command {word!r}", hint if " " in word else "install it, or give its path"
+            )
+
+
+def _is_installed(command: str) -> bool:
+    return "/" not in command and bool(
+        shutil.which(command, path=f"{os.environ.get('PATH', '')}:{SYSTEM_PATH}")
+    )
+
+
+def _expanded(value: Any, folder: Path) -> Any:
+    match value:
+        case str():
+            return value.replace(SPEC_DIR, str(folder.absolute()))
+        case dict():
+            return {key: _expanded(item, folder) for key, item in value.items()}
+        case list() | tuple():
+            return type(value)(_expanded(item, folder) for item in value)
+    return value

@@ -1,0 +1,27 @@
+"""The options of a variant with `of = "program"`. It has no table, because `[[program]]` has that name."""
+
+from __future__ import annotations
+
+import msgspec
+
+from topologies.spec.architectures import Options
+
+PROGRAM = "program"
+ROLES = SOURCE, SINK, RELAY = "source", "sink", "relay"
+"""The names of its programs, in logs and as services."""
+
+
+class ProgramOptions(Options, frozen=True):
+    """Your own programs carry the observations, on Mininet (docs/guides/own-program.md)."""
+
+    source: tuple[str, ...] = ()
+    """The command on each device with a sensor. It reads one observation a line, as JSON."""
+    sink: tuple[str, ...] = ()
+    """The command on each subscriber. It prints each line that reached it, or its `id`."""
+    relay: tuple[str, ...] = ()
+    """The command on all other devices, except storage hosts. Without one they only route."""
+    environment: dict[str, str] = msgspec.field(default_factory=dict)
+
+    def commands(self) -> dict[str, tuple[str, ...]]:
+        """By role."""
+        return {SOURCE: self.source, SINK: self.sink} | ({RELAY: self.relay} if self.relay else {})
