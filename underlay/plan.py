@@ -207,6 +207,8 @@ def providers(services: Iterable[str], plan: DevicePlan) -> tuple[str, ...]:
             found.append(service)
         else:
             names = SERVICES.get(service, ())
+            if service == "gateway":  # Nodes provide it, but a user's program may be named "sink" too.
+                names = tuple(name for name in names if name in parts)
             found += [parts.get(name, name) for name in names if name in parts or name in programs]
     return tuple(dict.fromkeys(found))
 

@@ -92,6 +92,8 @@ def test_commands_work_on_a_network_that_is_up(tmp_path):
 @pytest.mark.parametrize("page", PAGES)
 def test_specs_are_valid(page, tmp_path):
     for block in blocks(page):
+        if block.file:
+            (tmp_path / block.file).write_text(block.text, encoding="utf-8")
         if block.language == "toml":
             (tmp_path / "spec.toml").write_text(block.text, encoding="utf-8")
             birdhouse.check(tmp_path / "spec.toml")

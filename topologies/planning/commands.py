@@ -46,7 +46,7 @@ def not_simulated(name: str) -> InputError:
     return InputError(
         "real programs cannot run in the simulation",
         key=f"variant.{name}",
-        hint="use `run` or `compare` with --fabric mininet, as root, or choose other architectures with -a",
+        hint="they need --fabric mininet, as root; or choose other architectures with -a",
     )
 
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from topologies.planning.commands import command_warnings
 from topologies.planning.experiment import Experiment
 from topologies.planning.factors import allowed_factors
 from topologies.planning.resumption import resume, resumed_plan
@@ -88,6 +89,8 @@ def keep_up(
             folder.begin(start)
             for remark in experiment.topology.provenance.remarks:
                 say(remark)
+            for warning in command_warnings(experiment.spec, experiment.options, experiment.folder):
+                say(warning)
             say("coming up" if folder.last is None else f"coming up with the data in {folder.path}")
             Emulation().run(
                 plan,

@@ -180,7 +180,7 @@ def hostname(name: str) -> Iterator[None]:
     home = os.open("/proc/thread-self/ns/uts", os.O_RDONLY | os.O_CLOEXEC)
     try:
         _check(_libc.unshare(_CLONE_NEWUTS), "cannot create a UTS namespace")
-        socket.sethostname(name.encode()[:_HOSTNAME_BYTES_MAX])
+        socket.sethostname(name.encode()[:_HOSTNAME_BYTES_MAX].decode(errors="ignore"))
         yield
     finally:
         join(home, _CLONE_NEWUTS)

@@ -16,6 +16,7 @@ from topologies.planning.plan import build_plan
 from topologies.running import fabrics
 from topologies.spec.reader import load_spec
 from underlay.errors import InputError, Unavailable
+from underlay.plan import providers
 from underlay.simulation import Simulation
 
 SOURCE = """
@@ -162,6 +163,12 @@ def test_programs_are_placed_by_role_and_find_the_specs_folder(tmp_path):
         assert placed["cam1"] == {"source": ("python3", f"{tmp_path}/tx.py"), "sink": ("cat",)}
         assert placed["hub"] == {"relay": ("cat",), "p": ("ls", str(tmp_path))}
         assert placed["sink"] == {"sink": ("cat",)}
+
+
+def test_stopping_the_gateway_leaves_the_sink_program_running(tmp_path):
+    spec = load_spec(spec_with(tmp_path), [("storage.kind", "paxos")])
+    sink = build_plan(build_experiment(spec, "mine")).devices["sink"]
+    assert (providers(["gateway"], sink), providers(["sink"], sink)) == (("nodes",), ("sink",))
 
 
 def test_the_gateway_keeps_the_port_of_stored_runs():

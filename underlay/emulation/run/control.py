@@ -166,9 +166,9 @@ def namespaces_of(network_fd: int) -> tuple[int, int, int]:
 
 
 def _inside(device: str, fds: Sequence[int], argv: Sequence[str]) -> None:
-    for fd, kind in zip(fds, _NAMESPACES, strict=True):
-        join(fd, kind)
-    with hostname(device):
+    with hostname(device):  # First, while our `/proc` is valid.
+        for fd, kind in zip(fds, _NAMESPACES, strict=True):
+            join(fd, kind)
         os._exit(_shell_status(fork(lambda: _exec(argv))))  # Only children enter the PID namespace.
 
 

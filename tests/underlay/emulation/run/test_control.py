@@ -52,6 +52,10 @@ def test_a_run_that_ends_while_runs_are_listed_is_left_out(tmp_path: Path, monke
     assert control.runs() == []
 
 
+def test_a_command_has_the_devices_host_name(up: str) -> None:
+    assert control.execute("a", ("sh", "-c", '[ "$(uname -n)" = a ]'), up) == 0
+
+
 def test_exit_statuses_come_through(up: str) -> None:
     assert output_of(up, "a", "sh", "-c", "exit 7")[0] == 7
     assert output_of(up, "a", "sh", "-c", "kill -9 $$")[0] == 137

@@ -16,7 +16,7 @@ from topologies.metrics.ledger.architectures.unconfirmed import UnconfirmedJourn
 from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.journeys import PATIENCE_S, Journeys, Place
-from topologies.metrics.ledger.suspects import stops
+from topologies.metrics.ledger.suspects import CUTS, stops
 from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
@@ -89,8 +89,12 @@ class ProgramJourneys(UnconfirmedJourneys):
         for id_, made in trace.made.items():
             arrived_s = trace.arrived.get(id_, {}).get(sink, inf)
             if made.t_s + self.least_s < arrived_s < inf and id_ not in trace.programs.unread:
-                during = self.ways.suspects.all.during(made.t_s, made.t_s)
-                if any(each.kind != "pause" and each.until(inf) < arrived_s for each in during):
+                way = self.ways.at((Leg(Host(made.source), Host(sink)),), made.t_s)
+                during = (each for line in way.timelines for each in line.during(made.t_s, made.t_s))
+                if any(
+                    (each.kind == "crash" or each.kind in CUTS) and each.until(inf) < arrived_s
+                    for each in during
+                ):
                     return True
         return False
 
