@@ -21,7 +21,7 @@ from topologies.campaigns.execution import campaign as campaign
 from topologies.campaigns.results import Campaign as Campaign
 from topologies.checking import Checked as Checked
 from topologies.checking import check_spec
-from topologies.given import AnySpec, Architecture, Architectures, given, single, swept
+from topologies.given import AnySpec, Architecture, Architectures, Given, given, single, swept
 from topologies.metrics.difference import Diff
 from topologies.metrics.difference import diff as compare_runs
 from topologies.planning.experiment import Experiment, build_experiment
@@ -93,8 +93,8 @@ def run(
         Unavailable: the requested fabric does not work on this machine.
         RunFailed: the run ended early. Its logs are in `<folder>.failed`.
     """
-    experiment = _experiment(spec, architecture, seed, settings, pcap=pcap)
-    chosen = choose_fabric(experiment.spec, fabric, len(experiment.topology.roles))
+    experiment = _experiment(given(spec, architecture or ()), seed, settings, pcap=pcap)
+    chosen = choose_fabric(experiment.spec, fabric, len(experiment.topology.roles), [experiment.name])
     say(f"{chosen.fabric} ({chosen.reason})")
     folder = new_folder(experiment.spec.name, out)
     baseline = baseline_of(experiment.spec)
@@ -198,11 +198,20 @@ def up(
     """
     from topologies.running.live import keep_up
 
-    experiment = _experiment(spec, architecture, seed, settings, unending=True)
-    chosen = choose_fabric(experiment.spec, "mininet", len(experiment.topology.roles))
+    source = given(spec, architecture or ())
+    experiment = _experiment(source, seed, settings, unending=True)
+    chosen = choose_fabric(experiment.spec, "mininet", len(experiment.topology.roles), [experiment.name])
     folder = None if keep is None else Path(keep)
     keep_up(
-        experiment, enforcer_of(chosen), cli=cli, say=say, ports=ports, token=token, ready=ready, keep=folder
+        experiment,
+        enforcer_of(chosen),
+        cli=cli,
+        say=say,
+        ports=ports,
+        token=token,
+        ready=ready,
+        keep=folder,
+        file=source.file.name,
     )
 
 
@@ -298,15 +307,13 @@ def _single(folder: Path | str) -> Run:
 
 
 def _experiment(
-    spec: AnySpec | None,
-    architecture: Architecture | None,
+    source: Given,
     seed: int | None,
     settings: Mapping[str, Any] | None,
     *,
     pcap: bool = False,
     unending: bool = False,
 ) -> Experiment:
-    source = given(spec, architecture or ())
     read = source.read(single(settings), unending=unending)
     read = msgspec.structs.replace(read, seed=read.seed if seed is None else seed, pcap=pcap or read.pcap)
     with errors_in_file(source.file):

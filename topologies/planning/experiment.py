@@ -27,6 +27,7 @@ from kv.tiers import Tier, tier
 from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
 from topologies.network.topology import Topology, build_topology
+from topologies.planning.commands import check_commands, located
 from topologies.planning.gateways import forwards_to, gateways_of, retention_of
 from topologies.planning.replays import Replay, load_replay
 from topologies.planning.roaming import cells_of
@@ -35,6 +36,7 @@ from topologies.planning.storage_timing import StorageTiming
 from topologies.planning.traffic import Flow, Traffic
 from topologies.protocols.source import ProtocolSource, read_source
 from topologies.spec.architectures import Options
+from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.model import Spec
 from topologies.spec.options import ARCHITECTURES, VARIANTS
 from topologies.spec.protocols import PROTOCOL, ProtocolOptions
@@ -49,8 +51,8 @@ if TYPE_CHECKING:
     from gateway.mapreduce.model.job import JobSource
 
 SENSORS, SINK, TRAFFIC = "sensors", "sink", "traffic"
-PORTS = {name: FIRST_PORT + n for n, name in enumerate((SENSORS, SINK, TRAFFIC, *ARCHITECTURES, GATEWAY))}
-PORTS[PROTOCOL] = FIRST_PORT + 70
+_NODES = (SENSORS, SINK, TRAFFIC, *ARCHITECTURES, GATEWAY, PROGRAM, PROTOCOL)
+PORTS = {name: FIRST_PORT + n for n, name in enumerate(_NODES)}
 """The port of each node. The storage tier assigns its own (`kv.tiers`)."""
 SHARDS_PER_GATEWAY = 2
 READ_BACK_S = 2.0
@@ -81,6 +83,8 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
     """The files of the spec's sensors, by the sensor's position."""
     protocol: ProtocolSource | None = None
     """The user's protocol, if the architecture is one."""
+    folder: Path = Path()
+    """The spec's folder."""
 
     @cached_property
     def subscribers(self) -> tuple[str, ...]:
@@ -180,9 +184,19 @@ def build_experiment(
         n: load_replay(each, f"sensor[{n}]", folder) for n, each in enumerate(spec.sensor) if each.file
     }
     experiment = Experiment(
-        spec, name, architecture, options, topology, faults, jobs, replays=replays, protocol=protocol
+        spec,
+        name,
+        architecture,
+        options,
+        topology,
+        faults,
+        jobs,
+        replays=replays,
+        protocol=protocol,
+        folder=folder.absolute(),
     )
-    if not experiment.sources:
+    check_commands(name, options, folder)
+    if spec.sensor and not experiment.sources:
         raise InputError("no device has a sensor", key="sensor")
     storing = next((sink for sink in topology.sinks if sink in experiment.sources), None)
     if storing is not None:
@@ -208,7 +222,7 @@ def options_of(spec: Spec, name: str) -> tuple[str, Options]:
         return PROTOCOL, ProtocolOptions(values={})
     if variant is None:
         raise unknown_architecture(spec, name, "architectures")
-    options: Options = getattr(spec, variant.of)
+    options: Options = ProgramOptions() if variant.of == PROGRAM else getattr(spec, variant.of)
     merged = msgspec.to_builtins(options) | variant.options
     try:
         return variant.of, msgspec.convert(merged, type(options))
@@ -314,7 +328,7 @@ def _programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
             expected_to_end=settings.expected_to_end,
         )
         for device in experiment.topology.devices(settings.devices, f"program[{n}].devices"):
-            found[device] = (*found.get(device, ()), program)
+            found[device] = (*found.get(device, ()), located(program, experiment.folder))
     return found
 
 

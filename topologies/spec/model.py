@@ -15,6 +15,7 @@ import msgspec
 from edge.datasets import Pictures
 from edge.observation import PAYLOAD_BYTES_MAX
 from gateway.delivery.routing.config import Routing
+from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.faults import Cascade, Site
 from topologies.spec.faults import FaultKind as FaultKind
 from topologies.spec.faults import FaultSettings as FaultSettings
@@ -40,7 +41,7 @@ SensorKind = Annotated[
     ),
 ]
 ArchitectureName = Annotated[
-    str, msgspec.Meta(extra_json_schema={"anyOf": [{"enum": list(ARCHITECTURES)}, {"type": "string"}]})
+    str, msgspec.Meta(extra_json_schema={"anyOf": [{"enum": [*ARCHITECTURES, PROGRAM]}, {"type": "string"}]})
 ]
 _SPEC_NAME = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
 _PROGRAM_NAME = r"^[A-Za-z0-9_-]+$"
@@ -219,7 +220,7 @@ class ProgramSettings(Table, frozen=True, kw_only=True):
     name: Annotated[str, msgspec.Meta(extra_json_schema={"pattern": _PROGRAM_NAME})]
     devices: Globs
     argv: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
-    """`{dir}` is the program's own folder, `{ip}` the device's address."""
+    """`{spec_dir}` is the spec's folder, `{dir}` the program's own, and `{ip}` the device's address."""
     environment: dict[str, str] = msgspec.field(default_factory=dict)
     expected_to_end: bool = False
 
@@ -274,7 +275,7 @@ class Variant(Table, frozen=True, kw_only=True):
     """An architecture with changed options, under a name of its own."""
 
     of: ArchitectureName
-    """A built-in architecture, or your own protocol by its name or its file."""
+    """A built-in architecture, `program`, or your own protocol by its name or its file."""
     options: dict[str, Any] = msgspec.field(default_factory=dict)
     """Overrides for that architecture's table."""
 

@@ -18,6 +18,7 @@ import tomli_w
 from msgspec import inspect
 
 from gateway.delivery.routing.config import Routing
+from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.expectations import parse_expectations
 from topologies.spec.fault_rules import check_faults
 from topologies.spec.limits import SPEC_BYTES_MAX
@@ -382,14 +383,11 @@ def _check_variants(spec: Spec) -> None:
             raise unknown_architecture(spec, name, f"architectures[{n}]")
     if len(set(spec.architectures)) != len(spec.architectures):
         raise InputError("an architecture is named twice", key="architectures")
+    options = {**ARCHITECTURES, PROGRAM: ProgramOptions}
     for name, variant in spec.variant.items():
-        if variant.of not in spec.protocol:  # whose options only its code knows
-            _check_keys(
-                inspect.LiteralType((*ARCHITECTURES, *spec.protocol)), variant.of, f"variant.{name}.of"
-            )
-            _check_keys(
-                inspect.type_info(ARCHITECTURES[variant.of]), variant.options, f"variant.{name}.options"
-            )
+        _check_keys(inspect.LiteralType((*options, *spec.protocol)), variant.of, f"variant.{name}.of")
+        if variant.of in options:  # only a protocol's code knows its options
+            _check_keys(inspect.type_info(options[variant.of]), variant.options, f"variant.{name}.options")
 
 
 def unknown_architecture(spec: Spec, name: str, key: str) -> InputError:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from topologies.metrics.ledger.architectures.caching import CachingJourneys
 from topologies.metrics.ledger.architectures.gossip import GossipJourneys
+from topologies.metrics.ledger.architectures.program import ProgramJourneys
 from topologies.metrics.ledger.architectures.protocol import ProtocolJourneys
 from topologies.metrics.ledger.architectures.star import StarJourneys
 from topologies.metrics.ledger.architectures.unconfirmed import UnconfirmedJourneys
@@ -15,6 +16,7 @@ _JOURNEYS: dict[str, type[Journeys]] = {
     "star": StarJourneys,
     "caching": CachingJourneys,
     "gossip": GossipJourneys,
+    "program": ProgramJourneys,
     "unconfirmed": UnconfirmedJourneys,
     "protocol": ProtocolJourneys,
 }
