@@ -1,12 +1,13 @@
-"""Makes edge/data/photographs/ from pictures in scikit-image's wheel: three sets of JPEGs with tables.
+"""Makes edge/data/photographs/ from photographs of birds in GCompris: three sets of JPEGs with tables.
 
-    pip download --no-deps scikit-image==0.26.0
-    python tools/make_photographs.py scikit_image-0.26.0-*.whl
+    apt-get download gcompris-qt-data=3.1-2 && dpkg-deb -x gcompris-qt-data_*.deb gcompris
+    python tools/make_photographs.py gcompris
 
-Only pictures whose own documentation (`skimage/data/_fetchers.py`) says CC0 or public domain are used; that
-wording is looked up in the wheel before a picture is written, and each source's checksum is recorded. Crops,
-widths and qualities are chosen so that the sizes spread over the range, as they do with scene and light.
-Another release of Pillow or libjpeg may compress to other bytes: then the table changes with the pictures.
+Only CC0 and public-domain pictures are used. The README beside each picture must name its author and licence.
+
+Every result with photographs depends on their sizes, so each recipe fixes the size in bytes. The picture is
+scaled until it just fits, and spaces after the credit in the JPEG's comment fill the rest. Another release of
+Pillow or libjpeg may give other pixels and checksums, but gives the same sizes.
 """
 
 from __future__ import annotations
@@ -15,21 +16,26 @@ import argparse
 import csv
 import hashlib
 import io
-import zipfile
+import struct
+import zlib
+from bisect import bisect_right
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
 from PIL import Image
 
 TARGET = Path(__file__).parent.parent / "edge" / "data" / "photographs"
+WIDTHS_PX = range(16, 2560)
 
 
 class Source(NamedTuple):
-    """A picture in the wheel: its file, its licence, and the words of its documentation that grant it."""
+    """A picture of a GCompris activity, with the author and licence that its README gives."""
 
+    activity: str
     file: str
+    author: str
     licence: str
-    grant: str
 
 
 class Recipe(NamedTuple):
@@ -38,71 +44,52 @@ class Recipe(NamedTuple):
     name: str
     source: Source
     box: tuple[int, int, int, int]
-    width_px: int
-    quality: int
+    size_bytes: int
+    quality: int = 80
 
 
-ASTRONAUT = Source(
-    "astronaut.png",
-    "public domain (NASA)",
-    "No known copyright restrictions, released into the public domain.",
-)
-BRICK = Source("brick.png", "CC0 (CC0Textures)", "under the Creative Commons CC0 License.")
-CAMERA = Source("camera.png", "CC0 (Lav Varshney)", "CC0 by the photographer (Lav Varshney).")
-CAT = Source("chelsea.png", "CC0 (Stefan van der Walt)", "CC0 by the photographer (Stefan van der Walt).")
-CLOCK = Source(
-    "clock_motion.png",
-    "public domain (Stefan van der Walt)",
-    "Released into the public domain by the photographer (Stefan van der Walt).",
-)
-COFFEE = Source("coffee.png", "CC0 (Rachel Michetti)", "CC0 by the photographer (Rachel Michetti).")
-GRASS = Source("grass.png", "CC0 (Linolafett)", "and licensed under the Creative Commons CC0 License.")
-GRAVEL = Source("gravel.png", "CC0 (CC0Textures)", "licensed under the Creative Commons CC0 License.")
-GALAXIES = Source("hubble_deep_field.jpg", "public domain (NASA)", "may be freely used in the public domain")
-ROCKET = Source("rocket.jpg", "public domain (SpaceX)", "released in the public domain")
+DUCK = Source("explore_farm_animals", "duck.webp", "Bernard Spragg", "CC0-1.0")
+HENS = Source("explore_farm_animals", "chicken.webp", "Tranquilles", "Public Domain")
+KINGFISHER = Source("erase", "kingfisher.webp", "Frank-2.0", "CC0-1.0")
+MACAW = Source("explore_world_animals", "scarlet_macaw.webp", "Dcoetzee", "CC0-1.0")
+OWL = Source("explore_farm_animals", "owl.webp", "Lepale", "CC0-1.0")
 
 SMALL = (
-    Recipe("01-cat-eyes", CAT, (100, 30, 420, 180), 256, 70),
-    Recipe("02-clock", CLOCK, (0, 0, 400, 300), 400, 92),
-    Recipe("03-tripod", CAMERA, (220, 40, 460, 512), 180, 70),
-    Recipe("04-rocket", ROCKET, (0, 0, 640, 427), 480, 75),
-    Recipe("05-cat", CAT, (0, 0, 451, 300), 451, 75),
-    Recipe("06-brick", BRICK, (0, 0, 512, 512), 450, 80),
-    Recipe("07-coffee", COFFEE, (0, 0, 600, 400), 480, 80),
-    Recipe("08-photographer", CAMERA, (0, 0, 512, 512), 512, 75),
-    Recipe("09-astronaut", ASTRONAUT, (0, 0, 512, 512), 460, 80),
-    Recipe("10-rocket-large", ROCKET, (0, 0, 640, 427), 640, 85),
-    Recipe("11-galaxies", GALAXIES, (0, 0, 1000, 872), 500, 80),
-    Recipe("12-gravel", GRAVEL, (0, 0, 512, 512), 400, 80),
-    Recipe("13-coffee-cup", COFFEE, (60, 0, 560, 400), 500, 89),
-    Recipe("14-grass", GRASS, (0, 0, 512, 512), 400, 80),
+    Recipe("01-kingfisher", KINGFISHER, (500, 30, 1300, 630), 5_481),
+    Recipe("02-duck", DUCK, (400, 60, 1000, 510), 7_759),
+    Recipe("03-macaw", MACAW, (100, 20, 700, 470), 10_573),
+    Recipe("04-owl", OWL, (330, 30, 890, 450), 15_594),
+    Recipe("05-hens", HENS, (0, 120, 600, 570), 20_142),
+    Recipe("06-kingfisher", KINGFISHER, (240, 0, 1680, 1080), 23_426),
+    Recipe("07-duck", DUCK, (0, 80, 1024, 848), 31_727),
+    Recipe("08-macaw", MACAW, (0, 0, 1024, 768), 34_068),
+    Recipe("09-owl", OWL, (113, 0, 1024, 683), 38_633),
+    Recipe("10-hens", HENS, (384, 40, 1024, 520), 41_013),
+    Recipe("11-kingfisher", KINGFISHER, (420, 20, 1540, 860), 44_461),
+    Recipe("12-duck", DUCK, (0, 0, 1024, 966), 50_997),
+    Recipe("13-macaw", MACAW, (60, 0, 900, 630), 52_923),
+    Recipe("14-hens", HENS, (0, 0, 1024, 683), 57_723),
 )
 LARGE = (
-    Recipe("15-cat", CAT, (0, 0, 451, 300), 800, 91),
-    Recipe("16-rocket", ROCKET, (0, 0, 640, 427), 1024, 92),
-    Recipe("17-coffee", COFFEE, (0, 0, 600, 400), 1024, 90),
-    Recipe("18-astronaut", ASTRONAUT, (0, 0, 512, 512), 1024, 92),
-    Recipe("19-galaxies", GALAXIES, (0, 0, 1000, 872), 1000, 89),
+    Recipe("15-duck", DUCK, (0, 0, 1024, 966), 81_813, 88),
+    Recipe("16-owl", OWL, (0, 0, 1024, 683), 112_646, 92),
+    Recipe("17-macaw", MACAW, (0, 0, 1024, 793), 155_941, 92),
+    Recipe("18-kingfisher", KINGFISHER, (0, 0, 1920, 1080), 197_446, 90),
+    Recipe("19-hens", HENS, (0, 0, 1024, 683), 239_313, 92),
 )
-HUGE = (Recipe("20-galaxies", GALAXIES, (0, 0, 1000, 872), 1470, 98),)
-SETS = (
-    (TARGET, SMALL, range(5_000, 60_000)),
-    (TARGET / "large", LARGE, range(80_000, 250_000)),
-    (TARGET / "huge", HUGE, range(950_000, 1_048_576)),
-)
-"""The folder, pictures and allowed sizes in bytes of each set."""
+HUGE = (Recipe("20-hens", HENS, (0, 0, 1024, 683), 1_017_238, 98),)
+SETS = ((TARGET, SMALL), (TARGET / "large", LARGE), (TARGET / "huge", HUGE))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(
         description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
     )
-    parser.add_argument("wheel", type=Path, help="scikit_image-0.26.0-*.whl")
-    with zipfile.ZipFile(parser.parse_args().wheel) as wheel:
-        documentation = wheel.read("skimage/data/_fetchers.py").decode()
-        for folder, recipes, sizes in SETS:
-            folder.mkdir(exist_ok=True)
-            write_table(folder, [make(recipe, wheel, documentation, folder, sizes) for recipe in recipes])
+    parser.add_argument("package", type=Path, help="the folder into which gcompris-qt-data was unpacked")
+    package = parser.parse_args().package
+    for folder, recipes in SETS:
+        folder.mkdir(exist_ok=True)
+        write_table(folder, [make(recipe, original_of(recipe.source, package), folder) for recipe in recipes])
 
 
 def write_table(folder: Path, table: list[dict[str, str]]) -> None:
@@ -113,48 +100,78 @@ def write_table(folder: Path, table: list[dict[str, str]]) -> None:
     print(f"{len(table)} pictures, {sum(int(row['bytes']) for row in table)} bytes")
 
 
-def make(
-    recipe: Recipe, wheel: zipfile.ZipFile, documentation: str, folder: Path, sizes: range
-) -> dict[str, str]:
-    """Writes one picture, returns its row of the table; exits if licence or size is not as promised."""
-    if recipe.source.grant not in section_of(recipe.source.file, documentation):
-        raise SystemExit(
-            f"{recipe.source.file}: the wheel's documentation no longer grants {recipe.source.licence}"
-        )
-    original = wheel.read(f"skimage/data/{recipe.source.file}")
-    jpeg, height_px = compress(original, recipe)
-    if len(jpeg) not in sizes:
-        raise SystemExit(f"{recipe.name}: {len(jpeg)} bytes is outside {sizes.start} to {sizes.stop}")
+def make(recipe: Recipe, original: bytes, folder: Path) -> dict[str, str]:
+    """Writes one picture, and returns its row of the table."""
+    credit = f"{recipe.source.licence} ({recipe.source.author})"
+    with Image.open(io.BytesIO(original)) as image:
+        jpeg = compress(image.convert("RGB").crop(recipe.box), recipe.size_bytes, recipe.quality, credit)
     (folder / f"{recipe.name}.jpg").write_bytes(jpeg)
+    with Image.open(io.BytesIO(jpeg)) as image:
+        width_px, height_px = image.size
     return {
         "name": recipe.name,
         "bytes": str(len(jpeg)),
-        "width_px": str(recipe.width_px),
+        "width_px": str(width_px),
         "height_px": str(height_px),
         "sha256": hashlib.sha256(jpeg).hexdigest(),
         "source": recipe.source.file,
         "source_sha256": hashlib.sha256(original).hexdigest(),
-        "licence": recipe.source.licence,
+        "licence": credit,
     }
 
 
-def section_of(file: str, documentation: str) -> str:
-    """The function that documents and loads `file`: the grant must stand there, not just anywhere."""
-    sections = [section for section in documentation.split("\ndef ") if f'load("data/{file}"' in section]
-    if len(sections) != 1:
-        raise SystemExit(f"{file}: documented {len(sections)} times in the wheel")
-    return sections[0]
+def compress(picture: Image.Image, size_bytes: int, quality: int, comment: str) -> bytes:
+    """A JPEG of exactly `size_bytes`, without the original's metadata."""
+
+    def jpeg(width_px: int, padding: int = 0) -> bytes:
+        height_px = round(width_px * picture.height / picture.width)
+        out = io.BytesIO()
+        scaled = picture.resize((width_px, height_px), Image.Resampling.LANCZOS)
+        scaled.save(out, "JPEG", quality=quality, optimize=True, comment=comment + " " * padding)
+        return out.getvalue()
+
+    # The size does not grow strictly with the width, but bisection still ends just after a width that fits.
+    fitting = bisect_right(WIDTHS_PX, size_bytes, key=lambda width_px: len(jpeg(width_px)))
+    if not 0 < fitting < len(WIDTHS_PX):
+        raise SystemExit(f"no width gives {size_bytes} bytes at quality {quality}")
+    width_px = WIDTHS_PX[fitting - 1]
+    return jpeg(width_px, size_bytes - len(jpeg(width_px)))
 
 
-def compress(original: bytes, recipe: Recipe) -> tuple[bytes, int]:
-    """Crops, scales and compresses, without the original's metadata. Returns the JPEG and its height."""
-    left, top, right, bottom = recipe.box
-    height_px = round(recipe.width_px * (bottom - top) / (right - left))
-    with Image.open(io.BytesIO(original)) as image:
-        picture = image.crop(recipe.box).resize((recipe.width_px, height_px), Image.Resampling.LANCZOS)
-    out = io.BytesIO()
-    picture.save(out, "JPEG", quality=recipe.quality, optimize=True)
-    return out.getvalue(), height_px
+def original_of(source: Source, package: Path) -> bytes:
+    """The picture's file. Exits unless the README in its folder gives the expected author and licence."""
+    files = dict(resources((package / f"usr/share/gcompris-qt/rcc/{source.activity}.rcc").read_bytes()))
+    (path,) = (path for path in files if path.name == source.file)
+    check_licence(source, files[path.with_name("README")].decode())
+    return files[path]
+
+
+def check_licence(source: Source, readme: str) -> None:
+    """The statement must be in the paragraph that names the file, not just anywhere."""
+    lines = [
+        line for part in readme.split("\n\n") if source.file in part.split() for line in part.split("\n")
+    ]
+    for line in (f"Copyright: {source.author}", f"License: {source.licence}"):
+        if line not in lines:
+            raise SystemExit(f"{source.file}: its README does not say {line!r}")
+
+
+def resources(rcc: bytes, index: int = 0, folder: Path = Path()) -> Iterator[tuple[Path, bytes]]:
+    """The files in a Qt resource file, from entry `index` of its tree down."""
+    version, tree, contents, names = struct.unpack_from(">4I", rcc, 4)
+    name, flags, children, start = struct.unpack_from(
+        ">IHII", rcc, tree + index * (22 if version > 1 else 14)
+    )
+    (length,) = struct.unpack_from(">H", rcc, names + name)
+    path = folder / rcc[names + name + 6 :][: 2 * length].decode("utf-16-be") if index else folder
+    is_compressed, is_folder = flags & 1, flags & 2
+    if is_folder:
+        for child in range(start, start + children):
+            yield from resources(rcc, child, path)
+    else:
+        (size,) = struct.unpack_from(">I", rcc, contents + start)
+        data = rcc[contents + start + 4 :][:size]
+        yield path, zlib.decompress(data[4:]) if is_compressed else data
 
 
 if __name__ == "__main__":

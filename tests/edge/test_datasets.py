@@ -94,9 +94,19 @@ def test_a_track_cycles_through_the_chosen_set_of_jpegs(pictures, count, least, 
             image.load()
 
 
+def test_the_sizes_on_which_published_figures_depend_stay():
+    sizes = [
+        len(picture.data) for pictures in ("small", "large", "huge") for picture in photographs(pictures)
+    ]
+    assert sizes == [
+        5481, 7759, 10573, 15594, 20142, 23426, 31727, 34068, 38633, 41013, 44461, 50997, 52923, 57723,
+        81813, 112646, 155941, 197446, 239313, 1017238,
+    ]  # fmt: skip
+
+
 def test_a_damaged_photograph_is_refused() -> None:
-    with pytest.raises(InputError, match=r"01-cat-eyes\.jpg.*checksum mismatch"):
-        edge.datasets._photograph("01-cat-eyes", "0" * 64)
+    with pytest.raises(InputError, match=r"01-kingfisher\.jpg.*checksum mismatch"):
+        edge.datasets._photograph("01-kingfisher", "0" * 64)
 
 
 # ---------------------------------------------------------------------------------------------------- weather

@@ -9,9 +9,10 @@ from pathlib import Path
 import numpy as np
 import pytest
 from numpy.typing import NDArray
+from PIL import Image
 
 from tools.make_motion_events import Event, changed_cells, check_source, find_events, runs
-from tools.make_photographs import ASTRONAUT, section_of
+from tools.make_photographs import OWL, check_licence, compress
 from tools.make_weather import hundredths, hundredths_c, source_rows
 
 
@@ -47,11 +48,20 @@ def test_a_weather_archive_with_another_licence_or_table_is_refused(
 
 
 def test_a_licence_counts_only_where_the_picture_itself_is_documented() -> None:
-    documentation = (
-        f'\ndef other():\n  "{ASTRONAUT.grant}"\n\ndef astronaut():\n  return _load("data/astronaut.png")\n'
-    )
-    assert ASTRONAUT.grant in documentation
-    assert ASTRONAUT.grant not in section_of("astronaut.png", documentation)
+    granted = f"Copyright: {OWL.author}\nLicense: {OWL.licence}\nFiles:\n"
+    check_licence(OWL, f"{granted}owl.webp\n")
+    with pytest.raises(SystemExit, match=r"does not say 'License: CC0-1\.0'"):
+        check_licence(OWL, f"{granted}barn-owl.webp\n\nCopyright: Lepale\nLicense: GPLv3\nFiles: owl.webp\n")
+
+
+@pytest.mark.parametrize("size_bytes", [2000, 2001, 9999])
+def test_a_photograph_has_exactly_the_wanted_size(size_bytes):
+    jpeg = compress(Image.effect_mandelbrot((64, 48), (-2, -1, 1, 1), 50), size_bytes, 80, "credit")
+    assert len(jpeg) == size_bytes
+    with Image.open(io.BytesIO(jpeg)) as image:
+        image.load()
+        assert image.info["comment"].rstrip() == b"credit"
+        assert len(image.info["comment"]) < size_bytes / 10
 
 
 def test_a_clip_whose_package_states_another_licence_is_refused(tmp_path: Path) -> None:
