@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import os
+import re
+import shutil
 import sys
 from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import typer
 from typer.core import TyperCommand, TyperGroup
 
 from underlay.errors import BirdhouseError
+
+_PLACEHOLDERS = {"int": "N", "float": "NUMBER", "str": "TEXT"}
 
 
 class Commands(TyperGroup):
@@ -21,7 +26,13 @@ class Commands(TyperGroup):
         if isinstance(command, TyperCommand):
             # At 80 columns, Rich's table of options leaves under 20 for the text and truncates words.
             command.rich_markup_mode = None
+            command.context_settings["max_content_width"] = shutil.get_terminal_size().columns
+            _hide_types(command.params)
         return command
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:
+        _hide_types(self.get_params(ctx))
+        super().format_help(ctx, formatter)
 
     def make_context(self, *arguments: Any, **options: Any) -> Any:
         try:
@@ -44,6 +55,22 @@ class Commands(TyperGroup):
             with suppress(OSError):  # after SIGHUP the terminal is gone
                 print("birdhouse: interrupted", file=sys.stderr)
             raise typer.Exit(130) from error
+
+
+def _hide_types(parameters: list[Any]) -> None:
+    """Typer's help shows Python's types, such as `<bool>` and `<list[Path]>`, and has no setting for that."""
+    for parameter in parameters:
+        parameter.display_type = partial(_placeholder, parameter)
+
+
+def _placeholder(parameter: Any, ctx: Any) -> str:
+    """What to write for a parameter without a `metavar`: its choices, or a word such as `PATH`."""
+    shown: str = re.sub(r"^<(list\[)?|( range)?\]?>$", "", type(parameter).display_type(parameter, ctx))
+    if parameter.type_descriptor.is_choice:
+        return shown
+    if parameter.param_type_name == "argument" or parameter.is_flag:
+        return ""
+    return _PLACEHOLDERS.get(shown, shown.upper())
 
 
 def _usage_error(error: Any) -> Exception:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
@@ -28,8 +29,11 @@ FAULTS_SHOWN = 12
 
 
 def console() -> Console:
-    """A console for stdout. Redirected output is wide and has no colour."""
-    return Console() if sys.stdout.isatty() else Console(width=_PLAIN_WIDTH, no_color=True)
+    """A console for stdout. Redirected output has no colour, and is wide unless `COLUMNS` is set."""
+    if sys.stdout.isatty():
+        return Console()
+    columns = os.environ.get("COLUMNS", "")
+    return Console(width=(int(columns) if columns.isdecimal() else 0) or _PLAIN_WIDTH, no_color=True)
 
 
 def print_json(value: Any) -> None:
