@@ -3,6 +3,7 @@
 import { follow, useToken } from "./api.js";
 import { Cards } from "./cards.js";
 import { byId, put, set } from "./dom.js";
+import { Elections } from "./elections.js";
 import { bytes, figures, instant } from "./format.js";
 import { Jobs } from "./jobs.js";
 import { Log } from "./log.js";
@@ -16,7 +17,7 @@ const RATE_OVER_S = 5;
 const log = new Log();
 const panel = new Panel((text) => log.say(log.now, text));
 const map = new NetworkMap(byId("map"), choose);
-const parts = [map, panel, new Cards(choose), new Photographs(choose), new Tables(), log];
+const parts = [map, panel, new Cards(choose), new Photographs(choose), new Tables(), new Elections(), log];
 new Jobs(); // polls independently while visible
 let last = null;
 
@@ -29,9 +30,13 @@ function choose(chosen) {
 const counted = []; // recent [time, total kept] samples
 
 function head(state) {
-  put(byId("run-name"), state.run.name);
-  document.title = `${state.run.name} · Birdhouse`;
-  put(byId("fabric"), state.run.fabric);
+  const { name, architecture, storage, fabric } = state.run;
+  put(byId("run-name"), name);
+  document.title = [name, architecture, "Birdhouse"].filter(Boolean).join(" · ");
+  for (const [id, text] of Object.entries({ architecture, "storage-kind": storage, fabric })) {
+    put(byId(id), text ?? "");
+    byId(id).parentNode.hidden = !text;
+  }
   const members = state.devices.filter((device) => device.role);
   const outsiders = state.devices.length - members.length;
   const running = members.filter((device) => standing(device) === "up").length;
@@ -40,7 +45,7 @@ function head(state) {
   byId("down-fact").hidden = running === members.length;
   put(byId("count-outside"), outsiders);
   byId("outside-fact").hidden = outsiders === 0;
-  put(byId("traffic"), `${bytes(state.links.reduce((sum, link) => sum + link.bytes_per_s, 0))}/s`);
+  put(byId("traffic"), `${bytes(state.bytes_per_s)}/s`);
   put(byId("clock"), state.now < 1e9 ? `${instant(state.now)} since the start` : instant(state.now));
   const kept = state.devices.reduce((sum, device) => sum + device.kept, 0);
   if (counted.length && counted.at(-1)[0] > state.now) counted.length = 0;

@@ -1,7 +1,7 @@
 // Each device as a card: state, age of information now and over the last minutes, its latest values.
 
 import { Keyed, byId, draw, make, put, set } from "./dom.js";
-import { duration, figures, reading } from "./format.js";
+import { counted, duration, reading } from "./format.js";
 import { sends, standing } from "./map.js";
 
 const ROOMY_MAX = 24; // above this, cards use the compact layout
@@ -65,11 +65,11 @@ function show(part, device, now) {
   put(part.mark, MARKS[state]);
   put(part.role, device.role);
   put(part.standing, state === "up" ? "" : state);
-  put(part.age, device.kept ? duration(device.age_s) : "");
+  put(part.age, device.kept ? `${duration(device.age_s)} old` : "");
   part.readings.show(device.latest.filter((latest) => latest.value !== null), (latest) => latest.kind);
-  const oddities = [[device.duplicates, "duplicates"], [device.reused_numbers, "reused numbers"], [device.dead_letters, "dead letters"]];
-  const odd = oddities.filter(([count]) => count).map(([count, what]) => `, ${figures(count)} ${what}`);
-  put(part.counts, device.kept ? `${figures(device.kept)} kept${odd.join("")}` : `nothing heard yet${odd.join("")}`);
+  const oddities = [[device.duplicates, "duplicate"], [device.reused_numbers, "reused number"], [device.dead_letters, "dead letter"]];
+  const odd = oddities.filter(([count]) => count).map(([count, what]) => `, ${counted(count, what)}`);
+  put(part.counts, device.kept ? `${counted(device.kept, "observation")} kept${odd.join("")}` : `nothing heard yet${odd.join("")}`);
   remember(part, device, now);
 }
 

@@ -16,6 +16,9 @@ export function figures(value) {
   return size >= 0.01 ? String(Number(value.toFixed(2))) : value.toPrecision(2);
 }
 
+// A count with its unit: "1 entry", "2 entries".
+export const counted = (count, one, many = `${one}s`) => `${figures(count)} ${figures(count) === "1" ? one : many}`;
+
 export function duration(seconds) {
   if (seconds === null || seconds === undefined || !Number.isFinite(seconds)) return "never";
   if (seconds < 9.95) return `${Math.max(0, seconds).toFixed(1)} s`;
@@ -26,8 +29,7 @@ export function duration(seconds) {
 
 function clock(seconds) {
   const [hours, minutes] = [Math.floor(seconds / 3600), Math.floor(seconds / 60) % 60];
-  const parts = hours ? [hours, minutes, seconds % 60] : [minutes, seconds % 60];
-  return parts.map((part, i) => (i ? String(part).padStart(2, "0") : part)).join(":");
+  return `${hours ? `${hours} h ` : ""}${minutes} min ${seconds % 60} s`;
 }
 
 // Formats Unix time as a time of day, and smaller values as time since the start of the run.

@@ -3,7 +3,7 @@
 import { askJob, askJobs, cancelJob, csvAddress, firstRows, hasToken, saveWithToken, submitJob } from "./api.js";
 import { armedButton } from "./armed.js";
 import { Keyed, byId, factsIn, make, put, set } from "./dom.js";
-import { bytes, duration, figures } from "./format.js";
+import { bytes, counted, duration, figures } from "./format.js";
 import { alerting, rows } from "./tables.js";
 
 const BUSY_MS = 700; // polling interval while a job runs
@@ -300,7 +300,7 @@ function showTask(cells, task) {
   put(cells.host, task.kind !== "map" || !task.worker ? "" : task.local ? "local host" : "remote host");
   put(cells.attempts, task.attempts);
   put(cells.backup, task.backup ? "yes" : "");
-  put(cells.progress, figures(Math.max(0, task.progress)));
+  put(cells.progress, counted(Math.max(0, task.progress), task.kind === "map" ? "record" : "row"));
   put(cells.seconds, task.seconds ? duration(task.seconds) : "");
 }
 

@@ -2,7 +2,8 @@
 // The links form one tab stop and the devices another. Arrow keys move within each group.
 
 import { Keyed, draw, put, set } from "./dom.js";
-import { bytes, figures } from "./format.js";
+import { wordsOf } from "./elections.js";
+import { bytes, counted } from "./format.js";
 import { places } from "./layout.js";
 
 const LABELLED_MAX = 24;
@@ -10,12 +11,16 @@ const WIDEST_PX = 8; // extra stroke width of the busiest link
 const WIDEST_CROWDED_PX = 3;
 const STEPS = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 };
 const MARGIN_PX = 34;
+const WIDTH_PER_LOSS_PX = 200; // only the worst links get a label, one for so much of the map's width
+const CROWN = "M-7 0V-9L-3.5 -5L0 -11L3.5 -5L7 -9V0Z";
 
 export const linkKey = (link) => JSON.stringify([link.a, link.b]);
 // Whether a device is expected to send observations.
 export const sends = (device) => device.kept > 0 || !device.role || device.role === "birdhouse";
 // The processes of a device that died, as [program, reason].
 export const failures = (device) => Object.entries(device.failed ?? {});
+// The storage groups that a device leads.
+export const ledBy = (device, leaders) => Object.keys(leaders).filter((group) => leaders[group] === device.name).sort();
 
 export function standing(device) {
   if (!device.up) return "down";
@@ -28,10 +33,10 @@ export class NetworkMap {
     this.onChoose = onChoose;
     this.svg = draw("svg", { role: "group", "aria-label": "Map of the network" });
     const [lines, marks, losses] = [draw("g"), draw("g"), draw("g")];
-    this.svg.append(lines, marks, losses);
+    this.svg.append(lines, losses, marks);
     box.append(this.svg);
     for (const group of [lines, marks]) group.addEventListener("keydown", (event) => move(group, event));
-    // Loss labels have their own top layer, so that lines do not cover them.
+    // Loss labels have their own layer, above the lines and below the devices.
     this.losses = new Keyed(losses, () => buildLoss(), (part, link) => this.#showLoss(part, link));
     this.links = new Keyed(lines, (link) => this.#buildLink(link), (part, link) => this.#showLink(part, link));
     this.devices = new Keyed(marks, (one) => this.#buildDevice(one), (part, one) => this.#showDevice(part, one));
@@ -40,10 +45,10 @@ export class NetworkMap {
     new ResizeObserver(() => this.#resize()).observe(box);
   }
 
-  show({ devices, links }) {
+  show({ devices, links, leaders, run }) {
     // Senders outside the network have no role and are not drawn.
     const known = devices.filter((device) => device.role);
-    this.state = { devices: known.length ? known : devices, links };
+    this.state = { devices: known.length ? known : devices, links, leaders, run };
     const network = JSON.stringify([
       this.state.devices.map((device) => [device.name, device.x, device.y]),
       links.map((link) => [link.a, link.b]),
@@ -72,7 +77,9 @@ export class NetworkMap {
     this.most = Math.max(1, ...links.map((link) => link.bytes_per_s));
     const drawn = links.filter(({ a, b }) => this.unit.has(a) && this.unit.has(b));
     this.links.show(drawn, linkKey);
-    this.losses.show(drawn.filter((link) => linkState(link) === "losing" && link.lost_per_s >= 0.05), linkKey);
+    const losing = drawn.filter((link) => linkState(link) === "losing" && link.lost_per_s >= 0.05);
+    losing.sort((one, other) => other.lost_per_s - one.lost_per_s);
+    this.losses.show(losing.slice(0, Math.ceil(this.width / WIDTH_PER_LOSS_PX)), linkKey);
     this.devices.show(devices, (device) => device.name);
     for (const { parent } of [this.links, this.devices]) keepStop(parent);
   }
@@ -133,7 +140,7 @@ export class NetworkMap {
 
   #showLoss(part, link) {
     set(part.node, "transform", this.#middle(link));
-    put(part.node, `−${figures(link.lost_per_s)}/s`);
+    put(part.node, `loses ${counted(link.lost_per_s, "frame")}/s`);
   }
 
   #middle(link) {
@@ -156,9 +163,11 @@ export class NetworkMap {
     const warning = draw("path", { class: "warning", d: `M0 ${-arm}V${arm - 3.6}M0 ${arm}v.1` });
     const label = draw("text", { "text-anchor": "middle", y: radius + 15 });
     put(label, device.name);
-    const node = this.#button("device", device.name, target, beat, shape, cross, bars, warning, label);
+    const crown = draw("path", { class: "crown", d: CROWN, transform: `translate(0 ${-radius - 3})` });
+    const groups = draw("text", { class: "groups", "text-anchor": "middle", y: -radius - 18 });
+    const node = this.#button("device", device.name, target, beat, shape, cross, bars, warning, crown, label, groups);
     set(node, "data-role", device.role);
-    return { node, beat, kept: device.kept, odd: false };
+    return { node, beat, groups, kept: device.kept, odd: false };
   }
 
   #showDevice(part, device) {
@@ -167,7 +176,11 @@ export class NetworkMap {
     set(part.node, "transform", `translate(${x.toFixed(1)} ${y.toFixed(1)})`);
     set(part.node, "data-state", state);
     set(part.node, "data-quiet", this.crowded && device.role === "birdhouse" ? "" : null);
-    set(part.node, "aria-label", `${device.name}, ${device.role}, ${state}`);
+    const led = ledBy(device, this.state.leaders).join(", ");
+    set(part.node, "data-leads", led || null);
+    put(part.groups, led);
+    const office = led && `, ${wordsOf(this.state.run).leader} of ${led}`;
+    set(part.node, "aria-label", `${device.name}, ${device.role}, ${state}${office}`);
     if (device.kept > part.kept) set(part.beat, "data-beat", (part.odd = !part.odd) ? "1" : "2");
     part.kept = device.kept;
   }
@@ -205,6 +218,6 @@ export function linkWords(link) {
   const state = linkState(link);
   if (state === "dead") return "intact, but one end is down";
   if (state === "cut" || state === "idle") return state;
-  const lost = link.lost_per_s ? `, loses ${figures(link.lost_per_s)} frames/s` : "";
+  const lost = link.lost_per_s ? `, loses ${counted(link.lost_per_s, "frame")}/s` : "";
   return `carries ${bytes(link.bytes_per_s)}/s${lost}`;
 }

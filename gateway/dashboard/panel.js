@@ -3,8 +3,9 @@
 import { inject } from "./api.js";
 import { armedButton } from "./armed.js";
 import { Keyed, byId, factsIn, put, set } from "./dom.js";
-import { bytes, duration, figures, reading } from "./format.js";
-import { failures, linkKey, linkState, linkWords, sends, standing } from "./map.js";
+import { wordsOf } from "./elections.js";
+import { bytes, counted, duration, figures, reading } from "./format.js";
+import { failures, ledBy, linkKey, linkState, linkWords, sends, standing } from "./map.js";
 
 export class Panel {
   constructor(onSaid) {
@@ -34,6 +35,8 @@ export class Panel {
     set(byId("panel"), "data-state", kind === "device" ? standing(subject) : subject.up ? "up" : linkState(subject));
     const held = faultsOn(subject, state.faults ?? []);
     const [status, ...facts] = kind === "device" ? deviceFacts(subject) : linkFacts(subject);
+    const led = kind === "device" ? ledBy(subject, state.leaders) : [];
+    if (led.length) facts.unshift([`${wordsOf(state.run).leader} of`, led.join(", ")]);
     this.facts.show([status, ...(held.length ? [["faults", held.map(({ text }) => text).join("; ")]] : []), ...facts]);
     const box = byId("panel-actions");
     const focused = box.contains(document.activeElement);
@@ -67,10 +70,10 @@ function deviceFacts(device) {
     is,
     ...died,
     ["age of information", duration(device.age_s)],
-    ["kept", figures(device.kept)],
-    ["duplicates", figures(device.duplicates)],
+    ["kept", counted(device.kept, "observation")],
+    ["duplicates", counted(device.duplicates, "observation")],
     ...reused,
-    ["dead letters", figures(device.dead_letters)],
+    ["dead letters", counted(device.dead_letters, "message")],
     ...device.latest.filter(({ value }) => value !== null).map(({ kind, value }) => [kind, reading(value)]),
   ];
 }
@@ -79,7 +82,7 @@ function linkFacts(link) {
   const facts = [
     ["status", linkWords(link)],
     ["traffic", `${bytes(link.bytes_per_s)}/s`],
-    ["lost", `${figures(link.lost_per_s)} frames/s`],
+    ["lost", `${counted(link.lost_per_s, "frame")}/s`],
   ];
   if (Number.isFinite(link.loss_ratio)) facts.push(["configured loss", `${figures(link.loss_ratio * 100)} %`]);
   if (link.profile) facts.push(["profile", link.profile]);

@@ -1,7 +1,7 @@
 // Storage groups, routes and destinations as tables.
 
 import { Keyed, byId, make, put, set } from "./dom.js";
-import { bytes, duration, figures, instant } from "./format.js";
+import { bytes, counted, duration, figures, instant } from "./format.js";
 
 // Makes a Keyed of table rows with the first column as header. `text` names the non-numeric columns.
 export function rows(id, columns, text) {
@@ -50,8 +50,8 @@ function showGroup(cells, group) {
   const all = group.replicas.map(({ address, answers }) => (answers ? `● ${address}` : `✕ ${address} is unreachable`));
   alerting(cells.replicas, all.join("   "), silent.length > 0);
   put(cells.slots, figures(group.slots));
-  put(cells.log_end, figures(group.log_end));
-  put(cells.lag, figures(group.lag));
+  put(cells.log_end, `entry ${figures(group.log_end)}`);
+  put(cells.lag, counted(group.lag, "entry", "entries"));
 }
 
 function showRoute(cells, route) {
@@ -70,7 +70,7 @@ function showRoute(cells, route) {
 function terms(route) {
   const said = [];
   if (route.priority) said.push(`priority ${route.priority}`);
-  if (route.rate_limit_per_s !== null) said.push(`${route.rate_limit_per_s}/s`);
+  if (route.rate_limit_per_s !== null) said.push(`at most ${route.rate_limit_per_s} observations/s`);
   if (route.overflow !== "spool") said.push(route.overflow);
   return said.join(", ");
 }

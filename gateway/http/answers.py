@@ -147,8 +147,20 @@ class NetworkEvent(msgspec.Struct):
     warning: str = ""
 
 
+class Election(msgspec.Struct):
+    """`device` became the leader or primary of a storage group, `t` seconds after the start."""
+
+    t: float
+    group: str
+    device: str
+    ballot: str
+    """The ballot of Paxos, or the number of the view."""
+    previous: str
+    """The winner of the group's election before; empty if none is known."""
+
+
 class NetworkState(msgspec.Struct):
-    """The emulated network, `t_s` seconds after its start."""
+    """The emulated network, `t_s` seconds after its start. `bytes_per_s` is what all devices send."""
 
     t_s: float
     run: str
@@ -156,6 +168,10 @@ class NetworkState(msgspec.Struct):
     links: list[NetworkLink]
     faults: list[ActiveFault]
     events: list[NetworkEvent]
+    bytes_per_s: float
+    elections: list[Election]
+    leaders: dict[str, str]
+    """The device that leads each storage group; empty while none does."""
 
 
 class InjectedFault(msgspec.Struct):
@@ -189,10 +205,12 @@ class DashboardDeadLetter(msgspec.Struct):
 
 
 class DashboardRun(msgspec.Struct):
-    """The experiment's name, and its fabric if it is running."""
+    """The experiment's name, its fabric if it is running, its architecture and its kind of storage."""
 
     name: str
     fabric: str
+    architecture: str
+    storage: str
 
 
 class DashboardState(msgspec.Struct):
@@ -209,6 +227,9 @@ class DashboardState(msgspec.Struct):
     faults: list[ActiveFault]
     events: list[NetworkEvent]
     problems: list[str]
+    bytes_per_s: float
+    elections: list[Election]
+    leaders: dict[str, str]
 
 
 class JobList(msgspec.Struct):

@@ -97,6 +97,7 @@ class HttpBinding:
             )
         )
         self._task = asyncio.get_running_loop().create_task(self._server.serve([listener]))
+        self._keeping_up = asyncio.get_running_loop().create_task(supervisor.keep_up())
 
     def send(self, node: str, message: Message) -> None:
         self._node.on_message(message)
@@ -104,6 +105,7 @@ class HttpBinding:
 
     async def close(self) -> None:
         if self._server is not None:
+            self._keeping_up.cancel()
             self._server.should_exit = True
             await self._task
 

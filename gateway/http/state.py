@@ -23,6 +23,7 @@ from gateway.messages import (
     StorageState,
 )
 from gateway.readings import decode_reading
+from underlay.node import device_of
 
 INTERVAL_S = 0.5
 STORAGE_INTERVAL_S = 2.0
@@ -47,6 +48,7 @@ class Feed:
         self._making = asyncio.Lock()
         self._storage: list[dict[str, Any]] = []
         self._storage_s = -STORAGE_INTERVAL_S
+        self._leaders: dict[str, str] = {}
         self._watchers = 0
 
     @asynccontextmanager
@@ -76,7 +78,12 @@ class Feed:
             seen = {"t_s": 0.0, "run": "", "devices": [], "links": []}
             problems.append(str(error))
         heard: tuple[DeviceState, ...] = await self._node.ask(Devices())
+        leaders = seen.get("leaders", {})
+        if leaders != self._leaders:  # ask at once, so that the table of groups agrees with the map
+            self._leaders, self._storage_s = leaders, -STORAGE_INTERVAL_S
         await self._ask_storage(problems)
+        # After a restart of the gateway, the traces may no longer reach back to a group's election.
+        polled = {group["name"]: device_of(group["leader"]) for group in self._storage}
         routes = await self._node.ask(RouteStates())
         destinations = await self._node.ask(DestinationStates())
         letters = await self._node.ask(DeadLetters(DEAD_LETTERS_SHOWN))
@@ -85,6 +92,8 @@ class Feed:
             "run": {
                 "name": self._supervisor.place.name or "gateway",
                 "fabric": "mininet" if seen["run"] else "",
+                "architecture": self._supervisor.place.architecture,
+                "storage": self._supervisor.place.storage,
             },
             "devices": _devices(seen["devices"], heard),
             "links": seen["links"],
@@ -95,6 +104,9 @@ class Feed:
             "faults": seen.get("faults", []),
             "events": list(self._supervisor.faults),
             "problems": problems,
+            "bytes_per_s": seen.get("bytes_per_s", 0.0),
+            "elections": seen.get("elections", []),
+            "leaders": polled | leaders,
         }
 
     async def _ask_storage(self, problems: list[str]) -> None:

@@ -1,7 +1,7 @@
 """Reads the running network's state and injects faults through the supervisor's control socket.
 
-Link usage comes from the ether's trace, which records it once a second. All I/O runs in a thread, so that it
-does not block the device's nodes.
+Link usage comes from the ether's trace, which records it once a second, and elections from the storage hosts'
+traces. All I/O runs in a thread, so that it does not block the device's nodes.
 """
 
 from __future__ import annotations
@@ -9,11 +9,13 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
+from gateway.http.elections import Elections
 from gateway.http.tail import Tail
 from underlay.emulation.run import control
 from underlay.errors import BirdhouseError
@@ -23,6 +25,8 @@ from underlay.network import Link, Network
 from underlay.trace import LinkUsage
 
 USAGE_WINDOW_S = 3.0
+KEEP_UP_S = 30.0
+"""Far less than a storage host needs to fill a trace file."""
 
 
 class NotRunning(Exception):
@@ -30,11 +34,13 @@ class NotRunning(Exception):
 
 
 class NetworkInfo(msgspec.Struct, frozen=True):
-    """The experiment's name, network and device roles."""
+    """The experiment's name, network, device roles, architecture and kind of storage."""
 
     name: str = ""
     network: Network = Network(())
     roles: Mapping[str, str] = {}
+    architecture: str = ""
+    storage: str = ""
 
 
 class _UsageRecord(msgspec.Struct):
@@ -56,6 +62,8 @@ class SupervisorClient:
         self._run = run
         self._lock = asyncio.Lock()
         self._ether: Tail | None = None
+        self._elections: Elections | None = None
+        self._traced_hosts = [name for name, role in place.roles.items() if role == "storage"]
         self._usage: deque[_UsageRecord] = deque()
         self.faults: list[dict[str, Any]] = []
         """The newest faults and process deaths, as of the last `snapshot`."""
@@ -64,6 +72,13 @@ class SupervisorClient:
         """Return the current state of devices and links. Raises NotRunning."""
         async with self._lock:  # calls share the read position in the trace
             return await asyncio.to_thread(self._snapshot)
+
+    async def keep_up(self) -> None:
+        """Read the traces also while no client asks, so that no election is lost when they rotate."""
+        while self._traced_hosts:
+            await asyncio.sleep(KEEP_UP_S)
+            with suppress(NotRunning):
+                await self.snapshot()
 
     async def inject(self, fault: AnyFault | FaultRequest) -> control.Injected:
         """Inject a fault. Raises NotRunning, or BirdhouseError if the fault is invalid."""
@@ -79,8 +94,11 @@ class SupervisorClient:
             status = control.status(self._run_name())
         except BirdhouseError as error:
             raise NotRunning(str(error)) from error
-        if self._ether is None:
-            self._ether = Tail(Path(status["folder"]) / "shards" / "1-ether.jsonl")
+        if self._ether is None or self._elections is None:
+            shards = Path(status["folder"]) / "shards"
+            self._ether = Tail(shards / "1-ether.jsonl")
+            self._elections = Elections(shards / f"2-{host}.jsonl" for host in self._traced_hosts)
+        self._elections.read()
         self._take_usage(self._ether.lines())
         rates = self._rates(status["t_s"])
         cut = {frozenset(pair) for pair in status.get("cut", ())}
@@ -116,6 +134,12 @@ class SupervisorClient:
             "links": links,
             "faults": status["faults"],
             "events": status["events"],
+            # Not the sum of the links: a frame on a channel is on the link to every device in range.
+            "bytes_per_s": sum((rate["bytes_per_s"] for rate in rates.values()), 0.0),
+            "elections": list(self._elections.listed),
+            "leaders": {
+                group: name if up.get(name) else "" for group, name in self._elections.leaders.items()
+            },
         }
 
     def _link(

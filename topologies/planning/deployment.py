@@ -28,6 +28,7 @@ from topologies.faults.timeline import timeline
 from topologies.planning.experiment import Experiment
 from topologies.planning.gateways import sources_of
 from topologies.planning.plan import build_plan
+from topologies.spec.model import Spec
 from underlay.errors import InputError, unknown
 from underlay.plan import BindingPlan, DevicePlan, Plan, merge_plans
 
@@ -65,8 +66,11 @@ def unending(experiment: Experiment) -> Experiment:
     return replace(experiment, unending=True, faults=faults, jobs=jobs)
 
 
-def live_plan(experiment: Experiment, token: str = "") -> Plan:
-    """The plan without an end, with HTTP, CoAP ingest and DNS. `token` is as in `topologies.up`."""
+def live_plan(experiment: Experiment, token: str = "", file: str = "") -> Plan:
+    """The plan without an end, with HTTP, CoAP ingest and DNS. `token` is as in `topologies.up`.
+
+    The dashboard shows the name of the spec's `file` if the spec has no `name` of its own.
+    """
     from underlay.emulation.run.network_builder import addresses
 
     topology, spec = experiment.topology, experiment.spec
@@ -74,10 +78,10 @@ def live_plan(experiment: Experiment, token: str = "") -> Plan:
     added: dict[str, list[DevicePlan]] = {device: [] for device in topology.roles}
     roles = {name: str(role) for name, role in topology.roles.items()}
     sources = sources_of(spec, live=True)
+    title = file if file and spec.name == Spec().name else spec.name
+    place = NetworkInfo(title, topology.network, roles, experiment.name, spec.storage.kind)
     for gateway in experiment.gateways:
-        server = http_binding(
-            HttpConfig(token=token, sources=sources), NetworkInfo(spec.name, topology.network, roles)
-        )
+        server = http_binding(HttpConfig(token=token, sources=sources), place)
         added[gateway].append(DevicePlan(bindings=(server,)))
         plan = _with_coap_ingest(plan, gateway, sources)
     served = Served(

@@ -10,7 +10,9 @@ from typing import Any
 
 from gateway.dashboard import CONTENT_SECURITY_POLICY, page_files
 
-PHOTOGRAPH = Path(__file__).parents[3] / "edge/data/photographs/01-cat-eyes.jpg"
+PHOTOGRAPH = (
+    Path(__file__).parents[3] / "edge/data/photographs/14-hens.jpg"
+)  # not 4:3, so that drawing it resizes the canvas
 
 
 def network(birdhouses: int = 6, *, strange: str = "") -> dict[str, Any]:
@@ -58,7 +60,10 @@ def network(birdhouses: int = 6, *, strange: str = "") -> dict[str, Any]:
     ]  # fmt: skip
     replicas = [{"address": "store1/kv", "answers": True}, {"address": "store2/kv", "answers": True}]
     return {
-        "now": 100.0, "run": {"name": "quickstart", "fabric": "mininet"}, "devices": devices, "links": links,
+        "now": 100.0, "devices": devices, "links": links,
+        "run": {"name": "quickstart", "fabric": "mininet", "architecture": "gossip", "storage": "paxos"},
+        "bytes_per_s": 21_300.0, "leaders": {"g1": "store1"},
+        "elections": [{"t": 0.5, "group": "g1", "device": "store1", "ballot": "1.00ab", "previous": ""}],
         "storage": [{"name": "g1", "leader": "store1/kv", "replicas": replicas, "slots": 8192,
                      "log_end": 420, "lag": 3}],
         "routes": [{"name": "readings", "to": "kv", "matched": 61, "written": 58, "waiting": 2, "dropped": 1,

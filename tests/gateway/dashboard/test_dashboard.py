@@ -10,7 +10,7 @@ import pytest
 
 from gateway.dashboard import page_files
 from tests.gateway.dashboard.devtools import CHROMIUM, Browser
-from tests.gateway.dashboard.page import ACTION, CUT, HUB, LINES, LIVE
+from tests.gateway.dashboard.page import ACTION, CUT, ELECTIONS, HUB, LEADERS, LINES, LIVE
 from tests.gateway.dashboard.stand_in import StandIn, network
 
 
@@ -54,6 +54,10 @@ def test_it_shows_every_part_of_the_state(browser: Browser, gateway: StandIn) ->
     opened(browser, gateway)
     for part in (
         "quickstart",
+        "architecture gossip",
+        "21.3 kB/s on the links",
+        "at most 1.5 observations/s",
+        "3 entries",
         "12.3 °C, humidity 81",
         "store1/kv",
         "8,192",
@@ -63,6 +67,8 @@ def test_it_shows_every_part_of_the_state(browser: Browser, gateway: StandIn) ->
         browser.wait(f"document.body.innerText.includes({part!r})")
     assert browser.value('document.querySelectorAll(".device").length') == 9
     assert browser.value('document.querySelectorAll(".link").length') == 8
+    assert browser.value('document.querySelector("#map .lost").textContent') == "loses 0.4 frames/s"
+    assert browser.value("document.title") == "quickstart · gossip · Birdhouse"
     browser.wait('document.querySelector("#photographs canvas").height !== 240')
     assert browser.value("document.querySelectorAll('[data-missing]').length") == 0
     assert browser.complaints == []
@@ -84,7 +90,7 @@ def test_it_follows_changes_without_rebuilding(browser: Browser, gateway: StandI
         gateway.state["routes"][0]["written"] += 7
         gateway.state["links"][0]["bytes_per_s"] += 500.0
         gateway.change()
-    browser.wait('document.getElementById("cards").innerText.includes("38 kept")')
+    browser.wait('document.getElementById("cards").innerText.includes("38 observations kept")')
     browser.wait('document.getElementById("routes").innerText.includes("86")')
     assert browser.value("window.before.every((node) => node.isConnected)")
     assert browser.value("window.made") == 0
@@ -292,6 +298,30 @@ def test_sixty_devices_fit_a_phone(browser: Browser) -> None:
         assert browser.complaints == []
     finally:
         gateway.close()
+
+
+@pytest.mark.needs(*CHROMIUM)
+def test_the_crown_follows_an_election_on_a_phone_and_names_stay_text(browser, gateway):
+    group = "<img src=x>"
+    gateway.state["run"] |= {"name": group + "n" * 70, "architecture": group, "storage": "primary-backup"}
+    browser.look_like(320, 640)
+    opened(browser, gateway)
+    browser.wait(f"{LEADERS}.join() === 'store1, storage, up, primary of g1'")
+    gateway.state["leaders"] = {"g1": "", group: "hub"}
+    gateway.state["elections"].append(
+        {"t": 125.2, "group": group, "device": "hub", "ballot": "2", "previous": "store1"}
+    )
+    gateway.change()
+    browser.wait(f"{ELECTIONS}.length === 2")
+    assert browser.value(ELECTIONS) == [
+        f"2 min 5 s hub became primary of {group}, after store1 (view 2)",
+        "0.5 s store1 became primary of g1 (view 1.00ab)",
+    ]
+    assert browser.value(LEADERS) == [f"hub, hub, up, primary of {group}"]
+    crowns = '[...document.querySelectorAll("#map .crown")].filter((one) => one.getBBox().width).length'
+    assert browser.value(f"[{crowns}, document.images.length]") == [1, 0]
+    assert browser.value("document.documentElement.scrollWidth") <= 320
+    assert browser.complaints == []
 
 
 def _says(id_: str, words: str) -> str:

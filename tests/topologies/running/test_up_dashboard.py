@@ -10,7 +10,7 @@ import httpx
 import pytest
 
 from tests.gateway.dashboard.devtools import CHROMIUM, Browser
-from tests.gateway.dashboard.page import ACTION, LINES, LIVE
+from tests.gateway.dashboard.page import ACTION, ELECTIONS, LEADERS, LINES, LIVE
 from tests.topologies.running.live_system import await_, up
 
 pytestmark = [pytest.mark.emulation, pytest.mark.patient, pytest.mark.timeout(180)]
@@ -43,7 +43,18 @@ def test_the_dashboard_injects_and_ends_real_faults(tmp_path: Path, browser: Bro
             "Link cam2 – hub is cut, injected",
             "Link cam2 – hub is restored, injected",
         ]
+        _depose_a_leader(browser, http)
+        assert browser.value("document.title") == "small · star · Birdhouse"
         assert browser.complaints == []
+
+
+def _depose_a_leader(browser: Browser, http: httpx.Client) -> None:
+    await_(lambda: http.get("/api/v1/state").json()["leaders"].get("g1"))
+    old = http.get("/api/v1/state").json()["leaders"]["g1"]
+    http.post("/api/v1/faults", json={"kind": "crash", "device": old}).raise_for_status()
+    browser.wait(f"{ELECTIONS}.some((line) => line.includes('leader of g1, after {old}'))", 25)
+    browser.wait(f"{LEADERS}.some((said) => said.includes('g1') && !said.startsWith('{old},'))")
+    assert not any(said.startswith(f"{old},") for said in browser.value(LEADERS))
 
 
 def _crash_and_restart(browser: Browser, http: httpx.Client) -> None:
