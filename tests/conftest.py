@@ -47,6 +47,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 def pytest_configure(config: pytest.Config) -> None:
     reset_signals()
+    os.environ["COLUMNS"] = ""  # readline sets it for child processes, unseen by os.environ
+    del os.environ["COLUMNS"]
     workerinput = getattr(config, "workerinput", {})
     config.stash[FRESH] = workerinput.get("fresh") or random.SystemRandom().randrange(10**6, 10**9)
     seeds = config.getoption("--seeds")

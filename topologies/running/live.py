@@ -48,6 +48,7 @@ def keep_up(
     token: str = "",
     ready: Callable[[list[Endpoint]], None] = lambda _: None,
     keep: Path | None = None,
+    file: str = "",
 ) -> None:
     """Run the experiment until interrupted. The arguments are as in `topologies.up`."""
     from topologies.planning.deployment import (
@@ -69,7 +70,7 @@ def keep_up(
         experiment = unending(experiment)
         with errors_in_file(folder.path):
             experiment, start = resume(experiment, folder.last, time.time())
-        plan = resumed_plan(live_plan(experiment, token), start)
+        plan = resumed_plan(live_plan(experiment, token, file), start)
         factor = allowed_factors(experiment.spec, plan)[0]
         ways = bind_ports(ports_to_forward(experiment, plan, ports or {}))
         plan = msgspec.structs.replace(with_redis_listeners(plan, ways), trace_bytes_max=TRACE_BYTES_MAX)
