@@ -27,11 +27,11 @@ def curves(
     lines: Mapping[str, Curve], bound: Curve, key: str, palette: Palette, *, name: str, about: str
 ) -> str:
     """One curve for each architecture with its interval as a band, and `bound` as a dashed line."""
-    right_px = label_margin_px([*lines, "reachable" if bound else ""])
-    canvas = share_chart(max(480, 300 + right_px), key, right=right_px, bottom=46)
+    right_px = label_margin_px([*lines, "reachable" if bound else ""], 480)
+    canvas = share_chart(480, key, right=right_px, bottom=46)
     axes = canvas.axes
     for label, line in lines.items():
-        canvas.band(label, line, palette[label], opacity=0.12)
+        canvas.band(label, line, palette, opacity=0.12)
     if bound:
         axes.plot(list(bound), [each.mean for each in bound.values()], "--", color=INK, linewidth=1.2)
         canvas.label_end(bound[max(bound)].mean, "reachable", INK)
@@ -73,7 +73,7 @@ def heat_map(
     axes.set_xticks(range(len(columns)), columns, parse_math=False)
     axes.set_yticks(range(len(rows)), rows, parse_math=False)
     canvas.label_x(x[0])
-    axes.set_ylabel(y[0], fontsize=SMALL_PX, labelpad=6)
+    axes.set_ylabel(y[0], fontsize=SMALL_PX, labelpad=6, parse_math=False)
     axes.grid(visible=False)
     axes.spines["bottom"].set_visible(False)
     return canvas.svg(name, about, Palette(()))

@@ -26,6 +26,8 @@ class _Chart(NamedTuple):
     title: str
     caption: str
     draw: Callable[..., str]
+    series: tuple[str, ...] = ()
+    """The names in its legend."""
 
 
 def render(campaign: Campaign, figure: str | None = None) -> str:
@@ -35,6 +37,7 @@ def render(campaign: Campaign, figure: str | None = None) -> str:
         "campaigns/campaign.html.j2",
         campaign.grid.points[0].spec.name,
         design=campaign.grid.design,
+        palette=_palette(campaign),
         answer=wording.answer(campaign),
         warnings=list(wording.left_out(campaign)),
         notes=wording.notes(campaign),
@@ -47,6 +50,10 @@ def render(campaign: Campaign, figure: str | None = None) -> str:
         cells=wording.cell_rows(campaign),
         worst=wording.worst_rows(campaign),
     )
+
+
+def _palette(campaign: Campaign) -> Palette:
+    return Palette(each.architecture for each in campaign.grid.conditions)
 
 
 def _charts(campaign: Campaign, figure: str | None) -> Iterator[_Chart]:
@@ -67,7 +74,7 @@ def _charts(campaign: Campaign, figure: str | None) -> Iterator[_Chart]:
 
 def _curves(campaign: Campaign, title: str, figure: str, key: str, axis: str) -> Iterator[_Chart]:
     """One chart for each combination of the other keys."""
-    palette = Palette(dict.fromkeys(each.architecture for each in campaign.grid.conditions))
+    palette = _palette(campaign)
     panels: defaultdict[str, dict[str, dict[float, Estimate]]] = defaultdict(dict)
     bounds: defaultdict[str, dict[float, Estimate]] = defaultdict(dict)
     for cell in campaign.cells:
@@ -82,7 +89,8 @@ def _curves(campaign: Campaign, title: str, figure: str, key: str, axis: str) ->
     about = "Delivered in time among survivors; the dashed line is the share that still had a path."
     caption = f"{about if key == 'k' else definition} {_BANDS}"
     for others, lines in panels.items():
-        yield _Chart(title + others, caption, partial(charts.curves, lines, bounds[others], axis, palette))
+        draw = partial(charts.curves, lines, bounds[others], axis, palette)
+        yield _Chart(title + others, caption, draw, tuple(lines))
 
 
 def _heat_maps(campaign: Campaign, figure: str, x: charts.Axis, y: charts.Axis) -> Iterator[_Chart]:

@@ -15,7 +15,7 @@ from topologies.reporting.templates import render_page
 
 
 def render(study: LifetimeStudy) -> str:
-    palette = Palette(dict.fromkeys(outlook.architecture for outlook in study.outlooks))
+    palette = Palette(outlook.architecture for outlook in study.outlooks)
     return render_page(
         "longterm/lifetime.html.j2",
         study.name,
@@ -42,11 +42,11 @@ def render(study: LifetimeStudy) -> str:
 
 
 def _years(outlooks: Sequence[Outlook], span: float, palette: Palette, width_px: int, number: int) -> str:
-    right_px = min(label_margin_px(outlook.architecture for outlook in outlooks), width_px / 2)
+    right_px = label_margin_px((outlook.architecture for outlook in outlooks), width_px)
     canvas = share_chart(width_px, "years since deployment on 1 January", right=right_px)
     for outlook in outlooks:
         curve = {(n + 0.5) * span / len(outlook.periods): each for n, each in enumerate(outlook.periods)}
-        canvas.band(outlook.architecture, curve, palette[outlook.architecture], dots=False)
+        canvas.band(outlook.architecture, curve, palette, dots=False)
     canvas.axes.set_xlim(0, span)
     return canvas.svg(f"years-{number}-{width_px}", "On-time delivery over the years", palette)
 
@@ -57,7 +57,8 @@ def _checks(study: LifetimeStudy, palette: Palette) -> str:
     axes.plot((0, 1), (0, 1), "--", color=MUTED, linewidth=1)
     for outlook in study.outlooks:
         xs, ys = [each.predicted for each in outlook.checks], [each.measured for each in outlook.checks]
-        axes.plot(xs, ys, "o", color=palette[outlook.architecture], markersize=5, alpha=0.6, clip_on=False)
+        marker = palette.pattern(outlook.architecture).marker
+        axes.plot(xs, ys, marker, color=palette[outlook.architecture], markersize=5, alpha=0.6, clip_on=False)
     axes.set_xlim(0, 1)
     axes.xaxis.set_major_formatter(lambda ratio, _: f"{100 * ratio:.0f} %")
     return canvas.svg("checks", "Measured over predicted delivery", palette)

@@ -1,6 +1,7 @@
 """Builds the report from run folders: one HTML page without scripts or external resources.
 
-`answer` writes the opening text, `charts` and `drawing` make the figures, and `page` fills the template.
+`answer` writes the opening text, `charts`, `time_charts` and `drawing` make the figures, and `page` fills
+the template.
 `templates` and `canvas` also serve the reports of campaigns and lifetime studies.
 `screen` and `table` show the same runs in the terminal.
 """

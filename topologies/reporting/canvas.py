@@ -12,25 +12,40 @@ from typing import TYPE_CHECKING, Any
 
 from topologies.reporting.images import svg_element
 from topologies.reporting.palette import GRID, MUTED, PAPER, Palette
+from topologies.reporting.ticks import Units, log_ticks, tick_text
 from topologies.statistics.estimates import Estimate
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
+    from matplotlib.axis import Axis
     from matplotlib.figure import Figure
 
 TEXT_PX = 12.0
 SMALL_PX = 11.0
 LETTER_PX = 7.6
 """Width of a bold letter of TEXT_PX, wide ones included."""
+_LABEL_GAP_PX = 14.0
+_POINT_LETTERS_MAX = 24
+_TEXT = re.compile(r"(?<=>)[^<]*(?=</text>)")
 
 Curve = Mapping[float, Estimate]
 """Estimates by their position on the x axis."""
 Segment = tuple[tuple[float, float], tuple[float, float]]
 
 
-def label_margin_px(names: Iterable[str]) -> float:
-    """The right margin that fits these names at the ends of lines."""
-    return 14.0 + LETTER_PX * max(map(len, names), default=0)
+def label_margin_px(names: Iterable[str], width_px: float) -> float:
+    """The right margin for names at the ends of lines. `Canvas` abridges those that would take too much."""
+    return min(_LABEL_GAP_PX + LETTER_PX * max(map(len, names), default=0), 0.35 * width_px)
+
+
+def abridged(text: str, letters: int) -> str:
+    """Cut the middle out of a long text. The names in a sweep differ at their ends.
+
+    >>> abridged("star, loss_ratio=0.05", 12), abridged("star", 4)
+    ('star…io=0.05', 'star')
+    """
+    head = letters // 3
+    return text if len(text) <= letters else f"{text[:head]}…{text[len(text) + head + 1 - letters :]}"
 
 
 def share_chart(width_px: float, x_label: str, *, right: float, bottom: float = 42) -> Canvas:
@@ -61,6 +76,7 @@ class Canvas:
             ),
             facecolor="none",
         )
+        self._end_letters = round((right - _LABEL_GAP_PX) / LETTER_PX)
         self._end_labels: list[tuple[float, str, str]] = []
         self._style_axes()
 
@@ -69,29 +85,42 @@ class Canvas:
         self.axes.set_ylim(0, top)
         self.axes.set_yticks([0, 0.25, 0.5, 0.75, 1.0], ["0", "25 %", "50 %", "75 %", "100 %"])
 
+    def log_axis(
+        self, axis: Axis, low: float, high: float, units: Units, infinity: float | None = None
+    ) -> None:
+        """Make an axis logarithmic. `infinity` is a place beyond `high` for values that are infinite."""
+        name = "x" if axis is self.axes.xaxis else "y"
+        self.axes.set(**{f"{name}scale": "log", f"{name}lim": (low, infinity or high)})
+        ticks = {tick: tick_text(tick, units) for tick in log_ticks(low, high)}
+        ticks |= {infinity: "∞"} if infinity else {}
+        axis.set_ticks(list(ticks), list(ticks.values()))
+        self.axes.minorticks_off()
+
     def label_x(self, text: str) -> None:
-        self.axes.set_xlabel(text, fontsize=SMALL_PX, labelpad=6)
+        self.axes.set_xlabel(text, fontsize=SMALL_PX, labelpad=6, parse_math=False)
 
     def label_end(self, y: float, text: str, colour: str) -> None:
         """Name a line beside the right edge. `svg` places the names, when the range of y is final."""
         self._end_labels.append((y, text, colour))
 
-    def band(self, name: str, curve: Curve, colour: str, *, opacity: float = 0.09, dots: bool = True) -> None:
+    def band(
+        self, name: str, curve: Curve, palette: Palette, *, opacity: float = 0.09, dots: bool = True
+    ) -> None:
         """Draw a named line through the means, in a band from the low to the high ends of the intervals."""
-        xs = sorted(curve)
+        xs, colour, (marker, linestyle, _) = sorted(curve), palette[name], palette.pattern(name)
         lows, means, highs = zip(*((curve[x].low, curve[x].mean, curve[x].high) for x in xs), strict=True)
         self.axes.fill_between(xs, lows, highs, color=colour, alpha=opacity, linewidth=0)
-        if dots:
-            self.axes.plot(xs, means, "o-", color=colour, linewidth=2.2, markeredgecolor=PAPER, clip_on=False)
-        else:
-            self.axes.plot(xs, means, color=colour, linewidth=1.8)
+        style: dict[str, Any] = {"marker": marker, "markeredgecolor": PAPER, "clip_on": False} if dots else {}
+        self.axes.plot(xs, means, color=colour, linewidth=2.2 if dots else 1.8, linestyle=linestyle, **style)
         self.label_end(means[-1], name, colour)
 
     def segments(self, ends: Sequence[Segment], colour: str, **style: Any) -> None:
         """Draw straight lines with round ends, in far less time than a `plot` for each."""
         from matplotlib.collections import LineCollection
 
-        self.axes.add_collection(LineCollection(ends, colors=colour, capstyle="round", **style))
+        self.axes.add_collection(
+            LineCollection(ends, colors=colour, capstyle="round", **style), autolim=False
+        )
 
     def svg(self, name: str, about: str, palette: Palette) -> str:
         """Render an `<svg>` element. `name` must be unique in the page; `about` is for screen readers."""
@@ -102,6 +131,9 @@ class Canvas:
             if not axis.get_label_text():
                 axis.set_label_coords(0, 0)
         drawing = svg_element(self.figure, name)
+        # Users' text is set aside, because it may look like the markup that is rewritten below.
+        texts = iter(_TEXT.findall(drawing))
+        drawing = _TEXT.sub("\0", drawing)
         # Make ids unique in the page, and drop unreferenced ones.
         referred = set(re.findall(r'(?:url\(#|href="#)([^)"]+)', drawing))
         drawing = re.sub(
@@ -116,33 +148,39 @@ class Canvas:
             f'<svg viewBox="0 0 {self.width_px:g} {self.height_px:g}" role="img" '
             f'xmlns:xlink="http://www.w3.org/1999/xlink" aria-label="{escape(about)}">'
         )
-        return palette.resolve(re.sub(r"<svg[^>]*>", lambda _: opening, drawing, count=1)).strip()
+        drawing = re.sub("\0", lambda _: next(texts), palette.resolve(drawing))
+        return re.sub(r"<svg[^>]*>", lambda _: opening, drawing, count=1).strip()
 
     def label_points(self, labels: Sequence[tuple[float, float, str, str, bool]]) -> None:
         """Write (x, y, text, colour, whether on the right) beside points, moved apart where they overlap."""
         height = self.axes.get_position().height * self.height_px
+        if (len(labels) - 1) * TEXT_PX * 1.2 > height:  # the legend has the names
+            return
         to_fraction = self.axes.transData + self.axes.transAxes.inverted()
         wanted = [to_fraction.transform((x, y))[1] * height for x, y, *_ in labels]
         for (x, y, text, colour, right), at, had in zip(
             labels, spread_out(wanted, gap=TEXT_PX * 1.2, end=height), wanted, strict=True
         ):
             self.axes.annotate(
-                text, (x, y), xytext=(10 if right else -10, at - had), textcoords="offset points",
-                va="center", ha="left" if right else "right", fontsize=TEXT_PX, fontweight="bold",
-                color=colour, annotation_clip=False,
+                abridged(text, _POINT_LETTERS_MAX), (x, y), xytext=(10 if right else -10, at - had),
+                textcoords="offset points", va="center", ha="left" if right else "right", fontsize=TEXT_PX,
+                fontweight="bold", color=colour, annotation_clip=False, parse_math=False,
             )  # fmt: skip
 
     def _write_end_labels(self) -> None:
-        """Names that would overlap are moved apart."""
+        """Names that would overlap are moved apart. If they cannot all fit, only the legend has them."""
         height = self.axes.get_position().height * self.height_px
-        low, high = self.axes.get_ylim()
-        wanted = [(y - low) / (high - low) * height for y, _, _ in self._end_labels]
+        if self._end_letters < 1 or (len(self._end_labels) - 1) * TEXT_PX * 1.3 > height:
+            return
+        self.axes.get_ylim()  # applies the autoscaling, which the transforms need
+        to_fraction = self.axes.transData + self.axes.transAxes.inverted()
+        wanted = [to_fraction.transform((1, y))[1] * height for y, _, _ in self._end_labels]
         at = spread_out(wanted, gap=TEXT_PX * 1.3, end=height)
         for y_px, (_, text, colour) in zip(at, self._end_labels, strict=True):
             self.axes.annotate(
-                text, (1.0, y_px / height), xycoords="axes fraction", xytext=(8, 0), color=colour,
-                textcoords="offset points", va="center", fontsize=TEXT_PX, fontweight="bold",
-                annotation_clip=False,
+                abridged(text, self._end_letters), (1.0, y_px / height), xycoords="axes fraction",
+                xytext=(8, 0), color=colour, textcoords="offset points", va="center", fontsize=TEXT_PX,
+                fontweight="bold", annotation_clip=False, parse_math=False,
             )  # fmt: skip
 
     def _style_axes(self) -> None:

@@ -1,19 +1,25 @@
-"""Draws the topology with the traffic of each link and the crashed devices."""
+"""Draws the network with its crashed devices, plain or with the traffic of each link.
+
+It writes SVG itself: a drawing has no axes, and matplotlib would take many times as long.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from html import escape
 from math import sqrt
 
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary
-from topologies.reporting.canvas import SMALL_PX, Canvas
-from topologies.reporting.palette import ALERT, GRID, INK, MUTED, PAPER, Palette
+from topologies.reporting.canvas import SMALL_PX, abridged
+from topologies.reporting.palette import Palette
 
 DRAWN_MAX = 400
 """Larger networks are not drawn, because the picture would be unreadable."""
 LABELLED_MAX = 24
+_WIDTH_PX, _HEIGHT_PX, _MARGIN_PX = 340, 300, 26
+_LETTERS_MAX = 20
 
 Places = Mapping[str, tuple[float, float]]
 
@@ -46,85 +52,83 @@ def carried(runs: Sequence[Summary]) -> dict[str, float]:
     return dict(total)
 
 
-def topology(
-    manifest: Manifest, runs: Sequence[Summary], most_bytes: float, palette: Palette, *, name: str
-) -> str:
+def network(manifest: Manifest, runs: Sequence[Summary]) -> str:
+    """The physical graph, with the devices that crashed in any of `runs`."""
+    return _svg(manifest, runs, _in_pixels(places(manifest)), [], "The network", links="var(--muted)")
+
+
+def topology(manifest: Manifest, runs: Sequence[Summary], most_bytes: float, palette: Palette) -> str:
     """One architecture's traffic on the physical graph; `most_bytes` is the widest line."""
-    canvas = Canvas(340, 340, left=20, right=20, top=18, bottom=18)
-    axes = canvas.axes
-    axes.set_axis_off()
-    at = places(manifest)
-    colour = palette[manifest.architecture]
-    bytes_by_link = carried(runs)
-    canvas.segments([(at[link.a], at[link.b]) for link in manifest.links], GRID, linewidth=1, zorder=1)
-    used = [link for link in manifest.links if bytes_by_link.get(link.name)]
-    widths = [0.8 + 8.0 * sqrt(bytes_by_link[link.name] / most_bytes) for link in used]
-    canvas.segments([(at[link.a], at[link.b]) for link in used], colour, lw=widths, alpha=0.85, zorder=2)
-    labels = short_names(manifest.birdhouses) | {d.name: d.label for d in manifest.devices if d.label}
-    roles = {device.name: device.role for device in manifest.devices}
-    crashed = {outage.subject for run in runs for outage in run.outages if outage.kind == "crash"}
-    small = len(roles) > LABELLED_MAX
-    peers: defaultdict[str, list[str]] = defaultdict(list)
-    for link in manifest.links:
-        peers[link.a].append(link.b)
-        peers[link.b].append(link.a)
-    senders = {key.partition("/")[2]: amount for key, amount in bytes_by_link.items() if "/" in key}
-    alike: defaultdict[tuple[str, bool], list[tuple[float, float]]] = defaultdict(list)
-    for device, (x, y) in at.items():
-        alike[roles[device], device in crashed].append((x, y))
-        if senders.get(device):
-            halo = 10 + 22 * sqrt(senders[device] / most_bytes)
-            axes.plot([x], [y], "o", color=colour, alpha=0.30, markersize=halo, markeredgewidth=0, zorder=2)
-        above = sum(y - at[peer][1] for peer in peers[device]) < 0
-        label = labels.get(device, device)
-        _label(canvas, label, roles[device], x, y, crashed=device in crashed, small=small, above=above)
-    for (role, is_crashed), points in alike.items():
-        _markers(canvas, role, points, crashed=is_crashed, small=small)
-    axes.set_xlim(_range([x for x, _ in at.values()]))
-    axes.set_ylim(_range([y for _, y in at.values()])[::-1])  # y grows downwards
-    return canvas.svg(name, f"Bytes on each link, {manifest.architecture}", palette)
+    at, colour, amounts = _in_pixels(places(manifest)), palette.css(manifest.architecture), carried(runs)
+    traffic = [
+        f'<path d="{_line(at, link.a, link.b)}" stroke="{colour}" stroke-linecap="round" opacity="0.85" '
+        f'stroke-width="{0.8 + 8 * sqrt(amounts[link.name] / most_bytes):.1f}"/>'
+        for link in manifest.links
+        if amounts.get(link.name)
+    ]
+    senders = {key.partition("/")[2]: amount for key, amount in amounts.items() if "/" in key}
+    traffic += [
+        f'<circle cx="{x}" cy="{y}" r="{5 + 11 * sqrt(senders[device] / most_bytes):.1f}" fill="{colour}" '
+        'opacity="0.3"/>'
+        for device, (x, y) in at.items()
+        if senders.get(device)
+    ]
+    about = f"Bytes on each link, {manifest.architecture}"
+    return _svg(manifest, runs, at, traffic, about, links="var(--rule)")
 
 
-def _markers(
-    canvas: Canvas, role: str, points: Sequence[tuple[float, float]], *, crashed: bool, small: bool
-) -> None:
-    axes, size = canvas.axes, _marker_px(role, small=small)
-    xs, ys = zip(*points, strict=True)
-    edge = ALERT if crashed else INK
-    marker = "s" if role in ("sink", "storage") else "o"
-    fill = INK if role == "sink" else PAPER
-    axes.plot(
-        xs, ys, marker, color=fill, markersize=size, markeredgecolor=edge, zorder=4,
-        markeredgewidth=2.2 if crashed else 1.4,
-    )  # fmt: skip
-    if crashed:
-        axes.plot(xs, ys, "x", color=ALERT, markersize=size * 0.55, markeredgewidth=2, zorder=5)
-
-
-def _marker_px(role: str, *, small: bool) -> float:
-    return (5.0 if small else 8.0) if role in ("birdhouse", "storage") else 12.0
-
-
-def _label(
-    canvas: Canvas, label: str, role: str, x: float, y: float, *, crashed: bool, small: bool, above: bool
-) -> None:
-    plain, size = role == "birdhouse", _marker_px(role, small=small)
-    if plain and small and not crashed:
-        return
-    canvas.axes.annotate(
-        label,
-        (x, y),
-        xytext=(0, (size * 0.5 + 4) * (1 if above else -1)),
-        textcoords="offset points",
-        ha="center",
-        va="bottom" if above else "top",
-        zorder=6,
-        fontsize=SMALL_PX - 1.5 if plain else SMALL_PX,
-        color=ALERT if crashed else MUTED if plain else INK,
-        fontweight="normal" if plain else "bold",
-        annotation_clip=False,
-        parse_math=False,
+def _svg(
+    manifest: Manifest, runs: Sequence[Summary], at: Places, traffic: Sequence[str], about: str, *, links: str
+) -> str:
+    lines = "".join(_line(at, link.a, link.b) for link in manifest.links)
+    return (
+        f'<svg class="map" viewBox="0 0 {_WIDTH_PX} {_HEIGHT_PX}" role="img" aria-label="{escape(about)}">'
+        f'<path d="{lines}" stroke="{links}"/>{"".join([*traffic, *_devices(manifest, runs, at)])}</svg>'
     )
+
+
+def _devices(manifest: Manifest, runs: Sequence[Summary], at: Places) -> Iterator[str]:
+    """The markers, then the labels. A label is on the side that faces away from the device's neighbours."""
+    crashed = {outage.subject for run in runs for outage in run.outages if outage.kind == "crash"}
+    crowded, short, labels = len(at) > LABELLED_MAX, short_names(manifest.birdhouses), []
+    below_peers: defaultdict[str, float] = defaultdict(float)
+    for link in manifest.links:
+        below_peers[link.a] += at[link.a][1] - at[link.b][1]
+        below_peers[link.b] += at[link.b][1] - at[link.a][1]
+    for device in manifest.devices:
+        (x, y), down = at[device.name], device.name in crashed
+        radius = (2.5 if crowded else 4) if device.role in ("birdhouse", "storage") else 6
+        kind = device.role + " crashed" * down
+        corner = 0 if device.role in ("sink", "storage") else radius
+        yield (
+            f'<rect class="{kind}" x="{x - radius:g}" y="{y - radius:g}" width="{2 * radius}" '
+            f'height="{2 * radius}" rx="{corner}"><title>{escape(device.label or device.name)}</title></rect>'
+        )
+        if down:
+            yield f'<path class="crashed" d="M{x} {y}m-3-3l6 6m0-6l-6 6"/>'
+        if down or not crowded or device.role != "birdhouse":
+            text = abridged(device.label or short.get(device.name, device.name), _LETTERS_MAX)
+            half_px = 0.3 * SMALL_PX * len(text)
+            x = min(max(x, half_px), _WIDTH_PX - half_px)
+            y += -radius - 5 if below_peers[device.name] < 0 else radius + 2 + SMALL_PX
+            labels.append(f'<text class="{kind}" x="{x:g}" y="{y:g}">{escape(text)}</text>')
+    yield from labels
+
+
+def _line(at: Places, a: str, b: str) -> str:
+    return f"M{at[a][0]} {at[a][1]}L{at[b][0]} {at[b][1]}"
+
+
+def _in_pixels(at: Places) -> Places:
+    """Stretch the positions to fill the drawing."""
+
+    def stretched(values: Sequence[float], size_px: float) -> list[float]:
+        low, extent = min(values), max(values) - min(values)
+        shares = ((value - low) / extent if extent else 0.5 for value in values)
+        return [round(_MARGIN_PX + share * (size_px - 2 * _MARGIN_PX), 1) for share in shares]
+
+    xs, ys = zip(*at.values(), strict=True)
+    return dict(zip(at, zip(stretched(xs, _WIDTH_PX), stretched(ys, _HEIGHT_PX), strict=True), strict=True))
 
 
 def short_names(names: Sequence[str]) -> dict[str, str]:
@@ -140,9 +144,3 @@ def short_names(names: Sequence[str]) -> dict[str, str]:
         shortened[name] = name[len(prefix) :] if prefix in seen and prefix != name else name
         seen.add(prefix)
     return shortened
-
-
-def _range(values: Sequence[float]) -> tuple[float, float]:
-    low, high = min(values), max(values)
-    margin = 0.06 * (high - low) or 0.5
-    return low - margin, high + margin

@@ -43,6 +43,11 @@ def shared_storage_outages(summaries: Sequence[Summary]) -> list[Outage]:
     return _shared([[effect.outage for effect in summary.tier.effects] for summary in summaries])
 
 
+def shared_faults(summaries: Sequence[Summary]) -> list[Outage]:
+    """Return all outages that occur in every run, also those outside the counted time."""
+    return _shared([summary.outages for summary in summaries])
+
+
 def effect_of(summary: Summary, outage: Outage) -> OutageEffect:
     """Look up the effect of a shared outage in one run."""
     return next(effect for effect in summary.effects if _identity(effect.outage) == _identity(outage))
@@ -59,7 +64,7 @@ def tier_kinds(summaries: Iterable[Summary]) -> list[str]:
 
 
 def unshared_outages(summaries: Sequence[Summary]) -> list[str]:
-    """A sentence on the outages that get no rows and no shading, because some runs lack them."""
+    """A sentence on the outages that get no rows, because some runs lack them."""
     found = [[e.outage for e in run.effects] + [e.outage for e in run.tier.effects] for run in summaries]
     shared = {_identity(outage) for outage in _shared(found)}
     affected = sum(any(_identity(outage) not in shared for outage in each) for each in found)
@@ -67,7 +72,7 @@ def unshared_outages(summaries: Sequence[Summary]) -> list[str]:
         return []
     return [
         f"{affected} of the {len(summaries)} runs had outages that other runs did not have. "
-        "These count in every mean, but are not listed or shaded one by one."
+        "These count in every mean, but are not listed one by one."
     ]
 
 

@@ -20,14 +20,13 @@ from topologies.job_results import JobResult, file_name
 from topologies.reporting.canvas import spread_out
 from topologies.reporting.images import fallback_fonts, save
 from topologies.reporting.job_layout import Layout, Row, is_number, time_s
-from topologies.reporting.palette import GRID, INK, MUTED
+from topologies.reporting.palette import GRID, INK, MUTED, SERIES_COLOURS
 from underlay.times import zone_of
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
 
-SERIES_COLOURS = ("#2a78d6", "#e0762f", "#1d9a6c", "#a54bc0", "#c8a21c", "#d2435c", "#3aa8b8", "#7a6a58")
 LINES_MAX = len(SERIES_COLOURS)
 """Further lines are drawn in grey."""
 BARS_MAX = 30

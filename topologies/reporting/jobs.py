@@ -20,6 +20,11 @@ Jobs = Sequence[tuple[str, Sequence[JobResult]]]
 """The architecture and the jobs of each run."""
 
 ROWS_SHOWN = 12
+HEADINGS = (
+    "records", "rows", "read", "from other hosts", "between workers", "result", "saved", "maps", "took",
+    "in-network",
+)  # fmt: skip
+"""Of `job_cells`."""
 
 
 class JobSection(NamedTuple):
@@ -33,6 +38,11 @@ class JobSection(NamedTuple):
     """The architecture, the table and the chart of the first run that has a result."""
     rows: list[list[str]]
     """The first rows of that table."""
+
+    @property
+    def headings(self) -> tuple[str, ...]:
+        """Those of `runs`, without the last if no run aggregated in the network."""
+        return HEADINGS if any(cells[-1] for _, cells in self.runs) else HEADINGS[:-1]
 
 
 def job_sections(jobs: Jobs) -> list[JobSection]:

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from topologies.metrics.naming import describe_outage
 from topologies.metrics.outages import Outage
-from topologies.metrics.summary import Run
+from topologies.reporting.canvas import abridged
 from underlay.wording import abridged_list
 
 LINE_PX = 14.0
@@ -25,13 +25,18 @@ class Label(NamedTuple):
     line: int
 
 
-def outage_labels(outages: Sequence[Outage], run: Run, width_px: float) -> list[Label]:
-    """Crashes with the same start and end share a label. A last label counts the failures without room."""
+def outage_labels(
+    outages: Sequence[Outage], first_s: float, last_s: float, width_px: float, margin_px: float
+) -> list[Label]:
+    """Crashes with the same start and end share a label. A last label counts the failures without room.
+
+    Labels may reach into the `margin_px` on the right of the plot.
+    """
     free_from_px = [0.0] * LINES_MAX
     labels, left_out = [], 0
 
     def event(outage: Outage) -> object:
-        times = round(outage.start_s), round(outage.until(run.stop_s))
+        times = round(outage.start_s), round(outage.until(last_s))
         return times if outage.kind == "crash" else outage
 
     for _, members in groupby(outages, key=event):
@@ -42,9 +47,10 @@ def outage_labels(outages: Sequence[Outage], run: Run, width_px: float) -> list[
             if first.kind == "crash"
             else describe_outage(first)
         )
+        text = abridged(text, int(width_px / _LETTER_PX))
         text_px = _LETTER_PX * len(text)
-        start_px = width_px * (first.start_s - run.warmup_s) / (run.stop_s - run.warmup_s)
-        x_px = max(0.0, min(start_px, width_px - text_px))
+        start_px = width_px * (first.start_s - first_s) / (last_s - first_s)
+        x_px = max(0.0, min(start_px, width_px + margin_px - text_px))
         line = next((n for n, free_px in enumerate(free_from_px) if free_px <= x_px), None)
         if line is None:
             left_out += len(group)

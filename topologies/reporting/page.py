@@ -12,8 +12,9 @@ from topologies.manifest import Manifest
 from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
-from topologies.reporting import charts, drawing, page_tables
+from topologies.reporting import charts, drawing, page_tables, time_charts
 from topologies.reporting.answer import answer
+from topologies.reporting.cards import cards, is_about_storage
 from topologies.reporting.contenders import swept_keys
 from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.grouping import architectures, counted, uncounted, unshared_outages
@@ -21,7 +22,6 @@ from topologies.reporting.jobs import Jobs, job_sections
 from topologies.reporting.motion import motion_charts
 from topologies.reporting.page_ledger import accounts
 from topologies.reporting.palette import Palette
-from topologies.reporting.paragraphs import paragraphs
 from topologies.reporting.roaming import roaming_charts
 from topologies.reporting.rows import left_out, lines
 from topologies.reporting.shown_runs import ShownRun
@@ -32,6 +32,8 @@ from topologies.reporting.verification import verification
 Runs = Sequence[tuple[Manifest, Summary]]
 Captures = Mapping[str, CaptureAnalysis]
 """By architecture, for the runs that have captures."""
+
+_OPENING_CHART_PX = 680
 
 
 def render(shown: Sequence[ShownRun], captures: Captures, jobs: Jobs, warnings: Sequence[str]) -> str:
@@ -55,6 +57,10 @@ def render(shown: Sequence[ShownRun], captures: Captures, jobs: Jobs, warnings: 
     groups = architectures(compared)
     palette = Palette(architectures(everything))
     swept, deadline = swept_keys(rows), exact_seconds(everything[0].run.deadline_s)
+    if len({summary.run.deadline_s for summary in everything}) > 1:
+        deadline = "each run’s deadline"
+    observed = any(summary.delivery.expected or summary.ledger.fates.scheduled for summary in everything)
+    opening = _opening_chart(compared, killed) if observed else "load"
     return render_page(
         "reporting/report.html.j2",
         everything[0].run.name,
@@ -65,7 +71,13 @@ def render(shown: Sequence[ShownRun], captures: Captures, jobs: Jobs, warnings: 
         architectures=list(groups),
         palette=palette,
         answer=answer(rows),
-        paragraphs=paragraphs(compared),
+        cards=cards(found, compared, numbers[-1]),
+        tallies={name: tally(group) for name, group in architectures(everything).items()},
+        observed=observed,
+        opening=opening,
+        network=_network(runs),
+        shaded=any(summary.outages or summary.disk_losses for summary in compared),
+        unshared=bool(unshared_outages(compared)),
         settings=[f"{key} = {value}" for key, value in rows[0].settings.items() if key not in swept],
         accounts=accounts(harmed),
         k=numbers[-1],
@@ -89,12 +101,12 @@ def render(shown: Sequence[ShownRun], captures: Captures, jobs: Jobs, warnings: 
         left_out=left_out(found),
         load_shown=_shown(summary.load.by_device for summary in compared),
         energy_shown=_shown(summary.energy.by_device for summary in compared),
-        charts=_charts(compared, killed, palette),
+        charts=_charts(compared, killed, palette, opening, observed=observed),
         motion=motion_charts(runs[0][0]),
         roaming=roaming_charts(compared, palette),
         maps=_maps(manifests, groups, palette),
         parts=[(part, list(group)) for part, group in groupby(found, key=lambda line: line.part)],
-        failures=page_tables.failures(compared),
+        failures=page_tables.failures(compared) if observed else [],
         kinds=page_tables.kinds(groups, deadline),
         access=list(page_tables.access_tables(groups)),
         caches=page_tables.caches(groups),
@@ -122,22 +134,41 @@ def _separated(compared: Sequence[Summary], killed: Sequence[Summary]) -> list[s
     ]
 
 
-def _charts(compared: list[Summary], killed: list[Summary], palette: Palette) -> dict[str, Any]:
-    found: dict[str, Any] = {
-        "age": charts.age_over_time(compared, palette),
-        "delivery": charts.delivery_over_time(compared, palette),
-        "latency": charts.latency(compared, palette),
-        "front_latency": charts.tradeoff(compared, palette, against="latency"),
-        "load": charts.load(compared, palette),
-    }
+def _opening_chart(compared: Sequence[Summary], killed: Sequence[Summary]) -> str:
+    """The key of the chart that shows best what happened."""
+    if killed:
+        return "survival"
+    if is_about_storage(compared):
+        return "waits" if any(summary.tier.effects for summary in compared) else "writes"
+    ratios = [ratio for summary in compared if (ratio := charts.worst_outage_ratio(summary)) is not None]
+    if not ratios:
+        return "latency"
+    return "delivery" if min(ratios) < 1 else "age"
+
+
+def _charts(
+    compared: list[Summary], killed: list[Summary], palette: Palette, opening: str, *, observed: bool
+) -> dict[str, Any]:
+    found: dict[str, Any] = {"load": charts.load(compared, palette)}
+    if any(summary.energy.by_device for summary in compared):
+        found["energy"] = charts.energy(compared, palette)
+    if not observed:
+        return found
+    over_time = {"age": time_charts.age, "delivery": time_charts.delivery}
+    if opening == "waits":
+        over_time["waits"] = time_charts.write_waits
+    elif opening == "writes":
+        found["writes"] = charts.write_latency(compared, palette)
+    for key, draw in over_time.items():
+        found[key] = draw(compared, palette, _OPENING_CHART_PX if key == opening else time_charts.PAGE_PX)
+    found["latency"] = charts.latency(compared, palette)
+    found["front_latency"] = charts.tradeoff(compared, palette, against="latency")
     if killed:
         harmed = [summary for summary in killed if summary.survivors.k]
         found["front_survival"] = charts.tradeoff(harmed, palette, against="survivability")
         found["survival"] = charts.survival(killed, palette)
     elif any(charts.worst_outage_ratio(summary) is not None for summary in compared):
         found["front_survival"] = charts.tradeoff(compared, palette, against="outages")
-    if any(summary.energy.by_device for summary in compared):
-        found["energy"] = charts.energy(compared, palette)
     return found
 
 
@@ -155,20 +186,36 @@ class Map(NamedTuple):
     caption: str
 
 
+def _network(runs: Runs) -> dict[str, Any] | None:
+    """The first run's network, unless it is too large to draw. `varies` if other runs have other links."""
+    first = runs[0][0]
+    if len(first.devices) > drawing.DRAWN_MAX:
+        return None
+    pairs = [(link.a, link.b) for link in first.links]
+    alike = [(run, summary) for run, summary in runs if [(link.a, link.b) for link in run.links] == pairs]
+    unkilled = [summary for run, summary in alike if not run.kills]
+    return {
+        "svg": drawing.network(first, unkilled),
+        "varies": len(alike) < len(runs),
+        "crashed": any(outage.kind == "crash" for summary in unkilled for outage in summary.outages),
+        "storage": any(device.role == "storage" for device in first.devices),
+    }
+
+
 def _maps(manifests: dict[str, Manifest], groups: dict[str, list[Summary]], palette: Palette) -> list[Map]:
     if any(len(manifest.devices) > drawing.DRAWN_MAX for manifest in manifests.values()):
         return []
     carried = {name: drawing.carried(group) for name, group in groups.items()}
     most = max((amount for links in carried.values() for amount in links.values()), default=0.0)
     found = []
-    for number, (name, group) in enumerate(groups.items()):
+    for name, group in groups.items():
         total = sum(carried[name].values())
         caption = "Nothing was sent."
         if total:
             link, amount = max(carried[name].items(), key=lambda item: item[1])
             share = percent(amount / total)
             caption = f"{size(total)} in total; {link} carried the most, {size(amount)} or {share}."
-        svg = drawing.topology(manifests[name], group, most, palette, name=f"map-{number}")
+        svg = drawing.topology(manifests[name], group, most, palette)
         found.append(Map(name, svg, caption))
     return found
 

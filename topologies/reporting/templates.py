@@ -12,6 +12,8 @@ from typing import Any
 
 import jinja2
 
+from topologies.reporting.contents import with_contents
+
 
 def render_page(template: str, spec_name: str, **values: Any) -> str:
     """The page as HTML. `template` is a path below `topologies/`, and `spec_name` goes into the title."""
@@ -22,7 +24,7 @@ def render_page(template: str, spec_name: str, **values: Any) -> str:
         lstrip_blocks=True,
         undefined=jinja2.StrictUndefined,
     )
-    environment.filters.update(nonbreaking=nonbreaking, upper_first=upper_first)
+    environment.filters.update(nonbreaking=nonbreaking, upper_first=upper_first, with_contents=with_contents)
     return environment.get_template(template).render(values, spec_name=spec_name)
 
 

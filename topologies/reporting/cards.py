@@ -1,0 +1,91 @@
+"""Chooses the few numbers on each architecture's card. They are rows of the report's table of metrics."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from topologies.figures import Cost, Delivery, Figure, Roaming, Section, Storage
+from topologies.metrics.naming import describe_outage
+from topologies.metrics.outages import Outage, overlapping
+from topologies.metrics.summary import Summary
+from topologies.reporting.grouping import (
+    architectures,
+    effect_of,
+    shared_outages,
+    shared_storage_outages,
+    span,
+    tier_kinds,
+)
+from topologies.reporting.rows import Line, Spread
+
+
+class Cards(NamedTuple):
+    """The rows that every card has."""
+
+    headline: Line | None
+    groups: dict[str, list[Line]]
+    """By their headings. The first may be empty."""
+
+
+def cards(found: Sequence[Line], summaries: Sequence[Summary], k: int) -> Cards:
+    """Choose from `found`, the rows about `summaries`. `k` is the most machines that `--kill` crashed."""
+
+    def pick(section: type[Section], *figures: Figure) -> list[Line]:
+        rows = [line for line in found if line.part.partition(",")[0] == section.title]
+        return [line for figure in figures for line in rows if line.label == figure.label]
+
+    delivery = [line for line in found if line.part == Delivery.title]
+    headline = delivery[0] if delivery else None
+    if survivors := [line for line in found if k and line.label == f"{k} failed"]:
+        headline = survivors[0]._replace(label=f"on time among survivors, {k} failed")
+    general = pick(Delivery, Delivery.latency_p50_s) + pick(Cost, Cost.air_bytes_per_delivered)
+    general = general or pick(Cost, Cost.load_max_over_mean, Cost.energy_mean_j)
+    groups = {f"With {summaries[0].survivors.k} failed" if k else "": general}
+    if is_about_storage(summaries):
+        storage = pick(
+            Storage,
+            Storage.tier_latency_p50_s,
+            Storage.tier_latency_p99_s,
+            Storage.lost_in_storage,
+            Storage.tier_unavailable_s,
+        )
+        if storage and not k:  # delivery says little about storage, so it steps back
+            general[:0] = filter(None, [headline])
+            headline = storage.pop(-1 if any(run.tier.unavailable_s for run in summaries) else 0)
+            headline = headline._replace(label=f"storage: {headline.label}")
+        groups[Storage.title] = storage
+    elif (outage := most_decisive_outage(summaries)) is not None:
+        title = part = f"While {describe_outage(outage)}, {span(outage)}"
+        if others := len(overlapping(outage, shared_outages(summaries))):
+            title += f", overlapping {'another failure' if others == 1 else f'{others} other failures'}"
+        groups[title] = [line for line in found if line.part == part and line.label != "recovered afterwards"]
+    else:
+        groups["Handovers"] = pick(Roaming, Roaming.link_silence_max_s, Roaming.application_pause_max_s)
+    return Cards(headline, {title: rows for title, rows in groups.items() if rows})
+
+
+def is_about_storage(summaries: Sequence[Summary]) -> bool:
+    """Whether the runs differ in their storage tiers, or only storage failed."""
+    several = len(tier_kinds(summaries)) > 1
+    return several or (bool(shared_storage_outages(summaries)) and not any(s.effects for s in summaries))
+
+
+def most_decisive_outage(summaries: Sequence[Summary]) -> Outage | None:
+    """Select the shared outage with the widest delivery gap between architectures, then the most harmful."""
+    found = shared_outages(summaries)
+
+    def missed(outage: Outage) -> int:
+        windows = [effect_of(run, outage).during for run in summaries]
+        return sum(window.expected - window.on_time for window in windows)
+
+    return max(found, key=lambda outage: (_gap(summaries, outage), missed(outage)), default=None)
+
+
+def _gap(summaries: Sequence[Summary], outage: Outage) -> float:
+    spreads = (
+        Spread.of(effect_of(run, outage).during.ratio for run in runs)
+        for runs in architectures(summaries).values()
+    )
+    ratios = [spread.mean for spread in spreads if spread is not None]
+    return max(ratios) - min(ratios) if ratios else 0.0

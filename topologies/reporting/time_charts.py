@@ -1,0 +1,208 @@
+"""Draws the report's charts over time, each in a wide and a narrow form, with the faults shaded."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Sequence
+from itertools import groupby, pairwise
+from math import ceil
+from statistics import fmean
+
+import numpy as np
+
+from topologies.intervals import union
+from topologies.metrics.summary import Summary
+from topologies.reporting.canvas import SMALL_PX, Canvas, label_margin_px
+from topologies.reporting.charts import Floats, range_band
+from topologies.reporting.grouping import architectures, shared_faults
+from topologies.reporting.outage_labels import LINE_PX, outage_labels
+from topologies.reporting.palette import ALERT, Palette
+from topologies.reporting.ticks import SECONDS, tick_text
+
+Series = tuple[Floats, Floats]
+"""Times and values of one run."""
+
+PAGE_PX = 1040
+_NARROW_PX = 380
+_LEFT_PX = 52
+_SHADES = 4
+
+
+def age(summaries: Sequence[Summary], palette: Palette, width_px: float = PAGE_PX) -> dict[str, str]:
+    """Mean age over the sources at the sink."""
+
+    def series(summary: Summary) -> Series:
+        ages = summary.age.series
+        times = ages.start_s + ages.step_s * np.arange(len(ages.mean_s), dtype=np.float64)
+        return times, np.array(ages.mean_s, dtype=np.float64)
+
+    found = {}
+    for frame, canvas in _frames(summaries, width_px):
+        _lines(canvas, summaries, series, palette, step=False)
+        canvas.axes.set_ylim(bottom=0)
+        canvas.axes.locator_params(axis="y", nbins=5)
+        canvas.axes.yaxis.set_major_formatter(lambda value, _: tick_text(value, SECONDS))
+        found[frame] = canvas.svg(f"age-{frame}", "Age of information at the sink over time", palette)
+    return found
+
+
+def delivery(summaries: Sequence[Summary], palette: Palette, width_px: float = PAGE_PX) -> dict[str, str]:
+    """Share delivered within the deadline, by the time of observation."""
+
+    def series(summary: Summary) -> Series:
+        windows = summary.series
+        times = windows.start_s + windows.step_s * np.arange(len(windows.expected), dtype=np.float64)
+        expected = np.array(windows.expected, dtype=np.float64)
+        on_time = np.array(windows.on_time, dtype=np.float64)
+        ratios = np.divide(on_time, expected, out=np.full_like(expected, np.nan), where=expected > 0)
+        return times, ratios
+
+    found = {}
+    for frame, canvas in _frames(summaries, width_px):
+        _lines(canvas, summaries, series, palette, step=True)
+        canvas.percent_axis(top=1.04)
+        found[frame] = canvas.svg(f"delivery-{frame}", "Delivery within the deadline over time", palette)
+    return found
+
+
+def write_waits(summaries: Sequence[Summary], palette: Palette, width_px: float = PAGE_PX) -> dict[str, str]:
+    """The longest wait of a write in each storage fault of each run, and a line at the median of all writes.
+
+    The scale is logarithmic. A write that was never acknowledged is drawn at the top, which is marked ∞.
+    """
+    effects = [effect for run in summaries for effect in run.tier.effects if effect.given]
+    waits_s = [*(effect.longest_s for effect in effects), *(run.tier.p50_s for run in summaries)]
+    known_s = [each for each in waits_s if each] or [1.0]
+    low_s, never_s = min(known_s) / 3, max(known_s) * 10
+    groups, found = architectures(summaries), {}
+
+    def height(wait_s: float | None) -> float:
+        return never_s if wait_s is None else max(wait_s, low_s)
+
+    for frame, canvas in _frames(summaries, width_px):
+        axes = canvas.axes
+        first_s, last_s = axes.get_xlim()
+        for n, (name, runs) in enumerate(groups.items()):
+            colour, pattern = palette[name], palette.pattern(name)
+            place = (n + 1) / (len(groups) + 1)  # side by side, so that equal waits stay visible
+            hit = [effect for run in runs for effect in run.tier.effects if effect.given]
+            xs = [(1 - place) * each.outage.start_s + place * each.outage.until(last_s) for each in hit]
+            ys = [height(each.longest_s) for each in hit]
+            axes.plot(xs, ys, pattern.marker, color=colour, markersize=7, clip_on=False)
+            if medians_s := [height(run.tier.p50_s) for run in runs if run.tier.given]:
+                median_s = never_s if never_s in medians_s else fmean(medians_s)
+                axes.plot((first_s, last_s), (median_s, median_s), color=colour, linestyle=pattern.linestyle)
+                canvas.label_end(median_s, name, colour)
+        endless = any(height(each.longest_s) == never_s for each in effects) or any(
+            run.tier.given and run.tier.p50_s is None for run in summaries
+        )
+        canvas.log_axis(axes.yaxis, low_s, never_s * 0.3, SECONDS, infinity=never_s if endless else None)
+        found[frame] = canvas.svg(f"waits-{frame}", "Longest wait of a write in each storage fault", palette)
+    return found
+
+
+def fault_shares(summaries: Sequence[Summary]) -> list[tuple[float, float, float]]:
+    """(start, end, share of the runs) for each period in which a fault was in effect in some run."""
+    changes: Counter[float] = Counter()
+    for run in summaries:
+        for start_s, end_s in union((each.start_s, each.until(run.run.duration_s)) for each in run.outages):
+            changes[start_s] += 1
+            changes[end_s] -= 1
+    found, affected = [], 0
+    for start_s, end_s in pairwise(sorted(changes)):
+        if affected := affected + changes[start_s]:
+            found.append((start_s, end_s, affected / len(summaries)))
+    return found
+
+
+def _frames(summaries: Sequence[Summary], wide_px: float) -> Iterator[tuple[str, Canvas]]:
+    """The two empty charts. Their time is the counted time, widened for faults that lie outside it."""
+    shares = fault_shares(summaries)
+    first_s, last_s = min(s.run.warmup_s for s in summaries), max(s.run.stop_s for s in summaries)
+    for run in summaries:
+        for outage in run.outages:
+            end_s = outage.until(run.run.duration_s)
+            first_s = outage.start_s if end_s <= first_s else first_s
+            last_s = end_s if outage.start_s >= last_s else last_s
+    losses_s = sorted({loss.at_s for run in summaries for loss in run.disk_losses})
+    first_s, last_s = min([first_s, *losses_s]), max([last_s, *losses_s])
+    named = shared_faults(summaries)
+    for frame, width_px, height_px in (("wide", wide_px, 270), ("narrow", _NARROW_PX, 230)):
+        # A phone has no room for names beside the lines, and relies on the legend.
+        right_px = label_margin_px(architectures(summaries) if frame == "wide" else (), width_px)
+        labels = outage_labels(named, first_s, last_s, width_px - _LEFT_PX - right_px, right_px)
+        above_px = LINE_PX * max((label.line for label in labels), default=0)
+        canvas = Canvas(
+            width_px, height_px + above_px, left=_LEFT_PX, right=right_px, top=26 + above_px, bottom=30
+        )
+        axes = canvas.axes
+        axes.set_xlim(first_s, last_s)
+        axes.locator_params(axis="x", nbins=int(width_px // 90), steps=[1, 2, 5, 10])
+        axes.xaxis.set_major_formatter(lambda value, _: f"{value:.10g} s")
+        _shade(canvas, shares, [max(outage.start_s, first_s) for outage in named] + losses_s)
+        for label in labels:
+            axes.annotate(
+                label.text, (0.0, 1.0), xycoords="axes fraction",
+                xytext=(label.x_px, 11 + LINE_PX * label.line), textcoords="offset points",
+                color=ALERT, fontsize=SMALL_PX, fontweight="bold", parse_math=False,
+            )  # fmt: skip
+        yield frame, canvas
+
+
+def _shade(canvas: Canvas, shares: Sequence[tuple[float, float, float]], starts_s: Sequence[float]) -> None:
+    """The more runs had a fault at a time, the darker it is. A line marks each start in `starts_s`."""
+    from matplotlib.patches import PathPatch
+    from matplotlib.path import Path
+
+    def shade(period: tuple[float, float, float]) -> int:
+        return ceil(period[2] * _SHADES)
+
+    upright = canvas.axes.get_xaxis_transform()
+    for level, periods in groupby(sorted(shares, key=shade), key=shade):
+        boxes = [((a, 0), (a, 1), (b, 1), (b, 0)) for a, b in union(period[:2] for period in periods)]
+        outline = Path.make_compound_path_from_polys(np.array(boxes))
+        opacity = 0.03 + 0.09 * level / _SHADES
+        canvas.axes.add_artist(PathPatch(outline, color=ALERT, alpha=opacity, zorder=0, transform=upright))
+    canvas.segments([((t, 0), (t, 1)) for t in starts_s], ALERT, linewidth=1, zorder=1, transform=upright)
+
+
+def _lines(
+    canvas: Canvas,
+    summaries: Sequence[Summary],
+    series: Callable[[Summary], Series],
+    palette: Palette,
+    *,
+    step: bool,
+) -> None:
+    """Each architecture's mean and range over the seeds."""
+    for name, runs in architectures(summaries).items():
+        times, values = _aligned([series(run) for run in runs])
+        if not len(times):
+            continue
+        if step:
+            # The last window is drawn to its end.
+            times = np.append(times, runs[0].run.stop_s)
+            values = np.hstack([values, values[:, -1:]])
+        range_band(canvas.axes, times, values, palette[name], step=step)
+        mean = _mean(values)
+        canvas.axes.plot(
+            times, mean, color=palette[name], linewidth=2.2, linestyle=palette.pattern(name).linestyle,
+            drawstyle="steps-post" if step else "default", solid_joinstyle="round",
+        )  # fmt: skip
+        if len(known := mean[~np.isnan(mean)]):
+            canvas.label_end(float(known[-1]), name, palette[name])
+
+
+def _aligned(runs: Sequence[Series]) -> Series:
+    """Values of several runs over the same times, shape (runs, times)."""
+    length = min(len(times) for times, _ in runs)
+    return runs[0][0][:length], np.array([values[:length] for _, values in runs])
+
+
+def _mean(values: Floats) -> Floats:
+    """Average over the runs. The result is nan only where no run has a value."""
+    known = ~np.isnan(values)
+    total = np.where(known, values, 0.0).sum(axis=0)
+    with np.errstate(invalid="ignore", divide="ignore"):
+        mean: Floats = total / known.sum(axis=0)
+    return mean
