@@ -8,6 +8,7 @@ from typing import Any
 
 import msgspec
 
+from topologies.displayed import Displayed
 from topologies.faults.triggers import describe_triggers
 from topologies.network.motion.reach import describe_motion
 from topologies.network.topology import Topology, build_topology
@@ -21,7 +22,7 @@ from topologies.spec.reader import errors_in_file, load_spec
 from underlay.faults import TimedFault
 
 
-class Checked(msgspec.Struct, frozen=True):
+class Checked(Displayed, msgspec.Struct, frozen=True):
     """The result of `birdhouse check`."""
 
     name: str

@@ -16,6 +16,7 @@ from gateway.mapreduce.model.job import load
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.sorted_runs import frame, merged, pairs_of
 from gateway.mapreduce.output.results import Result, Table
+from topologies.displayed import Displayed
 from underlay.trace import read_trace
 
 FILE = "jobs.json"
@@ -41,7 +42,7 @@ class InNetworkResult(msgspec.Struct, frozen=True):
         return self.hop_bytes / self.raw_hop_bytes if self.raw_hop_bytes else 0.0
 
 
-class JobResult(msgspec.Struct, frozen=True):
+class JobResult(Displayed, msgspec.Struct, frozen=True):
     """One job of a run."""
 
     name: str

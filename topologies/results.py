@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from topologies.displayed import Displayed
 from topologies.explaining.why import Why
 from topologies.formats import csv_text
 from topologies.manifest import Manifest
@@ -18,11 +19,14 @@ from topologies.studies import refuse_study
 from underlay.errors import InputError
 from underlay.trace import Record, read_trace
 
+if TYPE_CHECKING:
+    from topologies.job_results import JobResult
+
 Row = dict[str, Any]
 """Values by column. pandas, polars and csv accept a list of such rows."""
 
 
-class Run:
+class Run(Displayed):
     """The folder of one run."""
 
     BASELINE = "no-controller"
@@ -48,6 +52,13 @@ class Run:
     def verdict(self) -> RunVerdict:
         """Safe, degraded or broken, with each check and its evidence."""
         return self.summary.verdict
+
+    @property
+    def jobs(self) -> tuple[JobResult, ...]:
+        """The results of the spec's jobs."""
+        from topologies.job_results import read_jobs  # imports MapReduce
+
+        return read_jobs(self.folder)
 
     @property
     def baseline(self) -> Run | None:
@@ -108,7 +119,7 @@ class RunGroup(msgspec.Struct, frozen=True):
         return [run.summary.called(name) for name, run in zip(self.names, self.runs, strict=True)]
 
 
-class Comparison:
+class Comparison(Displayed):
     """The folder of a comparison: several runs of one spec."""
 
     FILE = "comparison.json"

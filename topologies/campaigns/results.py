@@ -16,6 +16,7 @@ from topologies.campaigns.journal import RUNS, SHRUNK, Journal, read_design
 from topologies.campaigns.samples import Sample
 from topologies.campaigns.shrinking import Schedule
 from topologies.campaigns.trial import Outcome
+from topologies.displayed import Displayed
 from topologies.results import Row
 from topologies.running.grid import Condition
 from topologies.statistics.differences import Difference
@@ -60,7 +61,7 @@ class Shrunk(msgspec.Struct, frozen=True):
     """A spec that replays it, relative to the campaign's folder."""
 
 
-class Campaign:
+class Campaign(Displayed):
     """The folder of a campaign, finished or not. Raises InputError for another folder.
 
     Runs that timed out under a lower limit than `timeout_s` count as missing.

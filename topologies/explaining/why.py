@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 
 import msgspec
 
+from topologies.displayed import Displayed
 from topologies.formats import percent
 from topologies.metrics.ledger.totals import FATE_WORDS, FATES, LIMIT_RATIO, Fates, Limit, Reason
 from underlay.wording import abridged_list
@@ -23,7 +24,7 @@ class Repeat(msgspec.Struct, frozen=True):
     storage_unavailable_s: float
 
 
-class Why(msgspec.Struct, frozen=True, kw_only=True):
+class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
     """What became of a run's observations, of a device's, or of one. `str` gives the text."""
 
     run: str

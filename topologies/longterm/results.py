@@ -7,6 +7,7 @@ from typing import Any
 
 import msgspec
 
+from topologies.displayed import Displayed
 from topologies.spec.lifetime import LifetimeSettings
 from topologies.statistics.differences import Difference
 from topologies.statistics.estimates import Estimate
@@ -71,7 +72,7 @@ class Lead(msgspec.Struct, frozen=True, kw_only=True):
     """With nobody down. This part of the lead comes from the links and the protocols, not from age."""
 
 
-class LifetimeStudy(msgspec.Struct, frozen=True, kw_only=True):
+class LifetimeStudy(Displayed, msgspec.Struct, frozen=True, kw_only=True):
     """A colony over years. `folder` has `lifetime.json`, `spec.toml` and the report."""
 
     name: str

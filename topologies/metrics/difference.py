@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from topologies.displayed import Displayed
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary, read_summary
 
@@ -37,7 +38,7 @@ class Setting(msgspec.Struct, frozen=True):
     b: Any
 
 
-class Diff(msgspec.Struct, frozen=True):
+class Diff(Displayed, msgspec.Struct, frozen=True):
     """The differences between two runs."""
 
     a: str
