@@ -195,7 +195,8 @@ class _Table:
         self.summaries = summaries
         self.groups = architectures(summaries)
         self._judged = all(summary.run.validity != "invalid" for summary in summaries)
-        self._deadline = exact_seconds(summaries[0].run.deadline_s) if summaries else ""
+        deadlines_s = {summary.run.deadline_s for summary in summaries}
+        self._deadline = exact_seconds(min(deadlines_s)) if len(deadlines_s) == 1 else "the deadline"
 
     def section(self, part: str, defined: Iterable[Figure]) -> list[Line]:
         """The rows of those figures that have a label, and whose condition holds."""

@@ -20,6 +20,7 @@ CHECK_TITLES = {
     "missed_deadline": "On time",
     "stale": "Fresh",
     "not_recovered": "Comes back",
+    "died": "No process died",
 }
 
 

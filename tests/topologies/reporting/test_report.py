@@ -194,3 +194,13 @@ def test_the_page_says_what_its_figures_leave_out(tmp_path):
     ]
     assert [each for each in expected if each not in text] == []
     assert "Never failed" not in text, "only --kill samples victims"
+
+
+def test_runs_with_different_deadlines_do_not_get_the_first_ones(tmp_path):
+    records = [made(20.0, "cam1:0"), arrived(20.2, "cam1:0")]
+    runs = {"short": 3.0, "long": 7.0}
+    folders = [
+        write_run(tmp_path / name, records, manifest(architecture=name, deadline_s=deadline_s))
+        for name, deadline_s in runs.items()
+    ]
+    assert "within 3" not in page(folders, tmp_path / "report.html").partition("<nav")[2]
