@@ -50,6 +50,8 @@ from topologies.faults.export import export_timeline as export_timeline
 from topologies.longterm.results import LifetimeStudy as LifetimeStudy
 from topologies.longterm.study import lifetime as lifetime
 from topologies.metrics.verdict import RunVerdict as RunVerdict
+from topologies.replay.api import Replay as Replay
+from topologies.replay.api import replay as replay
 from underlay.errors import BirdhouseError as BirdhouseError
 from underlay.errors import InputError as InputError
 from underlay.errors import RunFailed as RunFailed

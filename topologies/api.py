@@ -67,6 +67,7 @@ def run(
     command: str = "",
     say: OnMessage = quiet,
     report: bool = True,
+    messages: bool = False,
 ) -> Run:
     """Run one architecture of a spec. The result folder appears when it is complete.
 
@@ -77,12 +78,14 @@ def run(
         out: a new or empty folder; defaults to `runs/<name>-<n>`.
         say: receives progress messages.
         report: write `report.html`. `report()` can write it later.
+        messages: record every message for `replay`, which can only repeat a simulated run.
 
     Raises:
         InputError: the spec is invalid, or the folder is not empty.
         Unavailable: the requested fabric does not work on this machine.
         RunFailed: the run ended early. Its logs are in `<folder>.failed`.
     """
+    settings = {**(settings or {}), **({"messages": True} if messages else {})}
     experiment = _experiment(Path(spec), architecture, seed, settings, pcap=pcap)
     chosen = choose_fabric(experiment.spec, fabric, len(experiment.topology.roles))
     say(f"{chosen.fabric} ({chosen.reason})")
@@ -122,6 +125,7 @@ def compare(
     report: bool = True,
     repeat_late: bool = True,
     workers: int | None = None,
+    messages: bool = False,
 ) -> Comparison:
     """Run the architectures of a spec on the same network under the same faults.
 
@@ -139,6 +143,7 @@ def compare(
     Other arguments and errors are as in `run`. Finished runs survive an interrupt or a failed run.
     """
     settings = {**(settings or {}), **({"pcap": [True]} if pcap else {})}
+    settings |= {"messages": [True]} if messages else {}
     cases = plan_comparison(
         Path(spec) if spec is not None else quickstart(),
         architectures=architectures,

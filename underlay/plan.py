@@ -15,6 +15,7 @@ import msgspec
 from underlay.faults import AnyFault, SlowDevice, StopService, TimedFault, describe
 from underlay.faults.services import SERVICES
 from underlay.faults.watching import Watcher
+from underlay.message_log import Describe
 from underlay.messages import Message
 from underlay.network import Network
 from underlay.node import Node
@@ -156,6 +157,8 @@ class Plan(msgspec.Struct, frozen=True):
     """Adds faults that depend on what happens in the run."""
     stations: Mapping[str, str] = {}
     """The first access point of each device that roams."""
+    describe_message: Describe | None = None
+    """If given, the fabric also writes `messages.jsonl` (`underlay.message_log`), unless traces are bounded."""
 
     def cpu_shares(self) -> list[float]:
         """The shares of a core that devices have from the start, or get from a planned fault."""

@@ -14,7 +14,7 @@ from typing import Annotated
 import typer
 
 import topologies
-from topologies.cli import campaign, data, job, kv, lifetime, live, routes, timeline, why
+from topologies.cli import campaign, data, job, kv, lifetime, live, replay, routes, timeline, why
 from topologies.cli.group import Commands
 from topologies.cli.live import RunOption
 from topologies.cli.options import (
@@ -186,6 +186,7 @@ def run(
     out: OutOption = None,
     settings: SetOption = None,
     pcap: PcapOption = False,
+    messages: replay.MessagesOption = False,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
     show_all: AllOption = False,
@@ -204,6 +205,7 @@ def run(
         seed=seed,
         settings=single_settings(with_dilation(settings, dilation)),
         pcap=pcap,
+        messages=messages,
         report=with_report,
         out=out,
         command=command_line(),
@@ -245,6 +247,7 @@ def compare(
         ),
     ] = False,
     pcap: PcapOption = False,
+    messages: replay.MessagesOption = False,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
     repeat_late: Annotated[
@@ -273,6 +276,7 @@ def compare(
         repeat_late=repeat_late,
         workers=workers,
         pcap=pcap,
+        messages=messages,
         out=out,
         command=command_line(),
         say=log_once(),
@@ -287,6 +291,7 @@ def compare(
 
 
 app.command()(why.why)
+app.command()(replay.replay)
 app.command()(campaign.campaign)
 app.command()(lifetime.lifetime)
 

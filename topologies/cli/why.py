@@ -51,9 +51,14 @@ def why(
 
 
 def _print(answer: Why, everything: bool) -> None:
+    from topologies.explaining.why import WATCH
+
     for line in answer.lines(sys.maxsize) if everything else answer.lines():
         print(end="\n" * line.startswith("\n"))
-        _wrapped(line.lstrip("\n"))
+        if line.lstrip().startswith(WATCH):
+            print(line)
+        else:
+            _wrapped(line.lstrip("\n"))
 
 
 def _wrapped(line: str) -> None:

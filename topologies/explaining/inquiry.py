@@ -8,6 +8,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from topologies.explaining.moments import during, replay_command
 from topologies.explaining.repeats import repeats
 from topologies.explaining.why import Why
 from topologies.formats import percent, seconds
@@ -31,7 +32,9 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False) -> Why:
     books = Books(TraceData.of(folder))
     accounts, manifest = books.accounts, books.trace.manifest
     misses, in_storage = accounts.misses, books.storage_misses
-    device, events = _device_of(books, subject), list(_stalls(books))
+    device, stalls = _device_of(books, subject), dict(_stalls(books))
+    events = list(stalls)
+    replays = [replay_command(str(folder), *during(*period)) for period in stalls.values() if period]
     by_kind = accounts.by("kind")
     if subject and ":" in subject:
         subject = f"{device}:{_number_of(books, device, subject)}"
@@ -39,11 +42,15 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False) -> Why:
             [each for each in found if each.id == subject] for found in (misses, in_storage)
         )
         by_kind, events = accounts.of([subject]), list(_story(books, subject, misses))
+        replays = []
+        if events and not misses and not in_storage:  # Otherwise its reason has the command.
+            replays = [*[""] * (len(events) - 1), replay_command(str(folder), "--observation", subject)]
     elif device in books.trace.counted.sources:
         misses, in_storage = (
             [each for each in found if each.source == device] for found in (misses, in_storage)
         )
         by_kind, events = accounts.of(id_ for id_ in accounts.ids if id_.rpartition(":")[0] == device), []
+        replays = []
     elif device:
         misses, in_storage = (
             [each for each in found if _involves(each, device)] for found in (misses, in_storage)
@@ -60,6 +67,7 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False) -> Why:
         storage_reasons=reasons(in_storage),
         limits=() if subject and ":" in subject else accounts.resources.limits(device),
         events=tuple(events),
+        replays=tuple(replays),
         notes=tuple(_notes(books)),
     )
     result = replace(result, answer=_answer(books, result))
@@ -147,7 +155,8 @@ def _notes(books: Books) -> Iterator[str]:
         yield "The trace is incomplete: it ends before the run did."
 
 
-def _stalls(books: Books) -> Iterator[str]:
+def _stalls(books: Books) -> Iterator[tuple[str, tuple[float, float] | None]]:
+    """Lines, each with its period."""
     manifest = books.trace.manifest
     counted = [each for each in books.stalls.periods if within([each], manifest.warmup_s, manifest.stop_s)]
     longest = sorted(counted, key=lambda period: period[0] - period[1])[:EVENTS_MAX]
@@ -156,9 +165,12 @@ def _stalls(books: Books) -> Iterator[str]:
         finding = books.storage.of_stall(start_s, end_s)
         faults = f" ({'; '.join(each.label for each in finding.faults[:3])})" if finding.faults else ""
         keys = f"; see {finding.keys[0]}" if finding.keys else ""
-        yield f"{start_s:.2f} s: storage stalled {lasted}: {clause([finding])}{faults}{keys}"
+        yield (
+            f"{start_s:.2f} s: storage stalled {lasted}: {clause([finding])}{faults}{keys}",
+            (start_s, end_s),
+        )
     if len(counted) > len(longest):
-        yield f"and {len(counted) - len(longest)} shorter stalls"
+        yield f"and {len(counted) - len(longest)} shorter stalls", None
 
 
 def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:

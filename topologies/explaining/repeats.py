@@ -45,7 +45,7 @@ def repeats(
     if not tables:
         return (), ["The run has no fault, so there is nothing to leave out."]
     spec = with_faults(load_spec(folder / "spec.toml"), (table for _, table in tables))
-    experiment = _experiment(spec, folder, manifest)
+    experiment = stored_experiment(spec, folder, manifest)
     groups: dict[tuple[str, str, str], list[Outage]] = {}
     for outage in suspects:
         if outage.kind != "process-ended":
@@ -75,7 +75,7 @@ def repeats(
     return tuple(found), notes
 
 
-def _experiment(spec: Spec, folder: Path, manifest: Manifest) -> Experiment:
+def stored_experiment(spec: Spec, folder: Path, manifest: Manifest) -> Experiment:
     """A run folder has no copy of the files that its spec names. They are sought beside the original spec."""
     named = [Path(word).parent for word in shlex.split(manifest.command) if word.endswith(".toml")]
     errors = []
@@ -85,7 +85,7 @@ def _experiment(spec: Spec, folder: Path, manifest: Manifest) -> Experiment:
                 return build_experiment(spec, manifest.architecture, place)
         except InputError as error:
             errors.append(error)
-    errors[0].add_note("`why --test` needs the files that the spec names; call it in the spec's folder")
+    errors[0].add_note("a repetition needs the files that the spec names; call it in the spec's folder")
     raise errors[0]
 
 

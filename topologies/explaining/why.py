@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import zip_longest
 
 import msgspec
 
+from topologies.explaining.moments import of_reason, replay_command
 from topologies.formats import percent
 from topologies.metrics.ledger.totals import FATE_WORDS, FATES, LIMIT_RATIO, Fates, Limit, Reason
 from underlay.wording import abridged_list
 
 REASONS_SHOWN = 6
+WATCH = "watch: "
+"""Begins a line with a command, which must not be wrapped."""
 
 
 class Repeat(msgspec.Struct, frozen=True):
@@ -40,6 +44,8 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
     limits: tuple[Limit, ...] = ()
     events: tuple[str, ...] = ()
     """The way of one observation, or the stalls of storage."""
+    replays: tuple[str, ...] = ()
+    """For each of the first `events`, the command that shows it, or an empty string."""
     notes: tuple[str, ...] = ()
     repeats: tuple[Repeat, ...] = ()
     """With `test`: first the run as it was, then without each suspected fault."""
@@ -61,10 +67,13 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
             for rank, reason in enumerate(reasons[:most], 1):
                 yield f"  {rank}. {reason_line(reason, self.fates.scheduled)}"
                 yield from (f"     {line}" for line in reason_details(reason))
+                yield f"     {WATCH}{replay_command(self.run, *of_reason(reason))}"
             if rest := reasons[most:]:
                 yield f"  and {sum(each.count for each in rest):,} for {len(rest)} more reasons (--all)"
         yield from ["\nWhat happened:"] * bool(self.events)
-        yield from (f"  {event}" for event in self.events)
+        for event, command in zip_longest(self.events, self.replays):
+            yield f"  {event}"
+            yield from [f"     {WATCH}{command}"] if command else []
         yield from ["\nBusiest in the counted time:"] * bool(self.limits)
         yield from (f"  {limit_line(limit)}" for limit in self.limits)
         if self.repeats:

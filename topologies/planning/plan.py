@@ -15,6 +15,7 @@ from gateway.ingest.share import NODE as SHARE
 from gateway.ingest.share import PORT as SHARE_PORT
 from gateway.ingest.share import Share
 from topologies.faults.triggers import watcher_of
+from topologies.message_contents import describe
 from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import Experiment, client_of, workload
 from topologies.planning.roaming import with_roaming
@@ -58,6 +59,7 @@ def build_plan(experiment: Experiment) -> Plan:
         frame_class=deployed.frame_class,
         aliases=topology.aliases,
         watcher=watcher_of(experiment),
+        describe_message=describe if spec.messages else None,
     )
     return with_roaming(plan, spec, topology)
 

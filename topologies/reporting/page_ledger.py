@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from statistics import fmean
 from typing import NamedTuple
 
+from topologies.explaining.moments import of_reason, replay_command
 from topologies.formats import count, percent
 from topologies.metrics.ledger.totals import FATE_WORDS, FATES, Fates, Limit, Reason
 from topologies.metrics.summary import Summary
@@ -34,6 +35,8 @@ class ReasonRow(NamedTuple):
     text: str
     fates: str
     keys: list[str]
+    replay: str = ""
+    """The command that shows an example. Empty if the row has several runs."""
 
 
 class Account(NamedTuple):
@@ -121,15 +124,16 @@ def _reason_rows(
         fates = sum((Counter(reason.fates) for reason, _ in found), Counter[str]())
         keys = list(dict.fromkeys(key for reason, _ in found for key in reason.keys))
         words = ", ".join(FATE_WORDS[fate] for fate, _ in fates.most_common())
+        replay = replay_command("RUN", *of_reason(found[0][0])) if len(by_run) == 1 else ""
         return ReasonRow(
-            count(amount(found)), percent(amount(found) / scheduled), text, words, keys[:KEYS_MAX]
+            count(amount(found)), percent(amount(found) / scheduled), text, words, keys[:KEYS_MAX], replay
         )
 
     ranked = sorted(merged.items(), key=lambda item: -amount(item[1]))
     if len(ranked) <= REASONS_MAX + 1:
         return [row(*each) for each in ranked]
     rest = [each for _, found in ranked[REASONS_MAX:] for each in found]
-    others = row(f"{len(ranked) - REASONS_MAX} other reasons", rest)._replace(keys=[])
+    others = row(f"{len(ranked) - REASONS_MAX} other reasons", rest)._replace(keys=[], replay="")
     return [*(row(*each) for each in ranked[:REASONS_MAX]), others]
 
 

@@ -6,8 +6,9 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from topologies.explaining.moments import of_evidence, replay_command
 from topologies.metrics.summary import Summary
-from topologies.metrics.verdict import STATES, RunVerdict
+from topologies.metrics.verdict import STATES, Evidence, RunVerdict
 from topologies.reporting.grouping import architectures
 from topologies.reporting.page_ledger import limit_text
 
@@ -36,6 +37,11 @@ class WorstRun(NamedTuple):
     """The busiest resource of each kind."""
     expectations: list[tuple[bool, str]]
     """Whether every run met it, and a description."""
+
+    @staticmethod
+    def replay(evidence: Evidence) -> str:
+        """The command that shows a finding of the verdict."""
+        return replay_command("RUN", *of_evidence(evidence))
 
 
 def worst_runs(summaries: Sequence[Summary]) -> list[WorstRun]:
@@ -70,6 +76,7 @@ def verdict_lines(summaries: Sequence[Summary]) -> list[str]:
                 ]
                 said = [] if name == verdict.causes[0] and example else [check.sentence]
                 lines.append(" ".join([f"- {name} ({check.result}):", *said, *example]))
+                lines += (f"  watch: {run.replay(each)}" for each in check.evidence[:1])
         if run.reason:
             lines.append(f"- main reason: {run.reason}")
         lines += (f"- {each}" for each in run.busiest[: None if len(runs) == 1 else 1])

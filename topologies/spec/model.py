@@ -341,6 +341,8 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     """Whether to capture the packets of every link."""
     route_metric: Literal["signal", "nominal"] = "signal"
     """Whether routes weigh a hop by its signal, or take all hops of a channel to be equally good."""
+    messages: bool = False
+    """Whether to record every message for `birdhouse replay`. Only runs on Mininet need it."""
 
     def __post_init__(self) -> None:
         if not re.fullmatch(_SPEC_NAME, self.name):

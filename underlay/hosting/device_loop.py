@@ -31,6 +31,7 @@ from underlay.device_usage import DeviceUsage, written_bytes
 from underlay.hosting.disks.opening import NodeStore, open_disk
 from underlay.hosting.disks.wear import Wear
 from underlay.hosting.incarnation import Incarnation
+from underlay.hosting.recording import Recorder
 from underlay.hosting.streams import Streams
 from underlay.hosting.timers import Timers
 from underlay.kernel.dilation import monotonic
@@ -85,6 +86,11 @@ class DeviceLoop:
         """Called after a turn that leaves the device not busy, to resume reading from external clients."""
         self.associate: Callable[[str, float], None] | None = None
         """Passes `RadioContext.associate` to the supervisor."""
+        self.recorder: Recorder | None = None
+        if incarnation.messages is not None:
+            self.recorder = Recorder(
+                *incarnation.messages, incarnation.device, self.t, incarnation.duration_s
+            )
         self._t0_s: float | None = None
         self._started = False
         self._trace = TraceWriter(trace) if trace is not None else None

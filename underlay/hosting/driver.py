@@ -57,3 +57,5 @@ class Driver(DeviceLoop):
         self.disk.close()
         if self.wear is not None:
             self.wear.close()
+        if self.recorder is not None:
+            self.recorder.close()

@@ -8,6 +8,7 @@ from pathlib import Path
 import msgspec
 
 from underlay.clock import DeviceClock
+from underlay.message_log import Describe
 from underlay.plan import DevicePlan
 
 
@@ -41,3 +42,5 @@ class Incarnation(msgspec.Struct, frozen=True):
     """Whether the device shares the host's loopback with others, and so receives no broadcasts."""
     endurance_bytes: float | None = None
     """That of the device's `Drive`."""
+    messages: tuple[Path, Describe] | None = None
+    """Where and how to record messages. None: they are not recorded."""

@@ -149,6 +149,8 @@ class NodeContext:
         device_loop = self._device_loop
         device, _, name = peer.partition("/")
         copies, hops = 1, device_loop.hops.get(device, 0)
+        if device_loop.recorder is not None:
+            device_loop.recorder.sent(self.plan.name, peer, message, data)
         if message.transport == "stream":
             self._streams.send(peer, data)
             device_loop.flush_later(self._streams)
@@ -196,6 +198,8 @@ class NodeContext:
         if message.transport == "local":
             self._device_loop.trace(Malformed(sender, f"{type(message).__name__} is local"), self.plan.name)
             return
+        if self._device_loop.recorder is not None:
+            self._device_loop.recorder.received(self.plan.name, sender, data)
         self.deliver(sender, message)
 
     def _announce(self, key: Timer, token: int) -> None:
@@ -229,6 +233,8 @@ class BindingHost:
     def send(self, node: str, message: Message) -> None:
         """Pass a node's message to the engine."""
         if not self.stopped:
+            if self._device_loop.recorder is not None:
+                self._device_loop.recorder.handed(node, self._name, message)
             self.engine.send(node, message)
 
     def ip_of(self, device: str) -> str:
@@ -243,9 +249,13 @@ class BindingHost:
     def deliver(self, node: str, message: Message) -> None:
         context = self._nodes.get(node)
         if context is not None:
+            if self._device_loop.recorder is not None:
+                self._device_loop.recorder.handed(self._name, node, message)
             context.deliver(self._name, message)
 
     def sent(self, message: str, size_bytes: int, *, payload: bool, to: str) -> None:
+        if self._device_loop.recorder is not None:
+            self._device_loop.recorder.packet(self._name, to, message, size_bytes)
         self._device_loop.count(self._name, message, payload, size_bytes, self._device_loop.hops.get(to, 0))
 
     def emit(self, event: Event) -> None:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Iterable, Sequence
+from contextlib import nullcontext
 from pathlib import Path
 from typing import BinaryIO, ClassVar
 
+from underlay import message_log
 from underlay.errors import RunFailed
 from underlay.plan import Plan
 from underlay.simulation.collector import rare_collections
@@ -28,8 +30,12 @@ class Simulation:
         `pauses` are rising times of the run. Each is drawn when the run has reached the one before.
         """
         try:
-            with (folder / "trace.jsonl").open("wb") as trace_file, rare_collections():
-                world = World(plan, trace_file, check_codec=self._check_codec)
+            with (
+                (folder / "trace.jsonl").open("wb") as trace_file,
+                (folder / message_log.FILE).open("wb") if plan.describe_message else nullcontext() as log,
+                rare_collections(),
+            ):
+                world = World(plan, trace_file, check_codec=self._check_codec, message_file=log)
                 for time_s in pauses:
                     world.run_until(min(time_s, plan.duration_s))
                 world.run_until(plan.duration_s)

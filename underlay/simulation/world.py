@@ -26,6 +26,7 @@ from underlay.simulation.forwarding import IpLayer
 from underlay.simulation.host import Host
 from underlay.simulation.incarnation import CheckedEndpoint, Endpoint
 from underlay.simulation.message_faults import MessageFaults, Rule
+from underlay.simulation.recording import Recorder
 from underlay.simulation.schedule import schedule_faults
 from underlay.simulation.streams import Listeners
 from underlay.simulation.transport import Transports
@@ -47,6 +48,7 @@ class World:
         trace_file: receives the trace. None keeps it in memory for `records`.
         check_codec: encode and decode every message, to test that its receiver can read it.
         tamper: rules that drop, duplicate or delay messages.
+        message_file: receives the message log, if the plan has `describe_message`. It replaces `check_codec`.
     """
 
     def __init__(
@@ -56,6 +58,7 @@ class World:
         *,
         check_codec: bool = False,
         tamper: Sequence[Rule] = (),
+        message_file: BinaryIO | None = None,
     ) -> None:
         self.plan = plan
         self.events = EventQueue()
@@ -75,7 +78,11 @@ class World:
         """The devices that are down and the hops that are cut, by the time at which routes will know."""
         self.emit(RunStarted("simulation", plan.seed))
         self._start_routing()
-        self._install(transports, CheckedEndpoint if check_codec else Endpoint)
+        self._recorder = None
+        if message_file is not None and plan.describe_message is not None:
+            self._recorder = Recorder(message_file, plan.describe_message, self.events)
+        plain = CheckedEndpoint if check_codec else Endpoint
+        self._install(transports, self._recorder.endpoint if self._recorder else plain)
         schedule_faults(plan, self.events, self.state, self._trace, self._apply_planned)
         self.events.at(plan.usage_interval_s, self._report)
         for host in self.hosts.values():
@@ -148,6 +155,8 @@ class World:
         self._write_usage()
         self.emit(RunEnded())
         self._trace.flush()
+        if self._recorder is not None:
+            self._recorder.finish()
 
     def records(self) -> list[Record]:
         """The trace so far. Available only without a `trace_file`."""
@@ -157,7 +166,7 @@ class World:
         self._trace.flush()
         return list(Overhearing().restore(map(msgspec.json.decode, self._file.getvalue().splitlines())))
 
-    def _install(self, transports: Transports, kind: type[Endpoint]) -> None:
+    def _install(self, transports: Transports, kind: Callable[..., Endpoint]) -> None:
         devices = {device.name: device for device in self.plan.network.devices}
         listeners = Listeners(self.events, self.carrier.machines)
         for name, device_plan in self.plan.devices.items():

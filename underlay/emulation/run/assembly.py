@@ -74,6 +74,7 @@ class Assembly:
             return None
         disk = layout.devices / name
         disk.mkdir(exist_ok=True)
+        describe = plan.describe_message if layout.shard_bytes_max is None else None
         return lambda number: Incarnation(
             device=name,
             number=number,
@@ -91,6 +92,7 @@ class Assembly:
             log=layout.logs / f"{name}.log",
             run=self._journal.run,
             endurance_bytes=device.drive.endurance_bytes if device.drive else None,
+            messages=(layout.message_shard(name, number), describe) if describe else None,
         )
 
     def _programs(self, network: Network, device: str) -> list[Program]:

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from underlay import message_log
 from underlay.emulation.run.cleanup import Journal, Kind, chown_to_sudo_user
 from underlay.emulation.verify.health import ValidityReport
 from underlay.trace import RunEnded, TraceWriter, merge_traces
@@ -20,6 +21,7 @@ class Layout:
         self.shard_bytes_max = None if trace_bytes_max is None else trace_bytes_max // 2
         """Size at which a file is rotated. One older file is kept."""
         self.trace = folder / "trace.jsonl"
+        self.messages = folder / message_log.FILE
         self.validity = folder / "verdict.json"
         self.captures = folder / "captures"
         self.logs = folder / "logs"
@@ -34,7 +36,7 @@ class Layout:
     def make(self, journal: Journal) -> None:
         """Create the folders and record them in the journal."""
         journal.make_folder(self.folder)
-        for path in (self.trace, self.validity, self.captures):
+        for path in (self.trace, self.messages, self.validity, self.captures):
             journal.record("output", path)
         folders: tuple[tuple[Kind, Path], ...] = (
             ("log", self.logs),
@@ -57,6 +59,10 @@ class Layout:
             return self.shards / f"2-{device}.jsonl"
         return self.shards / f"2-{device}.{incarnation}.jsonl"
 
+    def message_shard(self, device: str, incarnation: int) -> Path:
+        """Return the message log of one incarnation."""
+        return self.shards / f"{device}.{incarnation}.messages"
+
     def finish(self, t_s: float, report: ValidityReport) -> None:
         """Merge an unbounded trace, write the report, delete empty logs and give the folder to the user."""
         if self.shard_bytes_max is None:
@@ -71,8 +77,14 @@ class Layout:
 
     def _merge(self, t_s: float) -> None:
         # At equal times the run itself comes first, then the ether, then the devices.
-        merge_traces(sorted(self.shards.iterdir()), self.trace)
-        with self.trace.open("ab") as file:
-            writer = TraceWriter(file)
-            writer.write(t_s, RunEnded())
-            writer.flush()
+        _merge(sorted(self.shards.glob("*.jsonl")), self.trace, t_s)
+        if logs := sorted(self.shards.glob("*.messages")):
+            _merge(logs, self.messages, t_s)
+
+
+def _merge(shards: list[Path], target: Path, t_s: float) -> None:
+    merge_traces(shards, target)
+    with target.open("ab") as file:
+        writer = TraceWriter(file)
+        writer.write(t_s, RunEnded())
+        writer.flush()

@@ -1,0 +1,40 @@
+"""The `birdhouse replay` commands that lead from a finding to its moment."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from math import ceil, floor
+
+from topologies.metrics.ledger.totals import Reason
+from topologies.metrics.verdict import Evidence
+
+
+def replay_command(run: str, *options: str) -> str:
+    return shlex.join(("birdhouse", "replay", run, *options))
+
+
+def during(start_s: float, end_s: float) -> tuple[str, ...]:
+    """The options for a period, with a margin that shows what led to it.
+
+    >>> during(7.995526, 8.750378)
+    ('--from', '7.8', '--to', '8.9')
+    """
+    from_s, to_s = max(0, floor(10 * start_s) - 1) / 10, (ceil(10 * end_s) + 1) / 10
+    return "--from", f"{from_s:.10g}", "--to", f"{to_s:.10g}"
+
+
+def of_reason(reason: Reason) -> tuple[str, ...]:
+    return ("--observation", reason.example) if reason.example else during(reason.start_s, reason.end_s)
+
+
+def of_evidence(evidence: Evidence) -> tuple[str, ...]:
+    """
+    >>> of_evidence(Evidence("cam3:17", 4.0, 9.0, "late"))
+    ('--observation', 'cam3:17')
+    """
+    if evidence.subject.startswith("obs:{"):
+        return "--key", evidence.subject
+    if re.fullmatch(r"[^\s:/]+:\d+", evidence.subject):
+        return "--observation", evidence.subject
+    return during(evidence.start_s, evidence.end_s)

@@ -1,0 +1,137 @@
+"""Describes a message of any class for the message log: its fields as text, its observations and its keys."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import fields, is_dataclass
+from enum import Enum
+
+import msgspec
+
+from edge.gossip.messages import ItemId
+from edge.observation import Observation, ObservationId
+from kv.machine.commands import keys_of, malformed
+from kv.operations import Operation
+from kv.paxos.messages import Ballot, PaxosEntry
+from kv.primary_backup.messages import PrimaryEntry
+from underlay.message_log import Contents
+from underlay.messages import Message
+
+FIELD_CHARACTERS_MAX = 300
+_TEXT_BYTES_MAX = 1024
+"""Longer bytes are shown only by their size."""
+
+_ID = re.compile(r"[^\s:]+:\d+")
+_STORAGE_KEY = re.compile(r"obs:\{(.+?)\}:[^:]*:[^:]*:(\d{10,20})(?::|$)")
+_STRING = rb"(?:[\xa0-\xbf]|\xd9.)[ -~]{0,255}"
+_INTEGER = rb"(?:[\x00-\x7f]|\xcc.|\xcd..|\xce.{4}|\xcf.{8})"
+_ENCODED_OBSERVATION = re.compile(rb"\x95(\x92%b%b)(?=[\xa0-\xbf\xd9])" % (_STRING, _INTEGER), re.DOTALL)
+"""How msgpack begins an `Observation`: five elements, of which the first is its id and the second a string.
+
+This finds it however deeply it is wrapped, and in the first chunk of a large one.
+"""
+_ID_DECODER = msgspec.msgpack.Decoder(ObservationId)
+_ENTRY_DECODERS = (msgspec.msgpack.Decoder(PaxosEntry), msgspec.msgpack.Decoder(PrimaryEntry))
+
+
+def describe(message: Message) -> Contents:
+    """
+    >>> class Flood(Message, frozen=True, array_like=True, tag=1):
+    ...     copies: list[bytes]
+    ...     seen: ObservationId
+    >>> made = Observation(ObservationId("cam3", 17), "temperature", 0.0, 0.0, b"")
+    >>> contents = describe(Flood([made.encode()], ObservationId("cam1", 2)))
+    >>> contents.fields, contents.carried, contents.named
+    ({'copies': '[<40 B with cam3:17>]', 'seen': 'cam1:2'}, ('cam3:17',), ('cam1:2',))
+    """
+    found = _Finder()
+    texts = {name: _abridged(found.text(getattr(message, name))) for name in message.__struct_fields__}
+    named = tuple(each for each in found.named if each not in found.carried)
+    return Contents(texts, tuple(found.carried), named, tuple(found.keys), tuple(found.items))
+
+
+def observation_of_key(key: str) -> str | None:
+    """
+    >>> observation_of_key("obs:{cam2}:temperature:0001357027500.000:0000000026")
+    'cam2:26'
+    """
+    match = _STORAGE_KEY.match(key)
+    return f"{match[1]}:{int(match[2])}" if match else None
+
+
+class _Finder:
+    """Turns values into text, and keeps what it meets in them. The dictionaries are ordered sets."""
+
+    def __init__(self) -> None:
+        self.carried: dict[str, None] = {}
+        self.named: dict[str, None] = {}
+        self.keys: dict[str, None] = {}
+        self.items: dict[str, None] = {}
+
+    def text(self, value: object) -> str:
+        match value:
+            case Enum():
+                return value.name
+            case int() | None:
+                return str(value)
+            case float():
+                return str(round(value, 6))
+            case str():
+                if _ID.fullmatch(value):
+                    self.named[value] = None
+                return value or '""'
+            case bytes() | bytearray() | memoryview():
+                return self._bytes(bytes(value))
+            case Observation():
+                self.carried[str(value.id)] = None
+                return f"<{value.kind} {value.id}>"
+            case ObservationId() | Ballot():
+                return self.text(str(value))
+            case ItemId(stream, number):
+                self.items[f"{stream.device}.{stream.epoch}#{number}"] = None
+                return f"{stream.device}#{number}"
+            case Operation(command):
+                keys = () if malformed(command) else keys_of(command)
+                for key in (each.decode(errors="backslashreplace") for each in keys):
+                    self.keys[key] = None
+                    if id_ := observation_of_key(key):
+                        self.named[id_] = None
+                return " ".join(map(self.text, command))
+        return self._container(value)
+
+    def _container(self, value: object) -> str:
+        names: Iterable[str] | None = getattr(value, "__struct_fields__", getattr(value, "_fields", None))
+        if is_dataclass(value):
+            names = [field.name for field in fields(value)]
+        if names is not None:
+            return f"({' '.join(f'{name}={self.text(getattr(value, name))}' for name in names)})"
+        if isinstance(value, Mapping):
+            return f"{{{', '.join(f'{self.text(key)}: {self.text(each)}' for key, each in value.items())}}}"
+        if isinstance(value, set | frozenset):
+            return f"{{{', '.join(sorted(map(self.text, value)))}}}"
+        if isinstance(value, tuple | list):
+            return f"[{', '.join(map(self.text, value))}]"
+        return str(value)
+
+    def _bytes(self, data: bytes) -> str:
+        if 0 < len(data) <= _TEXT_BYTES_MAX:
+            with suppress(UnicodeDecodeError):
+                if (text := data.decode()).isprintable():
+                    return self.text(text)
+        if data[1:2] == b"\xcb":  # A log entry begins with its time.
+            for decoder in _ENTRY_DECODERS:
+                with suppress(msgspec.DecodeError, UnicodeDecodeError):
+                    if operations := decoder.decode(data).operations:
+                        return "; ".join(map(self.text, operations))
+        ids = []
+        for match in _ENCODED_OBSERVATION.finditer(data):
+            with suppress(msgspec.DecodeError, UnicodeDecodeError):
+                ids.append(str(_ID_DECODER.decode(match[1])))
+        self.carried.update(dict.fromkeys(ids))
+        return f"<{len(data):,} B with {', '.join(ids)}>" if ids else f"<{len(data):,} B>"
+
+
+def _abridged(text: str) -> str:
+    return text if len(text) <= FIELD_CHARACTERS_MAX else f"{text[: FIELD_CHARACTERS_MAX - 1]}…"

@@ -1,0 +1,237 @@
+"""`replay` reads a stored run into a `Replay`, which writes itself as a page or an export."""
+
+from __future__ import annotations
+
+import html
+from collections.abc import Callable, Iterator, Sequence
+from math import isfinite
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from msgspec.structs import replace
+
+from topologies.manifest import Manifest
+from topologies.replay import excerpt as bounds
+from topologies.replay import exports
+from topologies.replay.elections import elections_of, is_of_a_round, with_votes
+from topologies.replay.excerpt import Excerpt
+from topologies.replay.history import History
+from topologies.replay.messages import read_messages
+from topologies.replay.model import Election, Selection, Step, Story, Transmission
+from topologies.replay.page import page
+from topologies.replay.recording import recording
+from topologies.results import Comparison, Run, load
+from topologies.running.folders import writing
+from topologies.schedule import RunSchedule
+from underlay.errors import InputError, unknown
+from underlay.files import replacing
+from underlay.wording import abridged_list
+
+FORMATS: dict[str, Callable[[Story], str]] = {
+    "html": page,
+    "text": exports.text,
+    "mermaid": exports.mermaid,
+    "perfetto": exports.perfetto,
+}
+_LEAD_S = 0.1
+"""A period of a large run begins this long before a fault or a new leader."""
+
+
+class Replay:
+    """A run with its messages. `str` gives the text export, and a notebook shows the page."""
+
+    def __init__(self, folder: Path, story: Story) -> None:
+        self.folder = folder
+        self._story = story
+
+    def __repr__(self) -> str:
+        return f"<Replay of {self.folder}: {len(self.messages):,} messages>"
+
+    def __str__(self) -> str:
+        return self.export("text")
+
+    def _repr_html_(self) -> str:
+        style = "width: 100%; height: 860px; border: 0"
+        return (
+            f'<iframe sandbox="allow-scripts" style="{style}" srcdoc="{html.escape(self.export())}"></iframe>'
+        )
+
+    @property
+    def messages(self) -> list[Transmission]:
+        """In order of time."""
+        return self._story.messages
+
+    @property
+    def elections(self) -> tuple[Election, ...]:
+        return self._story.elections
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """What the replay lacks, and why. Empty if it has all that was asked for."""
+        return self._story.notes
+
+    def export(self, format: str = "html") -> str:  # noqa: A002 - the name of the flag
+        """The replay as `html`, `text`, `mermaid` or `perfetto`."""
+        if format not in FORMATS:
+            raise unknown("format", format, list(FORMATS), "format")
+        return FORMATS[format](self._story)
+
+    def write(self, path: Path | str | None = None, format: str = "html") -> Path:  # noqa: A002
+        """Write an export, by default to `default_path`. Raises InputError."""
+        content = self.export(format)
+        target = default_path(self.folder, format) if path is None else Path(path)
+        with writing(target, "choose another file with --out"):
+            if target.exists() and not target.is_file():  # such as /dev/stdout, which must not be replaced
+                target.write_text(content, encoding="utf-8")
+            else:
+                with replacing(target.resolve(), durable=False) as partial:
+                    partial.write_text(content, encoding="utf-8")
+        return target
+
+
+def default_path(folder: Path, format: str) -> Path:  # noqa: A002
+    return folder / f"replay.{({'text': 'txt', 'mermaid': 'mmd', 'perfetto': 'json'}).get(format, format)}"
+
+
+def replay(
+    run: Run | Path | str,
+    *,
+    observation: str | None = None,
+    key: str | None = None,
+    election: int | None = None,
+    device: str | None = None,
+    from_s: float | None = None,
+    to_s: float | None = None,
+    say: Callable[[str], None] = lambda _: None,
+) -> Replay:
+    """Read a run with its messages. A simulated run is repeated for that. Raises InputError.
+
+    Args:
+        observation: keep only the messages that concern it, such as `cam3:17`.
+        key: keep only the storage commands on this key, and their replies. `*` matches any text.
+        election: keep only the messages of a group during this election. They count from 1.
+        device: keep only what it sent, and what was addressed to it.
+        from_s, to_s: keep only what was sent in this time.
+        say: receives progress messages.
+    """
+    loaded = run if isinstance(run, Run) else load(run)
+    if isinstance(loaded, Comparison):
+        inside = abridged_list([str(each.folder) for each in loaded.runs], 3)
+        raise InputError("is a comparison, not a run", file=loaded.folder, hint=f"name one of {inside}")
+    folder, manifest = loaded.folder, loaded.manifest
+    if not (folder / "trace.jsonl").is_file():
+        raise InputError("has no trace.jsonl, which a replay needs", file=folder)
+    selection = _checked(Selection(observation, key, election, device, from_s, to_s), manifest)
+    return Replay(folder, _story(loaded, selection, say))
+
+
+def _story(run: Run, selection: Selection, say: Callable[[str], None]) -> Story:
+    manifest = run.manifest
+    history = History(run.folder, manifest, run.summary.outages)
+    elections = elections_of(history)
+    anchors_s = [each.t_s - _LEAD_S for each in history.landmarks if each.kind != "repair"]
+    chosen = _election(elections, selection.election)
+    excerpt = Excerpt(selection, chosen, manifest.duration_s, [manifest.warmup_s, *anchors_s])
+    if selection.observation and selection.observation not in history.made:
+        excerpt.offer(_never_made(run.folder, selection.observation))
+    history.offer_steps(excerpt.offer)
+    rounds: list[Transmission] = []
+
+    def offer(message: Transmission) -> bool:
+        if needed := is_of_a_round(message):
+            rounds.append(message)
+        return excerpt.offer(message) or needed
+
+    with TemporaryDirectory(prefix="birdhouse-") as scratch:
+        log, source = recording(run.folder, manifest, Path(scratch), say)
+        complete = log is None or read_messages(log, history.made, offer)
+    entries = excerpt.entries()
+    stored = any(isinstance(each, Step) and each.kind == "stored" for each in entries)
+    landmarks = excerpt.landmarks(history.landmarks, unfinished=bool(selection.observation) and not stored)
+    notes = [source] if log is None else []
+    notes += ["The message log is cut short, so later messages and arrivals are missing."] * (not complete)
+    notes += _gaps(excerpt, landmarks, selection, manifest)
+    return Story(
+        manifest=manifest,
+        summary=run.summary,
+        selection=selection,
+        source=source if log else "",
+        notes=tuple(notes),
+        entries=tuple(sorted([*landmarks[: bounds.ENTRIES_MAX], *entries], key=lambda each: each.t_s)),
+        periods=excerpt.periods(),
+        abridged=len(entries) < excerpt.offered,
+        terms=tuple(history.terms),
+        elections=tuple(with_votes(each, rounds) for each in elections),
+        load=history.load,
+    )
+
+
+def _gaps(excerpt: Excerpt, landmarks: Sequence[Step], selection: Selection, run: Manifest) -> Iterator[str]:
+    entries = excerpt.entries()
+    if run.verdict.validity == "invalid":
+        yield f"The run is INVALID, so its times may be those of the machine: {run.verdict.reason}"
+    if len(entries) < excerpt.offered:
+        periods = ", ".join(f"{start_s:.3f} to {end_s:.3f} s" for start_s, end_s in excerpt.periods())
+        yield (
+            f"{excerpt.offered - len(entries):,} of {excerpt.offered:,} messages and steps are left out. "
+            f"The replay has all from {periods}. "
+            "To see others, use --from, --to, --observation, --key, --election or --device."
+        )
+    if len(landmarks) > bounds.ENTRIES_MAX:
+        yield f"Faults and changes of leader are left out from {landmarks[bounds.ENTRIES_MAX].t_s:.3f} s on."
+    if not excerpt.offered and str(selection):
+        yield f"No message matches: {selection}."
+    if run.chosen.fabric == "mininet" and any(
+        isinstance(each, Transmission) and each.arrivals is None for each in entries
+    ):
+        yield (
+            "On Mininet, MQTT and CoAP run in real libraries. Their packets have no fields and no arrival, "
+            "and those of the broker are missing. The replay shows when a node and its library exchanged "
+            "an observation."
+        )
+
+
+def _checked(selection: Selection, manifest: Manifest) -> Selection:
+    """The selection with devices by their names in the trace."""
+    names = {each.label: each.name for each in manifest.devices if each.label}
+    names |= {each.name: each.name for each in manifest.devices}
+
+    def named(name: str, flag: str) -> str:
+        if name not in names:
+            raise unknown("device", name, list(names), flag)
+        return names[name]
+
+    for flag, t_s in (("--from", selection.from_s), ("--to", selection.to_s)):
+        if t_s is not None and not (isfinite(t_s) and t_s >= 0):
+            raise InputError(f"{t_s:g} is not a time of the run", key=flag, hint="give seconds from 0 on")
+    end_s = manifest.duration_s if selection.to_s is None else min(selection.to_s, manifest.duration_s)
+    if (selection.from_s or 0.0) > end_s:
+        raise InputError(f"{selection.from_s:g} s is after the end, which is at {end_s:g} s", key="--from")
+    if selection.key == "":
+        raise InputError("is empty", key="--key", hint="give a key, or a pattern such as 'obs:{cam3}:*'")
+    if selection.device is not None:
+        selection = replace(selection, device=named(selection.device, "--device"))
+    if selection.observation is not None:
+        source, _, number = selection.observation.rpartition(":")
+        if not (source and number.isascii() and number.isdecimal() and len(number) < 20):
+            hint = "give a device and a number, such as cam3:17"
+            raise InputError(f"{selection.observation!r} is not an id", key="--observation", hint=hint)
+        selection = replace(selection, observation=f"{named(source, '--observation')}:{int(number)}")
+    return selection
+
+
+def _election(elections: Sequence[Election], number: int | None) -> Election | None:
+    if number is not None and not 1 <= number <= len(elections):
+        hint = f"use 1 to {len(elections)}" if elections else "only a storage tier has elections"
+        raise InputError(f"the run has no election {number}", key="--election", hint=hint)
+    return None if number is None else elections[number - 1]
+
+
+def _never_made(folder: Path, id_: str) -> Step:
+    source, _, number = id_.rpartition(":")
+    schedule = RunSchedule.read(folder)
+    due = schedule.due.get(source, []) if schedule else []
+    if int(number) >= len(due):
+        hint = f"use {source}:0 to {source}:{len(due) - 1}" if due else "name one that the trace has"
+        raise InputError(f"there is no observation {id_!r}", key="--observation", hint=hint)
+    return Step(due[int(number)][0], "dropped", (source,), f"{id_} was due, and was never made", (id_,))

@@ -1,0 +1,149 @@
+"""Reads from a run's trace what a replay shows besides messages: steps, leaders, writes and load."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Sequence
+from math import ceil
+from pathlib import Path
+from typing import Literal
+
+from topologies.formats import seconds
+from topologies.manifest import Manifest
+from topologies.message_contents import observation_of_key
+from topologies.metrics.outages import Outage
+from topologies.metrics.records import handlers, reads
+from topologies.replay.model import Load, Step, Term, Write
+from underlay.trace import NODES, Record, read_written
+
+LOAD_VALUES_MAX = 200_000
+"""The intervals of the load grow until all links together have at most this many."""
+
+
+class History:
+    """Reads the trace when it is made.
+
+    Attributes:
+        landmarks: faults and changes of leader.
+        made: when each observation was made.
+        writes: by key.
+    """
+
+    def __init__(self, folder: Path, manifest: Manifest, outages: Sequence[Outage]) -> None:
+        self.landmarks: list[Step] = []
+        self.made: dict[str, float] = {}
+        self.terms: list[Term] = []
+        self.writes: dict[str, Write] = {}
+        self._path = folder / "trace.jsonl"
+        self._manifest = manifest
+        self._calls: dict[tuple[str, int], list[str]] = {}
+        self._channels = {link.name for link in manifest.links if link.channel}
+        series = sum(not link.channel for link in manifest.links) + len(manifest.devices)
+        interval_s = ceil(manifest.duration_s * series / LOAD_VALUES_MAX)
+        self._intervals = ceil(manifest.duration_s / interval_s)
+        self.load = Load(interval_s, defaultdict(self._zeros), defaultdict(self._zeros))
+        find = handlers(self).get
+        for record in read_written(self._path):
+            for take in find(record["event"], ()):
+                take(record)
+        for outage in outages:
+            self._add(outage)
+        self.landmarks.sort(key=lambda step: step.t_s)
+
+    def offer_steps(self, offer: Callable[[Step], object]) -> None:
+        """Read the steps of observations. They are too many to keep."""
+        arrived_s: dict[tuple[str, str], float] = {}
+        sinks = self._manifest.sinks
+
+        def step(kind: Literal["made", "delivered", "stored", "dropped"], text: str) -> None:
+            offer(Step(record["t"], kind, (record["device"],), f"{record['id']} {text}", (record["id"],)))
+
+        for record in read_written(self._path):
+            match record["event"]:
+                case "generated":
+                    step("made", f"made ({record['kind']}, {record['size_bytes']:,} B)")
+                case "delivered":
+                    if record["device"] in sinks:
+                        arrived_s.setdefault((record["device"], record["id"]), record["t"])
+                    step("delivered", "delivered")
+                case "stored":
+                    since_s = arrived_s.pop((record["device"], record["id"]), None)
+                    after = "" if since_s is None else f", {seconds(record['t'] - since_s)} after it arrived"
+                    step("stored", f"stored{after}")
+                case "discarded" | "dead-lettered" if record.get("id"):
+                    step("dropped", f"{record['event']} ({record['reason']})")
+
+    @reads("generated")
+    def _on_generated(self, record: Record) -> None:
+        self.made.setdefault(record["id"], record["t"])
+
+    @reads("link-usage")
+    def _on_link_usage(self, record: Record) -> None:
+        if size_bytes := record.get("bytes_on_air"):
+            shared = record["link"] in self._channels
+            series = self.load.senders[record["source"]] if shared else self.load.links[record["link"]]
+            # A record covers the time before it. On Mininet it is written a little late.
+            interval = int((record["t"] - 0.5) / self.load.interval_s)
+            series[min(interval, self._intervals - 1)] += size_bytes
+
+    @reads("took-office")
+    def _on_took_office(self, record: Record) -> None:
+        group, device, ballot, t_s = record["group"], record["device"], record["ballot"], record["t"]
+        self._end_terms(device, t_s, group)
+        self.terms.append(Term(group, device, ballot, t_s, self._manifest.duration_s))
+        self.landmarks.append(Step(t_s, "office", (device,), f"{device} leads {group} ({ballot})"))
+
+    @reads("left-office")
+    def _on_left_office(self, record: Record) -> None:
+        group, device = record["group"], record["device"]
+        self._end_terms(device, record["t"], group)
+        self.landmarks.append(Step(record["t"], "office", (device,), f"{device} steps down in {group}"))
+
+    @reads("process-ended")
+    def _on_process_ended(self, record: Record) -> None:
+        if record["program"] == NODES:
+            self._end_terms(record["device"], record["t"])
+
+    @reads("fault-applied")
+    def _on_fault_applied(self, record: Record) -> None:
+        """Damage to a disk does not end, so it is no outage."""
+        fault, t_s = record["fault"], record["t"]
+        if fault["fault"] in ("lose-disk", "rot-disk"):
+            text = f"{fault['fault']} {fault['device']}"
+            self.landmarks.append(Step(t_s, "fault", (fault["device"],), text, until_s=t_s))
+
+    @reads("store-called")
+    def _on_store_called(self, record: Record) -> None:
+        keys = self._calls[record["device"], record["number"]] = record["keys"] if record["digests"] else []
+        for key in keys:
+            self.writes.setdefault(key, Write(key, observation_of_key(key), record["t"]))
+
+    @reads("store-returned")
+    def _on_store_returned(self, record: Record) -> None:
+        for key in self._calls.pop((record["device"], record["number"]), ()):
+            if not record["failure"] and self.writes[key].confirmed_s is None:
+                self.writes[key].confirmed_s = record["t"]
+
+    def _add(self, outage: Outage) -> None:
+        text, until_s = fault_name(outage), outage.until(self._manifest.duration_s)
+        self.landmarks.append(Step(outage.start_s, "fault", outage.devices, text, until_s=until_s))
+        if outage.end_s is not None:
+            self.landmarks.append(Step(outage.end_s, "repair", outage.devices, f"end of {text}"))
+        if outage.kind == "crash" or (outage.kind == "stop-service" and outage.detail == NODES):
+            self._end_terms(outage.subject, outage.start_s)
+
+    def _end_terms(self, device: str, t_s: float, group: str | None = None) -> None:
+        for term in self.terms:
+            if term.device == device and group in (None, term.group) and term.start_s <= t_s < term.end_s:
+                term.end_s = t_s
+
+    def _zeros(self) -> list[int]:
+        return [0] * self._intervals
+
+
+def fault_name(outage: Outage) -> str:
+    """
+    >>> fault_name(Outage("stop-service", "hub", 4.0, 6.0, "broker"))
+    'stop-service broker hub'
+    """
+    return outage.label.partition(f" at {outage.start_s:.1f} s")[0]

@@ -1,0 +1,201 @@
+// Draws the network at the current time, and the strip behind the time slider.
+
+const LABELLED_MAX = 40;
+const TRAIL_S = 0.25; // how long a message stays on the map after it was sent
+const TRAIL_ROWS_MAX = 30;
+const SPREAD_ROWS_MAX = 1500;
+const linkLoad = new Map(Object.entries(run.load.links));
+const senderLoad = new Map(Object.entries(run.load.senders));
+const loadMax = [...linkLoad.values(), ...senderLoad.values()].flat().reduce((a, b) => Math.max(a, b), 1);
+const bounds = [1, 2].map((axis) => {
+  const values = run.devices.flatMap((device) => device.way.map((point) => point[axis]));
+  return [values.reduce((a, b) => Math.min(a, b)), values.reduce((a, b) => Math.max(a, b))];
+});
+let places = new Map(); // in pixels, as last drawn
+
+function positionAt(way, t) {
+  const next = countWhile(way, (point) => point[0] <= t);
+  const [a, b] = [way[Math.max(0, next - 1)], way[Math.min(way.length - 1, next)]];
+  const share = b[0] > a[0] ? (t - a[0]) / (b[0] - a[0]) : 0;
+  return [1, 2].map((axis) => a[axis] + share * (b[axis] - a[axis]));
+}
+
+function drawMap() {
+  const { pen, width, height } = cleared($("#map"));
+  const colours = Object.fromEntries(
+    ["paper", "ink", "muted", "rule", "alert", "data", "vote", "other", "lead", "load"].map((name) => [name, colour(name)]),
+  );
+  const room = [width - 70, height - 56];
+  let scales = bounds.map(([low, high], axis) => room[axis] / (high - low || 1e-9));
+  if (run.to_scale) scales = scales.map(() => Math.min(...scales));
+  const pixel = (point) => point.map((value, axis) =>
+    [width, height][axis] / 2 + (value - (bounds[axis][0] + bounds[axis][1]) / 2) * scales[axis]);
+  places = new Map(run.devices.map((device) => [device.name, pixel(positionAt(device.way, view.now))]));
+  const line = (points, stroke, lineWidth, dashes = []) => {
+    Object.assign(pen, { strokeStyle: stroke, lineWidth });
+    pen.setLineDash(dashes);
+    pen.beginPath();
+    for (const point of points) pen.lineTo(...point);
+    pen.stroke();
+    pen.setLineDash([]);
+  };
+  const outages = outagesAt(view.now);
+  const radius = devices.size > LABELLED_MAX ? 4 : 8;
+  for (const { way } of run.devices) {
+    if (way.length > 1) line(way.map((point) => pixel(point.slice(1))), colours.rule, 1, [2, 3]);
+  }
+  drawLinks(pen, line, colours, outages);
+  drawMessages(pen, line, colours, radius);
+  drawDevices(pen, line, colours, outages, radius);
+  const faults = outages.map((outage) => outage.name);
+  const leaders = termsAt(view.now).map((term) => `${labelOf(term.device)} leads ${term.group}`);
+  $("#state").textContent = $("#state").title = [
+    faults.length ? `In force: ${listed(faults, 3)}` : "No fault",
+    leaders.length ? listed(leaders, 3) : run.terms.length ? "nobody leads" : "",
+    isRecorded(view.now) ? "" : "the messages of this time are left out",
+  ].filter(Boolean).join(" · ");
+}
+
+function drawLinks(pen, line, colours, outages) {
+  const interval = Math.floor(Math.min(view.now, run.duration - 1e-6) / run.load.interval_s);
+  const share = (series) => Math.sqrt((series?.[interval] ?? 0) / loadMax);
+  pen.fillStyle = colours.load;
+  pen.globalAlpha = 0.45;
+  for (const [name, series] of senderLoad) {
+    pen.beginPath();
+    pen.arc(...places.get(name), share(series) * (devices.size > LABELLED_MAX ? 12 : 24), 0, 7);
+    pen.fill();
+  }
+  pen.globalAlpha = 1;
+  const faulty = new Set(outages.flatMap((outage) => outage.links));
+  run.links.forEach(([a, b, name], index) => {
+    const [ends, load] = [[places.get(a), places.get(b)], share(linkLoad.get(name))];
+    if (faulty.has(index)) line(ends, colours.alert, 2, [3, 4]);
+    else line(ends, load ? colours.load : colours.rule, 1 + 6 * load);
+  });
+}
+
+/** Recent messages fade. Those of a followed observation stay, so that its way can be seen. */
+function drawMessages(pen, line, colours, radius) {
+  const { observation } = view.followed;
+  for (let row = Math.max(0, view.at - (observation ? SPREAD_ROWS_MAX : TRAIL_ROWS_MAX)); row <= view.at; row++) {
+    const entry = view.rows[row];
+    const [age, stays] = [(view.now - entry.t) / TRAIL_S, entry.carried?.includes(observation)];
+    if (!entry.message || (!stays && (age > 1 || view.at - row > TRAIL_ROWS_MAX))) continue;
+    const current = row === view.at;
+    pen.globalAlpha = current ? 1 : stays ? 0.65 : 0.5 * (1 - age) * 0.85 ** (view.at - row);
+    const stroke = (pen.fillStyle = colours[entry.lost ? "alert" : entry.tone]);
+    for (const target of entry.devices.slice(1)) {
+      const [from, to] = [places.get(entry.source), places.get(target)];
+      if (!to || from === to) continue;
+      const angle = Math.atan2(to[1] - from[1], to[0] - from[0]);
+      const before = (distance, turn = 0, end = to) =>
+        [end[0] - distance * Math.cos(angle + turn), end[1] - distance * Math.sin(angle + turn)];
+      const [tip, size] = [before(radius + 3), current ? 11 : radius + 2];
+      line([from, before(size / 2, 0, tip)], stroke, current ? 3 : 1.5, entry.lost ? [5, 4] : []);
+      pen.beginPath();
+      for (const point of [tip, before(size, 0.45, tip), before(size, -0.45, tip)]) pen.lineTo(...point);
+      pen.fill();
+    }
+  }
+  pen.globalAlpha = 1;
+}
+
+/** The devices that have made or received the followed observation by now. */
+function holders() {
+  const { observation } = view.followed;
+  const found = new Set();
+  for (const entry of observation ? view.concerned : []) {
+    if (entry.t > view.now) break;
+    if (entry.kind === "made" || entry.kind === "delivered") found.add(entry.devices[0]);
+    if (!entry.carried?.includes(observation)) continue;
+    found.add(entry.source);
+    for (const [device, t] of entry.arrivals ?? []) if (t <= view.now) found.add(device);
+  }
+  return found;
+}
+
+function drawDevices(pen, line, colours, outages, radius) {
+  const has = holders();
+  const leaders = new Set(termsAt(view.now).map((term) => term.device));
+  const faulty = new Set(outages.flatMap((outage) => outage.devices));
+  const active = new Set([view.followed.device, ...(view.rows[view.at]?.devices.slice(0, 2) ?? [])]);
+  const labels = [];
+  for (const { name, label, role } of run.devices) {
+    const [x, y] = places.get(name);
+    const size = role === "birdhouse" ? radius : 8;
+    const outline = (half) => {
+      pen.beginPath();
+      if (role === "sink" || role === "storage") pen.roundRect(x - half, y - half, 2 * half, 2 * half, 3);
+      else pen.arc(x, y, half, 0, 7);
+    };
+    if (leaders.has(name)) {
+      outline(size + 5);
+      pen.fillStyle = colours.lead;
+      pen.fill();
+    }
+    outline(size);
+    const fill = faulty.has(name) ? "alert" : has.has(name) ? "data" : "paper";
+    Object.assign(pen, { fillStyle: colours[fill], strokeStyle: colours.ink, lineWidth: size > 4 ? 1.5 : 1 });
+    pen.fill();
+    pen.stroke();
+    for (const d of faulty.has(name) ? [size / 2, -size / 2] : []) {
+      line([[x - d, y - size / 2], [x + d, y + size / 2]], colours.paper, 1.8);
+    }
+    const rank = active.has(name) || leaders.has(name) ? 0 : faulty.has(name) ? 1 : role === "birdhouse" ? 3 : 2;
+    if (rank < 3 || devices.size <= LABELLED_MAX) labels.push({ text: shortened(label, 18), x, y, size, rank });
+  }
+  drawLabels(pen, colours, labels.sort((a, b) => a.rank - b.rank).slice(0, LABELLED_MAX));
+}
+
+/** Each label goes below or above its device, or is left out if both would cover an earlier one. */
+function drawLabels(pen, colours, labels) {
+  Object.assign(pen, { textAlign: "center", textBaseline: "middle", strokeStyle: colours.paper, lineWidth: 3.5, lineJoin: "round" });
+  const taken = [];
+  for (const { text, x, y, size, rank } of labels) {
+    pen.font = `${rank < 3 ? 600 : 400} 12px system-ui, sans-serif`;
+    const half = pen.measureText(text).width / 2;
+    const middle = clamp(x, half, $("#map").clientWidth - half);
+    const isFree = (at) => taken.every((box) => Math.abs(box.x - middle) > box.half + half || Math.abs(box.y - at) > 12);
+    const at = [y + size + 12, y - size - 11].find(isFree);
+    if (at === undefined) continue;
+    taken.push({ x: middle, y: at, half });
+    pen.fillStyle = rank < 3 ? colours.ink : colours.muted;
+    pen.strokeText(text, middle, at);
+    pen.fillText(text, middle, at);
+  }
+}
+
+/** The traffic of the whole run, with faults, new leaders, and the times whose messages are left out. */
+function drawStrip() {
+  const { pen, width } = cleared($("#strip"));
+  const x = (t) => 8 + ((width - 16) * t) / run.duration;
+  const bar = (from, to, top, height) => pen.fillRect(x(from), top, Math.max(2, x(to) - x(from)), height);
+  pen.fillStyle = colour("wash");
+  bar(0, run.duration, 4, 26);
+  const totals = [];
+  for (const series of [...linkLoad.values(), ...senderLoad.values()]) {
+    series.forEach((bytes, n) => (totals[n] = (totals[n] ?? 0) + bytes));
+  }
+  const [most, step] = [totals.reduce((a, b) => Math.max(a, b), 1), run.load.interval_s];
+  pen.fillStyle = colour("load");
+  totals.forEach((bytes, n) => bar(n * step, Math.min(run.duration, (n + 1) * step), 30, (-18 * bytes) / most));
+  pen.fillStyle = colour("paper");
+  pen.globalAlpha = 0.7;
+  [...run.periods, [run.duration]].forEach(([to], n) => {
+    const from = n ? run.periods[n - 1][1] : 0;
+    if (to > from) bar(from, to, 4, 26);
+  });
+  pen.globalAlpha = 1;
+  pen.fillStyle = colour("alert");
+  for (const outage of run.outages) bar(outage.start_s, outage.end_s ?? run.duration, 4, 6);
+  pen.fillStyle = colour("lead");
+  for (const term of run.terms) pen.fillRect(x(term.start_s) - 1.5, 10, 3, 20);
+  const least = (run.duration * 64) / width;
+  const tick = [1, 2, 5, 10].map((n) => n * 10 ** Math.floor(Math.log10(least))).find((each) => each >= least);
+  Object.assign(pen, { fillStyle: colour("muted"), font: "11px system-ui, sans-serif" });
+  for (let n = 0; n * tick <= run.duration; n++) {
+    pen.textAlign = n === 0 ? "left" : x(n * tick) > width - 28 ? "right" : "center";
+    pen.fillText(`${Number((n * tick).toPrecision(6))} s`, x(n * tick), 44);
+  }
+}

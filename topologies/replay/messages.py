@@ -1,0 +1,120 @@
+"""Reads a message log: pairs sends with arrivals, and finds the observations that each message concerns."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict, deque
+from collections.abc import Callable, Container
+from pathlib import Path
+
+import msgspec
+
+from topologies.replay.model import Transmission
+from underlay.node import Address, address
+from underlay.trace import Record, read_written
+
+_REQUESTS = {"Submit": "number", "PublishPacket": "packet_id", "PostPacket": "mid", "ContentPacket": "mid"}
+_REPLIES = {
+    "Answered": "number",
+    "NotHere": "number",
+    "PubackPacket": "packet_id",
+    "PubrecPacket": "packet_id",
+    "ResponsePacket": "mid",
+    "EmptyPacket": "mid",
+}
+"""A reply repeats this field of its request, and concerns the same observations and keys."""
+_ENTRIES, _ACKNOWLEDGEMENTS = ("Accept", "Forward"), ("Accepted", "Forwarded")
+"""An acknowledgement covers all entries whose `first` is at most its `through`."""
+_FIRST_CHUNK = re.compile(rb'"chunk":"0","count":"(?!1")')
+
+
+def read_messages(path: Path, made: Container[str], offer: Callable[[Transmission], bool]) -> bool:
+    """Offer each message in order of time. Those for which `offer` is true get their arrivals later.
+
+    `made` has the ids of all observations. Returns whether the log is complete. Raises InputError.
+    """
+    subjects, complete = _Subjects(path, made), False
+    # On Mininet, equal messages have one id. An arrival then counts for the latest that has not arrived.
+    awaited: dict[tuple[Address, int, str], list[Transmission]] = {}
+    for record in read_written(path):
+        if record["event"] == "sent":
+            message = subjects.transmission(record)
+            key = (message.sender, record["id"], message.target)
+            if not offer(message):
+                awaited.pop(key, None)
+            elif message.arrivals is not None:
+                awaited.setdefault(key, []).append(message)
+        elif record["event"] == "received":
+            sender, id_, device = record["sender"], record["id"], record["device"]
+            if equal := awaited.get((sender, id_, device)) or awaited.get((sender, id_, "*")):
+                missing = (each for each in reversed(equal) if device not in dict(each.arrivals or ()))
+                arrivals = next(missing, equal[-1]).arrivals
+                assert arrivals is not None
+                arrivals.append((device, record["t"]))
+        complete = record["event"] == "run-ended"
+    return complete
+
+
+class _Subjects:
+    """Passes observations and keys on from a request to its reply, and between messages of a gossip item."""
+
+    def __init__(self, path: Path, made: Container[str]) -> None:
+        self._made = made
+        self._items: dict[str, tuple[str, ...]] = {}
+        self._requests: dict[tuple[Address, Address, str, str], Transmission] = {}
+        self._entries: defaultdict[tuple[Address, Address], deque[Transmission]] = defaultdict(deque)
+        with path.open("rb") as file:  # A large item is offered before its first chunk tells what it is.
+            for line in filter(_FIRST_CHUNK.search, file):
+                if line.endswith(b"\n"):
+                    self._learn(msgspec.json.decode(line)["contents"])
+
+    def transmission(self, record: Record) -> Transmission:
+        contents = record["contents"]
+        self._learn(contents)
+        carried = tuple(each for each in contents.get("carried", ()) if each in self._made)
+        named = [each for each in contents.get("named", ()) if each in self._made]
+        named += (id_ for item in contents.get("items", ()) for id_ in self._items.get(item, ()))
+        message = Transmission(
+            t_s=record["t"],
+            sender=address(record["device"], record["node"]),
+            to=record["to"],
+            message=record["message"],
+            size_bytes=record["bytes"],
+            fields=contents.get("fields", {}),
+            carried=carried,
+            observations=(*carried, *named),
+            keys=tuple(contents.get("keys", ())),
+            arrivals=None if record["id"] is None else [],
+        )
+        for request in self._answered_by(message):
+            message.observations += request.observations
+            message.keys += request.keys
+        message.observations = tuple(dict.fromkeys(message.observations))
+        self._remember(message)
+        return message
+
+    def _learn(self, contents: Record) -> None:
+        items, carried = contents.get("items", ()), contents.get("carried", ())
+        if len(items) == len(carried):
+            self._items.update((item, (id_,)) for item, id_ in zip(items, carried, strict=True))
+
+    def _remember(self, message: Transmission) -> None:
+        if (field := _REQUESTS.get(message.message, "")) in message.fields:
+            key = (message.sender, message.to, field, message.fields[field])
+            self._requests.pop(key, None)
+            # The id of a piggybacked CoAP response is that of the peer's request, and gets no reply.
+            if (message.observations or message.keys) and message.fields.get("mtype") != "ACK":
+                self._requests[key] = message
+        elif message.message in _ENTRIES and message.fields.get("first", "").isdecimal():
+            self._entries[message.sender, message.to].append(message)
+
+    def _answered_by(self, reply: Transmission) -> list[Transmission]:
+        if (field := _REPLIES.get(reply.message, "")) in reply.fields:
+            request = self._requests.pop((reply.to, reply.sender, field, reply.fields[field]), None)
+            return [request] if request else []
+        found = []
+        if reply.message in _ACKNOWLEDGEMENTS and reply.fields.get("through", "").isdecimal():
+            sent = self._entries[reply.to, reply.sender]
+            while sent and int(sent[0].fields["first"]) <= int(reply.fields["through"]):
+                found.append(sent.popleft())
+        return found

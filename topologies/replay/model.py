@@ -1,0 +1,154 @@
+"""What a replay shows. All times are the run's global seconds."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from topologies.manifest import Manifest
+from topologies.metrics.summary import Summary
+from underlay.node import Address, device_of
+
+
+class Transmission(msgspec.Struct, gc=False):
+    """One message, and what became of it."""
+
+    t_s: float
+    sender: Address
+    to: Address
+    """`*/node` for a broadcast."""
+    message: str
+    """The name of its class."""
+    size_bytes: int | None
+    fields: dict[str, str]
+    carried: tuple[str, ...]
+    """The observations that it contains, whole or in part."""
+    observations: tuple[str, ...]
+    """Those that it contains, names or answers."""
+    keys: tuple[str, ...]
+    arrivals: list[tuple[str, float]] | None
+    """Devices and times. Empty if it never arrived, and None if arrivals could not be recorded."""
+
+    @property
+    def source(self) -> str:
+        return device_of(self.sender)
+
+    @property
+    def target(self) -> str:
+        return device_of(self.to)
+
+    @property
+    def devices(self) -> tuple[str, ...]:
+        """The sender first."""
+        others = (device for device, _ in self.arrivals or ()) if self.target == "*" else (self.target,)
+        return tuple(dict.fromkeys((self.source, *others)))
+
+
+class Step(msgspec.Struct, frozen=True, gc=False):
+    """Something that happened on a device, or a fault."""
+
+    t_s: float
+    kind: Literal["fault", "repair", "office", "made", "delivered", "stored", "dropped"]
+    devices: tuple[str, ...]
+    text: str
+    observations: tuple[str, ...] = ()
+    until_s: float | None = None
+    """When a fault ended, or the run did."""
+
+
+class Term(msgspec.Struct):
+    """The time in which a device acted as the leader or primary of a group."""
+
+    group: str
+    device: str
+    ballot: str
+    start_s: float
+    end_s: float
+
+
+class Write(msgspec.Struct, gc=False):
+    """A gateway's write of one key, from its first attempt to its confirmation."""
+
+    key: str
+    observation: str | None
+    called_s: float
+    confirmed_s: float | None = None
+
+
+class Election(msgspec.Struct, frozen=True):
+    """How a term began."""
+
+    number: int
+    """Counts the elections of all groups from 1."""
+    term: Term
+    start_s: float
+    end_s: float
+    """From the loss of the previous leader until the writes that waited were confirmed."""
+    waiting: tuple[Write, ...]
+    """The writes that were not yet confirmed when the term began, the oldest first."""
+    called_s: float | None = None
+    """When the winner first asked for votes in its ballot. None without Paxos messages."""
+    voters: tuple[str, ...] = ()
+    """The other devices whose promises elected it."""
+    sentences: tuple[str, ...] = ()
+
+
+class Load(msgspec.Struct, frozen=True):
+    """Bytes on air in each interval of `interval_s`."""
+
+    interval_s: float
+    links: dict[str, list[int]]
+    senders: dict[str, list[int]]
+    """By device, on shared channels."""
+
+
+class Selection(msgspec.Struct, frozen=True):
+    """What to follow. A message must meet all conditions."""
+
+    observation: str | None = None
+    key: str | None = None
+    election: int | None = None
+    device: str | None = None
+    from_s: float | None = None
+    to_s: float | None = None
+
+    def __str__(self) -> str:
+        """
+        >>> str(Selection(observation="cam3:17", from_s=8.0))
+        'observation cam3:17, from 8 s'
+        """
+        names = ("observation", "key", "election", "device")
+        parts = [f"{name} {value}" for name in names if (value := getattr(self, name)) is not None]
+        times = {"from": self.from_s, "to": self.to_s}
+        return ", ".join([*parts, *(f"{w} {t:.10g} s" for w, t in times.items() if t is not None)])
+
+
+class Story(msgspec.Struct, frozen=True, kw_only=True):
+    """A run, or the selected part of it."""
+
+    manifest: Manifest
+    summary: Summary
+    selection: Selection
+    source: str
+    """A sentence that says where the messages come from."""
+    notes: tuple[str, ...]
+    """What is missing, and why."""
+    entries: tuple[Transmission | Step, ...]
+    """In order of time."""
+    periods: tuple[tuple[float, float], ...]
+    """The times for which `entries` is complete."""
+    abridged: bool
+    """Whether entries that the selection asks for are left out."""
+    terms: tuple[Term, ...]
+    elections: tuple[Election, ...]
+    load: Load
+
+    @property
+    def messages(self) -> list[Transmission]:
+        return [each for each in self.entries if isinstance(each, Transmission)]
+
+    @property
+    def title(self) -> str:
+        manifest = self.manifest
+        return f"{manifest.name} · {manifest.architecture} · {manifest.chosen.fabric} · seed {manifest.seed}"

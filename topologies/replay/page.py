@@ -1,0 +1,108 @@
+"""Writes the replay's page. The data is embedded as JSON, and the scripts put it into the page only as text."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import msgspec
+
+from topologies.manifest import LinkInfo, Manifest
+from topologies.metrics.outages import Outage
+from topologies.replay.history import fault_name
+from topologies.replay.model import Step, Story, Transmission
+from topologies.reporting.templates import render_page
+from topologies.reporting.verdicts import CHECK_TITLES
+
+LINKS_MAX = 4000
+"""With more, the map leaves out the pairs of shared channels."""
+
+
+def page(story: Story) -> str:
+    manifest = story.manifest
+    moving = {way.device for way in manifest.ways if len(way.points) > 1}
+    links = [each for each in manifest.links if not (each.channel and moving.intersection((each.a, each.b)))]
+    notes = list(story.notes)
+    if len(links) > LINKS_MAX and (pairs := sum(each.channel for each in links)):
+        links = [each for each in links if not each.channel]
+        notes.append(f"The map leaves out the lines between {pairs:,} pairs of devices on shared channels.")
+    contents: dict[bytes, int] = {}
+    data = {
+        "duration": manifest.duration_s,
+        "start": manifest.warmup_s,
+        "selection": story.selection,
+        "devices": _devices(manifest),
+        "links": [(each.a, each.b, None if each.channel else each.name) for each in links],
+        "load": story.load,
+        "outages": [_outage(each, links) for each in story.summary.outages],
+        "to_scale": bool(manifest.ways),
+        "abridged": story.abridged,
+        "terms": story.terms,
+        "elections": story.elections,
+        "findings": list(_findings(story)),
+        "periods": story.periods,
+        "entries": [_entry(each, contents) for each in story.entries],
+        "contents": [msgspec.Raw(each) for each in contents],
+    }
+    return render_page(
+        "replay/replay.html.j2",
+        manifest.name,
+        story=story,
+        notes=notes,
+        selection=str(story.selection),
+        data=msgspec.json.encode(data).decode().replace("<", "\\u003c"),
+    )
+
+
+def _entry(entry: Transmission | Step, contents: dict[bytes, int]) -> Step | tuple[Any, ...]:
+    """Messages that say the same share one element of `contents`."""
+    if isinstance(entry, Step):
+        return entry
+    said = (entry.message, entry.size_bytes, entry.fields, entry.observations, entry.carried, entry.keys)
+    index = contents.setdefault(msgspec.json.encode(said), len(contents))
+    return entry.t_s, entry.sender, entry.to, index, entry.arrivals
+
+
+def _outage(outage: Outage, links: Sequence[LinkInfo]) -> dict[str, Any]:
+    """With the devices to mark, or else the indices of the links."""
+    devices, hit = outage.devices, []
+    if outage.kind == "partition" or outage.subject != " ".join(devices):
+        groups = [group.split(", ") for group in re.split(" [–→|] ", outage.subject)]
+        side = {device: n for n, group in enumerate(groups) for device in group}
+        rest = None if outage.kind != "partition" else -1  # Unnamed devices are one more group.
+        sides = ((side.get(each.a, rest), side.get(each.b, rest)) for each in links)
+        devices, hit = (), [n for n, (a, b) in enumerate(sides) if a != b and None not in (a, b)]
+    times = {"start_s": outage.start_s, "end_s": outage.end_s}
+    return {"name": fault_name(outage), "devices": devices, "links": hit, **times}
+
+
+def _devices(manifest: Manifest) -> list[dict[str, Any]]:
+    """Each has a way of (time, x, y), where y grows downwards."""
+    from topologies.reporting.drawing import places  # imports matplotlib, which the exports do not need
+
+    ways = {way.device: [(t_s, x, -y) for t_s, x, y in way.points] for way in manifest.ways}
+    if not ways:
+        ways = {name: [(0.0, x, y)] for name, (x, y) in places(manifest).items()}
+    elif others := [each.name for each in manifest.devices if each.name not in ways]:
+        # Devices without a position in metres stand in a row below the others.
+        _, xs, ys = zip(*(point for way in ways.values() for point in way), strict=True)
+        span = max(max(xs) - min(xs), max(ys) - min(ys)) or 1.0
+        for n, name in enumerate(others):
+            ways[name] = [(0.0, min(xs) + span * (n + 0.5) / len(others), max(ys) + span / 4)]
+    return [
+        {"name": each.name, "label": each.label or each.name, "role": each.role, "way": ways[each.name]}
+        for each in manifest.devices
+    ]
+
+
+def _findings(story: Story) -> Iterator[dict[str, Any]]:
+    """The verdict's evidence and the reasons of `why`, each with its time and subject."""
+    for name, check in story.summary.verdict.checks.items():
+        for each in check.evidence:
+            text = f"{each.subject}: {each.detail}"
+            title = f"Check “{CHECK_TITLES.get(name, name)}”"
+            yield {"t": each.start_s, "title": title, "text": text, "subject": each.subject}
+    for reason in (*story.summary.ledger.reasons, *story.summary.ledger.storage_reasons):
+        text = f"{reason.count:,} missed, such as {reason.example}: {reason.text}"
+        yield {"t": reason.start_s, "title": "Why", "text": text, "subject": reason.example}
