@@ -158,7 +158,7 @@ class Plan(msgspec.Struct, frozen=True):
     stations: Mapping[str, str] = {}
     """The first access point of each device that roams."""
     describe_message: Describe | None = None
-    """If given, the fabric also writes `messages.jsonl` (`underlay.message_log`), unless traces are bounded."""
+    """If given, the fabric also writes the log of `underlay.message_log`, unless traces are bounded."""
 
     def cpu_shares(self) -> list[float]:
         """The shares of a core that devices have from the start, or get from a planned fault."""

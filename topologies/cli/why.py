@@ -51,14 +51,13 @@ def why(
 
 
 def _print(answer: Why, everything: bool) -> None:
-    from topologies.explaining.why import WATCH
+    from topologies.explaining.moments import replay_command
 
     for line in answer.lines(sys.maxsize) if everything else answer.lines():
         print(end="\n" * line.startswith("\n"))
-        if line.lstrip().startswith(WATCH):
-            print(line)
-        else:
-            _wrapped(line.lstrip("\n"))
+        # A wrapped command cannot be pasted, so a long path gives way.
+        short = line.replace(replay_command(answer.run), replay_command("RUN"))
+        _wrapped((line if len(line) <= 80 else short).lstrip("\n"))
 
 
 def _wrapped(line: str) -> None:

@@ -13,8 +13,6 @@ from topologies.metrics.ledger.totals import FATE_WORDS, FATES, LIMIT_RATIO, Fat
 from underlay.wording import abridged_list
 
 REASONS_SHOWN = 6
-WATCH = "watch: "
-"""Begins a line with a command, which must not be wrapped."""
 
 
 class Repeat(msgspec.Struct, frozen=True):
@@ -67,13 +65,13 @@ class Why(msgspec.Struct, frozen=True, kw_only=True):
             for rank, reason in enumerate(reasons[:most], 1):
                 yield f"  {rank}. {reason_line(reason, self.fates.scheduled)}"
                 yield from (f"     {line}" for line in reason_details(reason))
-                yield f"     {WATCH}{replay_command(self.run, *of_reason(reason))}"
+                yield f"     watch: {replay_command(self.run, *of_reason(reason))}"
             if rest := reasons[most:]:
                 yield f"  and {sum(each.count for each in rest):,} for {len(rest)} more reasons (--all)"
         yield from ["\nWhat happened:"] * bool(self.events)
         for event, command in zip_longest(self.events, self.replays):
             yield f"  {event}"
-            yield from [f"     {WATCH}{command}"] if command else []
+            yield from [f"     watch: {command}"] if command else []
         yield from ["\nBusiest in the counted time:"] * bool(self.limits)
         yield from (f"  {limit_line(limit)}" for limit in self.limits)
         if self.repeats:

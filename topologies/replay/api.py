@@ -110,7 +110,7 @@ def replay(
         observation: keep only the messages that concern it, such as `cam3:17`.
         key: keep only the storage commands on this key, and their replies. `*` matches any text.
         election: keep only the messages of a group during this election. They count from 1.
-        device: keep only what it sent, and what was addressed to it.
+        device: keep only what it sent, what was addressed to it, and its neighbours' broadcasts.
         from_s, to_s: keep only what was sent in this time.
         say: receives progress messages.
     """
@@ -131,7 +131,7 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None]) -> Story:
     elections = elections_of(history)
     anchors_s = [each.t_s - _LEAD_S for each in history.landmarks if each.kind != "repair"]
     chosen = _election(elections, selection.election)
-    excerpt = Excerpt(selection, chosen, manifest.duration_s, [manifest.warmup_s, *anchors_s])
+    excerpt = Excerpt(selection, chosen, manifest, [manifest.warmup_s, *anchors_s])
     if selection.observation and selection.observation not in history.made:
         excerpt.offer(_never_made(run.folder, selection.observation))
     history.offer_steps(excerpt.offer)

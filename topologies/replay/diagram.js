@@ -55,7 +55,7 @@ function drawDiagram() {
   const gutter = 22 + CHARACTER * run.duration.toFixed(6).length * (width < 500 ? 0.85 : 1);
   const fit = allLanes.length * LANE_MIN <= width - gutter;
   const lanes = fit ? allLanes : lanesOf(rows.slice(first, last + 1), RECEIVERS_MAX);
-  const pitch = (width - gutter) / (lanes.length || 1);
+  const pitch = (width - gutter - 8) / (lanes.length || 1);
   const xs = new Map(lanes.map((name, n) => [name, gutter + (n + 0.5) * pitch]));
   const y = (row) => HEAD + (row + 0.68) * ROW - scrollTop;
   const band = (row, name) => shape("rect", { class: name, y: HEAD + row * ROW - scrollTop, width, height: ROW });
@@ -91,12 +91,14 @@ function drawDiagram() {
       labels.push(shape("text", { class: "time", x: 6, y: y(row) - 14, "font-size": 10 }, "after a gap"));
     }
     labels.push(shape("text", { class: "time", x: 6, y: y(row) + 3 }, entry.t.toFixed(6)));
-    labels.push(rowLabel(entry, (isArrow ? Math.min(...own) : x) + 8, y(row) - 7, gutter, width));
+    const toward = isArrow && !fit ? ` → ${labelOf(entry.target)}` : ""; // Its end may be far out of sight.
+    labels.push(rowLabel(entry, toward, (isArrow ? Math.min(...own) : x) + 8, y(row) - 7, gutter, width));
   }
   const head = [shape("rect", { class: "head", width, height: HEAD }), shape("text", { class: "time", x: 6, y: 19 }, "time in s")];
+  // The names of narrow lanes take turns on two lines, which doubles their room.
+  const narrow = lanes.some((name) => 1.25 * CHARACTER * labelOf(name).length > pitch);
   lanes.forEach((name, n) => {
-    // Narrow lanes take turns on two lines, which doubles the room for a name.
-    const [narrow, text] = [pitch < LANE_MIN, labelOf(name)];
+    const text = labelOf(name);
     const size = narrow ? 10 : 12;
     const most = Math.floor(((narrow ? 2 : 1) * pitch) / (0.58 * size));
     const shown = text.length > most ? `…${text.slice(text.length - Math.max(2, most - 1))}` : text;
@@ -131,11 +133,11 @@ function arrows(row, xs, y) {
 }
 
 /** The label begins at `x`, or further left if its name would not fit. Fields get the room that is left. */
-function rowLabel(entry, x, y, gutter, width) {
+function rowLabel(entry, toward, x, y, gutter, width) {
   const { observation } = view.followed;
   const ids = entry.observations.includes(observation) ? [observation, ...entry.observations.filter((id) => id !== observation)] : entry.observations;
   const name = entry.message ?? "";
-  const said = entry.message ? (ids.length ? ` ${listed(ids, 2)}` : "") : entry.text;
+  const said = entry.message ? (ids.length ? ` ${listed(ids, 2)}` : "") + toward : entry.text;
   const left = Math.max(gutter, Math.min(x, width - 6 - 1.12 * CHARACTER * (name + said).length));
   const room = Math.floor((width - left - 6) / CHARACTER) - Math.ceil(name.length * 1.15);
   const fields = Object.entries(entry.fields ?? {}).map((field) => ` ${field.join("=")}`).join("");

@@ -1,7 +1,7 @@
 """Chooses the entries of a replay: those that the selection asks for, and at most `ENTRIES_MAX`.
 
 If there are too many, the excerpt keeps equally long periods after a few *anchors*, such as the first faults.
-Each period is complete. A sample would not do: a reader could not tell a lost reply from one that was left out.
+Each period is complete. In a sample, a reader could not tell a lost reply from one that was left out.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from math import inf
 
+from topologies.manifest import Manifest
 from topologies.replay.model import Election, Selection, Step, Transmission
 
 ENTRIES_MAX = 30_000
@@ -23,8 +24,9 @@ class Excerpt:
     """Takes entries in any order. `election` is the one that `selection` names."""
 
     def __init__(
-        self, selection: Selection, election: Election | None, duration_s: float, anchors: Iterable[float]
+        self, selection: Selection, election: Election | None, manifest: Manifest, anchors: Iterable[float]
     ) -> None:
+        duration_s = manifest.duration_s
         self.from_s = max(selection.from_s or 0.0, election.start_s if election else 0.0)
         self.to_s = min(duration_s if selection.to_s is None else selection.to_s, duration_s)
         self.to_s = min(self.to_s, election.end_s if election else inf)
@@ -33,6 +35,8 @@ class Excerpt:
         self._selection = selection
         self._election = election
         self._waiting = {each.observation for each in election.waiting} if election else set()
+        pairs = ((link.a, link.b) for link in manifest.links)
+        self._in_range = {device for pair in pairs if selection.device in pair for device in pair}
         self._key = re.compile(".*".join(map(re.escape, (selection.key or "").split("*"))), re.DOTALL)
         later = sorted({each for each in anchors if self.from_s < each < self.to_s})
         self._anchors = [self.from_s, *later[: ANCHORS_MAX - 1]]
@@ -85,10 +89,11 @@ class Excerpt:
                 and (not selection.device or selection.device in entry.devices)
                 and (not election or (entry.kind == "stored" and entry.observations[0] in self._waiting))
             )
+        heard = entry.to.startswith("*/") and entry.source in self._in_range
         nodes = (entry.sender.partition("/")[2], entry.to.partition("/")[2])
         return (
             (not selection.key or any(map(self._key.fullmatch, entry.keys)))
-            and (not selection.device or selection.device in (entry.source, entry.target))
+            and (not selection.device or selection.device in (entry.source, entry.target) or heard)
             and (not election or election.term.group in nodes)
         )
 

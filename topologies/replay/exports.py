@@ -1,4 +1,4 @@
-"""Writes a replay as text, as a Mermaid sequence diagram, and in the JSON trace format that Perfetto opens."""
+"""Writes a replay as text, as a Mermaid sequence diagram, and as the JSON trace that Perfetto opens."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ def mermaid(story: Story) -> str:
 
 
 def perfetto(story: Story) -> str:
-    """A process for each device. A message is a slice at each end, joined by a flow. Times are in µs."""
+    """A process for each device. A message is a slice of 1 µs at each end, joined by a flow."""
     events = list(_trace_events(story))
     return (
         msgspec.json.encode({"traceEvents": events, "otherData": {"about": _preface(story)}}).decode() + "\n"
@@ -103,11 +103,11 @@ def _trace_events(story: Story) -> Iterator[dict[str, Any]]:
             name = each.message + " (never arrived)" * (each.arrivals == [])
             about = {"to": each.to, "bytes": each.size_bytes, "observations": each.observations}
             arguments = about | {"fields": each.fields}
-            yield event("X", each.source, "sent", each.t_s, name, dur=0, args=arguments)
+            yield event("X", each.source, "sent", each.t_s, name, dur=1, args=arguments)
             for device, t_s in each.arrivals or ():
                 flows += 1
                 yield event("s", each.source, "sent", each.t_s, name, cat="message", id=flows)
-                yield event("X", device, "received", t_s, name, dur=0, args={"from": each.sender})
+                yield event("X", device, "received", t_s, name, dur=1, args={"from": each.sender})
                 yield event("f", device, "received", t_s, name, cat="message", id=flows, bp="e")
         elif each.kind == "fault":
             # Slices of a track must nest, so different faults have different tracks.

@@ -42,7 +42,7 @@ function drawMap() {
   const outages = outagesAt(view.now);
   const radius = devices.size > LABELLED_MAX ? 4 : 8;
   for (const { way } of run.devices) {
-    if (way.length > 1) line(way.map((point) => pixel(point.slice(1))), colours.rule, 1, [2, 3]);
+    if (way.length > 1) line(way.map((point) => pixel(point.slice(1))), colours.muted, 1, [1, 4]);
   }
   drawLinks(pen, line, colours, outages);
   drawMessages(pen, line, colours, radius);

@@ -1,4 +1,4 @@
-"""Writes the replay's page. The data is embedded as JSON, and the scripts put it into the page only as text."""
+"""Writes the replay's page. The data is embedded as JSON, and the scripts show it only as text."""
 
 from __future__ import annotations
 
@@ -85,11 +85,12 @@ def _devices(manifest: Manifest) -> list[dict[str, Any]]:
     if not ways:
         ways = {name: [(0.0, x, y)] for name, (x, y) in places(manifest).items()}
     elif others := [each.name for each in manifest.devices if each.name not in ways]:
-        # Devices without a position in metres stand in a row below the others.
+        # Devices without a position in metres stand on an arc below the others.
         _, xs, ys = zip(*(point for way in ways.values() for point in way), strict=True)
         span = max(max(xs) - min(xs), max(ys) - min(ys)) or 1.0
         for n, name in enumerate(others):
-            ways[name] = [(0.0, min(xs) + span * (n + 0.5) / len(others), max(ys) + span / 4)]
+            share = (n + 0.5) / len(others)
+            ways[name] = [(0.0, min(xs) + span * share, max(ys) + span * (0.1 + share * (1 - share)))]
     return [
         {"name": each.name, "label": each.label or each.name, "role": each.role, "way": ways[each.name]}
         for each in manifest.devices

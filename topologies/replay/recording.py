@@ -36,7 +36,8 @@ def recording(folder: Path, manifest: Manifest, scratch: Path, say: Callable[[st
     try:
         _repeat(folder, manifest, scratch)
     except InputError as error:
-        return Recording(None, f"The run cannot be repeated ({error}). {_WITHOUT}")
+        problem = "; ".join((str(error), *getattr(error, "__notes__", ())))
+        return Recording(None, f"The run cannot be repeated ({problem}). {_WITHOUT}")
     if not filecmp.cmp(folder / "trace.jsonl", scratch / "trace.jsonl", shallow=False):
         cause = "another version of Birdhouse made it, or a file that its spec names has changed"
         return Recording(None, f"The run does not repeat exactly: {cause}. {_WITHOUT}")
