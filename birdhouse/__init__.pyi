@@ -54,6 +54,8 @@ from topologies.faults.export import export_timeline as export_timeline
 from topologies.longterm.results import LifetimeStudy as LifetimeStudy
 from topologies.longterm.study import lifetime as lifetime
 from topologies.metrics.verdict import RunVerdict as RunVerdict
+from topologies.replay.api import Replay as Replay
+from topologies.replay.api import replay as replay
 from topologies.spec.architectures import Options as Options
 from topologies.spec.model import Spec as Spec
 from underlay.errors import BirdhouseError as BirdhouseError
