@@ -73,14 +73,15 @@ class Run(Displayed):
             return RunGroup({}, (name,), (self,))
         return RunGroup({}, (name, f"{name}-no-controller"), (self, baseline))
 
-    def why(self, subject: str | None = None, *, test: bool = False) -> Why:
+    def why(self, subject: str | None = None, *, test: bool = False, trust: bool = False) -> Why:
         """Why observations were late or missing: all, those of a device, or one such as `cam3:17`.
 
-        `test` simulates the run again without each suspected fault. Raises InputError.
+        `test` simulates the run again without each suspected fault. If that executes Python files that the
+        run names, it needs `trust`. Raises InputError.
         """
         from topologies.explaining.inquiry import why  # imports the simulation
 
-        return why(self.folder, subject, test=test)
+        return why(self.folder, subject, test=test, trust=trust)
 
     def trace(self) -> Iterator[Record]:
         """Every record, in order of time."""

@@ -132,7 +132,7 @@ class NumberedGrid(Grid):
 
     def _read(self, overrides: list[Override]) -> Spec:
         """The spec with absolute file names."""
-        fixed = [("fabric.default", self.design.fabric), ("pcap", False)]
+        fixed = [("fabric.default", self.design.fabric), ("pcap", False), ("messages", False)]
         spec: Spec = self._anchored(parse_spec(self.design.text, [*overrides, *fixed], file=self.design.file))
         spec = replace(spec, protocol={name: self._anchored(each) for name, each in spec.protocol.items()})
         return with_spec_dir(spec, Path(self.design.file).parent)

@@ -55,14 +55,28 @@ SetOption = Annotated[
     ),
 ]
 ArchitectureOption = Annotated[
-    str | None, typer.Option("--architecture", "-a", metavar="NAME", help="Default: the spec's first.")
+    str | None,
+    typer.Option(
+        "--architecture",
+        "-a",
+        metavar="NAME",
+        help="A name or a protocol's .py file. Default: the spec's first.",
+    ),
 ]
 NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A device of the running network.")]
+TrustOption = Annotated[
+    bool, typer.Option("--trust", help="Execute the run's protocol, jobs or Mininet script, to repeat it.")
+]
 ReportOption = Annotated[bool, typer.Option("--report/--no-report", help="Write report.html.")]
 AllOption = Annotated[bool, typer.Option("--all", help="Print all tables, not only one screen.")]
 ArchitecturesOption = Annotated[
     list[str] | None,
-    typer.Option("--architecture", "-a", metavar="NAME", help="Override the spec's list; repeatable."),
+    typer.Option(
+        "--architecture",
+        "-a",
+        metavar="NAME",
+        help="A name or a protocol's .py file; repeatable. Default: the spec's list.",
+    ),
 ]
 SweepOption = Annotated[
     list[str] | None,

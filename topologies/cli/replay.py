@@ -9,7 +9,7 @@ from typing import Annotated
 
 import typer
 
-from topologies.cli.options import log
+from topologies.cli.options import TrustOption, log
 from topologies.cli.startup import loading
 from topologies.cli.sudo import owned_by_caller
 
@@ -54,6 +54,7 @@ def replay(
             metavar="FILE", help="Default: replay.html or replay.json in RUN; text and mermaid are printed."
         ),
     ] = None,
+    trust: TrustOption = False,
 ) -> None:
     """Watch a run: its network over time, and a sequence diagram of its messages."""
     with loading():
@@ -67,6 +68,7 @@ def replay(
         device=device,
         from_s=from_s,
         to_s=to_s,
+        trust=trust,
         say=log,
     )
     for note in found.notes:

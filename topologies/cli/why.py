@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from topologies.cli.options import JsonOption, log
+from topologies.cli.options import JsonOption, TrustOption, log
 
 if TYPE_CHECKING:
     from topologies.explaining.why import Why
@@ -25,6 +25,7 @@ def why(
     test: Annotated[
         bool, typer.Option("--test", help="Simulate the run again without each suspected fault.")
     ] = False,
+    trust: TrustOption = False,
     everything: Annotated[bool, typer.Option("--all", help="Show every reason.")] = False,
     as_json: JsonOption = False,
 ) -> None:
@@ -36,7 +37,7 @@ def why(
     runs = (loaded,) if isinstance(loaded, Run) else loaded.runs
     if test:
         log("simulating again, once for each suspected fault")
-    answers = [each.why(subject, test=test) for each in runs]
+    answers = [each.why(subject, test=test, trust=trust) for each in runs]
     if as_json:
         print_json(answers[0] if isinstance(loaded, Run) else answers)
     elif len(answers) == 1 or everything or test:

@@ -27,7 +27,7 @@ from underlay.wording import with_article
 EVENTS_MAX = 8
 
 
-def why(folder: Path, subject: str | None = None, *, test: bool = False) -> Why:
+def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: bool = False) -> Why:
     """`subject` is a device or an observation's id. Raises InputError."""
     books = Books(TraceData.of(folder))
     accounts, manifest = books.accounts, books.trace.manifest
@@ -76,7 +76,7 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False) -> Why:
     stalled = [] if subject else [faults_of(books.storage.of_stall(*each)) for each in books.stalls.periods]
     suspects = dict.fromkeys([*ranked_faults([*misses, *in_storage]), *(f for each in stalled for f in each)])
     own = result.subject if device in books.trace.counted.sources else ""
-    found, notes = repeats(folder, books, list(suspects), own)
+    found, notes = repeats(folder, books, list(suspects), own, trust=trust)
     result = replace(result, repeats=found, notes=(*result.notes, *notes))
     return replace(result, answer=result.answer + _refutation(result))
 

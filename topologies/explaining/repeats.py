@@ -18,12 +18,14 @@ from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.totals import Fates
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
-from topologies.planning.experiment import Experiment, build_experiment
+from topologies.planning.experiment import Experiment, build_experiment, options_of
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.spec.faults import FaultSettings
 from topologies.spec.model import Spec
+from topologies.spec.protocols import PROTOCOL
 from topologies.spec.reader import errors_in_file, load_spec
+from topologies.spec.shapes import NetworkFile
 from underlay.errors import InputError
 from underlay.simulation import Simulation
 from underlay.trace import read_trace
@@ -32,7 +34,7 @@ SUSPECTS_MAX = 8
 
 
 def repeats(
-    folder: Path, books: Books, suspects: Sequence[Outage], subject: str
+    folder: Path, books: Books, suspects: Sequence[Outage], subject: str, *, trust: bool
 ) -> tuple[tuple[Repeat, ...], list[str]]:
     """The run as it was, without each suspect, and without any fault; and notes on them. Raises InputError.
 
@@ -45,7 +47,7 @@ def repeats(
     if not tables:
         return (), ["The run has no fault, so there is nothing to leave out."]
     spec = with_faults(load_spec(folder / "spec.toml"), (table for _, table in tables))
-    experiment = stored_experiment(spec, folder, manifest)
+    experiment = stored_experiment(spec, folder, manifest, trust=trust)
     groups: dict[tuple[str, str, str], list[Outage]] = {}
     for outage in suspects:
         if outage.kind != "process-ended":
@@ -75,8 +77,19 @@ def repeats(
     return tuple(found), notes
 
 
-def stored_experiment(spec: Spec, folder: Path, manifest: Manifest) -> Experiment:
-    """A run folder has no copy of the files that its spec names. They are sought beside the original spec."""
+def stored_experiment(spec: Spec, folder: Path, manifest: Manifest, *, trust: bool) -> Experiment:
+    """A run folder has a copy of only its protocol. Other files are sought beside the original spec.
+
+    The folder may be somebody else's, so Python files that it names are executed only with `trust`.
+    """
+    if (code := _code_of(spec, manifest.architecture)) and not trust:
+        raise InputError(f"repeating the run would execute {code}", hint="allow that with --trust")
+    copies = {
+        name: replace(each, file=str(folder.absolute() / each.file))
+        for name, each in spec.protocol.items()
+        if each.file
+    }
+    spec = replace(spec, protocol=spec.protocol | copies)
     named = [Path(word).parent for word in shlex.split(manifest.command) if word.endswith(".toml")]
     errors = []
     for place in dict.fromkeys((*named, Path(), folder)):
@@ -87,6 +100,14 @@ def stored_experiment(spec: Spec, folder: Path, manifest: Manifest) -> Experimen
             errors.append(error)
     errors[0].add_note("a repetition needs the files that the spec names; call it in the spec's folder")
     raise errors[0]
+
+
+def _code_of(spec: Spec, architecture: str) -> str:
+    """The user's Python code that the architecture needs, in words. Empty if there is none."""
+    network = spec.network.file if isinstance(spec.network, NetworkFile) else ""
+    files = [each for each in (network, *(job.job for job in spec.job)) if ".py" in each.lower()]
+    is_own = options_of(spec, architecture)[0] == PROTOCOL
+    return " and ".join(["the protocol that it keeps"] * is_own + files)
 
 
 def _is_among(number: int | None, table: FaultSettings, outages: Collection[Outage]) -> bool:

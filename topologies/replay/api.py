@@ -102,6 +102,7 @@ def replay(
     device: str | None = None,
     from_s: float | None = None,
     to_s: float | None = None,
+    trust: bool = False,
     say: Callable[[str], None] = lambda _: None,
 ) -> Replay:
     """Read a run with its messages. A simulated run is repeated for that. Raises InputError.
@@ -112,6 +113,7 @@ def replay(
         election: keep only the messages of a group during this election. They count from 1.
         device: keep only what it sent, what was addressed to it, and its neighbours' broadcasts.
         from_s, to_s: keep only what was sent in this time.
+        trust: repeat the run even if that executes its protocol or other Python files that it names.
         say: receives progress messages.
     """
     loaded = run if isinstance(run, Run) else load(run)
@@ -122,10 +124,10 @@ def replay(
     if not (folder / "trace.jsonl").is_file():
         raise InputError("has no trace.jsonl, which a replay needs", file=folder)
     selection = _checked(Selection(observation, key, election, device, from_s, to_s), manifest)
-    return Replay(folder, _story(loaded, selection, say))
+    return Replay(folder, _story(loaded, selection, say, trust=trust))
 
 
-def _story(run: Run, selection: Selection, say: Callable[[str], None]) -> Story:
+def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust: bool) -> Story:
     manifest = run.manifest
     history = History(run.folder, manifest, run.summary.outages)
     elections = elections_of(history)
@@ -143,7 +145,7 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None]) -> Story:
         return excerpt.offer(message) or needed
 
     with TemporaryDirectory(prefix="birdhouse-") as scratch:
-        log, source = recording(run.folder, manifest, Path(scratch), say)
+        log, source = recording(run.folder, manifest, Path(scratch), say, trust=trust)
         complete = log is None or read_messages(log, history.made, offer)
     entries = excerpt.entries()
     stored = any(isinstance(each, Step) and each.kind == "stored" for each in entries)

@@ -26,15 +26,19 @@ class Recording(NamedTuple):
     """Where the log comes from, or why there is none."""
 
 
-def recording(folder: Path, manifest: Manifest, scratch: Path, say: Callable[[str], None]) -> Recording:
+def recording(
+    folder: Path, manifest: Manifest, scratch: Path, say: Callable[[str], None], *, trust: bool
+) -> Recording:
     """A repetition is written to the empty folder `scratch`."""
     if (folder / message_log.FILE).exists():
         return Recording(folder / message_log.FILE, "The messages were recorded during the run.")
     if manifest.chosen.fabric == "mininet":
         return Recording(None, f"This run on Mininet was made without --messages. {_WITHOUT}")
-    say("simulating the run again, with its messages recorded")
     try:
-        _repeat(folder, manifest, scratch)
+        spec = replace(load_spec(folder / "spec.toml"), messages=True)
+        plan = build_plan(stored_experiment(spec, folder, manifest, trust=trust))
+        say("simulating the run again, with its messages recorded")
+        Simulation().run(plan, scratch)
     except InputError as error:
         problem = "; ".join((str(error), *getattr(error, "__notes__", ())))
         return Recording(None, f"The run cannot be repeated ({problem}). {_WITHOUT}")
@@ -45,9 +49,3 @@ def recording(folder: Path, manifest: Manifest, scratch: Path, say: Callable[[st
         scratch / message_log.FILE,
         "The run was simulated again to record its messages, and gave the same trace, byte for byte.",
     )
-
-
-def _repeat(folder: Path, manifest: Manifest, scratch: Path) -> None:
-    """The only place where a replay builds a stored run, which executes the files that its spec names."""
-    spec = replace(load_spec(folder / "spec.toml"), messages=True)
-    Simulation().run(build_plan(stored_experiment(spec, folder, manifest)), scratch)

@@ -156,7 +156,7 @@ def test_a_campaign_shrinks_the_faults_behind_an_exception():
 
 
 def test_a_stored_run_is_never_executed():
-    result = run()
+    result = run(fault=[CRASH | {"at_s": 15, "for_s": 0.5}])
     assert (result.folder / "mine.py").read_text() == FLOOD
     found = birdhouse.campaign(SPEC, architectures="mine.py", seeds=1, workers=1, report=False)
     for path in (Path("mine.py"), result.folder / "mine.py", found.folder / "mine.py"):
@@ -167,7 +167,19 @@ def test_a_stored_run_is_never_executed():
     birdhouse.report(result, "run.html")
     birdhouse.report(found, "campaign.html")
     birdhouse.export_timeline(result.folder)
+    assert "--trust" in birdhouse.replay(result).notes[0]
+    with pytest.raises(birdhouse.InputError, match="--trust"):
+        result.why(test=True)
     assert not Path("executed").exists()
+
+
+def test_a_trusted_run_is_repeated_with_its_own_copy():
+    result = run()
+    Path("mine.py").write_text("edited since")
+    found = birdhouse.replay(result, observation="cam3:5", trust=True)
+    assert [(each.message, each.source, each.fields["hops"]) for each in found.messages] == [
+        ("Flood", device, str(hops)) for hops, device in enumerate(("cam3", "cam2", "cam1", "hub"), 1)
+    ]
 
 
 @pytest.mark.emulation
