@@ -103,6 +103,8 @@ class Handled(Event, frozen=True, omit_defaults=True, tag="handled"):
 
     id: str
     to: tuple[str, ...] = ()
+    disk: bool = False
+    """Whether the handler used the disk, so that the observation may survive a crash."""
 
 
 class Claimed(Event, frozen=True, tag="claimed"):

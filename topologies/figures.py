@@ -273,7 +273,7 @@ class Cost(Section, title="Cost"):
     )
     """The part of it in packets that carry no observation."""
     frames_per_delivered = Figure(
-        "traffic.frames_per_delivered", NUMBER, "less", "packets on air / delivered"
+        "traffic.frames_per_delivered", NUMBER, "less", "packets on all links / delivered"
     )
     """IP packets on all hops for each pair that arrived."""
     transmissions_per_delivered = Figure("traffic.transmissions_per_delivered", NUMBER, "less")

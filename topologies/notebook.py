@@ -133,7 +133,7 @@ def _diff(diff: Diff) -> View:
         *(f"{each.name}: {each.a} → {each.b}" for each in diff.settings),
     ]
     outside = [f"Outside the parity band: {each.name}." for each in changes if each.within is False]
-    return _with_table(View(f"{diff.a} → {diff.b}", sentences, outside), rows)
+    return _with_table(View(f"{diff.a} → {diff.b}", sentences, [*diff.warnings, *outside]), rows)
 
 
 @_view.register

@@ -35,6 +35,8 @@ class RunSchedule(msgspec.Struct, frozen=True, kw_only=True):
     """The devices that receive only after they have sent, each with its channel."""
     storage_stretch: float = 1.0
     """How many times longer than on a LAN the timeouts of the store's clients are."""
+    streams: bool = False
+    """Whether a user's protocol sends observations over TCP."""
 
     def write(self, folder: Path) -> None:
         (folder / FILE).write_bytes(msgspec.json.encode(self) + b"\n")

@@ -49,7 +49,7 @@ function showGroup(cells, group) {
   const silent = group.replicas.filter((replica) => !replica.answers);
   const all = group.replicas.map(({ address, answers }) => (answers ? `● ${address}` : `✕ ${address} is unreachable`));
   alerting(cells.replicas, all.join("   "), silent.length > 0);
-  put(cells.slots, figures(group.slots));
+  put(cells.slots, group.leader ? figures(group.slots) : "unknown");
   put(cells.log_end, `entry ${figures(group.log_end)}`);
   put(cells.lag, counted(group.lag, "entry", "entries"));
 }

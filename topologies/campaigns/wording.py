@@ -34,8 +34,15 @@ class Finding(NamedTuple):
 def answer(campaign: Campaign) -> list[str]:
     """Whole sentences: who wins or what held everybody back, the verdicts, and then the details."""
     runs = []
+    grid, outcomes = campaign.grid, campaign.outcomes
+    failing = Counter(
+        grid.condition(each.number).architecture for each in outcomes() if each.state == "error"
+    )
+    if len(failing) == len({each.architecture for each in grid.conditions}):
+        failing.clear()
     for outcome in campaign.outcomes():
-        if outcome.row:
+        # The seeds that an architecture survives may be the easy ones, so it cannot be ranked by them.
+        if outcome.row and grid.condition(outcome.number).architecture not in failing:
             condition = campaign.grid.condition(outcome.number)
             killed = None if condition.k is None else outcome.killed
             run = RunRow(
@@ -45,7 +52,10 @@ def answer(campaign: Campaign) -> list[str]:
             whole = known is not None and known.runs == campaign.grid.seeds
             runs.append(run._replace(exact=whole and campaign.is_exact(outcome.number)))
     first, *details = answer_to(runs) if runs else ["There is no answer: every run ended in an error."]
-    if runs and (errors := campaign.counts["error"]):
+    if failing:
+        ended = f"{_counted(failing.total(), 'run')} of {' and '.join(failing)} ended in an error"
+        first = f"{ended}, so only the rest is compared. {first}"
+    elif runs and (errors := campaign.counts["error"]):
         first = f"{first[:-1]}; this leaves out {_counted(errors, 'run')} that ended in an error."
     return [first, verdicts(campaign), *details]
 

@@ -50,6 +50,8 @@ class Diff(Displayed, msgspec.Struct, frozen=True):
     first_difference: int | None
     """Line of the traces, counted from 1; None if they are the same."""
     across_fabrics: bool
+    warnings: tuple[str, ...] = ()
+    """One for each run that is INVALID."""
 
 
 def diff(a: Path, b: Path) -> Diff:
@@ -65,6 +67,11 @@ def diff(a: Path, b: Path) -> Diff:
         same_trace=line is None,
         first_difference=line,
         across_fabrics=across,
+        warnings=tuple(
+            f"{folder} is INVALID, so its figures may be those of the machine"
+            for folder, manifest in zip((a, b), manifests, strict=True)
+            if manifest.verdict.validity == "invalid"
+        ),
     )
 
 

@@ -13,10 +13,12 @@ from underlay.trace import Record
 class Track:
     """Where a user's protocol took one observation."""
 
-    __slots__ = ("held_s", "reached_s", "unanswered")
+    __slots__ = ("held_s", "on_disk", "reached_s", "unanswered")
 
     def __init__(self) -> None:
         self.reached_s: dict[str, float] = {}
+        self.on_disk: set[str] = set()
+        """The devices whose handler used the disk when it had the observation."""
         self.held_s: dict[str, float] = {}
         """By device, the time until it first sent the observation on."""
         self.unanswered: dict[str, tuple[str, float]] = {}
@@ -29,6 +31,7 @@ class Sightings:
     Attributes:
         copies: by id, when and to which devices it was copied from its source.
         tracks: by id, for a user's protocol.
+        resend_s: the longest time after which that protocol sent an observation to the same device again.
         discards: by id and device, when and why it was dropped.
         evicted_s: by id, when its source forgot it for lack of memory.
         paced_s: by device, when gossip left broadcasts to repairs, to keep to its share of a channel.
@@ -46,6 +49,7 @@ class Sightings:
     def __init__(self) -> None:
         self.copies: dict[str, list[tuple[float, str]]] = {}
         self.tracks: dict[str, Track] = {}
+        self.resend_s = 0.0
         self.discards: dict[tuple[str, str], tuple[float, str]] = {}
         self.evicted_s: dict[str, float] = {}
         self.paced_s: dict[str, list[float]] = {}
@@ -89,7 +93,12 @@ class Sightings:
         device, t_s = intern(record["device"]), record["t"]
         reached_s = track.reached_s.setdefault(device, t_s)
         track.unanswered.pop(device, None)
+        if record.get("disk"):
+            track.on_disk.add(device)
         for addressee in record.get("to", ()):
+            sender, sent_s = track.unanswered.get(addressee, ("", t_s))
+            if sender == device:
+                self.resend_s = max(self.resend_s, t_s - sent_s)
             track.held_s.setdefault(device, t_s - reached_s)
             if addressee not in track.reached_s:
                 track.unanswered[addressee] = device, t_s

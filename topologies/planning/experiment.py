@@ -157,7 +157,8 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
             return None
         if self.tier is None:
             return SINK
-        return SHARE if self.has_several_sinks else GATEWAY
+        # Gateways that share wait for each other, and a user's architecture may serve only one of them.
+        return SHARE if self.has_several_sinks and self.architecture not in (PROGRAM, PROTOCOL) else GATEWAY
 
 
 def build_experiment(

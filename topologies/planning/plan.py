@@ -33,7 +33,7 @@ def build_plan(experiment: Experiment) -> Plan:
         name: merge_plans(deployed.devices.get(name), common.get(name), tiers.get(name))
         for name in topology.roles
     }
-    if experiment.has_several_sinks and not deployed.shards_observations:
+    if experiment.deliver_to(topology.sink) == SHARE and not deployed.shards_observations:
         share = experiment.timing.share(experiment.shards)
         for sink in topology.sinks:
             between = DevicePlan(nodes=(NodePlan(SHARE, partial(Share, share), SHARE_PORT),))

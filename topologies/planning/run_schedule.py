@@ -16,6 +16,7 @@ from topologies.manifest import Manifest
 from topologies.network.roles import Roles
 from topologies.planning.experiment import Experiment, options_of
 from topologies.planning.sensors import sensors_of
+from topologies.protocols.source import ProtocolSource
 from topologies.schedule import RunSchedule
 from topologies.spec.layout import Role
 from topologies.spec.model import Spec
@@ -37,6 +38,7 @@ def schedule_of(experiment: Experiment) -> RunSchedule:
             (topology.device(each.source, "traffic"), topology.device(each.target, "traffic"))
             for each in spec.traffic
         ],
+        streams=experiment.protocol is not None and _has_streams(experiment.protocol),
         contacts=list(_contacts(experiment)),
         class_a={
             device: each.name
@@ -77,6 +79,14 @@ def _settings(spec: Spec, variant: str) -> RunSchedule:
         architecture=architecture,
         options=msgspec.to_builtins(options),
         route_convergence_s=None if spec.route_convergence_s == "never" else float(spec.route_convergence_s),
+    )
+
+
+def _has_streams(source: ProtocolSource) -> bool:
+    from topologies.protocols.loading import load
+
+    return any(
+        each.carries_payload and each.transport == "stream" for each in load(source).wire.protocol.types
     )
 
 

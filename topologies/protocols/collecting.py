@@ -16,7 +16,8 @@ from importlib.util import resolve_name
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from topologies.protocols.source import ORIGIN
+from topologies.protocols.loading import execute, load
+from topologies.protocols.source import ORIGIN, ProtocolSource
 from underlay.errors import InputError
 
 _DEFINITIONS = (ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
@@ -57,16 +58,51 @@ def source_of(protocol: type) -> str:
                 take(needed)
             parts.append(_with_origin(statement))
             parts.extend(_changed_attributes(name, value, statement.node))
-        elif getattr(value, "__module__", protocol.__module__) != protocol.__module__ and inspect.isclass(
-            value
-        ):
+        elif getattr(value, "__module__", protocol.__module__) != protocol.__module__ and callable(value):
             parts.append(f"from {value.__module__} import {value.__name__} as {name}")
         else:
             hint = "save the protocol as a file, and pass the file's name"
             raise InputError(f"cannot find the text of {name}, which {protocol.__name__} needs", hint=hint)
 
     take(protocol.__name__)
-    return "\n\n".join(parts) + "\n"
+    text = "\n\n".join(parts) + "\n"
+    _check_same(protocol, text, {name: namespace[name] for name in sorted(taken)})
+    return text
+
+
+def _check_same(protocol: type, text: str, live: dict[str, Any]) -> None:
+    """Refuse a text that does not give the user's objects, as after cells were run out of order."""
+    source = ProtocolSource(protocol.__name__, f"{protocol.__name__}.py", text, protocol.__name__)
+    rebuilt = vars(sys.modules[execute(source, load(source).code).protocol.__module__])
+    for name, value in live.items():
+        if _outline(value, protocol.__module__) != _outline(rebuilt[name], rebuilt["__name__"]):
+            problem = f"{name} is no longer what its text gives: it or something it uses was changed later"
+            raise InputError(problem, hint=f"define {name} again, after all that it uses")
+
+
+def _outline(value: Any, module: str) -> object:
+    """What must be equal in two versions of a value. Only definitions in `module` are looked into."""
+    value = getattr(value, "__func__", None) or getattr(value, "fget", None) or value
+    if _is_plain(value):
+        return value
+    if getattr(value, "__module__", None) != module:
+        return type(value).__name__
+    if inspect.isfunction(value):
+        code, defaults = value.__code__, [*(value.__defaults__ or ()), *(value.__kwdefaults__ or {}).values()]
+        constants = [each for each in code.co_consts if isinstance(each, int | float)]
+        return (
+            value.__qualname__,
+            code.co_varnames[: code.co_argcount],
+            constants,
+            [_outline(each, module) for each in defaults],
+        )
+    if inspect.isclass(value):
+        members = {
+            key: item for key, item in vars(value).items() if not key.startswith("__") or key == "__init__"
+        }
+        parts = (*value.__bases__, *getattr(value, "__struct_defaults__", ()), *members.values())
+        return list(members), [_outline(each, module) for each in parts]
+    return type(value).__name__
 
 
 def _statements(namespace: dict[str, Any]) -> Iterator[_Statement]:

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import sys
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from math import isfinite
-from typing import Any, Literal
+from typing import Any, Literal, NoReturn
 
 import msgspec
 
@@ -22,10 +22,10 @@ from edge.sink import Busy, Kept
 from topologies.protocols.loading import execute, load, user_line
 from topologies.protocols.source import ProtocolSource
 from topologies.protocols.wire import Codec
-from underlay.errors import RunFailed
+from underlay.errors import RunFailed, suggestion
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
-from underlay.store import Damaged
+from underlay.store import Damaged, Store
 
 CALLS_AT_ONCE_MAX = 200_000
 """Calls of one device's handlers at one instant. A simulation with more would never get past that instant."""
@@ -116,13 +116,14 @@ class GuardedNode(DisseminationNode):
 class _Guard(DeviceContext):
     """Checks the arguments of each call, so that a mistake raises at the line that makes it."""
 
-    __slots__ = ("_codec", "_handled", "_known", "_may_rebuild", "_source")
+    __slots__ = ("_codec", "_handled", "_known", "_may_rebuild", "_source", "_used_disk")
 
     def begin(self, codec: Codec, source: ProtocolSource, *, opaque: bool) -> None:
         self._codec = codec
         self._source = source
         self._may_rebuild = opaque
         """Whether observations can come in a form that the guard does not see."""
+        self._used_disk = False
         self._known: defaultdict[str, Intervals] = defaultdict(Intervals)
         """By source: the observations that have reached this device since it started."""
         self._handled: dict[ObservationId, list[str]] = {}
@@ -140,8 +141,18 @@ class _Guard(DeviceContext):
         for id_, to in self._handled.items():
             # A track must not end at the source merely because the observation left as bytes.
             if to or id_.device != self.device or not self._may_rebuild:
-                self._ctx.emit(Handled(str(id_), tuple(dict.fromkeys(to))))
+                self._ctx.emit(Handled(str(id_), tuple(dict.fromkeys(to)), self._used_disk))
         self._handled.clear()
+        self._used_disk = False
+
+    def __getattr__(self, name: str) -> NoReturn:
+        names = [each for each in vars(DeviceContext) if not each.startswith("_")]
+        raise AttributeError(f"ctx has no {name!r}; {suggestion(name, names)}")
+
+    @property
+    def store(self) -> Store:
+        self._used_disk = True
+        return _CheckedStore(self._ctx.store)
 
     def send(self, device: str, message: Message) -> None:
         if not isinstance(device, str):
@@ -165,7 +176,7 @@ class _Guard(DeviceContext):
             return
         id_ = observation.id
         known = self._may_rebuild or id_.sequence in self._known[id_.device]
-        if not known and next(self.store.scan(), None) is None:
+        if not known and next(self._ctx.store.scan(), None) is None:
             raise ValueError(
                 f"it delivered {id_}, which this device has not received; "
                 "if a message holds it in another form, set carries_payload = True in that class"
@@ -191,3 +202,31 @@ class _Guard(DeviceContext):
         for observation in observations:
             self._handled.setdefault(observation.id, []).extend(to)
         return twin
+
+
+class _CheckedStore:
+    """The simulation's store would take text too, and that on Mininet would not."""
+
+    def __init__(self, store: Store) -> None:
+        self._store = store
+
+    def get(self, key: bytes) -> bytes | None:
+        return self._store.get(_bytes(key))
+
+    def scan(self, start: bytes = b"", end: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
+        return self._store.scan(_bytes(start), None if end is None else _bytes(end))
+
+    def put(self, key: bytes, value: bytes) -> None:
+        self._store.put(_bytes(key), _bytes(value))
+
+    def delete(self, key: bytes) -> None:
+        self._store.delete(_bytes(key))
+
+    def wipe(self) -> None:
+        self._store.wipe()
+
+
+def _bytes(value: object) -> bytes:
+    if not isinstance(value, bytes):
+        raise TypeError(f"ctx.store takes bytes, not this {type(value).__name__}; use encode()")
+    return value

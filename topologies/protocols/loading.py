@@ -69,6 +69,8 @@ def load(source: ProtocolSource) -> Loaded:
         missing = isinstance(error, ModuleNotFoundError)
         remedy = "a protocol is one file; it can import only installed packages" if missing else None
         line = user_line(error, source)
+        if line and source.line(line).startswith("@") and isinstance(error, AttributeError):
+            remedy = "a Message or Options needs no decorator"
         place = source.place(line) if line else source.file
         raise InputError(f"{type(error).__name__}: {error}", file=place, hint=remedy) from error
 
@@ -100,7 +102,8 @@ def user_line(error: BaseException, source: ProtocolSource) -> int:
 
 def _subclasses(names: dict[str, Any], base: type[_Base]) -> list[type[_Base]]:
     classes = (each for each in names.values() if isinstance(each, type) and each is not base)
-    return [each for each in dict.fromkeys(classes) if base in each.__mro__]
+    own = (each for each in dict.fromkeys(classes) if not each.__module__.startswith("underlay."))
+    return [each for each in own if base in each.__mro__]
 
 
 def _protocol_class(module: ModuleType, source: ProtocolSource) -> type[Dissemination]:
@@ -137,6 +140,10 @@ def _options_class(
 
 
 def _check_defaults(options: type[Options], source: ProtocolSource) -> None:
+    for name, value in vars(options).items():
+        if not name.startswith("_") and isinstance(value, int | float | str | tuple | list | None):
+            hint = f"write `{name}: {type(value).__name__} = {value!r}`"
+            raise InputError(f"the option {name} has no type", file=source.file, hint=hint)
     for field in msgspec.structs.fields(options):
         if field.required:
             hint = f"write `{field.name}: TYPE = VALUE`"

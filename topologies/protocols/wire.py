@@ -133,7 +133,9 @@ def _kind(tag: int, message: type[Message]) -> Kind:
     payload = bool(message.carries_payload) if said else observations or binary
     namespace = {"transport": message.transport, "carries_payload": payload, "bytes_max": FRAME_BYTES_MAX}
     fields = [(field.name, field.type) for field in msgspec.structs.fields(message)]
-    twin: Any = msgspec.defstruct(message.__name__, fields, bases=(Message,), tag=tag, namespace=namespace)
+    twin: Any = msgspec.defstruct(
+        message.__name__, fields, bases=(Message,), tag=tag, tag_field="<tag>", namespace=namespace
+    )
     return Kind(twin, observations, binary or untyped or (payload and not observations), untyped)
 
 

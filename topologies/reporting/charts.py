@@ -58,7 +58,7 @@ def latency(summaries: Sequence[Summary], palette: Palette) -> str:
 
 
 def tradeoff(summaries: Sequence[Summary], palette: Palette, *, against: str) -> str:
-    """Packets on air per delivered observation against median latency, or against delivery under failures."""
+    """Packets per delivered observation against median latency, or against delivery under failures."""
     values: dict[str, Callable[[Summary], float | None]] = {
         "latency": lambda run: run.delivery.p50_s,
         "survivability": lambda run: run.survivors.ratio,
@@ -98,7 +98,7 @@ def tradeoff(summaries: Sequence[Summary], palette: Palette, *, against: str) ->
         canvas.percent_axis(top=1.08)
     axes.grid(axis="x", color=GRID, linewidth=1)
     canvas.label_points([(x, y, name, palette[name], x < highest * 0.65) for name, (x, y) in means.items()])
-    canvas.label_x("packets on air for each delivered observation")
+    canvas.label_x("packets on all links for each delivered observation")
     if undrawn:
         note = f"{undrawn} of {len(summaries)} runs lack a finite value and are left out"
         axes.text(1, 1.03, note, transform=axes.transAxes, color=ALERT, fontsize=SMALL_PX, ha="right")

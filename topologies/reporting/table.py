@@ -74,7 +74,8 @@ def protocols(analyses: Mapping[str, CaptureAnalysis]) -> Table:
 
 def difference(diff: Diff) -> Table:
     """Tabulate the metrics of two runs, the largest relative change first."""
-    table = _table(f"{diff.a} → {diff.b}", _facts(diff), "metric", "a", "b", "change")
+    title = "\n".join((f"{diff.a} → {diff.b}", *diff.warnings))
+    table = _table(escape(title), _facts(diff), "metric", "a", "b", "change")
     if diff.across_fabrics:
         table.add_column("parity")
     for change in diff.changes:

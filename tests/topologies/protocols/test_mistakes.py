@@ -60,11 +60,12 @@ def test_a_mistake_in_the_file_is_refused_with_its_line(old, new, said):
     [
         ("", "defines no subclass"),
         (f"{FLOOD}class Other(Flooding): pass", "as in mine.py:Other"),
+        (changed(": int = 16", " = 16"), "hops_max has no type"),
         (changed("int = 16", "int"), "hops_max has no default"),
         (changed("    hops: int", "    hops: range"), "Flood cannot carry a range"),
         (f"{FLOOD}import birdhouse\nbirdhouse.check({{}}, architectures='mine.py')", "starts an experiment"),
     ],
-    ids=["empty", "two classes", "no default", "custom type", "no main block"],
+    ids=["empty", "two classes", "no type", "no default", "custom type", "no main block"],
 )
 def test_a_file_that_is_no_protocol_is_refused(text, said):
     with pytest.raises(birdhouse.InputError, match=f"^mine.py: .*{said}"):
@@ -75,6 +76,8 @@ def test_a_file_that_is_no_protocol_is_refused(text, said):
     ("old", "new", "said"),
     [
         (SEEN, "{}[ctx.device]", r"KeyError: 'cam\d' \(in on_observation on cam\d at 1\.\d+ s\)"),
+        (SEEN, "ctx.neighbors", "did you mean 'neighbours'"),
+        (SEEN, "ctx.store.put('a', b'')", "takes bytes"),
         (SEEN, "raise SystemExit", "SystemExit"),
         (SEND, "ctx.send('cam9', message)", "no device 'cam9'"),
         (SEND, "ctx.send(neighbour, message.observation)", "send a subclass of Message"),

@@ -196,3 +196,56 @@ def test_mininet_gives_the_simulations_counts():
     text = changed("= set()\n", "= set()\n        1 / (ctx.device != 'cam2')\n")
     with pytest.raises(birdhouse.RunFailed, match=r"mine.py:\d+: ZeroDivisionError.*on_start on cam2"):
         run(text, fabric={"default": "mininet", "dilation": 1})
+
+
+BATCHING = changed(
+    "= set()\n",
+    "= set()\n        self.batch = []\n",
+    "self.on_message(ctx, ctx.device, Flood(observation, hops=0))",
+    "self.batch.append(observation)\n"
+    "        while len(self.batch) >= 8 or 0 < len(self.batch) == self.rest:\n"
+    "            self.rest = len(self.batch) - 1\n"
+    "            self.on_message(ctx, '', Flood(self.batch.pop(0), 0))\n\n    rest = 0",
+)
+
+
+def test_a_harmless_fault_is_not_blamed_for_a_protocols_batches():
+    """Batches leave at about 8, 16 and 24 s. The last one never fills."""
+    harmless = CRASH | {"device": "hub", "at_s": 12, "for_s": 2}
+    result = run(BATCHING, duration_s=36, cooldown_s=10, route_convergence_s=0, fault=[harmless])
+    assert [each.cause for each in result.summary.ledger.reasons] == ["held", "not-sent-on"]
+
+
+def test_a_batch_is_lost_with_its_devices_memory():
+    result = run(BATCHING, duration_s=36, cooldown_s=10, fault=[CRASH | {"device": "cam3", "at_s": 13}])
+    (reason,) = (each for each in result.summary.ledger.reasons if each.cause == "memory")
+    assert reason.fates == {"lost": 4}
+
+
+def test_what_a_protocol_sends_only_once_is_lost_and_not_under_way():
+    fates = run(links=LOSSY).summary.ledger.fates
+    assert (fates.lost, fates.under_way) == (30 - fates.on_time, 0)
+
+
+@pytest.mark.parametrize("sinks", ["ctx.sinks[:1]", "ctx.sinks"])
+def test_one_of_two_gateways_is_enough(sinks):
+    direct = changed("in ctx.neighbours", f"in {sinks} * (not message.hops)")
+    summary = run(direct, storage={"kind": "paxos", "hosts": 3, "gateways": 2}).summary
+    made = 30 + 3  # with the warm-up
+    assert (summary.verdict.state, summary.tier.kept, summary.tier.unavailable_s) == ("safe", made, 0)
+
+
+def test_a_star_import_and_a_field_named_type_are_fine():
+    text = changed("    hops: int\n", "    hops: int\n    type: str = 'x'\n") + "from birdhouse import *\n"
+    assert on_time(run(text)) == 30
+
+
+def test_an_architecture_that_raises_is_not_ranked_by_its_other_runs():
+    Path("mine.py").write_text(
+        changed("= set()\n", "= set()\n        assert ctx.device != 'hub' or ctx.rng.random() > 0.5\n")
+    )
+    found = birdhouse.campaign(
+        SPEC, architectures=["mine.py", "unconfirmed"], seeds=5, workers=1, shrink=0, report=False
+    )
+    assert 0 < found.counts["error"] < 5
+    assert "of mine ended in an error, so only the rest is compared. Unconfirmed" in found._repr_html_()

@@ -97,3 +97,23 @@ def test_a_package_offers_a_protocol(tmp_path, monkeypatch, request):
     assert delivered(birdhouse.compare(SPEC, architectures="theirs", report=False)) == [10]
     spec = SPEC | {"architectures": ["theirs"], "theirs": {"hops_max": 3}}
     assert delivered(birdhouse.compare(spec, report=False)) == [20]
+
+
+@pytest.mark.parametrize(
+    "later",
+    [
+        "Child.on_start = lambda self, ctx: None",
+        "WAIT = 4",
+        FLOOD.replace("hops=0", "hops=7"),
+    ],
+    ids=["a replaced method", "a default's variable", "a base class"],
+)
+def test_a_class_that_its_cells_no_longer_give_is_refused(later, monkeypatch):
+    cells = [FLOOD, "WAIT = 1", "class Child(Flooding):\n    def wait(self, s=WAIT): return s", later]
+    notebook = types.ModuleType("notebook")
+    monkeypatch.setitem(sys.modules, "notebook", notebook)
+    vars(notebook).update(get_ipython=None, _ih=cells)
+    for cell in cells:
+        exec(cell, vars(notebook))
+    with pytest.raises(birdhouse.InputError, match="define Child again"):
+        birdhouse.check(SPEC, architectures=notebook.Child)

@@ -91,4 +91,6 @@ def _silent_sources(accounts: Accounts, ended_s: float) -> Iterator[Evidence]:
 def _unexplained(miss: Miss) -> bool:
     """A lost frame explains a lost datagram, but not why a protocol that repeats itself stays silent."""
     finding = miss.finding.behind or miss.finding
-    return finding.cause in _UNEXPLAINED or (finding.cause == "air" and miss.fate == "under_way")
+    return finding.cause in _UNEXPLAINED or (
+        finding.cause in ("air", "air-perhaps") and miss.fate == "under_way"
+    )

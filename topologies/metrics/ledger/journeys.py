@@ -53,6 +53,12 @@ class Place(NamedTuple):
     """None for a loss that is explained by what held the observation back."""
 
 
+def as_of(t_s: float, finding: Finding) -> Finding:
+    """Why an observation was waiting when it was lost at `t_s`. A fault that held it back may be over."""
+    over = finding.cause == "fault" and all(each.until(inf) < t_s for each in finding.faults)
+    return finding._replace(cause="aftermath") if over else finding
+
+
 class Journeys:
     """For a protocol that the ledger knows nothing about."""
 
@@ -148,7 +154,7 @@ class Journeys:
     def discarded(self, case: Case, device: str, t_s: float, reason: str) -> Place:
         if reason in ("too-large", "refused"):
             return Place(device, t_s, Finding(reason, device, keys=("sensor.pictures",)))
-        return Place(device, t_s, Finding("queue-full", device, behind=self.held_back(case)))
+        return Place(device, t_s, Finding("queue-full", device, behind=as_of(t_s, self.held_back(case))))
 
     def kept_at(self, case: Case) -> Place:
         """For any protocol, a pair is lost if a later one arrived over a deadline before the end."""
@@ -163,7 +169,7 @@ class Journeys:
 
     def forgotten(self, case: Case, crash: Outage, keys: tuple[str, ...] = ()) -> Place:
         waited = crash.start_s - case.made_s > self.least_s
-        behind = self.held_back(case, crash.start_s - 1e-3) if waited else None
+        behind = as_of(crash.start_s, self.held_back(case, crash.start_s - 1e-3)) if waited else None
         finding = by_fault(crash, keys=keys, cause="memory")._replace(behind=behind)
         return Place(crash.subject, crash.start_s, finding)
 

@@ -53,7 +53,7 @@ def clause(findings: Iterable[Finding]) -> str:
     counts = Counter(findings)
     ranked = [finding for finding, _ in counts.most_common()]
     cause = ranked[0].cause
-    if cause in ("fault", "not-back"):
+    if cause in ("fault", "not-back", "aftermath"):
         text = CAUSES[cause].format(_faults([fault for each in ranked for fault in each.faults]))
     else:
         lost = [fault.subject for each in ranked for fault in each.faults if cause == "disk-lost"]

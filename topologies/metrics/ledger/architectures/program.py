@@ -27,6 +27,11 @@ _FLIGHT_S = 0.25
 """How long after its making an observation is taken to be in the hands of a program that ends."""
 
 
+def _in_doubt(finding: Finding) -> Finding:
+    """Nothing tells when a program sent an observation, or in which frames."""
+    return finding._replace(cause="air-perhaps") if finding.cause == "air" else finding
+
+
 class ProgramJourneys(UnconfirmedJourneys):
     patience_s = PATIENCE_S
 
@@ -64,7 +69,7 @@ class ProgramJourneys(UnconfirmedJourneys):
             return place._replace(loss=by_fault(outage))
         if place.loss is UNKNOWN or not self._has_evidence(case, place.loss):
             return place._replace(loss=self._after_outage(case) or self._not_printed(case))
-        return place
+        return place._replace(loss=_in_doubt(place.loss))
 
     def findings(
         self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float
@@ -75,7 +80,7 @@ class ProgramJourneys(UnconfirmedJourneys):
             paused = self._stopped(case.source, SOURCE, case.made_s, min(read_s, until_s))
             yield by_fault(paused) if paused and paused.kind == "pause" else Finding("not-read", case.source)
         for finding in super().findings(case, legs, way, until_s):
-            yield None if finding and finding.cause == "machine" else finding
+            yield None if finding and finding.cause == "machine" else finding and _in_doubt(finding)
         yield Finding("in-program", case.source)
 
     def own_findings(self, case: Case, way: Way, until_s: float) -> Iterator[Finding]:

@@ -8,7 +8,7 @@ observation that is sent as bytes leaves no such track, and gets the reasons tha
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import cache, lru_cache
+from functools import cache, cached_property, lru_cache
 from math import inf
 from typing import NamedTuple
 
@@ -52,21 +52,61 @@ class ProtocolJourneys(Journeys):
         return super().severed_by(case, device) if addressee in ("", *self.targets(case.receiver)) else None
 
     def kept_at(self, case: Case) -> Place:
-        holder = self._stop(case.id, case.receiver, case.arrived_s).holder
-        return super().kept_at(case)._replace(device=holder or case.source)
+        """Lost if its holder forgot it, or has not sent it again for far longer than it ever waits."""
+        holder, addressee, sent_s = self._stop(case.id, case.receiver, case.arrived_s)
+        usual = super().kept_at(case)._replace(device=holder or case.source)
+        if not holder:
+            return usual
+        if addressee:
+            way = self.ways.at(self.legs(case), sent_s)
+            due_s = sent_s + way.transit(case.size_bytes)[0] + _SLACK_S
+            again_s = self._datagrams.queued_until_s(way, due_s) + 2 * self.trace.sightings.resend_s
+            if again_s < self.trace.manifest.duration_s and not self.trace.schedule.streams:  # TCP resends
+                return usual._replace(lost_s=min(usual.lost_s, sent_s))
+        track, suspects = self.trace.sightings.tracks[case.id], self.ways.suspects
+        overtaken_s = case.flow.overtaken_s(case.made_s)
+        crash = suspects.memory_losses(holder).first_after(track.reached_s[holder])
+        if crash and holder in track.on_disk:
+            erased = suspects.disk_losses.during(track.reached_s[holder], inf)
+            if loss := next((each for each in erased if each.subject == holder), None):
+                return Place(holder, loss.start_s, Finding("disk-lost", holder, (loss,)))
+        elif crash and (addressee or self._passes_on_later) and crash.start_s < overtaken_s:
+            return self.forgotten(case, crash)
+        return usual
+
+    @cached_property
+    def _passes_on_later(self) -> bool:
+        """Whether the protocol ever waits before it sends. If not, it has dropped what it did not send."""
+        return any(any(track.held_s.values()) for track in self.trace.sightings.tracks.values())
+
+    @cached_property
+    def _holds_without_faults(self) -> bool:
+        """Whether the protocol alone made an observation late, at a time without any fault."""
+        trace, faults = self.trace, self.ways.suspects.all
+        for id_, made in trace.made.items():
+            track, arrived_s = trace.sightings.tracks.get(id_), trace.arrived.get(id_, {})
+            end_s = arrived_s.get(trace.manifest.sink, inf)
+            held = track and end_s < inf and max(track.held_s.values(), default=0.0) >= self.deadline_s
+            if held and next(faults.during(made.t_s, end_s), None) is None:
+                return True
+        return False
 
     def findings(
         self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float
     ) -> Iterator[Finding | None]:
         holder, addressee, sent_s = self._stop(case.id, case.receiver, case.arrived_s)
         usual = super().findings(case, legs, way, until_s)
-        if addressee:
+        track = self.trace.sightings.tracks.get(case.id)
+        if track and not holder and sum(track.held_s.values()) >= self.deadline_s - self.least_s:
+            yield from self.own_findings(case, way, until_s) if self._holds_without_faults else ()
+        elif addressee:
             yield from self._losses(case._replace(made_s=sent_s), legs)
         elif holder in self.targets(case.receiver):
             yield Finding("not-delivered", holder)
         elif holder:
             # In a flow that works otherwise, the protocol may have waited for a fault to end.
-            first = next(filter(None, usual), None) if case.flow.ever_on_time else None
+            waits = case.flow.ever_on_time and not self._holds_without_faults
+            first = next(filter(None, usual), None) if waits else None
             yield Finding(
                 "not-sent-on", holder, behind=first if first and first.cause in _HINDRANCES else None
             )

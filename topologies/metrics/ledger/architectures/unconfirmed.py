@@ -50,7 +50,7 @@ class UnconfirmedJourneys(Journeys):
         legs, end_s = self.legs(case), self.trace.manifest.duration_s
         way = self.ways.at(legs, case.made_s)
         due_s = case.made_s + self._spread_s + way.transit(case.size_bytes)[0] + _SLACK_S
-        waited_s = self._queued_until_s(way, due_s)
+        waited_s = self.queued_until_s(way, due_s)
         latest_s = max(due_s, min(waited_s, overtaken_s))
         waiting = overtaken_s == inf and (latest_s >= end_s or self._receiver_paused(legs))
         loss = self.outage(case, legs, way, due_s)
@@ -124,7 +124,7 @@ class UnconfirmedJourneys(Journeys):
         ends = product(sorted(self.trace.counted.sources), sorted(manifest.sinks), (0.0, manifest.duration_s))
         return {device for source, sink, t_s in ends for device in route(source, sink, t_s)[1:-1]}
 
-    def _queued_until_s(self, way: Way, t_s: float) -> float:
+    def queued_until_s(self, way: Way, t_s: float) -> float:
         """The end of the backlogs that a datagram can have met from `t_s` on."""
         for resource in way.limits:
             if resource not in self._backlogs:
