@@ -107,6 +107,10 @@ class Handled(Event, frozen=True, omit_defaults=True, tag="handled"):
     """Whether the handler used the disk, so that the observation may survive a crash."""
 
 
+class SentOpaque(Event, frozen=True, tag="sent-opaque"):
+    """A user's protocol has begun to send messages in which observations cannot be seen."""
+
+
 class Claimed(Event, frozen=True, tag="claimed"):
     """A user's protocol delivered an observation with this fingerprint, at this line of its file."""
 

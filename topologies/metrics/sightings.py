@@ -24,6 +24,10 @@ class Track:
         self.unanswered: dict[str, tuple[str, float]] = {}
         """The devices that it was sent to and has not reached, with who last sent it there, and when."""
 
+    def held_before(self, t_s: float) -> dict[str, float]:
+        """`held_s` of the devices that sent it by then. A later copy did not delay an arrival."""
+        return {name: each for name, each in self.held_s.items() if self.reached_s[name] + each <= t_s}
+
 
 class Sightings:
     """Times are on the trace's clock.
@@ -32,6 +36,7 @@ class Sightings:
         copies: by id, when and to which devices it was copied from its source.
         tracks: by id, for a user's protocol.
         resend_s: the longest time after which that protocol sent an observation to the same device again.
+        opaque: whether it also sent messages in which observations cannot be seen.
         discards: by id and device, when and why it was dropped.
         evicted_s: by id, when its source forgot it for lack of memory.
         paced_s: by device, when gossip left broadcasts to repairs, to keep to its share of a channel.
@@ -50,6 +55,7 @@ class Sightings:
         self.copies: dict[str, list[tuple[float, str]]] = {}
         self.tracks: dict[str, Track] = {}
         self.resend_s = 0.0
+        self.opaque = False
         self.discards: dict[tuple[str, str], tuple[float, str]] = {}
         self.evicted_s: dict[str, float] = {}
         self.paced_s: dict[str, list[float]] = {}
@@ -102,6 +108,10 @@ class Sightings:
             track.held_s.setdefault(device, t_s - reached_s)
             if addressee not in track.reached_s:
                 track.unanswered[addressee] = device, t_s
+
+    @reads("sent-opaque")
+    def _on_sent_opaque(self, _: Record) -> None:
+        self.opaque = True
 
     @reads("evicted")
     def _on_evicted(self, record: Record) -> None:

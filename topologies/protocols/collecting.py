@@ -11,10 +11,13 @@ import ast
 import inspect
 import linecache
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from importlib.util import resolve_name
+from numbers import Number
 from pathlib import Path
 from typing import Any, NamedTuple
+
+import msgspec
 
 from topologies.protocols.loading import execute, load
 from topologies.protocols.source import ORIGIN, ProtocolSource
@@ -80,12 +83,14 @@ def _check_same(protocol: type, text: str, live: dict[str, Any]) -> None:
             raise InputError(problem, hint=f"define {name} again, after all that it uses")
 
 
-def _outline(value: Any, module: str) -> object:
+def _outline(value: Any, module: str, depth: int = 8) -> object:
     """What must be equal in two versions of a value. Only definitions in `module` are looked into."""
     value = getattr(value, "__func__", None) or getattr(value, "fget", None) or value
     if _is_plain(value):
         return value
-    if getattr(value, "__module__", None) != module:
+    if not callable(value):
+        return type(value).__name__, _state(value, module, depth - 1)
+    if getattr(value, "__module__", None) != module or not depth:
         return type(value).__name__
     if inspect.isfunction(value):
         code, defaults = value.__code__, [*(value.__defaults__ or ()), *(value.__kwdefaults__ or {}).values()]
@@ -94,15 +99,36 @@ def _outline(value: Any, module: str) -> object:
             value.__qualname__,
             code.co_varnames[: code.co_argcount],
             constants,
-            [_outline(each, module) for each in defaults],
+            [_outline(each, module, depth - 1) for each in defaults],
         )
     if inspect.isclass(value):
         members = {
             key: item for key, item in vars(value).items() if not key.startswith("__") or key == "__init__"
         }
         parts = (*value.__bases__, *getattr(value, "__struct_defaults__", ()), *members.values())
-        return list(members), [_outline(each, module) for each in parts]
+        return list(members), [_outline(each, module, depth - 1) for each in parts]
     return type(value).__name__
+
+
+def _state(value: Any, module: str, depth: int) -> object:
+    """What an object or a container holds."""
+    if depth < 0 or inspect.ismodule(value) or inspect.isdatadescriptor(value):
+        return None
+    if isinstance(value, msgspec.Struct):
+        parts: Iterable[Any] = msgspec.structs.astuple(value)
+    elif isinstance(value, Mapping):
+        parts = [each for item in value.items() for each in item]
+    elif hasattr(value, "tolist"):
+        parts = [value.tolist()]
+    elif isinstance(value, Sequence):
+        parts = value
+    else:
+        return (
+            [repr(value)]
+            if isinstance(value, Number)
+            else _state(getattr(value, "__dict__", ()), module, depth)
+        )
+    return [_outline(each, module, max(depth, 0)) for each in parts if depth]
 
 
 def _statements(namespace: dict[str, Any]) -> Iterator[_Statement]:
@@ -160,11 +186,12 @@ def _with_origin(statement: _Statement) -> str:
 
 
 def _changed_attributes(name: str, value: object, node: ast.stmt) -> Iterator[str]:
-    """Assignments for a protocol's constants, which may have been set after its definition."""
-    if isinstance(node, ast.ClassDef) and type(value) is type:
-        for key, item in vars(value).items():
-            if not key.startswith("_") and _is_plain(item):
-                yield f"{name}.{key} = {item!r}"
+    """Assignments for the plain attributes of a class or an object, which may have been set since."""
+    is_class = isinstance(node, ast.ClassDef) and type(value) is type
+    if is_class or not callable(value):
+        for key, item in getattr(value, "__dict__", {}).items():
+            if not key.startswith("__") and _is_plain(item):
+                yield f"{name}.{key} = {item!r}" if is_class else f"vars({name})[{key!r}] = {item!r}"
 
 
 def _is_plain(value: object) -> bool:

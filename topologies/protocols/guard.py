@@ -15,11 +15,12 @@ from typing import Any, Literal, NoReturn
 import msgspec
 
 from edge.dissemination import DeviceContext, Dissemination, DisseminationNode, Placement
-from edge.events import Claimed, Handled
+from edge.events import Claimed, Handled, SentOpaque
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Busy, Kept
 from topologies.protocols.loading import execute, load, user_line
+from topologies.protocols.rules import LOOPS
 from topologies.protocols.source import ProtocolSource
 from topologies.protocols.wire import Codec
 from underlay.errors import RunFailed, suggestion
@@ -100,6 +101,7 @@ class GuardedNode(DisseminationNode):
     def _guarded(self, handler: str, call: Callable[..., None], ctx: Any, *arguments: object) -> None:
         now_s = ctx.run_time_s
         self._instant_s, self._calls = now_s, self._calls + 1 if now_s == self._instant_s else 0
+        LOOPS.turns = 0
         try:
             if self._calls > CALLS_AT_ONCE_MAX:
                 raise RuntimeError("handlers call each other without end; give timers a delay above 0")
@@ -116,14 +118,14 @@ class GuardedNode(DisseminationNode):
 class _Guard(DeviceContext):
     """Checks the arguments of each call, so that a mistake raises at the line that makes it."""
 
-    __slots__ = ("_codec", "_handled", "_known", "_may_rebuild", "_source", "_used_disk")
+    __slots__ = ("_codec", "_handled", "_known", "_may_rebuild", "_sent_opaque", "_source", "_used_disk")
 
     def begin(self, codec: Codec, source: ProtocolSource, *, opaque: bool) -> None:
         self._codec = codec
         self._source = source
         self._may_rebuild = opaque
         """Whether observations can come in a form that the guard does not see."""
-        self._used_disk = False
+        self._used_disk = self._sent_opaque = False
         self._known: defaultdict[str, Intervals] = defaultdict(Intervals)
         """By source: the observations that have reached this device since it started."""
         self._handled: dict[ObservationId, list[str]] = {}
@@ -139,9 +141,7 @@ class _Guard(DeviceContext):
     def record(self) -> None:
         """Call this after each handler."""
         for id_, to in self._handled.items():
-            # A track must not end at the source merely because the observation left as bytes.
-            if to or id_.device != self.device or not self._may_rebuild:
-                self._ctx.emit(Handled(str(id_), tuple(dict.fromkeys(to)), self._used_disk))
+            self._ctx.emit(Handled(str(id_), tuple(dict.fromkeys(to)), self._used_disk))
         self._handled.clear()
         self._used_disk = False
 
@@ -199,6 +199,9 @@ class _Guard(DeviceContext):
 
     def _outgoing(self, message: Message, to: Iterable[str]) -> Message:
         twin, observations = self._codec.outgoing(message)
+        if not self._sent_opaque and self._codec.is_opaque(message):
+            self._sent_opaque = True
+            self._ctx.emit(SentOpaque())
         for observation in observations:
             self._handled.setdefault(observation.id, []).extend(to)
         return twin

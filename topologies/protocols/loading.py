@@ -14,7 +14,7 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 
 from edge.dissemination import Dissemination
-from topologies.protocols.rules import HELPERS, compiled
+from topologies.protocols.rules import HELPERS, LOOPS, compiled
 from topologies.protocols.source import ProtocolSource
 from topologies.protocols.wire import Wire
 from topologies.spec.architectures import Options
@@ -84,6 +84,7 @@ def execute(source: ProtocolSource, code: CodeType, device: str = "") -> Classes
     module = ModuleType(f"birdhouse_protocol_{threading.get_ident()}_{device}")
     vars(module).update(HELPERS, __file__=source.file, __package__=source.package)
     sys.modules[module.__name__] = module  # where dataclasses and msgspec resolve annotations
+    LOOPS.turns = 0
     token = _executing.set(True)
     try:
         exec(code, vars(module))

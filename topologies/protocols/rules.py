@@ -2,7 +2,8 @@
 
 It refuses the wall clock, global randomness and real I/O, by the names that the file imports. That catches
 mistakes and is no sandbox. It also makes loops over sets follow sorted order: Python orders a set of strings
-differently in every process, so such a loop would send its messages in another order each time.
+differently in every process, so such a loop would send its messages in another order each time. And it
+ends a `while` loop that does not end by itself.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import Any
 from topologies.protocols.source import ProtocolSource
 from underlay.errors import InputError
 
+TURNS_MAX = 10_000_000
 _CLOCK = "reads the wall clock, which does not follow the run's time", "use ctx.now and ctx.set_timer"
 _CHANCE = "is randomness that the run's seed does not decide", "use ctx.rng, which is a random.Random"
 _OUTSIDE = "works outside the emulated device", "use ctx.send and ctx.set_timer; a handler never waits"
@@ -45,7 +47,7 @@ def compiled(source: ProtocolSource) -> CodeType:
     try:
         tree = ast.parse(source.text, source.file)
         _check(tree, source)
-        ordered = ast.fix_missing_locations(_OrderedSets().visit(tree))
+        ordered = ast.fix_missing_locations(_Rewriter().visit(tree))
         code: CodeType = compile(ordered, source.file, "exec", dont_inherit=True)
     except SyntaxError as error:
         raise InputError(
@@ -105,13 +107,15 @@ def _rule(name: str, call: ast.Call | None) -> tuple[str, str] | None:
     return next((rule for banned, rule in _BANNED.items() if f"{name}.".startswith(f"{banned}.")), None)
 
 
-class _OrderedSets(ast.NodeTransformer):
-    """Passes what is iterated through `_in_order`, and turns `x.pop()` into `_pop(x)`."""
+class _Rewriter(ast.NodeTransformer):
+    """Passes what is iterated through `_in_order`, turns `x.pop()` into `_pop(x)`, and counts loops."""
 
     def generic_visit(self, node: ast.AST) -> ast.AST:
         super().generic_visit(node)
         if isinstance(node, ast.For | ast.comprehension):
             node.iter = _call("_birdhouse_in_order", node.iter)
+        elif isinstance(node, ast.While):
+            node.test = _call("_birdhouse_turn", node.test)
         elif isinstance(node, ast.Starred) and isinstance(node.ctx, ast.Load):
             node.value = _call("_birdhouse_in_order", node.value)
         elif isinstance(node, ast.Call):
@@ -146,4 +150,19 @@ def _pop(items: Any) -> Any:
     return first
 
 
-HELPERS = {"_birdhouse_in_order": _in_order, "_birdhouse_pop": _pop}
+class _Loops:
+    """Counts the turns of `while` loops. Whoever calls the protocol resets `turns` first."""
+
+    turns = 0
+
+    def turn(self, condition: object) -> object:
+        self.turns += 1
+        if self.turns > TURNS_MAX:
+            raise RuntimeError(
+                f"this loop has not ended after {TURNS_MAX:,} turns; time stands still in a handler"
+            )
+        return condition
+
+
+LOOPS = _Loops()
+HELPERS = {"_birdhouse_in_order": _in_order, "_birdhouse_pop": _pop, "_birdhouse_turn": LOOPS.turn}

@@ -82,6 +82,9 @@ class Codec:
             _check_unchanged(message, self.incoming(twin)[0])
         return twin, list(_observations(twin)) if kind.observations else []
 
+    def is_opaque(self, message: Message) -> bool:
+        return self._outgoing[type(message)][0].opaque
+
     def incoming(self, twin: Message) -> tuple[Message, list[Observation]]:
         """The message in the device's own class, and the observations in it."""
         kind, own, decoder = self._incoming[type(twin)]

@@ -152,3 +152,10 @@ def test_names_are_checked(names, said):
 def test_a_file_is_read_as_editors_save_it(data):
     Path("my flood.py").write_bytes(data)
     assert birdhouse.check(SPEC, architectures=Path("my flood.py")).architectures == ("my-flood",)
+
+
+def test_an_endless_loop_ends_the_run(monkeypatch):
+    monkeypatch.setattr("topologies.protocols.rules.TURNS_MAX", 100)
+    text = changed(SEEN, "while True: pass")
+    with pytest.raises(birdhouse.RunFailed, match=f"mine.py:{line_of(text, 'while')}: .*not ended"):
+        run(text)

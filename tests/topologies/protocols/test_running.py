@@ -249,3 +249,56 @@ def test_an_architecture_that_raises_is_not_ranked_by_its_other_runs():
     )
     assert 0 < found.counts["error"] < 5
     assert "of mine ended in an error, so only the rest is compared. Unconfirmed" in found._repr_html_()
+
+
+def test_a_class_for_bytes_that_is_never_sent_hides_nothing():
+    result = run(BATCHING + "class Raw(Message):\n    data: bytes\n", duration_s=36, cooldown_s=10)
+    assert result.summary.ledger.reasons[0].cause == "held"
+
+
+def test_a_random_walk_is_not_blamed_for_lost_frames():
+    walk = changed(
+        "if message.observation.id in self.seen:",
+        "if ctx.role == 'sink':\n            ctx.deliver(message.observation)",
+        "in ctx.neighbours",
+        "in [ctx.rng.choice(ctx.neighbours)]",
+        "if neighbour != sender",
+        "if True",
+    )
+    causes = {each.cause for each in run(walk, links=LOSSY, mine={"hops_max": 10**6}).summary.ledger.reasons}
+    assert causes == {"air"}
+
+
+def test_sending_to_a_dead_gateway_is_no_lack_of_a_path():
+    direct = changed("in ctx.neighbours", "in ctx.sinks[1:] * (not message.hops)")
+    fault = {"kind": "crash", "device": "sink2", "at_s": 1}
+    summary = run(direct, storage={"kind": "paxos", "hosts": 3, "gateways": 2}, fault=[fault]).summary
+    assert (summary.ledger.fates.lost, summary.ledger.fates.no_path) == (30, 0)
+
+
+def test_a_crash_is_not_blamed_on_a_protocol_that_waits_to_be_asked():
+    pull = """
+from birdhouse import *
+class Have(Message):
+    ids: list[ObservationId]
+class Data(Message):
+    observations: list[Observation]
+class Pull(Dissemination):
+    def on_start(self, ctx):
+        self.have = {}
+        self.on_timer(ctx, 1)
+    def on_observation(self, ctx, observation):
+        self.have[observation.id] = observation
+        ctx.deliver(observation)
+    def on_timer(self, ctx, key):
+        ctx.broadcast(Have(list(self.have)))
+        ctx.set_timer(1, 0.5)
+    def on_message(self, ctx, sender, message):
+        if isinstance(message, Have):
+            ctx.send(sender, Data([each for id_, each in self.have.items() if id_ not in message.ids]))
+        for each in getattr(message, "observations", ()):
+            self.on_observation(ctx, each)
+"""
+    assert list(reasons(run(pull, duration_s=24, fault=[CRASH | {"at_s": 9, "for_s": 6}]))) == [
+        "cam1 was down"
+    ]

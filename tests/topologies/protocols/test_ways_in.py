@@ -117,3 +117,20 @@ def test_a_class_that_its_cells_no_longer_give_is_refused(later, monkeypatch):
         exec(cell, vars(notebook))
     with pytest.raises(birdhouse.InputError, match="define Child again"):
         birdhouse.check(SPEC, architectures=notebook.Child)
+
+
+def test_a_settings_object_has_its_present_attributes(monkeypatch):
+    cells = [
+        "class Config: pass\nconfig = Config()\nconfig.more = {'a': [Config()]}\nconfig.hops = 2",
+        changed("self.options.hops_max", "config.hops"),
+    ]
+    notebook = types.ModuleType("notebook")
+    monkeypatch.setitem(sys.modules, "notebook", notebook)
+    vars(notebook).update(get_ipython=None, _ih=cells)
+    exec("\n".join(cells), vars(notebook))
+    with pytest.raises(birdhouse.InputError, match="config is no longer what its text gives"):
+        birdhouse.check(SPEC, architectures=notebook.Flooding)
+    del notebook.config.more
+    for notebook.config.hops in (2, 3):
+        found = birdhouse.compare(SPEC, architectures=notebook.Flooding, report=False)
+        assert delivered(found) == [10 * (notebook.config.hops - 1)]

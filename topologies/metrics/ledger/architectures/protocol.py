@@ -47,9 +47,10 @@ class ProtocolJourneys(Journeys):
         return (Leg(Host(holder), Host(addressee), answered=False),) if addressee else super().legs(case)
 
     def severed_by(self, case: Case, device: str) -> Outage | None:
-        """The death of one addressee need not end the way of a protocol that has others."""
+        """Only the death of all that stand for the subscriber ends the way for any protocol."""
         _, addressee, _ = self._stop(case.id, case.receiver, case.arrived_s)
-        return super().severed_by(case, device) if addressee in ("", *self.targets(case.receiver)) else None
+        is_last = addressee == "" or (addressee,) == self.targets(case.receiver)
+        return super().severed_by(case, device) if is_last else None
 
     def kept_at(self, case: Case) -> Place:
         """Lost if its holder forgot it, or has not sent it again for far longer than it ever waits."""
@@ -81,13 +82,17 @@ class ProtocolJourneys(Journeys):
 
     @cached_property
     def _holds_without_faults(self) -> bool:
-        """Whether the protocol alone made an observation late, at a time without any fault."""
+        """Whether the protocol alone made an observation late, long after any fault or before it."""
         trace, faults = self.trace, self.ways.suspects.all
         for id_, made in trace.made.items():
             track, arrived_s = trace.sightings.tracks.get(id_), trace.arrived.get(id_, {})
             end_s = arrived_s.get(trace.manifest.sink, inf)
-            held = track and end_s < inf and max(track.held_s.values(), default=0.0) >= self.deadline_s
-            if held and next(faults.during(made.t_s, end_s), None) is None:
+            held = (
+                track
+                and end_s < inf
+                and max(track.held_before(end_s).values(), default=0.0) >= self.deadline_s
+            )
+            if held and next(faults.during(made.t_s - self.patience_s, end_s), None) is None:
                 return True
         return False
 
@@ -97,15 +102,16 @@ class ProtocolJourneys(Journeys):
         holder, addressee, sent_s = self._stop(case.id, case.receiver, case.arrived_s)
         usual = super().findings(case, legs, way, until_s)
         track = self.trace.sightings.tracks.get(case.id)
-        if track and not holder and sum(track.held_s.values()) >= self.deadline_s - self.least_s:
-            yield from self.own_findings(case, way, until_s) if self._holds_without_faults else ()
+        held = track and sum(track.held_before(case.arrived_s).values()) >= self.deadline_s - self.least_s
+        if held and (addressee or not holder) and self._holds_without_faults:
+            yield from self.own_findings(case, way, until_s)
         elif addressee:
             yield from self._losses(case._replace(made_s=sent_s), legs)
         elif holder in self.targets(case.receiver):
             yield Finding("not-delivered", holder)
         elif holder:
             # In a flow that works otherwise, the protocol may have waited for a fault to end.
-            waits = case.flow.ever_on_time and not self._holds_without_faults
+            waits = case.flow.ever_on_time and self._passes_on_later and not self._holds_without_faults
             first = next(filter(None, usual), None) if waits else None
             yield Finding(
                 "not-sent-on", holder, behind=first if first and first.cause in _HINDRANCES else None
@@ -114,10 +120,11 @@ class ProtocolJourneys(Journeys):
 
     def own_findings(self, case: Case, way: Way, until_s: float) -> Iterator[Finding]:
         track = self.trace.sightings.tracks.get(case.id)
-        if track is None or case.arrived_s == inf:
+        if track is None:
             return
-        waits_s = {device: each for device, each in track.held_s.items() if device in way.hosts}
-        for target in self.targets(case.receiver):
+        held_s = track.held_before(case.arrived_s)
+        waits_s = {device: each for device, each in held_s.items() if device in way.hosts}
+        for target in self.targets(case.receiver) if case.arrived_s < inf else ():
             waits_s[target] = max(0.0, case.arrived_s - track.reached_s.get(target, inf))
         if sum(waits_s.values()) >= self.least_s:
             yield Finding("held", max(waits_s, key=waits_s.__getitem__))
@@ -129,13 +136,11 @@ class ProtocolJourneys(Journeys):
         yield self._asleep(legs, way)
         yield self._datagrams.outage(sent, legs, way, due_s)
         yield obstacles.overflow(way, sent.made_s, due_s)
-        if due_s >= self.trace.manifest.duration_s:
-            yield self.too_slow(way, way.transit(sent.size_bytes)[1])
         yield obstacles.loss(way.hops, sent.made_s, due_s + 1)
 
     def _find_stop(self, id_: str, receiver: str, arrived_s: float) -> Stop:
         track = self.trace.sightings.tracks.get(id_)
-        if track is None or arrived_s < inf:
+        if track is None or arrived_s < inf or (self.trace.sightings.opaque and not track.held_s):
             return Stop()
 
         def distance(device: str) -> float:
@@ -144,6 +149,11 @@ class ProtocolJourneys(Journeys):
         holder = min(track.reached_s, key=distance)
         addressee = min(track.unanswered, key=distance, default=holder)
         if distance(addressee) >= distance(holder):
-            return Stop(holder)
+            if track.held_s.keys() != track.reached_s.keys():
+                return Stop(holder)
+            if (
+                not track.unanswered
+            ):  # Nobody kept it. It was lost on its way back to a device that had had it.
+                return Stop()
         sender, sent_s = track.unanswered[addressee]
         return Stop(sender, addressee, sent_s)
