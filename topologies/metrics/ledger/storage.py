@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Collection, Iterator
 from functools import cache, cached_property
 from math import inf
-from operator import itemgetter
+from operator import attrgetter, itemgetter
 
 from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.accounts import Accounts, Miss
@@ -14,6 +15,7 @@ from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, Finding, by_fa
 from topologies.metrics.ledger.journeys import SHARE_MIN
 from topologies.metrics.ledger.stalls import Stalls
 from topologies.metrics.ledger.suspects import CUTS, stops
+from topologies.metrics.ledger.ways import Host, Leg
 from topologies.metrics.losses import lost_observations
 from topologies.metrics.outages import Outage
 from underlay.faults.verb import Pair
@@ -65,6 +67,41 @@ class StorageCauses:
                 continue
             yield Miss(id_, source, kind, due_s, manifest.sink, fate, finding, manifest.sink, stored_s)
 
+    def of_lost_office(self, leader: str, members: Collection[str], lost_s: float) -> tuple[Outage, ...]:
+        """The faults that cost a leader its office at `lost_s`. `members` are the hosts that choose it.
+
+        These are the first faults that stopped it or took its majority. Without such faults, they are those
+        that slowed its group in a stall at that time.
+        """
+        suspects = self._accounts.suspects
+        peers = sorted(set(members) - {leader})
+        needed = (len(peers) + 2) // 2
+        for since_s in (lost_s, lost_s - self._settling_s):  # A short fault can end before the election does.
+            taken: defaultdict[Outage, set[str]] = defaultdict(set)
+            for peer in (leader, *peers):
+                for outage in self._between(leader, peer, since_s, lost_s):
+                    taken[outage].add(peer)
+            in_order = sorted(taken, key=attrgetter("start_s"))
+            for count, last in enumerate(in_order, 1):
+                if leader in taken[last]:
+                    return (last,)
+                together = tuple(each for each in in_order[:count] if each.until(inf) >= last.start_s)
+                if len({peer for each in together for peer in taken[each]}) >= needed:
+                    return together
+        faults = list(suspects.disk_losses.during(lost_s, lost_s))
+        for start_s, end_s in self._stalls.periods:
+            if start_s <= lost_s <= end_s:
+                faults += (each for each in self.of_stall(start_s, end_s).faults if each.kind in _SLOWING)
+        return tuple(each for each in faults if each.start_s <= lost_s and {*each.devices} & {leader, *peers})
+
+    def _between(self, a: str, b: str, start_s: float, end_s: float) -> Iterator[Outage]:
+        """The outages in a period that stop `b`, or close the route that the routers had between the two."""
+        at = self._accounts.suspects.at
+        yield from (each for each in at(b).during(start_s, end_s) if stops(each, NODES))
+        for hop in self._accounts.ways.at((Leg(Host(a), Host(b)),), end_s).hops if a != b else ():
+            yield from (each for each in at(hop).during(start_s, end_s) if each.kind in CUTS)
+            yield from (each for each in at(hop[1]).during(start_s, end_s) if each.kind == "crash")
+
     def _of_stall(self, start_s: float, end_s: float) -> Finding:
         """The faults in force when the first write stalled, and those that took over from them.
 
@@ -90,9 +127,15 @@ class StorageCauses:
             lost = [each for each in losses if each.subject in self._hosts]
             found = found + lost if covered_s == inf else lost + found
         slow = self._slow(start_s, end_s)
-        if not found or (slow.faults and all(each.start_s < slow.faults[0].start_s for each in found)):
+        # A later fault that only slows is blamed if storage withstood the others: a write succeeded after
+        # them, and no election followed them.
+        elects = self._elects(start_s, end_s)
+        withstood_s = min(since_s, start_s - self._settling_s) if elects else since_s
+        if not found or (
+            slow.faults and all(each.start_s < min(slow.faults[0].start_s, withstood_s) for each in found)
+        ):
             return slow
-        elected = self._elects(start_s, end_s) and all(each.until(inf) > end_s for each in found)
+        elected = elects and all(each.until(inf) > end_s for each in found)
         return by_fault(*found, keys=("storage.kind", *(_ELECTION.keys[:1] if elected else ())))
 
     def _relevant(self, outages: list[Outage]) -> list[Outage]:
@@ -116,6 +159,7 @@ class StorageCauses:
         end_s = min(end_s, start_s + accounts.trace.manifest.deadline_s)
         during = accounts.suspects.all.during(start_s, start_s + self._stalls.stall_s)
         faults = [each for each in during if each.kind in _SLOWING and self._devices.issuperset(each.devices)]
+        faults = [each for each in faults if not self._is_idle(each, start_s, end_s)]
         if limit := accounts.journeys.obstacles.limit(self._limits, start_s, end_s):
             # A majority hides one slow host, so a fault that slowed one is not blamed without the others.
             finding = limit[1]
@@ -130,6 +174,15 @@ class StorageCauses:
         if own and self._stalls.write_s >= SHARE_MIN * (end_s - start_s):
             return own
         return accounts.journeys.obstacles.loss(self._hops, start_s, end_s) or own or UNKNOWN
+
+    def _is_idle(self, fault: Outage, start_s: float, end_s: float) -> bool:
+        """Whether a device of the fault was stopped for all of the fault's time in a period."""
+        start_s, end_s = max(start_s, fault.start_s), fault.until(end_s)
+        return any(
+            stops(each, NODES) and each.until(inf) >= end_s
+            for device in fault.devices
+            for each in self._accounts.suspects.at(device).during(start_s, start_s)
+        )
 
     def _own_wait(self, start_s: float, end_s: float) -> Finding | None:
         """What takes time in a healthy store: an election, the gateway's window, or the links' delay."""
