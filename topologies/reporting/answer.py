@@ -39,6 +39,8 @@ from topologies.reporting.contenders import (
     undecided,
 )
 from topologies.reporting.contest import contest, listed, of_what, ranking, span
+from topologies.spec.model import Spec
+from topologies.spec.options import VARIANTS
 
 BROKEN_PROMISES = {
     "lost": "acknowledged data was lost",
@@ -111,7 +113,7 @@ def _compare(runs: Sequence[RunRow], delivery: Criterion) -> list[str]:
         return _architectures_by_setting(runs, delivery, keys)
     result, details, figure = contest(contenders_of(runs), delivery, keys)
     if len(keys) > 1 and figure is not None:
-        details[:0] = [_effect(runs, figure, key, keys) for key in keys]
+        details[:0] = [each for key in keys for each in _effects(runs, figure, key, keys)]
     return [result, *details]
 
 
@@ -133,7 +135,7 @@ def _architectures_by_setting(runs: Sequence[RunRow], delivery: Criterion, keys:
             break
     widest = max(ranks, key=lambda name: (ranks[name][0].mean - ranks[name][-1].mean, -ranks[name][0].mean))
     result, details, _ = contest(fields[widest], delivery)
-    effects = [_effect(runs, figure, key, keys) for figure in figures for key in keys]
+    effects = [each for figure in figures for key in keys for each in _effects(runs, figure, key, keys)]
     return [first, *(f"at {widest}, {each}" for each in (result, *details)), *effects]
 
 
@@ -184,8 +186,28 @@ def _winners(ranks: Mapping[str, Sequence[Rank]], delivery: Criterion, keys: Seq
     return first
 
 
-def _effect(runs: Sequence[RunRow], figure: Criterion, key: str, keys: Sequence[str]) -> str:
-    """A key changed nothing only if that holds for every combination of the other keys and architectures."""
+def _effects(runs: Sequence[RunRow], figure: Criterion, key: str, keys: Sequence[str]) -> list[str]:
+    """The effect of one architecture's own option is told for it and for each of its variants, singly."""
+    architectures = grouped(runs, lambda run: run.name)
+    table, _, rest = key.partition(".")
+    owner = rest.partition(".")[0] if table in ("variant", "protocol") else table
+    is_common = table in Spec.__struct_fields__ and table == owner and table not in VARIANTS
+    if is_common or len(architectures) == 1:
+        return [_effect(runs, figure, key, keys)[0]]
+    clauses = []
+    for name, members in architectures:
+        built_in = VARIANTS.get(name)
+        clause, changed = _effect(members, figure, key, keys, f" in {name}")
+        # A row does not tell what a user's variant is based on, so it is named if the key changed it.
+        if name == owner or (table != "variant" and (built_in.of == owner if built_in else changed)):
+            clauses.append(clause)
+    return clauses or [f"{key} hardly changed {figure.noun}"]
+
+
+def _effect(
+    runs: Sequence[RunRow], figure: Criterion, key: str, keys: Sequence[str], where: str = ""
+) -> tuple[str, bool]:
+    """A clause, and whether the key changed the figure at any setting of the other keys."""
     others = [each for each in keys if each != key]
 
     def by_value(members: Sequence[RunRow]) -> list[Contender]:
@@ -198,8 +220,8 @@ def _effect(runs: Sequence[RunRow], figure: Criterion, key: str, keys: Sequence[
     )
     rest = grouped(runs, lambda run: f"{run.name} {label(run, others)}")
     if not any(figure.differs([rank.mean for rank in ranked(by_value(each.runs), figure)]) for each in rest):
-        return f"{key} hardly changed {noun}"
-    return f"mean {noun} by {key}: {ranking(ranked(by_value(runs), figure), figure)}"
+        return f"{key} hardly changed {noun}{where}", False
+    return f"mean {noun}{where} by {key}: {ranking(ranked(by_value(runs), figure), figure)}", True
 
 
 def _never_made(contenders: Sequence[Contender], delivery: Criterion) -> list[str]:

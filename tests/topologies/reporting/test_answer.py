@@ -266,3 +266,25 @@ def test_rows_of_old_journals_have_an_answer():
 def test_the_answer_needs_no_matplotlib():
     code = "import sys, topologies.reporting.answer; sys.exit('matplotlib' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)
+
+
+@pytest.mark.parametrize(
+    ("key", "name"),
+    [
+        ("batch.size", "batch"),
+        ("protocol.batch.options.size", "batch"),
+        ("variant.mine.options.size", "mine"),
+        ("gossip.size", "gossip"),
+        ("gossip.size", "my-gossip"),
+        ("caching.size", "caching-relays"),
+    ],
+)
+def test_an_option_of_one_architecture_is_not_averaged_over_the_others(key, name):
+    rows = [
+        run(each, share if each == name else 1.0, settings={key: size})
+        for each in (name, "star", "other")
+        for size, share in ((1, 1.0), (10, 0.5))
+    ]
+    (mean,) = [line for line in answer(rows) if line.startswith("Mean")]
+    assert mean.startswith(f"Mean delivery in {name} by {key}:")
+    assert "size=10 50 %" in mean
