@@ -34,6 +34,7 @@ from topologies.running.fabrics import choose_fabric, enforcer_of
 from topologies.running.folders import atomic_folder, new_folder, writing
 from topologies.running.progress import Progress, watched
 from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
+from topologies.running.targets import check_target
 from topologies.spec.model import Spec
 from topologies.spec.protocols import check_name, name_of
 from topologies.spec.reader import errors_in_file
@@ -234,10 +235,11 @@ def fault(kind: str, *, run: str | None = None, **keys: Any) -> Injected:
 def report(folders: Iterable[Result] | Result, target: Path | str) -> Path:
     """Write a self-contained HTML report from one or more results or their folders, and return its path.
 
-    Raises InputError if a folder holds no results or the file cannot be written.
+    Raises InputError if a folder holds no results, or the file belongs to results or cannot be written.
     """
     results = [folders] if isinstance(folders, str | Path) or hasattr(folders, "folder") else folders
     paths = [_folder(each) for each in results]
+    check_target(Path(target))
     if len(paths) == 1 and is_study(paths[0]):
         return _write_study_report(paths[0], Path(target))
     runs: list[Path] = []

@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from topologies.explaining.moments import during, replay_command
-from topologies.explaining.repeats import repeats
+from topologies.explaining.repeats import code_to_replay, repeats
 from topologies.explaining.why import Why
 from topologies.formats import percent, seconds
 from topologies.intervals import length, within
@@ -34,7 +34,9 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
     misses, in_storage = accounts.misses, books.storage_misses
     device, stalls = _device_of(books, subject), dict(_stalls(books))
     events = list(stalls)
-    replays = [replay_command(str(folder), *during(*period)) for period in stalls.values() if period]
+    code = code_to_replay(folder, manifest)
+    flags = ("--trust",) if code and trust else ()
+    replays = [replay_command(str(folder), *during(*period), *flags) for period in stalls.values() if period]
     by_kind = accounts.by("kind")
     if subject and ":" in subject:
         subject = f"{device}:{_number_of(books, device, subject)}"
@@ -44,7 +46,10 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
         by_kind, events = accounts.of([subject]), list(_story(books, subject, misses))
         replays = []
         if events and not misses and not in_storage:  # Otherwise its reason has the command.
-            replays = [*[""] * (len(events) - 1), replay_command(str(folder), "--observation", subject)]
+            replays = [
+                *[""] * (len(events) - 1),
+                replay_command(str(folder), "--observation", subject, *flags),
+            ]
     elif device in books.trace.counted.sources:
         misses, in_storage = (
             [each for each in found if each.source == device] for found in (misses, in_storage)
@@ -68,6 +73,8 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
         limits=() if subject and ":" in subject else accounts.resources.limits(device),
         events=tuple(events),
         replays=tuple(replays),
+        replay_executes=code,
+        trusted=trust,
         notes=tuple(_notes(books)),
     )
     result = replace(result, answer=_answer(books, result))

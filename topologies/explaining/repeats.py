@@ -26,6 +26,7 @@ from topologies.spec.model import Spec
 from topologies.spec.protocols import PROTOCOL
 from topologies.spec.reader import errors_in_file, load_spec
 from topologies.spec.shapes import NetworkFile
+from underlay import message_log
 from underlay.errors import InputError
 from underlay.simulation import Simulation
 from underlay.trace import read_trace
@@ -100,6 +101,16 @@ def stored_experiment(spec: Spec, folder: Path, manifest: Manifest, *, trust: bo
             errors.append(error)
     errors[0].add_note("a repetition needs the files that the spec names; call it in the spec's folder")
     raise errors[0]
+
+
+def code_to_replay(folder: Path, manifest: Manifest) -> str:
+    """The user's code that a replay must execute to get the run's messages, in words. Empty if none."""
+    if manifest.chosen.fabric == "mininet" or (folder / message_log.FILE).exists():
+        return ""
+    try:
+        return _code_of(load_spec(folder / "spec.toml"), manifest.architecture)
+    except InputError:  # The replay says why it cannot repeat the run.
+        return ""
 
 
 def _code_of(spec: Spec, architecture: str) -> str:

@@ -45,6 +45,10 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
     """The way of one observation, or the stalls of storage."""
     replays: tuple[str, ...] = ()
     """For each of the first `events`, the command that shows it, or an empty string."""
+    replay_executes: str = ""
+    """The user's code that a replay executes with `--trust`, in words. Empty if it needs none."""
+    trusted: bool = False
+    """Whether the caller gave `trust`. Only then do the commands have `--trust`."""
     notes: tuple[str, ...] = ()
     repeats: tuple[Repeat, ...] = ()
     """With `test`: first the run as it was, then without each suspected fault."""
@@ -54,6 +58,7 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
 
     def lines(self, most: int = REASONS_SHOWN) -> Iterator[str]:
         """The text, with at most `most` reasons of each sort."""
+        flags = ("--trust",) if self.replay_executes and self.trusted else ()
         yield self.answer
         yield from self.notes
         if self.fates.scheduled:
@@ -66,13 +71,22 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
             for rank, reason in enumerate(reasons[:most], 1):
                 yield f"  {rank}. {reason_line(reason, self.fates.scheduled)}"
                 yield from (f"     {line}" for line in reason_details(reason))
-                yield f"     watch: {replay_command(self.run, *of_reason(reason))}"
+                yield f"     watch: {replay_command(self.run, *of_reason(reason), *flags)}"
             if rest := reasons[most:]:
                 yield f"  and {sum(each.count for each in rest):,} for {len(rest)} more reasons (--all)"
         yield from ["\nWhat happened:"] * bool(self.events)
         for event, command in zip_longest(self.events, self.replays):
             yield f"  {event}"
             yield from [f"     watch: {command}"] if command else []
+        if (
+            self.replay_executes
+            and not self.trusted
+            and (self.reasons or self.storage_reasons or self.replays)
+        ):
+            yield (
+                f"\nTo show messages, a replay repeats the run, which executes {self.replay_executes}. "
+                "If you trust that code, add --trust to a watch command, or to this one."
+            )
         yield from ["\nBusiest in the counted time:"] * bool(self.limits)
         yield from (f"  {limit_line(limit)}" for limit in self.limits)
         if self.repeats:

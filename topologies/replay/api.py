@@ -22,6 +22,7 @@ from topologies.replay.page import page
 from topologies.replay.recording import recording
 from topologies.results import Comparison, Run, load
 from topologies.running.folders import writing
+from topologies.running.targets import check_target
 from topologies.schedule import RunSchedule
 from underlay.errors import InputError, unknown
 from underlay.files import replacing
@@ -33,6 +34,7 @@ FORMATS: dict[str, Callable[[Story], str]] = {
     "mermaid": exports.mermaid,
     "perfetto": exports.perfetto,
 }
+_Due = dict[str, list[tuple[float, str]]]
 _LEAD_S = 0.1
 """A period of a large run begins this long before a fault or a new leader."""
 
@@ -78,8 +80,9 @@ class Replay:
 
     def write(self, path: Path | str | None = None, format: str = "html") -> Path:  # noqa: A002
         """Write an export, by default to `default_path`. Raises InputError."""
-        content = self.export(format)
         target = default_path(self.folder, format) if path is None else Path(path)
+        check_target(target, also=("report.html",))
+        content = self.export(format)
         with writing(target, "choose another file with --out"):
             if target.exists() and not target.is_file():  # such as /dev/stdout, which must not be replaced
                 target.write_text(content, encoding="utf-8")
@@ -130,12 +133,16 @@ def replay(
 def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust: bool) -> Story:
     manifest = run.manifest
     history = History(run.folder, manifest, run.summary.outages)
-    elections = elections_of(history)
+    elections = elections_of(history, run.folder)
     anchors_s = [each.t_s - _LEAD_S for each in history.landmarks if each.kind != "repair"]
     chosen = _election(elections, selection.election)
     excerpt = Excerpt(selection, chosen, manifest, [manifest.warmup_s, *anchors_s])
+    schedule = RunSchedule.read(run.folder)
+    due = schedule.due if schedule else {}
     if selection.observation and selection.observation not in history.made:
-        excerpt.offer(_never_made(run.folder, selection.observation))
+        _check_due(due, selection.observation)
+    for step in _never_made(due, history):
+        excerpt.offer(step)
     history.offer_steps(excerpt.offer)
     rounds: list[Transmission] = []
 
@@ -145,12 +152,14 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
         return excerpt.offer(message) or needed
 
     with TemporaryDirectory(prefix="birdhouse-") as scratch:
-        log, source = recording(run.folder, manifest, Path(scratch), say, trust=trust)
+        log, source, warnings = recording(run, history, Path(scratch), say, trust=trust)
         complete = log is None or read_messages(log, history.made, offer)
     entries = excerpt.entries()
     stored = any(isinstance(each, Step) and each.kind == "stored" for each in entries)
     landmarks = excerpt.landmarks(history.landmarks, unfinished=bool(selection.observation) and not stored)
-    notes = [source] if log is None else []
+    notes = [*warnings, *[source] * (log is None)]
+    if not history.complete:
+        notes.insert(0, f"trace.jsonl is cut short at {history.end_s:.3f} s, so later steps are missing.")
     notes += ["The message log is cut short, so later messages and arrivals are missing."] * (not complete)
     notes += _gaps(excerpt, landmarks, selection, manifest)
     return Story(
@@ -229,11 +238,15 @@ def _election(elections: Sequence[Election], number: int | None) -> Election | N
     return None if number is None else elections[number - 1]
 
 
-def _never_made(folder: Path, id_: str) -> Step:
+def _check_due(due: _Due, id_: str) -> None:
     source, _, number = id_.rpartition(":")
-    schedule = RunSchedule.read(folder)
-    due = schedule.due.get(source, []) if schedule else []
-    if int(number) >= len(due):
-        hint = f"use {source}:0 to {source}:{len(due) - 1}" if due else "name one that the trace has"
+    if int(number) >= (count := len(due.get(source, ()))):
+        hint = f"use {source}:0 to {source}:{count - 1}" if count else "name one that the trace has"
         raise InputError(f"there is no observation {id_!r}", key="--observation", hint=hint)
-    return Step(due[int(number)][0], "dropped", (source,), f"{id_} was due, and was never made", (id_,))
+
+
+def _never_made(due: _Due, history: History) -> Iterator[Step]:
+    for source, times in due.items():
+        for number, (due_s, _) in enumerate(times):
+            if (id_ := f"{source}:{number}") not in history.made and due_s < history.end_s:
+                yield Step(due_s, "dropped", (source,), f"{id_} was due, and was never made", (id_,))

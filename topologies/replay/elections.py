@@ -2,14 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Callable, Iterator, Sequence
+from functools import cache
 from math import inf
+from pathlib import Path
 
 from msgspec.structs import replace
 
+from kv.sharding.config import Configuration, join
+from kv.slots import slot_of
 from topologies.formats import seconds
-from topologies.replay.history import History
-from topologies.replay.model import Election, Step, Term, Transmission
+from topologies.metrics.ledger.books import Books
+from topologies.metrics.outages import Outage
+from topologies.metrics.trace_data import TraceData
+from topologies.replay.history import History, fault_name
+from topologies.replay.model import Election, Term, Transmission
 from underlay.node import address
 from underlay.wording import abridged_list
 
@@ -18,9 +26,11 @@ _ROUND = (*_CALLS, "Promise")
 _NAMES_MAX = 5
 
 
-def elections_of(history: History) -> list[Election]:
+def elections_of(history: History, folder: Path) -> list[Election]:
     """One for each term, with what the trace tells. `with_votes` adds the rest."""
     found = []
+    group_of = _group_of_key(history)
+    causes = cache(lambda: Books(TraceData.of(folder)).storage)  # Only a change of leader needs the ledger.
     unconfirmed = iter(history.writes.values())  # in the order of their calls
     following, waiting = next(unconfirmed, None), []
     previous: dict[str, Term] = {}
@@ -29,10 +39,19 @@ def elections_of(history: History) -> list[Election]:
             waiting.append(following)
             following = next(unconfirmed, None)
         waiting = [each for each in waiting if (each.confirmed_s or inf) > term.start_s]
-        confirmed = [(each.called_s, each.confirmed_s) for each in waiting if each.confirmed_s]
-        vacant_s, why = _vacancy(previous.get(term.group), term, history.landmarks)
-        times_s = [vacant_s, term.start_s, *(t_s for each in confirmed for t_s in each)]
-        found.append(Election(number, term, min(times_s), max(times_s), tuple(waiting), sentences=(why,)))
+        own = tuple(each for each in waiting if group_of(each.key) == term.group)
+        vacant_s, why = 0.0, f"{term.group} had no leader yet."
+        if before := previous.get(term.group):
+            lost_s = min(before.end_s, term.start_s)
+            choosers = history.view_hosts or history.members[term.group]
+            faults = causes().of_lost_office(before.device, choosers, lost_s)
+            vacant_s, why = _vacancy(before, term, faults)
+        times_s = [vacant_s, term.start_s]
+        for write in own:
+            if write.confirmed_s:
+                stored_s = history.stored.get(write.observation or "", write.confirmed_s)
+                times_s += write.called_s, write.confirmed_s, stored_s
+        found.append(Election(number, term, min(times_s), max(times_s), own, sentences=(why,)))
         previous[term.group] = term
     return found
 
@@ -76,23 +95,26 @@ def with_votes(election: Election, rounds: Sequence[Transmission]) -> Election:
     return replace(election, called_s=called_s, voters=voters, sentences=(*election.sentences, *sentences))
 
 
-def _vacancy(previous: Term | None, term: Term, landmarks: Sequence[Step]) -> tuple[float, str]:
+def _group_of_key(history: History) -> Callable[[str], str]:
+    """A run keeps its tier's first configuration, which g1, g2, ... join in this order."""
+    groups = sorted(
+        (each for each in history.members if re.fullmatch(r"g\d+", each)), key=lambda g: int(g[1:])
+    )
+    configuration = Configuration()
+    for group in groups:
+        configuration = join(configuration, group, [address(min(history.members[group]), group)])
+    table = configuration.table()
+    return lambda key: table[slot_of(key.encode())]
+
+
+def _vacancy(previous: Term, term: Term, faults: Sequence[Outage]) -> tuple[float, str]:
     """When the group lost its leader, and a sentence on that."""
-    if previous is None:
-        return 0.0, f"{term.group} had no leader yet."
-    lost_s = min(previous.end_s, term.start_s)
-    faults = [
-        each
-        for each in landmarks
-        if each.kind == "fault"
-        and previous.device in each.devices
-        and previous.start_s <= each.t_s <= lost_s <= (each.until_s or 0.0)
-    ]
     if faults:
-        last = faults[-1]
-        return last.t_s, f"{previous.device} led {term.group} before: {last.text} at {last.t_s:.3f} s."
+        named = _names([f"{fault_name(each)} at {each.start_s:.3f} s" for each in faults])
+        vacant_s = max(previous.start_s, *(each.start_s for each in faults))
+        return vacant_s, f"{previous.device} led {term.group} before: {named}."
     if previous.end_s <= term.start_s:
-        return lost_s, f"{previous.device} led {term.group} until {lost_s:.3f} s."
+        return previous.end_s, f"{previous.device} led {term.group} until {previous.end_s:.3f} s."
     return previous.start_s, f"{previous.device} still acted as the leader of {term.group}."
 
 

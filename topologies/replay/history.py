@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from math import ceil
 from pathlib import Path
@@ -27,6 +27,11 @@ class History:
         landmarks: faults and changes of leader.
         made: when each observation was made.
         writes: by key.
+        stored: when each observation was first stored.
+        members: the storage hosts that run each node, such as a group's replica.
+        view_hosts: where the view service runs, which chooses a primary.
+        sent: the number of messages and of their bytes, by device.
+        end_s, complete: the time of the last record, and whether that is the end of the run.
     """
 
     def __init__(self, folder: Path, manifest: Manifest, outages: Sequence[Outage]) -> None:
@@ -34,6 +39,12 @@ class History:
         self.made: dict[str, float] = {}
         self.terms: list[Term] = []
         self.writes: dict[str, Write] = {}
+        self.stored: dict[str, float] = {}
+        self.members: defaultdict[str, set[str]] = defaultdict(set)
+        self.sent: Counter[tuple[str, Literal["count", "bytes"]]] = Counter()
+        self.view_hosts: set[str] = set()
+        self.end_s, self.complete = 0.0, False
+        self._hosts = {each.name for each in manifest.devices if each.role == "storage"}
         self._path = folder / "trace.jsonl"
         self._manifest = manifest
         self._calls: dict[tuple[str, int], list[str]] = {}
@@ -46,6 +57,7 @@ class History:
         for record in read_written(self._path):
             for take in find(record["event"], ()):
                 take(record)
+            self.end_s = record["t"]
         for outage in outages:
             self._add(outage)
         self.landmarks.sort(key=lambda step: step.t_s)
@@ -76,6 +88,28 @@ class History:
     @reads("generated")
     def _on_generated(self, record: Record) -> None:
         self.made.setdefault(record["id"], record["t"])
+
+    @reads("stored")
+    def _on_stored(self, record: Record) -> None:
+        self.stored.setdefault(record["id"], record["t"])
+
+    @reads("node-started")
+    def _on_node_started(self, record: Record) -> None:
+        if record["device"] in self._hosts:
+            self.members[record.get("node", "")].add(record["device"])
+
+    @reads("view-began")
+    def _on_view_began(self, record: Record) -> None:
+        self.view_hosts.add(record["device"])
+
+    @reads("messages-sent")
+    def _on_messages_sent(self, record: Record) -> None:
+        self.sent[record["device"], "count"] += record["count"]
+        self.sent[record["device"], "bytes"] += record["bytes"]
+
+    @reads("run-ended")
+    def _on_run_ended(self, _: Record) -> None:
+        self.complete = True
 
     @reads("link-usage")
     def _on_link_usage(self, record: Record) -> None:

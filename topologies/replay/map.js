@@ -20,7 +20,32 @@ function positionAt(way, t) {
   return [1, 2].map((axis) => a[axis] + share * (b[axis] - a[axis]));
 }
 
+/** The text below the map. It may change the map's height. */
+function showState() {
+  const faults = outagesAt(view.now).map((outage) => outage.name);
+  const terms = termsAt(view.now);
+  const leaders = terms.filter((term) => !isDeposed(term)).map((term) => `${labelOf(term.device)} leads ${term.group}`);
+  $("#state").textContent = [
+    faults.length ? `In force: ${listed(faults, 3)}` : "No fault",
+    leaders.length ? leaders.join(", ") : run.terms.length ? "nobody leads" : "",
+    ...terms.filter(isDeposed).map((term) => `${labelOf(term.device)} is deposed in ${term.group} and does not know it yet`),
+    isRecorded(view.now) ? "" : "the messages of this time are left out",
+  ].filter(Boolean).join(" · ");
+  $("#deposed").hidden = !terms.some(isDeposed);
+  $("#holders span").textContent = knowsAllHolders() ? "has got it" : "has got it (others may too: this page lacks some of its messages)";
+}
+
+/** Whether the page has every message of the followed observation, from its making until now. */
+function knowsAllHolders() {
+  const { observation, key, election, device } = run.selection;
+  if (!view.followed.observation) return true;
+  if (!run.has_messages || key || election || device || (observation && observation !== view.followed.observation)) return false;
+  const since = view.concerned.find((entry) => entry.kind === "made")?.t ?? 0;
+  return view.now < since || run.periods.some(([from, to]) => from <= since && view.now <= to);
+}
+
 function drawMap() {
+  showState();
   const { pen, width, height } = cleared($("#map"));
   const colours = Object.fromEntries(
     ["paper", "ink", "muted", "rule", "alert", "data", "vote", "other", "lead", "load"].map((name) => [name, colour(name)]),
@@ -44,26 +69,21 @@ function drawMap() {
   for (const { way } of run.devices) {
     if (way.length > 1) line(way.map((point) => pixel(point.slice(1))), colours.muted, 1, [1, 4]);
   }
-  drawLinks(pen, line, colours, outages);
+  drawLinks(pen, line, colours, outages, radius);
   drawMessages(pen, line, colours, radius);
   drawDevices(pen, line, colours, outages, radius);
-  const faults = outages.map((outage) => outage.name);
-  const leaders = termsAt(view.now).map((term) => `${labelOf(term.device)} leads ${term.group}`);
-  $("#state").textContent = $("#state").title = [
-    faults.length ? `In force: ${listed(faults, 3)}` : "No fault",
-    leaders.length ? listed(leaders, 3) : run.terms.length ? "nobody leads" : "",
-    isRecorded(view.now) ? "" : "the messages of this time are left out",
-  ].filter(Boolean).join(" · ");
 }
 
-function drawLinks(pen, line, colours, outages) {
+function drawLinks(pen, line, colours, outages, radius) {
   const interval = Math.floor(Math.min(view.now, run.duration - 1e-6) / run.load.interval_s);
   const share = (series) => Math.sqrt((series?.[interval] ?? 0) / loadMax);
   pen.fillStyle = colours.load;
-  pen.globalAlpha = 0.45;
+  pen.globalAlpha = 0.7;
   for (const [name, series] of senderLoad) {
+    if (!share(series)) continue;
+    const covered = devices.get(name).role === "birdhouse" ? radius : 8; // by the device itself
     pen.beginPath();
-    pen.arc(...places.get(name), share(series) * (devices.size > LABELLED_MAX ? 12 : 24), 0, 7);
+    pen.arc(...places.get(name), covered + 3 + share(series) * 2 * radius, 0, 7);
     pen.fill();
   }
   pen.globalAlpha = 1;
@@ -117,7 +137,8 @@ function holders() {
 
 function drawDevices(pen, line, colours, outages, radius) {
   const has = holders();
-  const leaders = new Set(termsAt(view.now).map((term) => term.device));
+  const leaders = new Set(termsAt(view.now).filter((term) => !isDeposed(term)).map((term) => term.device));
+  const deposed = new Set(termsAt(view.now).filter(isDeposed).map((term) => term.device));
   const faulty = new Set(outages.flatMap((outage) => outage.devices));
   const active = new Set([view.followed.device, ...(view.rows[view.at]?.devices.slice(0, 2) ?? [])]);
   const labels = [];
@@ -133,6 +154,12 @@ function drawDevices(pen, line, colours, outages, radius) {
       outline(size + 5);
       pen.fillStyle = colours.lead;
       pen.fill();
+    } else if (deposed.has(name)) {
+      outline(size + 4);
+      Object.assign(pen, { strokeStyle: colours.lead, lineWidth: 2 });
+      pen.setLineDash([3, 3]);
+      pen.stroke();
+      pen.setLineDash([]);
     }
     outline(size);
     const fill = faulty.has(name) ? "alert" : has.has(name) ? "data" : "paper";

@@ -84,9 +84,9 @@ class Election(msgspec.Struct, frozen=True):
     term: Term
     start_s: float
     end_s: float
-    """From the loss of the previous leader until the writes that waited were confirmed."""
+    """From the loss of the previous leader until the writes that waited were confirmed and stored."""
     waiting: tuple[Write, ...]
-    """The writes that were not yet confirmed when the term began, the oldest first."""
+    """The group's writes that were not yet confirmed when the term began, the oldest first."""
     called_s: float | None = None
     """When the winner first asked for votes in its ballot. None without Paxos messages."""
     voters: tuple[str, ...] = ()

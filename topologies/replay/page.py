@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from math import cos, pi, sin
 from typing import Any
 
 import msgspec
@@ -38,6 +39,7 @@ def page(story: Story) -> str:
         "outages": [_outage(each, links) for each in story.summary.outages],
         "to_scale": bool(manifest.ways),
         "abridged": story.abridged,
+        "has_messages": bool(story.source),
         "terms": story.terms,
         "elections": story.elections,
         "findings": list(_findings(story)),
@@ -83,7 +85,7 @@ def _devices(manifest: Manifest) -> list[dict[str, Any]]:
 
     ways = {way.device: [(t_s, x, -y) for t_s, x, y in way.points] for way in manifest.ways}
     if not ways:
-        ways = {name: [(0.0, x, y)] for name, (x, y) in places(manifest).items()}
+        ways = {name: [(0.0, x, y)] for name, (x, y) in _bowed(manifest, places(manifest)).items()}
     elif others := [each.name for each in manifest.devices if each.name not in ways]:
         # Devices without a position in metres stand on an arc below the others.
         _, xs, ys = zip(*(point for way in ways.values() for point in way), strict=True)
@@ -97,6 +99,19 @@ def _devices(manifest: Manifest) -> list[dict[str, Any]]:
     ]
 
 
+def _bowed(manifest: Manifest, at: Mapping[str, tuple[float, float]]) -> dict[str, tuple[float, float]]:
+    """Bend a column of storage hosts to a half circle, so that no line between two passes through a third."""
+    found = dict(at)
+    hosts = sorted((each.name for each in manifest.devices if each.role == "storage"), key=at.__getitem__)
+    if len(hosts) > 2 and at[hosts[0]][0] == at[hosts[-1]][0]:
+        (x, top), (_, bottom) = at[hosts[0]], at[hosts[-1]]
+        radius = (bottom - top) / 2
+        for n, host in enumerate(hosts):
+            angle = pi * n / (len(hosts) - 1)
+            found[host] = x + radius * sin(angle), top + radius * (1 - cos(angle))
+    return found
+
+
 def _findings(story: Story) -> Iterator[dict[str, Any]]:
     """The verdict's evidence and the reasons of `why`, each with its time and subject."""
     for name, check in story.summary.verdict.checks.items():
@@ -104,6 +119,8 @@ def _findings(story: Story) -> Iterator[dict[str, Any]]:
             text = f"{each.subject}: {each.detail}"
             title = f"Check “{CHECK_TITLES.get(name, name)}”"
             yield {"t": each.start_s, "title": title, "text": text, "subject": each.subject}
-    for reason in (*story.summary.ledger.reasons, *story.summary.ledger.storage_reasons):
-        text = f"{reason.count:,} missed, such as {reason.example}: {reason.text}"
-        yield {"t": reason.start_s, "title": "Why", "text": text, "subject": reason.example}
+    ledger = story.summary.ledger
+    for fate, reasons in (("missed", ledger.reasons), ("late or lost in storage", ledger.storage_reasons)):
+        for reason in reasons:
+            text = f"{reason.count:,} {fate}, such as {reason.example}: {reason.text}"
+            yield {"t": reason.start_s, "title": "Why", "text": text, "subject": reason.example}

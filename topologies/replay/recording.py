@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import filecmp
+from collections import Counter
 from collections.abc import Callable
+from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
@@ -12,28 +14,87 @@ from msgspec.structs import replace
 from topologies.explaining.repeats import stored_experiment
 from topologies.manifest import Manifest
 from topologies.planning.plan import build_plan
+from topologies.replay.history import History
+from topologies.results import Run
 from topologies.spec.reader import load_spec
 from underlay import message_log
 from underlay.errors import InputError
 from underlay.simulation import Simulation
+from underlay.trace import read_written
 
 _WITHOUT = "The replay shows the stored trace, without messages."
+_UNCOUNTED_S = 2.0
+"""On Mininet, the trace may not count the messages of a run's last moments."""
 
 
 class Recording(NamedTuple):
     log: Path | None
     sentence: str
     """Where the log comes from, or why there is none."""
+    warnings: tuple[str, ...] = ()
 
 
 def recording(
-    folder: Path, manifest: Manifest, scratch: Path, say: Callable[[str], None], *, trust: bool
+    run: Run, history: History, scratch: Path, say: Callable[[str], None], *, trust: bool
 ) -> Recording:
     """A repetition is written to the empty folder `scratch`."""
-    if (folder / message_log.FILE).exists():
-        return Recording(folder / message_log.FILE, "The messages were recorded during the run.")
-    if manifest.chosen.fabric == "mininet":
-        return Recording(None, f"This run on Mininet was made without --messages. {_WITHOUT}")
+    log, warnings = run.folder / message_log.FILE, []
+    if log.exists():
+        if not (mismatch := _mismatch(log, run, history)):
+            return Recording(log, "The messages were recorded during the run.")
+        warnings.append(f"{log.name} is from another run or was edited, so it is not used: {mismatch}.")
+    if run.manifest.chosen.fabric == "mininet":
+        why = (
+            "A run on Mininet cannot be repeated."
+            if warnings
+            else "This run on Mininet was made without --messages."
+        )
+        found = Recording(None, f"{why} {_WITHOUT}")
+    elif not history.complete:
+        found = Recording(None, f"A repetition cannot be checked against a part of the trace. {_WITHOUT}")
+    else:
+        found = _repeated(run.folder, run.manifest, scratch, say, trust=trust)
+    return found._replace(warnings=tuple(warnings))
+
+
+def _mismatch(log: Path, run: Run, history: History) -> str:
+    """How the log contradicts the trace's counts of messages. Empty if it does not.
+
+    On Mininet the log lacks some packets, and a process that ends loses its last counts. So there, only a
+    surplus on a device without faults is a contradiction.
+    """
+    manifest, simulated = run.manifest, run.manifest.chosen.fabric == "simulation"
+    devices = [each.name for each in manifest.devices]
+    known, complete = set(devices), False
+    logged: Counter[tuple[str, str]] = Counter()
+    broadcasters = set()  # The trace counts a broadcast once for each link or channel.
+    for record in read_written(log):
+        complete = record["event"] == "run-ended"
+        if record["event"] != "sent":
+            continue
+        if record["device"] not in known:
+            return f"this run has no device {record['device']!r}"
+        if record["to"].startswith("*/"):
+            broadcasters.add(record["device"])
+        if record["id"] is not None and (simulated or record["t"] < manifest.duration_s - _UNCOUNTED_S):
+            logged[record["device"], "count"] += 1
+            logged[record["device"], "bytes"] += record["bytes"]
+    faulty = {device for each in history.landmarks if each.kind == "fault" for device in each.devices}
+    for device in devices if history.complete else ():
+        found = logged[device, "count"], logged[device, "bytes"]
+        counted = history.sent[device, "count"], history.sent[device, "bytes"]
+        surplus = found[0] > counted[0] and (simulated or device not in faulty)
+        if surplus or (simulated and complete and device not in broadcasters and found != counted):
+            return (
+                f"it has {found[0]:,} messages of {device} with {found[1]:,} B, "
+                f"and the trace counts {counted[0]:,} with {counted[1]:,} B"
+            )
+    return ""
+
+
+def _repeated(
+    folder: Path, manifest: Manifest, scratch: Path, say: Callable[[str], None], *, trust: bool
+) -> Recording:
     try:
         spec = replace(load_spec(folder / "spec.toml"), messages=True)
         plan = build_plan(stored_experiment(spec, folder, manifest, trust=trust))
@@ -43,8 +104,14 @@ def recording(
         problem = "; ".join((str(error), *getattr(error, "__notes__", ())))
         return Recording(None, f"The run cannot be repeated ({problem}). {_WITHOUT}")
     if not filecmp.cmp(folder / "trace.jsonl", scratch / "trace.jsonl", shallow=False):
-        cause = "another version of Birdhouse made it, or a file that its spec names has changed"
-        return Recording(None, f"The run does not repeat exactly: {cause}. {_WITHOUT}")
+        pairs = zip_longest(*(read_written(each / "trace.jsonl") for each in (folder, scratch)))
+        t_s = next((min(each["t"] for each in pair if each) for pair in pairs if pair[0] != pair[1]), 0.0)
+        return Recording(
+            None,
+            f"The run does not repeat exactly: the traces differ from {t_s:.3f} s on. Its spec.toml or "
+            "trace.jsonl was edited, a file that the spec names has changed, or another version of Birdhouse "
+            f"made it. {_WITHOUT}",
+        )
     return Recording(
         scratch / message_log.FILE,
         "The run was simulated again to record its messages, and gave the same trace, byte for byte.",

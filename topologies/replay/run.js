@@ -71,6 +71,7 @@ function countWhile(list, holds) {
 
 const outagesAt = (t) => run.outages.filter((outage) => outage.start_s <= t && t < (outage.end_s ?? Infinity));
 const termsAt = (t) => run.terms.filter((term) => term.start_s <= t && (t < term.end_s || term.end_s === run.duration));
+const isDeposed = (term) => run.terms.some(({ group, start_s }) => group === term.group && term.start_s < start_s && start_s <= view.now);
 const isRecorded = (t) => run.periods.some(([from, to]) => from <= t && t <= to);
 const clamp = (value, low, high) => Math.max(low, Math.min(high, value));
 const colour = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`);

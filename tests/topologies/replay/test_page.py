@@ -1,5 +1,8 @@
 """The page, operated in Chromium."""
 
+import json
+from itertools import combinations
+
 import pytest
 
 import birdhouse
@@ -72,3 +75,62 @@ def test_hostile_text_stays_text(browser, recorded, tmp_path):
     says(browser, "#list", HOSTILE)
     assert browser.value("[document.images.length, window.hacked ?? 0]") == [0, 0]
     assert browser.complaints == []
+
+
+def simulated(spec, folder, architecture="star", **settings):
+    return birdhouse.run(spec, architecture, fabric="simulation", settings=settings, report=False, out=folder)
+
+
+def follow(browser, subject):
+    browser.value(f"document.querySelector('#subject').value = {subject!r}")
+    browser.click("#follow button")
+
+
+def data_of(browser):
+    return json.loads(browser.value("document.querySelector('#data').textContent"))
+
+
+def test_a_deposed_leader_a_late_write_and_a_missing_observation_are_told(browser, spec, tmp_path):
+    faults = [
+        {"kind": "partition", "at_s": 4, "when": {"leader": "*"}, "for_s": 4},
+        {"kind": "crash", "device": "cam2", "at_s": 5},
+    ]
+    storage = {"kind": "primary-backup", "hosts": 3}
+    run = simulated(spec, tmp_path / "run", storage=storage, fault=faults, deadline_s=0.3)
+    show(browser, birdhouse.replay(run).write(), 390, 844)
+    browser.click("#slider")
+    says(browser, "#state", "store2 leads g1 · store1 is deposed in g1")
+    assert browser.value("(s => s.scrollHeight <= s.clientHeight)(document.querySelector('#state'))")
+    says(browser, "#list", "late or lost in storage")
+    follow(browser, "cam2:20")
+    says(browser, "#card", "cam2:20 was due, and was never made")
+    hosts = [
+        complex(*each["way"][0][1:]) for each in data_of(browser)["devices"] if each["role"] == "storage"
+    ]
+    assert all(abs(((b - a) / (c - a)).imag) > 0.2 for a, b, c in combinations(hosts, 3)), "not in a line"
+
+
+def test_the_map_says_when_it_may_miss_holders(browser, recorded, whole, tmp_path):
+    sent_s = next(each.t_s for each in whole.messages if "cam2:8" in each.carried)
+    for from_s, partial in ((sent_s - 0.1, False), (sent_s + 1e-3, True)):
+        show(browser, birdhouse.replay(recorded, from_s=from_s).write(tmp_path / f"{partial}.html"))
+        follow(browser, "cam2:8")
+        says(browser, *(("#holders", "others may too") if partial else ("#detail", "cam2:8 made")))
+        assert ("others may" in browser.value("document.querySelector('#holders').textContent")) == partial
+
+
+def test_each_sender_on_a_channel_has_a_disc_larger_than_itself(browser, spec, tmp_path):
+    run = simulated(spec, tmp_path / "run", "gossip", storage={}, fault=[], **{"links.radio.shared": True})
+    show(browser, birdhouse.replay(run).write())
+    browser.value("""{
+      window.discs = [];
+      const arc = CanvasRenderingContext2D.prototype.arc;
+      CanvasRenderingContext2D.prototype.arc = function (...given) {
+        if (this.globalAlpha < 1) discs.push(given[2]);
+        arc.apply(this, given);
+      };
+      0
+    }""")
+    browser.click("#slider")
+    browser.wait("discs.length >= 3")
+    assert min(browser.value("discs")) > 11

@@ -5,6 +5,7 @@ import re
 import shlex
 import shutil
 from collections import Counter
+from functools import partial
 
 import pytest
 from typer.testing import CliRunner
@@ -77,9 +78,17 @@ def test_every_delivery_follows_a_message_about_its_observation(spec, tmp_path, 
     settings = {"links.radio.shared": True, "links.radio.loss_ratio": 0.1, "subscribers": "all"}
     settings |= {"sensor": [{"kind": "photograph", "period_s": 3}], "storage": {}, "fault": []}
     run = birdhouse.run(
-        spec, architecture, fabric="simulation", settings=settings, report=False, out=tmp_path / "run"
+        spec,
+        architecture,
+        fabric="simulation",
+        settings=settings,
+        report=False,
+        messages=True,
+        out=tmp_path / "run",
     )
-    messages = birdhouse.replay(run).messages
+    replay = birdhouse.replay(run)
+    assert replay.notes == (), "its own log is accepted, with broadcasts too"
+    messages = replay.messages
     got = {(id_, device) for each in messages for id_ in each.carried for device, _ in each.arrivals}
     delivered = {(each["id"], each["device"]) for each in events(run, "delivered")}
     remote = {(id_, device) for id_, device in delivered if not id_.startswith(f"{device}:")}
@@ -120,6 +129,56 @@ def test_a_log_that_is_cut_short_says_so(recorded, tmp_path):
     log = shutil.copytree(recorded.folder, tmp_path / "run") / "messages.jsonl"
     log.write_bytes(log.read_bytes()[:5000])
     assert "cut short" in birdhouse.replay(log.parent).notes[0]
+
+
+def test_an_edited_spec_and_a_cut_trace_are_named(tier, tmp_path):
+    folder = shutil.copytree(tier.folder, tmp_path / "run")
+    spec, trace = folder / "spec.toml", folder / "trace.jsonl"
+    spec.write_text(spec.read_text().replace("at_s = 4.0", "at_s = 6.0"))
+    assert re.search(r"differ from 4\.00\d s on. Its spec.toml", birdhouse.replay(folder).notes[0])
+    trace.write_text(trace.read_text().partition('{"t":3.')[0])
+    replay = birdhouse.replay(folder)
+    assert "trace.jsonl is cut short at 2." in replay.notes[0]
+    assert "never made" not in str(replay)
+
+
+def test_the_log_of_another_run_is_not_used(spec, recorded, whole, tmp_path):
+    other = birdhouse.run(spec, fabric="simulation", seed=2, report=False, messages=True, out=tmp_path / "b")
+    folder = shutil.copytree(recorded.folder, tmp_path / "run")
+    shutil.copy(other.folder / "messages.jsonl", folder)
+    replay = birdhouse.replay(folder)
+    assert "messages.jsonl is from another run" in replay.notes[0]
+    assert replay.messages == whole.messages
+
+
+@pytest.mark.parametrize("command", ["replay", "report"])
+def test_out_never_overwrites_a_file_of_the_run(recorded, tmp_path, command):
+    folder = shutil.copytree(recorded.folder, tmp_path / "run")
+    before = {path: path.read_bytes() for path in folder.iterdir()}
+    (tmp_path / "link.html").symlink_to(folder / "trace.jsonl")
+    write = birdhouse.replay(folder).write if command == "replay" else partial(birdhouse.report, folder)
+    for target in (*before, tmp_path / "link.html"):
+        with pytest.raises(birdhouse.InputError, match="never overwritten"):
+            write(target)
+    assert {path: path.read_bytes() for path in folder.iterdir()} == before
+
+
+@pytest.mark.parametrize("kind", ["html", "text", "mermaid", "perfetto"])
+def test_an_export_replaces_an_earlier_one(recorded, tmp_path, kind):
+    replay = birdhouse.replay(shutil.copytree(recorded.folder, tmp_path / "run"), to_s=1)
+    assert replay.write(format=kind) == replay.write(format=kind)
+
+
+def test_why_says_that_a_replay_needs_trust_and_never_adds_it_unasked(spec, tier, tmp_path):
+    protocol = birdhouse.new(tmp_path / "mine.py")
+    settings = {"storage": {}, "fault": [{"kind": "crash", "device": "cam1", "at_s": 3}]}
+    run = birdhouse.run(
+        spec, protocol, fabric="simulation", settings=settings, report=False, out=tmp_path / "r"
+    )
+    assert "If you trust that code, add --trust" in str(run.why())
+    assert not re.search("watch: .*--trust", str(run.why()))
+    assert re.search("watch: .*--trust", str(run.why(trust=True)))
+    assert "--trust" not in f"{tier.why()}{tier.why(trust=True)}"
 
 
 def test_each_flow_for_perfetto_joins_two_slices(whole):

@@ -1,0 +1,43 @@
+"""Keeps a report or a replay from overwriting the results that it is made from."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection
+from pathlib import Path
+
+from topologies.results import Comparison
+from topologies.running.folders import writing
+from topologies.studies import is_study
+from underlay import message_log
+from underlay.errors import InputError
+
+_READ_IF_PRESENT = (message_log.FILE, "verdict.json", "schedule.json", "summary.json", Comparison.FILE)
+_EXPORT_SUFFIXES = (".html", ".htm", ".txt", ".md", ".mmd")
+
+
+def check_target(target: Path, also: Collection[str] = ()) -> None:
+    """In a folder of results, only an earlier export may be replaced. Raises InputError.
+
+    `also` has further names that are refused there.
+    """
+    with writing(target):
+        path = Path(os.path.realpath(target))
+        if any(map(_has_results, path.parents)) and (
+            path.name in (*_READ_IF_PRESENT, *also) or (path.is_file() and not _is_export(path))
+        ):
+            problem = "belongs to the results in its folder, which are never overwritten"
+            raise InputError(problem, file=target, hint="choose another file with --out")
+
+
+def _has_results(folder: Path) -> bool:
+    is_run = (folder / "manifest.json").exists() and (folder / "spec.toml").exists()
+    return is_run or (folder / Comparison.FILE).exists() or is_study(folder)
+
+
+def _is_export(path: Path) -> bool:
+    if path.suffix in _EXPORT_SUFFIXES:
+        return True
+    with path.open("rb") as file:
+        start = file.read(4096)
+    return not start or start.startswith((b"<!doctype html", b"sequenceDiagram")) or b'"traceEvents"' in start
