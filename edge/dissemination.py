@@ -120,7 +120,7 @@ class DeviceContext:
         return self._ctx.store
 
     def send(self, device: str, message: Message) -> None:
-        """Send to one device. If it is no neighbour, routers forward the message, and no handler sees it."""
+        """Send along the route, which may avoid a bad link even to a neighbour. Routers call no handler."""
         self._ctx.send(address(device, self._placement.node), message)
 
     def broadcast(self, message: Message) -> None:

@@ -14,6 +14,7 @@ from topologies.spec.architectures.star import QUEUE_BYTES
 from topologies.spec.graph import hops_from
 from underlay.link import LinkSpec
 from underlay.routes import Router
+from underlay.wording import abridged_list
 
 NOTICEABLE_S = 1.0
 """A shorter set-up is not worth a warning."""
@@ -30,9 +31,24 @@ def default_warnings(experiment: Experiment) -> Iterator[str]:
     if experiment.architecture == "star":
         yield from _set_up_warnings(experiment)
         yield from _segment_warnings(experiment)
+    if experiment.protocol:
+        yield from _neighbour_warnings(experiment)
     yield from _buffer_warnings(experiment)
     yield from _detour_warnings(experiment)
     yield from _direction_warnings(experiment)
+
+
+def _neighbour_warnings(experiment: Experiment) -> Iterator[str]:
+    """A protocol that works hop by hop expects its messages to take the link to the neighbour."""
+    network = experiment.topology.network
+    router = Router(network)
+    pairs = ((a, b, router.next_hop(a, b)) for a, peers in network.neighbours().items() for b in peers)
+    detours = [f"{a} → {b} through {via}" for a, b, via in pairs if via not in (b, None)]
+    if detours:
+        yield (
+            "ctx.send follows the routes, which avoid some links between neighbours "
+            f"({abridged_list(detours, 2)}); ctx.broadcast uses every link"
+        )
 
 
 def _set_up_warnings(experiment: Experiment) -> Iterator[str]:

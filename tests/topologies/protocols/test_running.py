@@ -302,3 +302,26 @@ class Pull(Dissemination):
     assert list(reasons(run(pull, duration_s=24, fault=[CRASH | {"at_s": 9, "for_s": 6}]))) == [
         "cam1 was down"
     ]
+
+
+def test_a_route_that_avoids_the_link_to_a_neighbour_is_warned_of():
+    Path("mine.py").write_text(FLOOD)
+    bad = {"between": ["cam2", "hub"], "profile": "lora-sf12"}
+    for links, warned in (([], False), ([bad], True)):
+        warnings = birdhouse.check(SPEC | {"link": links}, architectures="mine.py").warnings
+        assert any("cam2 through cam1" in each for each in warnings) == warned
+
+
+def test_a_batch_that_the_links_lose_is_not_blamed_on_its_wait():
+    found = run(BATCHING, duration_s=36, cooldown_s=10, links=LOSSY).summary.ledger.reasons
+    assert {each.cause for each in found if "lost" in each.fates} == {"air"}
+
+
+def test_a_routed_message_is_not_blamed_on_a_guessed_link():
+    direct = changed("in ctx.neighbours", "in ctx.sinks * (not message.hops)")
+    assert [each.cause for each in run(direct, links=LOSSY).summary.ledger.reasons] == ["air-route"]
+
+
+def test_what_is_still_being_retried_is_not_lost():
+    fates = run(ACKED, links={"radio": {"loss_ratio": 0.6}}, mine={"retry_s": 3}).summary.ledger.fates
+    assert fates.lost == 0 < fates.under_way

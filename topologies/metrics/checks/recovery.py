@@ -91,6 +91,4 @@ def _silent_sources(accounts: Accounts, ended_s: float) -> Iterator[Evidence]:
 def _unexplained(miss: Miss) -> bool:
     """A lost frame explains a lost datagram, but not why a protocol that repeats itself stays silent."""
     finding = miss.finding.behind or miss.finding
-    return finding.cause in _UNEXPLAINED or (
-        finding.cause in ("air", "air-perhaps") and miss.fate == "under_way"
-    )
+    return finding.cause in _UNEXPLAINED or (finding.cause.startswith("air") and miss.fate == "under_way")

@@ -64,6 +64,7 @@ class ProtocolJourneys(Journeys):
             again_s = self._datagrams.queued_until_s(way, due_s) + 2 * self.trace.sightings.resend_s
             if again_s < self.trace.manifest.duration_s and not self.trace.schedule.streams:  # TCP resends
                 return usual._replace(lost_s=min(usual.lost_s, sent_s))
+            usual = usual._replace(lost_s=inf)  # It may yet be sent again, although later ones have arrived.
         track, suspects = self.trace.sightings.tracks[case.id], self.ways.suspects
         overtaken_s = case.flow.overtaken_s(case.made_s)
         crash = suspects.memory_losses(holder).first_after(track.reached_s[holder])
@@ -103,10 +104,10 @@ class ProtocolJourneys(Journeys):
         usual = super().findings(case, legs, way, until_s)
         track = self.trace.sightings.tracks.get(case.id)
         held = track and sum(track.held_before(case.arrived_s).values()) >= self.deadline_s - self.least_s
-        if held and (addressee or not holder) and self._holds_without_faults:
-            yield from self.own_findings(case, way, until_s)
-        elif addressee:
+        if addressee:
             yield from self._losses(case._replace(made_s=sent_s), legs)
+        if addressee or not holder:
+            yield from self.own_findings(case, way, until_s) if held and self._holds_without_faults else ()
         elif holder in self.targets(case.receiver):
             yield Finding("not-delivered", holder)
         elif holder:
@@ -136,7 +137,10 @@ class ProtocolJourneys(Journeys):
         yield self._asleep(legs, way)
         yield self._datagrams.outage(sent, legs, way, due_s)
         yield obstacles.overflow(way, sent.made_s, due_s)
-        yield obstacles.loss(way.hops, sent.made_s, due_s + 1)
+        loss = obstacles.loss(way.hops, sent.made_s, due_s + 1)
+        if loss and loss.cause == "air" and len(way.hops) > 1:  # The trace does not say which hop lost it.
+            loss = loss._replace(cause="air-route", place=f"{legs[0].start.device} → {legs[0].end.device}")
+        yield loss
 
     def _find_stop(self, id_: str, receiver: str, arrived_s: float) -> Stop:
         track = self.trace.sightings.tracks.get(id_)
