@@ -105,6 +105,8 @@ class Handled(Event, frozen=True, omit_defaults=True, tag="handled"):
     to: tuple[str, ...] = ()
     disk: bool = False
     """Whether the handler used the disk, so that the observation may survive a crash."""
+    sender: str = ""
+    """The device from which it has just come for the first time."""
 
 
 class SentOpaque(Event, frozen=True, tag="sent-opaque"):

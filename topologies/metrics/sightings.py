@@ -4,16 +4,25 @@ from __future__ import annotations
 
 from collections import defaultdict
 from sys import intern
+from typing import NamedTuple
 
 from edge.events import MqttLimits
 from topologies.metrics.records import reads
 from underlay.trace import Record
 
 
+class Attempts(NamedTuple):
+    """When a device first and last sent an observation to another that did not have it yet."""
+
+    sender: str
+    first_s: float
+    last_s: float
+
+
 class Track:
     """Where a user's protocol took one observation."""
 
-    __slots__ = ("held_s", "on_disk", "reached_s", "unanswered")
+    __slots__ = ("came", "held_s", "on_disk", "reached_s", "unanswered")
 
     def __init__(self) -> None:
         self.reached_s: dict[str, float] = {}
@@ -21,8 +30,10 @@ class Track:
         """The devices whose handler used the disk when it had the observation."""
         self.held_s: dict[str, float] = {}
         """By device, the time until it first sent the observation on."""
-        self.unanswered: dict[str, tuple[str, float]] = {}
-        """The devices that it was sent to and has not reached, with who last sent it there, and when."""
+        self.unanswered: dict[str, dict[str, Attempts]] = {}
+        """By the devices that it was sent to and has not reached, and by sender."""
+        self.came: dict[str, Attempts] = {}
+        """How it first came to each device."""
 
     def held_before(self, t_s: float) -> dict[str, float]:
         """`held_s` of the devices that sent it by then. A later copy did not delay an arrival."""
@@ -98,16 +109,17 @@ class Sightings:
         track = self.tracks.get(record["id"]) or self.tracks.setdefault(record["id"], Track())
         device, t_s = intern(record["device"]), record["t"]
         reached_s = track.reached_s.setdefault(device, t_s)
-        track.unanswered.pop(device, None)
+        if attempts := track.unanswered.pop(device, {}).get(record.get("sender", "")):
+            track.came[device] = attempts
         if record.get("disk"):
             track.on_disk.add(device)
         for addressee in record.get("to", ()):
-            sender, sent_s = track.unanswered.get(addressee, ("", t_s))
-            if sender == device:
-                self.resend_s = max(self.resend_s, t_s - sent_s)
             track.held_s.setdefault(device, t_s - reached_s)
             if addressee not in track.reached_s:
-                track.unanswered[addressee] = device, t_s
+                senders = track.unanswered.setdefault(addressee, {})
+                _, first_s, last_s = senders.get(device, (device, t_s, t_s))
+                senders[device] = Attempts(device, first_s, t_s)
+                self.resend_s = max(self.resend_s, t_s - last_s)
 
     @reads("sent-opaque")
     def _on_sent_opaque(self, _: Record) -> None:

@@ -25,7 +25,7 @@ from topologies.protocols.source import ProtocolSource
 from topologies.protocols.wire import Codec
 from underlay.errors import RunFailed, suggestion
 from underlay.messages import Message
-from underlay.node import Address, Context, Timer
+from underlay.node import Address, Context, Timer, device_of
 from underlay.store import Damaged, Store
 
 CALLS_AT_ONCE_MAX = 200_000
@@ -95,7 +95,7 @@ class GuardedNode(DisseminationNode):
 
     def _receive(self, ctx: Context, sender: Address, twin: Message) -> None:
         message, observations = self._codec.incoming(twin)
-        self._guard.received(observations)
+        self._guard.received(observations, device_of(sender))
         super().on_message(ctx, sender, message)
 
     def _guarded(self, handler: str, call: Callable[..., None], ctx: Any, *arguments: object) -> None:
@@ -128,20 +128,20 @@ class _Guard(DeviceContext):
         self._used_disk = self._sent_opaque = False
         self._known: defaultdict[str, Intervals] = defaultdict(Intervals)
         """By source: the observations that have reached this device since it started."""
-        self._handled: dict[ObservationId, list[str]] = {}
-        """What the running handler received first, and where it sent what."""
+        self._handled: dict[ObservationId, tuple[str, list[str]]] = {}
+        """For the running handler: from where an observation came first, and where it was sent."""
 
-    def received(self, observations: Iterable[Observation]) -> None:
+    def received(self, observations: Iterable[Observation], sender: str = "") -> None:
         for observation in observations:
             id_ = observation.id
             if id_.sequence not in self._known[id_.device]:
                 self._known[id_.device].add(id_.sequence)
-                self._handled[id_] = []
+                self._handled[id_] = sender, []
 
     def record(self) -> None:
         """Call this after each handler."""
-        for id_, to in self._handled.items():
-            self._ctx.emit(Handled(str(id_), tuple(dict.fromkeys(to)), self._used_disk))
+        for id_, (sender, to) in self._handled.items():
+            self._ctx.emit(Handled(str(id_), tuple(dict.fromkeys(to)), self._used_disk, sender))
         self._handled.clear()
         self._used_disk = False
 
@@ -203,7 +203,7 @@ class _Guard(DeviceContext):
             self._sent_opaque = True
             self._ctx.emit(SentOpaque())
         for observation in observations:
-            self._handled.setdefault(observation.id, []).extend(to)
+            self._handled.setdefault(observation.id, ("", []))[1].extend(to)
         return twin
 
 

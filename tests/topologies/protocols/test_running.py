@@ -325,3 +325,20 @@ def test_a_routed_message_is_not_blamed_on_a_guessed_link():
 def test_what_is_still_being_retried_is_not_lost():
     fates = run(ACKED, links={"radio": {"loss_ratio": 0.6}}, mine={"retry_s": 3}).summary.ledger.fates
     assert fates.lost == 0 < fates.under_way
+
+
+def test_a_late_observation_is_blamed_on_the_link_that_lost_it_and_not_its_acknowledgement():
+    links = [
+        {"between": ["cam2", "cam1"], "loss_ratio": 0.4, "down": {"loss_ratio": 0}},
+        {"between": ["cam1", "hub"], "down": {"loss_ratio": 0.6}},
+    ]
+    result = run(ACKED, link=links, mine={"retry_s": 2.5}, duration_s=50, cooldown_s=30)
+    assert list(reasons(result)) == ["frames were lost on the link cam2 → cam1"]
+
+
+def test_a_crash_that_ends_the_retries_is_named_beside_the_cut():
+    cut = {"kind": "link-down", "between": ["cam1", "hub"], "at_s": 4, "for_s": 8}
+    result = run(ACKED, duration_s=24, fault=[cut, CRASH | {"at_s": 8, "for_s": 1}], route_convergence_s=0)
+    (lost,) = (each for each in result.summary.ledger.reasons if "lost" in each.fates)
+    assert lost.text.startswith("the memory of cam1 was lost")
+    assert len(lost.faults) == 2

@@ -15,7 +15,7 @@ CAUSES: dict[str, str] = {
     "handover": "{} was between access points",
     **{kind: f"{phrase} was at its limit" for kind, phrase in PHRASES.items()},
     "air": "frames were lost on the link {}",
-    "air-route": "frames were lost on the route {}",
+    "air-route": "frames were lost on the way {}",
     "air-perhaps": "frames were lost on the link {} at about that time, perhaps with it",
     "collisions": "frames of {} collided",
     "class-a": "{} slept, and could receive only one frame after each of its own",

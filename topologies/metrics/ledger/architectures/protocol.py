@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import cache, cached_property, lru_cache
 from math import inf
+from operator import attrgetter
 from typing import NamedTuple
 
 from topologies.metrics.ledger.architectures.unconfirmed import UnconfirmedJourneys
@@ -22,6 +23,8 @@ from topologies.metrics.trace_data import TraceData
 from topologies.spec.graph import hops_from
 
 _HINDRANCES = ("fault", "out-of-range", "handover")
+_VAGUE = ("air", "held", "delay")
+"""Causes that the losses on an observation's own way explain better."""
 _SLACK_S = 0.05
 """For jitter and access to the medium."""
 
@@ -58,23 +61,26 @@ class ProtocolJourneys(Journeys):
         usual = super().kept_at(case)._replace(device=holder or case.source)
         if not holder:
             return usual
+        track, suspects = self.trace.sightings.tracks[case.id], self.ways.suspects
+        crash = suspects.memory_losses(holder).first_after(track.reached_s[holder])
         if addressee:
-            way = self.ways.at(self.legs(case), sent_s)
+            way, resend_s = self.ways.at(self.legs(case), sent_s), self.trace.sightings.resend_s
             due_s = sent_s + way.transit(case.size_bytes)[0] + _SLACK_S
-            again_s = self._datagrams.queued_until_s(way, due_s) + 2 * self.trace.sightings.resend_s
-            if again_s < self.trace.manifest.duration_s and not self.trace.schedule.streams:  # TCP resends
+            again_s = self._datagrams.queued_until_s(way, due_s) + 2 * resend_s
+            was_retrying = crash and resend_s and crash.start_s < again_s
+            if again_s < self.trace.manifest.duration_s and not (was_retrying or self.trace.schedule.streams):
                 return usual._replace(lost_s=min(usual.lost_s, sent_s))
             usual = usual._replace(lost_s=inf)  # It may yet be sent again, although later ones have arrived.
-        track, suspects = self.trace.sightings.tracks[case.id], self.ways.suspects
-        overtaken_s = case.flow.overtaken_s(case.made_s)
-        crash = suspects.memory_losses(holder).first_after(track.reached_s[holder])
         if crash and holder in track.on_disk:
             erased = suspects.disk_losses.during(track.reached_s[holder], inf)
             if loss := next((each for each in erased if each.subject == holder), None):
                 return Place(holder, loss.start_s, Finding("disk-lost", holder, (loss,)))
-        elif crash and (addressee or self._passes_on_later) and crash.start_s < overtaken_s:
+        elif crash and (addressee or self._was_waiting(case, crash.start_s)):
             return self.forgotten(case, crash)
         return usual
+
+    def _was_waiting(self, case: Case, t_s: float) -> bool:
+        return self._passes_on_later and t_s < case.flow.overtaken_s(case.made_s)
 
     @cached_property
     def _passes_on_later(self) -> bool:
@@ -106,6 +112,9 @@ class ProtocolJourneys(Journeys):
         held = track and sum(track.held_before(case.arrived_s).values()) >= self.deadline_s - self.least_s
         if addressee:
             yield from self._losses(case._replace(made_s=sent_s), legs)
+        elif repaired := self._repaired(case):
+            first = next(filter(None, usual), None)
+            yield repaired if first is None or first.cause in _VAGUE else first
         if addressee or not holder:
             yield from self.own_findings(case, way, until_s) if held and self._holds_without_faults else ()
         elif holder in self.targets(case.receiver):
@@ -129,6 +138,25 @@ class ProtocolJourneys(Journeys):
             waits_s[target] = max(0.0, case.arrived_s - track.reached_s.get(target, inf))
         if sum(waits_s.values()) >= self.least_s:
             yield Finding("held", max(waits_s, key=waits_s.__getitem__))
+
+    def _repaired(self, case: Case) -> Finding | None:
+        """The loss that cost a late pair the most time, if it would have been on time without repeats."""
+        track = self.trace.sightings.tracks.get(case.id)
+        if track is None or case.arrived_s == inf:
+            return None
+        targets = (each for each in self.targets(case.receiver) if each in track.reached_s)
+        device, repeats_s = min(targets, key=track.reached_s.__getitem__, default=""), {}
+        while device in track.came and device not in repeats_s:
+            sender, first_s, last_s = track.came[device]
+            repeats_s[device], device = last_s - first_s, sender
+        if case.arrived_s - case.made_s - sum(repeats_s.values()) > self.deadline_s:
+            return None
+        device = max(repeats_s, key=repeats_s.__getitem__, default="")
+        if not device:
+            return None
+        sender, first_s, _ = track.came[device]
+        leg = Leg(Host(sender), Host(device), answered=False)
+        return next(filter(None, self._losses(case._replace(made_s=first_s), (leg,))), None)
 
     def _losses(self, sent: Case, legs: tuple[Leg, ...]) -> Iterator[Finding | None]:
         """What can have destroyed a message that left at `sent.made_s`."""
@@ -159,5 +187,5 @@ class ProtocolJourneys(Journeys):
                 not track.unanswered
             ):  # Nobody kept it. It was lost on its way back to a device that had had it.
                 return Stop()
-        sender, sent_s = track.unanswered[addressee]
+        sender, _, sent_s = max(track.unanswered[addressee].values(), key=attrgetter("last_s"))
         return Stop(sender, addressee, sent_s)
