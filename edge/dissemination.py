@@ -139,7 +139,7 @@ class DeviceContext:
             self._deliveries.offer(self._ctx, observation, observation)
 
     def discard(self, observation: Observation, reason: Literal["too-large", "queue-full"]) -> None:
-        """Record that a source or a subscriber gives an observation up, so that `why` can say so."""
+        """Record that this device gives an observation up, so that `why` can say so."""
         self._ctx.emit(Discarded(str(observation.id), reason))
 
     def set_timer(self, key: Timer, delay_s: float) -> None:

@@ -38,6 +38,7 @@ def _profiles() -> list[Row]:
             "delay_ms": profile.delay_ms,
             "jitter_ms": profile.jitter_ms,
             "loss_ratio": profile.loss_ratio,
+            "burst_frames": profile.burst_frames,
             "mtu_bytes": profile.mtu_bytes,
             "radio": profile.radio,
         }

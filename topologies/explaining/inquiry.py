@@ -158,8 +158,10 @@ def _notes(books: Books) -> Iterator[str]:
                 f"Up to {unnamed:,} of the run's pairs under way were dropped at a full queue; "
                 "a longer cooldown_s tells which."
             )
-    if trace.schedule.architecture == "protocol" and books.ledger.fates.under_way:
-        yield "Birdhouse cannot see into your protocol: it may have given up what counts as still under way."
+    if trace.schedule.architecture == "protocol" and (
+        books.ledger.fates.under_way or books.ledger.fates.lost
+    ):
+        yield "Whether your protocol would still send an observation is a guess, and so is lost or under way."
     if trace.schedule.architecture == "program":
         if books.ledger.fates.lost:
             yield "Birdhouse cannot see into your programs: what they still hold may count as lost."

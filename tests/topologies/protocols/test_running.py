@@ -342,3 +342,19 @@ def test_a_crash_that_ends_the_retries_is_named_beside_the_cut():
     (lost,) = (each for each in result.summary.ledger.reasons if "lost" in each.fates)
     assert lost.text.startswith("the memory of cam1 was lost")
     assert len(lost.faults) == 2
+
+
+def test_a_crash_behind_an_observation_is_not_blamed():
+    lossy = [{"between": ["cam1", "hub"], "loss_ratio": 0.5}]
+    fault = CRASH | {"device": "cam3", "at_s": 10, "for_s": 2}
+    result = run(ACKED, link=lossy, fault=[fault], mine={"retry_s": 5}, duration_s=90, cooldown_s=70)
+    assert {each.cause for each in result.summary.ledger.reasons if "late" in each.fates} == {"air"}
+
+
+def test_a_forwarder_can_say_that_it_gave_up():
+    text = changed(
+        "if message.hops <",
+        "if ctx.role == 'hub':\n            ctx.discard(message.observation, 'queue-full')\n"
+        "        elif message.hops <",
+    )
+    assert reasons(run(text)) == {"the queue of the hub overflowed": 30}

@@ -19,11 +19,12 @@ from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.journeys import Journeys, Place
 from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
 from topologies.metrics.outages import Outage
+from topologies.metrics.sightings import Attempts
 from topologies.metrics.trace_data import TraceData
 from topologies.spec.graph import hops_from
 
 _HINDRANCES = ("fault", "out-of-range", "handover")
-_VAGUE = ("air", "held", "delay")
+_VAGUE = ("air", "held", "delay", "fault", "not-back")
 """Causes that the losses on an observation's own way explain better."""
 _SLACK_S = 0.05
 """For jitter and access to the medium."""
@@ -46,8 +47,28 @@ class ProtocolJourneys(Journeys):
         self._datagrams = UnconfirmedJourneys(trace, ways)
 
     def legs(self, case: Case) -> tuple[Leg, ...]:
+        """From the device where the pair spent its time. What happened before that device is no cause."""
         holder, addressee, _ = self._stop(case.id, case.receiver, case.arrived_s)
-        return (Leg(Host(holder), Host(addressee), answered=False),) if addressee else super().legs(case)
+        if addressee:
+            return (Leg(Host(holder), Host(addressee), answered=False),)
+        if steps := self._steps(case):
+            reached_s = self.trace.sightings.tracks[case.id].reached_s
+            slowest = max(steps, key=lambda device: reached_s[device] - reached_s[steps[device].sender])
+            holder = steps[slowest].sender
+        start = Host(holder if holder and holder not in self.targets(case.receiver) else case.source)
+        return tuple(leg._replace(start=start) for leg in super().legs(case))
+
+    def _steps(self, case: Case) -> dict[str, Attempts]:
+        """The way of a pair that arrived: how it came to each device, the subscriber first."""
+        track, found = self.trace.sightings.tracks.get(case.id), dict[str, Attempts]()
+        if track is None or case.arrived_s == inf:
+            return found
+        targets = (each for each in self.targets(case.receiver) if each in track.reached_s)
+        device = min(targets, key=track.reached_s.__getitem__, default="")
+        while device in track.came and device not in found:
+            found[device] = track.came[device]
+            device = found[device].sender
+        return found
 
     def severed_by(self, case: Case, device: str) -> Outage | None:
         """Only the death of all that stand for the subscriber ends the way for any protocol."""
@@ -61,6 +82,8 @@ class ProtocolJourneys(Journeys):
         usual = super().kept_at(case)._replace(device=holder or case.source)
         if not holder:
             return usual
+        if discard := self.trace.sightings.discards.get((case.id, holder)):
+            return self.discarded(case, holder, *discard)
         track, suspects = self.trace.sightings.tracks[case.id], self.ways.suspects
         crash = suspects.memory_losses(holder).first_after(track.reached_s[holder])
         if addressee:
@@ -78,6 +101,13 @@ class ProtocolJourneys(Journeys):
         elif crash and (addressee or self._was_waiting(case, crash.start_s)):
             return self.forgotten(case, crash)
         return usual
+
+    def discarded(self, case: Case, device: str, t_s: float, reason: str) -> Place:
+        """That the protocol did not send it on goes without saying."""
+        place = super().discarded(case, device, t_s, reason)
+        if place.loss and place.loss.behind and place.loss.behind.cause == "not-sent-on":
+            return place._replace(loss=place.loss._replace(behind=place.loss.behind.behind))
+        return place
 
     def _was_waiting(self, case: Case, t_s: float) -> bool:
         return self._passes_on_later and t_s < case.flow.overtaken_s(case.made_s)
@@ -141,20 +171,12 @@ class ProtocolJourneys(Journeys):
 
     def _repaired(self, case: Case) -> Finding | None:
         """The loss that cost a late pair the most time, if it would have been on time without repeats."""
-        track = self.trace.sightings.tracks.get(case.id)
-        if track is None or case.arrived_s == inf:
+        steps = self._steps(case)
+        repeats_s = {device: each.last_s - each.first_s for device, each in steps.items()}
+        if not steps or case.arrived_s - case.made_s - sum(repeats_s.values()) > self.deadline_s:
             return None
-        targets = (each for each in self.targets(case.receiver) if each in track.reached_s)
-        device, repeats_s = min(targets, key=track.reached_s.__getitem__, default=""), {}
-        while device in track.came and device not in repeats_s:
-            sender, first_s, last_s = track.came[device]
-            repeats_s[device], device = last_s - first_s, sender
-        if case.arrived_s - case.made_s - sum(repeats_s.values()) > self.deadline_s:
-            return None
-        device = max(repeats_s, key=repeats_s.__getitem__, default="")
-        if not device:
-            return None
-        sender, first_s, _ = track.came[device]
+        device = max(repeats_s, key=repeats_s.__getitem__)
+        sender, first_s, _ = steps[device]
         leg = Leg(Host(sender), Host(device), answered=False)
         return next(filter(None, self._losses(case._replace(made_s=first_s), (leg,))), None)
 
