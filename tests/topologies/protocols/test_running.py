@@ -358,3 +358,16 @@ def test_a_forwarder_can_say_that_it_gave_up():
         "        elif message.hops <",
     )
     assert reasons(run(text)) == {"the queue of the hub overflowed": 30}
+
+
+def test_a_loss_after_the_deadline_is_not_blamed_for_the_miss():
+    """A batch takes 8 s to fill, and the deadline is 4 s: the first half is late before it leaves."""
+    result = run(BATCHING, duration_s=28, links=LOSSY)
+    found = [result.why(f"cam3:{number}") for number in range(8, 12)]
+    assert [each.reasons[0].cause for each in found] == ["held"] * 4
+    assert sum(each.fates.late for each in found) == 2  # the air lost the other two
+
+
+def test_a_sink_that_sends_on_and_does_not_deliver_is_told_so():
+    text = changed("ctx.deliver(message.observation, message.hops)", "pass", "!= sender", "!= ''")
+    assert list(reasons(run(text))) == ["the protocol on the sink received it and did not deliver it"]

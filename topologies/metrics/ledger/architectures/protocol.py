@@ -89,10 +89,11 @@ class ProtocolJourneys(Journeys):
         if addressee:
             way, resend_s = self.ways.at(self.legs(case), sent_s), self.trace.sightings.resend_s
             due_s = sent_s + way.transit(case.size_bytes)[0] + _SLACK_S
-            again_s = self._datagrams.queued_until_s(way, due_s) + 2 * resend_s
+            again_s = self._datagrams.queued_until_s(way, due_s) + 2 * max(resend_s, self._longest_wait_s)
             was_retrying = crash and resend_s and crash.start_s < again_s
             if again_s < self.trace.manifest.duration_s and not (was_retrying or self.trace.schedule.streams):
-                return usual._replace(lost_s=min(usual.lost_s, sent_s))
+                why = next(filter(None, self._losses(case._replace(made_s=sent_s), self.legs(case))), None)
+                return Place(holder, min(usual.lost_s, sent_s), why)
             usual = usual._replace(lost_s=inf)  # It may yet be sent again, although later ones have arrived.
         if crash and holder in track.on_disk:
             erased = suspects.disk_losses.during(track.reached_s[holder], inf)
@@ -110,12 +111,13 @@ class ProtocolJourneys(Journeys):
         return place
 
     def _was_waiting(self, case: Case, t_s: float) -> bool:
-        return self._passes_on_later and t_s < case.flow.overtaken_s(case.made_s)
+        return self._longest_wait_s > 0 and t_s < case.flow.overtaken_s(case.made_s)
 
     @cached_property
-    def _passes_on_later(self) -> bool:
-        """Whether the protocol ever waits before it sends. If not, it has dropped what it did not send."""
-        return any(any(track.held_s.values()) for track in self.trace.sightings.tracks.values())
+    def _longest_wait_s(self) -> float:
+        """Before the protocol first sent something on. Without any, it has dropped what it did not send."""
+        tracks = self.trace.sightings.tracks.values()
+        return max((each for track in tracks for each in track.held_s.values()), default=0.0)
 
     @cached_property
     def _holds_without_faults(self) -> bool:
@@ -141,7 +143,12 @@ class ProtocolJourneys(Journeys):
         track = self.trace.sightings.tracks.get(case.id)
         held = track and sum(track.held_before(case.arrived_s).values()) >= self.deadline_s - self.least_s
         if addressee:
-            yield from self._losses(case._replace(made_s=sent_s), legs)
+            if track and track.unanswered[addressee][holder].first_s > case.made_s + self.deadline_s:
+                # It was too late before it was first sent there, whatever became of that message.
+                legs = super().legs(case)
+                usual = super().findings(case, legs, self.ways.at(legs, case.made_s, until_s), until_s)
+            else:
+                yield from self._losses(case._replace(made_s=sent_s), legs)
         elif repaired := self._repaired(case):
             first = next(filter(None, usual), None)
             yield repaired if first is None or first.cause in _VAGUE else first
@@ -151,7 +158,7 @@ class ProtocolJourneys(Journeys):
             yield Finding("not-delivered", holder)
         elif holder:
             # In a flow that works otherwise, the protocol may have waited for a fault to end.
-            waits = case.flow.ever_on_time and self._passes_on_later and not self._holds_without_faults
+            waits = case.flow.ever_on_time and self._longest_wait_s > 0 and not self._holds_without_faults
             first = next(filter(None, usual), None) if waits else None
             yield Finding(
                 "not-sent-on", holder, behind=first if first and first.cause in _HINDRANCES else None
@@ -203,7 +210,7 @@ class ProtocolJourneys(Journeys):
         holder = min(track.reached_s, key=distance)
         addressee = min(track.unanswered, key=distance, default=holder)
         if distance(addressee) >= distance(holder):
-            if track.held_s.keys() != track.reached_s.keys():
+            if not distance(holder) or track.held_s.keys() != track.reached_s.keys():
                 return Stop(holder)
             if (
                 not track.unanswered
