@@ -142,7 +142,11 @@ def dask_client(scheduler: str, workers: int = 1) -> Iterator[Client]:
         except (OSError, ValueError) as error:
             problem = f"no Dask scheduler answers at {scheduler}"
             raise Unavailable(problem, key="--scheduler", hint="start one with `dask scheduler`") from error
-        yield stack.enter_context(client)
+        stack.enter_context(client)
+        if not client.nthreads():  # tasks would wait for ever
+            hint = f"start some with `dask worker {scheduler} --nworkers auto --nthreads 1`"
+            raise Unavailable("the Dask scheduler has no workers", key="--scheduler", hint=hint)
+        yield client
 
 
 @dataclass(frozen=True)

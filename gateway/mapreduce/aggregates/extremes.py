@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import isnan
 from typing import Any
 
 import msgspec
@@ -69,8 +70,17 @@ class Max(MinMax):
         return None if state is None else state[1]
 
 
+def tie_order(value: Any) -> tuple[bool, Number, bytes]:
+    """The sort key for values of the same time: numbers by size, then other values by their packed bytes.
+
+    It depends only on the values, so neither the order of rows nor the splits decide a tie.
+    """
+    is_number = isinstance(value, int | float) and not isnan(value)
+    return not is_number, value if is_number else 0, encode(value)
+
+
 class _Timed(Aggregate[Timed, "tuple[float, Any]", Any]):
-    """Selects one value from (time, value) pairs. The larger packed value wins a tie."""
+    """Selects the first or last of (time, value) pairs, which are ordered by time and then by `tie_order`."""
 
     safe_under_duplicates = True
     _sign = 1.0
@@ -84,10 +94,15 @@ class _Timed(Aggregate[Timed, "tuple[float, Any]", Any]):
             timed = (float(number(time)) * self._sign + 0.0, encode(what))
         except (TypeError, OverflowError) as error:
             raise Unsuitable(f"{value!r} is not a valid (time, value) pair: {error}") from error
-        return timed if state is None or timed > state else state
+        return self.merge(state, timed)
 
     def merge(self, a: Timed, b: Timed) -> Timed:
-        return a or b if a is None or b is None else max(a, b)
+        if a is None or b is None:
+            return a or b
+        if a[0] != b[0] or a == b:
+            return max(a, b)
+        choose = max if self._sign > 0 else min
+        return choose(a, b, key=lambda state: (tie_order(self.finish(state)), state))
 
     def finish(self, state: Timed) -> Any:
         return None if state is None else msgspec.msgpack.decode(state[1])
@@ -101,10 +116,10 @@ class _Timed(Aggregate[Timed, "tuple[float, Any]", Any]):
 
 
 class Last(_Timed):
-    """The latest value among (time, value) pairs."""
+    """The latest value among (time, value) pairs. The largest wins a tie."""
 
 
 class First(_Timed):
-    """The earliest value among (time, value) pairs."""
+    """The earliest value among (time, value) pairs. The smallest wins a tie."""
 
     _sign = -1.0

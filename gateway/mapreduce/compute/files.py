@@ -10,18 +10,15 @@ from typing import Any
 
 import msgspec
 
-from gateway.mapreduce.model.counters import count
+from gateway.mapreduce.compute.text import lines_of
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
-from gateway.mapreduce.model.records import AnyRecord, Line, Record, Row, UnnumberedRow
+from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
 from underlay.tables.blocks import BLOCK_BYTES, Block, blocks, text_blocks
 from underlay.tables.layout import Layout
 from underlay.tables.rows import readings
 
 OnSkipped = Callable[[str, str], None]
 """Called with the location and the reason for each skipped row."""
-
-_GARBLED = "lines that are not UTF-8"
-"""The counter of lines in which bytes were replaced."""
 
 
 def records_of_file(
@@ -30,7 +27,7 @@ def records_of_file(
     """Return the selected records of a split. Reading them raises BadFile if the file is malformed."""
     layout = layout_of(split)
     if layout is None:
-        return _text(split)
+        return lines_of(Path(split.path), split.name, *_extent(split))
     records = _documents(split, layout) if layout.native else _rows(split, layout, blocks_of(split), left_out)
     if selection != Selection():
         records = filter(selection.takes(), records)
@@ -64,22 +61,6 @@ def _extent(split: FileSplit) -> tuple[int, int, int]:
     with open(split.path, "rb") as file:
         start, end = (at and file.seek(at - 1) + len(file.readline()) for at in (split.start, split.end))
     return start, end, split.line + (start > split.start)
-
-
-def _text(split: FileSplit) -> Iterator[Line]:
-    name, (at, end, first) = split.name, _extent(split)
-    with open(split.path, "rb", buffering=BLOCK_BYTES) as file:
-        file.seek(at)
-        for number, data in enumerate(file, first):
-            if at >= end:
-                return
-            try:
-                text = data.decode()
-            except UnicodeDecodeError:
-                text = data.decode(errors="replace")
-                count(_GARBLED)
-            yield Line(text.rstrip("\r\n"), name, at, number)
-            at += len(data)
 
 
 def _rows(split: FileSplit, layout: Layout, found: Iterable[Block], left_out: OnSkipped) -> Iterator[Record]:

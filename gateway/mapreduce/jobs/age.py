@@ -8,10 +8,12 @@ from collections.abc import Iterator
 from itertools import pairwise
 
 from gateway.mapreduce import Observations, Record
+from gateway.mapreduce.model.query import reading
 
 
 def mapper(record: Record) -> Iterator[tuple[object, float]]:
-    yield (record.device, record.kind), record.t_gen
+    if reading(record) is not None:
+        yield (record.device, record.kind), record.t_gen
 
 
 def reducer(key: object, times: Iterator[float]) -> dict[str, float]:

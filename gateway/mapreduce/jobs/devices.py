@@ -1,7 +1,9 @@
 """About how many birdhouses have sent each kind?"""
 
 from gateway.mapreduce import Count, Distinct, Job, Observations
+from gateway.mapreduce.model.query import reading
 
 
 def job(kind: str = "*") -> Job:
-    return Observations(kind).key("kind").aggregate(observations=Count(), devices=("device", Distinct()))
+    readings = Observations(kind).where(lambda record: reading(record) is not None)
+    return readings.key("kind").aggregate(observations=Count(), devices=("device", Distinct()))

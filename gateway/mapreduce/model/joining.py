@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
+from gateway.mapreduce.aggregates.extremes import tie_order
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import count
 from gateway.mapreduce.model.inputs import Selection
@@ -60,7 +61,7 @@ class NearestJoin:
                 before, after, between = after, None, []
             if tag == _LEFT:
                 between.append((t_s, value))
-            else:
+            elif after is None or tie_order(value) > tie_order(after[1]):
                 after = t_s, value
         yield from (self._row(reading, before, after) for reading in between)
 

@@ -1,0 +1,69 @@
+"""Reads the lines of a text file, which is unpacked and decoded like a table (`underlay.tables`)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from io import TextIOWrapper
+from pathlib import Path
+from typing import IO
+
+from gateway.mapreduce.model.counters import count
+from gateway.mapreduce.model.inputs import as_bad_file
+from gateway.mapreduce.model.records import Line
+from underlay.tables.blocks import BLOCK_BYTES
+from underlay.tables.containers import packing_of, unpacked
+from underlay.tables.encodings import encoding_of, unicode_form
+from underlay.tables.sniffing import ENCODING_BYTES, SAMPLE_ROWS
+
+_GARBLED = "lines that are not UTF-8"
+"""The counter of lines in which bytes were replaced."""
+
+
+def lines_of(path: Path, name: str, start: int, end: int, first: int) -> Iterator[Line]:
+    """Yield the lines that begin at `start <= byte < end`, numbered from `first`. Raises BadFile.
+
+    A packed file, UTF-16 and UTF-32 cannot be read from the middle, so the split at byte 0 has all their
+    lines. Their offsets count the bytes of the unpacked text, with UTF-16 and UTF-32 converted to UTF-8.
+    """
+    with as_bad_file():
+        packing = packing_of(path)
+        with unpacked(path, packing) as file:
+            form = unicode_form(file.read(1024))
+            wide = form not in ("", "utf-8")
+            whole = wide or bool(packing)
+            if whole and start:
+                return
+            file.seek(start)
+            lines = map(str.encode, TextIOWrapper(file, form, "replace", newline="\n")) if wide else file
+            encoding = "utf-8" if form else ""
+            at = start
+            for number, data in enumerate(lines, first):
+                if at >= end and not whole:
+                    return
+                if data.isascii():
+                    text = data.decode()
+                else:
+                    if not encoding:
+                        with unpacked(path, packing) as again:
+                            encoding = _encoding(again)
+                    text = _decoded(data, encoding)
+                yield Line((text if at else text.removeprefix("\ufeff")).rstrip("\r\n"), name, at, number)
+                at += len(data)
+
+
+def _encoding(file: IO[bytes]) -> str:
+    """Judge by the file's first words outside ASCII, so that all splits agree."""
+    while (data := file.read(BLOCK_BYTES)) and file.tell() < ENCODING_BYTES and data.isascii():
+        pass
+    words = dict.fromkeys((data + file.readline(BLOCK_BYTES)).split())
+    return encoding_of(b"\n".join([word for word in words if not word.isascii()][:SAMPLE_ROWS]))
+
+
+def _decoded(data: bytes, encoding: str) -> str:
+    if encoding != "utf-8":
+        count(f"lines read as {encoding}")
+    try:
+        return data.decode(encoding)
+    except UnicodeDecodeError:
+        count(_GARBLED if encoding == "utf-8" else f"lines that are not {encoding}")
+        return data.decode(encoding, "replace")
