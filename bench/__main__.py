@@ -31,6 +31,7 @@ BENCHMARKS = {
     "kv_faults": "the storage tier without its leader, after a million writes, while keys move",
     "kv_links": "the storage tier on slow links",
     "gateway": "ingest by HTTP, CoAP and MQTT into the sharded store, beside mosquitto alone",
+    "gateway_broker": "what it costs that the broker of `up` saves before it acknowledges",
     "dashboard": "how soon the page shows a system that is up, and what showing it costs its gateway",
     "mapreduce": "jobs beside DuckDB and Dask, on thin links, with slow and lost workers",
     "gossip": "messages and latency of a broadcast, crashes, ten thousand birdhouses",

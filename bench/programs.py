@@ -27,6 +27,7 @@ NEEDS = {
     "kv": ("etcd", "etcdctl", "redis-server"),
     "kv_faults": ("redis-benchmark",),
     "gateway": ("mosquitto", "mosquitto_pub", "mosquitto_sub"),
+    "gateway_broker": ("mosquitto",),
     "dashboard": ("mnexec", "mosquitto", "chromium"),
 }
 

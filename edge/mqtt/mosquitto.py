@@ -3,15 +3,19 @@
 The configuration deliberately retains mosquitto's weak durability. It acknowledges a QoS 1 message after
 forwarding it, but saves its state only every `autosave_interval` seconds (1800 by default). A power cut loses
 the changes since then. `autosave_on_changes` narrows this gap at one disk write per message.
+`durable_mosquitto` closes it, for networks that are up.
 
 Source: mosquitto.conf(5), mosquitto 2.0.
 """
 
 from __future__ import annotations
 
+import sys
+from collections.abc import Callable
 from functools import partial
 from math import ceil
 
+import msgspec
 from msgspec.structs import replace
 
 from edge.mqtt.model_broker import BrokerConfig, ModelBroker
@@ -22,6 +26,25 @@ CONFIGURATION_FILE = "mosquitto.conf"
 MESSAGE_BYTES_MAX = 4 * 1024 * 1024
 """Payload limit, above anything a birdhouse sends. By default, mosquitto accepts 256 MB from any client."""
 _PROTOCOL_PACKET_BYTES_MAX = 268_435_455
+LOOPBACK = "127.0.0.1"
+BEHIND_PROXY_PORT = 11_883
+"""Where mosquitto listens on the device's loopback interface, if a proxy has its usual port."""
+
+
+class SinkSession(msgspec.Struct, frozen=True):
+    """A persistent session that must exist before anybody publishes."""
+
+    client_id: str
+    filters: tuple[str, ...]
+    qos: int
+
+
+class ProxyConfig(msgspec.Struct, frozen=True):
+    """The proxy listens on `port`, and mosquitto on `broker_port` of the loopback interface."""
+
+    port: int
+    broker_port: int
+    sessions: tuple[SinkSession, ...]
 
 
 def mosquitto(config: BrokerConfig, *, port: int = PORT) -> ProgramPlan:
@@ -32,15 +55,46 @@ def mosquitto(config: BrokerConfig, *, port: int = PORT) -> ProgramPlan:
         files={CONFIGURATION_FILE: configuration(config, port)},
         ready_port=port,
         model=partial(ModelBroker, config),
-        dilated=partial(_dilated, config, port),
+        dilated=partial(_dilated, partial(mosquitto, port=port), config),
     )
 
 
-def _dilated(config: BrokerConfig, port: int, factor: float) -> ProgramPlan:
+def durable_mosquitto(
+    config: BrokerConfig,
+    sessions: tuple[SinkSession, ...],
+    *,
+    port: int = PORT,
+    broker_port: int = BEHIND_PROXY_PORT,
+) -> ProgramPlan:
+    """Return the plan of a broker that loses nothing that it acknowledged (`edge.mqtt.durable_broker`)."""
+    proxy = msgspec.json.encode(ProxyConfig(port, broker_port, sessions)).decode()
+    text = configuration(replace(config, autosave_on_changes=False), broker_port)
+    return ProgramPlan(
+        name=BROKER,
+        argv=(
+            sys.executable,
+            "-Pm",
+            "edge.mqtt.durable_broker",
+            proxy,
+            "{ip}",
+            f"{{dir}}/{CONFIGURATION_FILE}",
+        ),
+        files={CONFIGURATION_FILE: text.replace("{ip}", LOOPBACK)},
+        ready_port=port,
+        model=partial(ModelBroker, replace(config, autosave_on_changes=True)),
+        dilated=partial(
+            _dilated,
+            partial(durable_mosquitto, sessions=sessions, port=port, broker_port=broker_port),
+            config,
+        ),
+    )
+
+
+def _dilated(plan: Callable[[BrokerConfig], ProgramPlan], config: BrokerConfig, factor: float) -> ProgramPlan:
     """The broker's other timers, keep-alive and session expiry, come from its clients."""
     autosave_s = ceil(factor * config.autosave_interval_s)
     expiry_s = 3600 * ceil(factor * config.session_expiry_h)
-    return mosquitto(replace(config, autosave_interval_s=autosave_s, session_expiry_s=expiry_s), port=port)
+    return plan(replace(config, autosave_interval_s=autosave_s, session_expiry_s=expiry_s))
 
 
 def configuration(config: BrokerConfig, port: int = PORT) -> str:

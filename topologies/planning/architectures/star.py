@@ -15,7 +15,7 @@ from edge.mqtt.frames import carries_publish
 from edge.mqtt.messages import CLIENT
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import ModelClient
-from edge.mqtt.mosquitto import mosquitto
+from edge.mqtt.mosquitto import SinkSession, durable_mosquitto, mosquitto
 from edge.mqtt.packets import PORT
 from edge.mqtt.session import SessionConfig
 from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
@@ -30,7 +30,7 @@ from topologies.planning.gateways import sources_of
 from topologies.planning.pace import Pace, paces
 from topologies.spec.architectures.star import QUEUE_BYTES, StarOptions
 from underlay.errors import InputError
-from underlay.plan import BindingPlan, DevicePlan, merge_plans
+from underlay.plan import BindingPlan, DevicePlan, ProgramPlan, merge_plans
 
 PATIENCE_S_MIN = 5.0
 PATIENCE_ROUND_TRIPS = 4
@@ -55,8 +55,9 @@ def deploy(experiment: Experiment) -> Deployment:
     brokers = _brokers(experiment, options)
     client = BindingPlan(CLIENT, ModelClient, paho_client, PORT)
     clients = _Clients(experiment, options, brokers)
-    broker = mosquitto(clients.broker)
     sources = sources_of(experiment.spec, live=experiment.unending)
+    durable = experiment.unending and options.persistent and options.qos > 0
+    broker = _durable_broker(experiment, clients, sources) if durable else mosquitto(clients.broker)
     devices = {}
     for device in experiment.topology.roles:
         has_gateway = experiment.tier is not None and device in experiment.topology.sinks
@@ -73,6 +74,15 @@ def deploy(experiment: Experiment) -> Deployment:
             shards = _shards(experiment, options, brokers, sources, clients.session(sink))
             devices[sink] = merge_plans(devices[sink], shard_plan(shards, paho_client))
     return Deployment(devices, carries_publish, shards_observations=True)
+
+
+def _durable_broker(experiment: Experiment, clients: _Clients, sources: tuple[Source, ...]) -> ProgramPlan:
+    """A live network takes real data, so its broker must lose nothing. Experiments study the loss."""
+    assert isinstance(experiment.options, StarOptions)
+    # The gateways of a live network share one shard.
+    client_id = "gateways-shard0" if experiment.has_several_sinks else experiment.topology.sink
+    filters = subscriptions(sources if experiment.tier is not None else ())
+    return durable_mosquitto(clients.broker, (SinkSession(client_id, filters, experiment.options.qos),))
 
 
 def _gateway_client(config: StarConfig, sources: tuple[Source, ...]) -> Star:

@@ -1,0 +1,154 @@
+"""The broker of a live network loses nothing that it acknowledged, whenever it is killed."""
+
+import os
+import signal
+import subprocess
+import threading
+from contextlib import ExitStack, contextmanager
+from itertools import count
+
+import paho.mqtt.client as paho
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from edge.mqtt.durable_broker import AcknowledgementScanner
+from edge.mqtt.model_broker import BrokerConfig
+from edge.mqtt.mosquitto import SinkSession, durable_mosquitto
+from tests.edge.mqtt.loopback import free_port, needs_mosquitto
+from tests.topologies.running.live_system import descendants
+from tests.waiting import until
+
+WINDOW = 20
+
+
+class Broker:
+    def __init__(self, folder):
+        self.port, self.folder, self.log = free_port(), folder, folder / "log"
+        inner = next(port for port in iter(free_port, None) if port != self.port)
+        sessions = (SinkSession("sink", ("other/#", "data/+"), 1),)
+        plan = durable_mosquitto(BrokerConfig(max_queued=0), sessions, port=self.port, broker_port=inner)
+        self._argv = [self._expanded(word) for word in plan.argv]
+        for name, text in plan.files.items():
+            (folder / name).write_text(self._expanded(text))
+        self.start()
+
+    def _expanded(self, text):
+        return text.replace("{dir}", str(self.folder)).replace("{ip}", "127.0.0.1")
+
+    def start(self):
+        with self.log.open("ab") as log:
+            self.process = subprocess.Popen(self._argv, stderr=log)
+
+    def kill(self, which="proxy"):
+        os.kill(self.process.pid if which == "proxy" else descendants(self.process.pid)[0], signal.SIGKILL)
+        assert self.process.wait() == -signal.SIGKILL
+
+
+@pytest.fixture
+def broker(tmp_path):
+    started = Broker(tmp_path)
+    yield started
+    started.process.kill()
+    started.process.wait()
+
+
+@contextmanager
+def connected(broker, name, *, clean=True, **callbacks):
+    """An MQTT 3.1.1 client, which reconnects at once."""
+    client = paho.Client(paho.CallbackAPIVersion.VERSION2, name, clean, protocol=paho.MQTTv311)
+    client.reconnect_delay_set(0.01, 0.01)
+    for event, callback in callbacks.items():
+        setattr(client, event, callback)
+    client.connect_async("127.0.0.1", broker.port)
+    client.loop_start()
+    try:
+        until(client.is_connected)
+        yield client
+    finally:
+        client.disconnect()
+        client.loop_stop()
+        client.on_publish = client.on_message = None
+
+
+@contextmanager
+def load(broker, name, qos, acknowledged):
+    """Publish as fast as the broker acknowledges. A message's number is its packet identifier."""
+    numbers, lock = count(1), threading.Lock()
+
+    def publish(client):
+        with lock:
+            number = next(numbers)
+            if number < 0xFFFF:
+                assert client.publish(f"data/{name}", f"{name} {number}", qos).mid == number
+
+    def on_publish(client, _data, number, *_):
+        acknowledged.append(f"{name} {number}")
+        publish(client)
+
+    def on_connect(client, *_):
+        client.on_connect = None
+        for _ in range(WINDOW):
+            publish(client)
+
+    with connected(broker, name, clean=qos == 1, on_publish=on_publish, on_connect=on_connect):
+        yield
+
+
+@needs_mosquitto
+@pytest.mark.parametrize(
+    ("qos", "sink_is_there"), [(1, False), (1, True), (2, False)], ids=["sink away", "sink there", "QoS 2"]
+)
+def test_nothing_that_was_acknowledged_is_lost_to_sigkill_under_load(broker, qos, sink_is_there):
+    """The sink never subscribes by itself, so its session must come from the broker."""
+    acknowledged, received = [], set()
+
+    def sink():
+        return connected(
+            broker, "sink", clean=False, on_message=lambda _c, _d, got: received.add(got.payload.decode())
+        )
+
+    def await_more():
+        enough = len(acknowledged) + 5 * WINDOW
+        until(lambda: len(acknowledged) >= enough)
+
+    with ExitStack() as clients:
+        if sink_is_there:
+            clients.enter_context(sink())
+        for name in "ab":
+            clients.enter_context(load(broker, name, qos, acknowledged))
+        for which in ("mosquitto", "proxy", "mosquitto"):
+            await_more()
+            broker.kill(which)
+            broker.start()
+        await_more()
+    with sink(), connected(broker, "last") as last:
+        last.publish("data/last", "end", 1)
+        until(lambda: "end" in received)
+    assert set(acknowledged) - received == set()
+
+
+@needs_mosquitto
+def test_a_broker_that_cannot_save_acknowledges_nothing_until_it_can(broker):
+    obstacle = broker.folder / "mosquitto.db.new"
+    obstacle.mkdir()
+    with connected(broker, "a") as client:
+        sent = client.publish("data/a", "1", 1)
+        until(lambda: "cannot save" in broker.log.read_text())
+        assert not sent.is_published()
+        obstacle.rmdir()
+        until(sent.is_published)
+
+
+@given(st.lists(st.tuples(st.integers(1, 14), st.sampled_from([0, 2, 127, 128, 20_000]))), st.data())
+def test_acknowledgements_are_found_however_the_stream_is_cut(packets, data):
+    lengths = {0: b"\0", 2: b"\2", 127: b"\x7f", 128: b"\x80\1", 20_000: b"\xa0\x9c\1"}
+    stream, starts = b"", []
+    for kind, size in packets:
+        starts += [len(stream)] if kind in (4, 5, 7) else []
+        stream += bytes([kind << 4]) + lengths[size] + b"\x40" * size  # the body looks like PUBACKs
+    scanner, at = AcknowledgementScanner(), 0
+    while at < len(stream):
+        end = at + data.draw(st.sampled_from([1, 2, 3, 130, 30_000]))
+        assert scanner.finds_one_in(stream[at:end]) == any(at <= start < end for start in starts)
+        at = end
