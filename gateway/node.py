@@ -51,6 +51,7 @@ from gateway.messages import (
     Undated,
 )
 from gateway.queries import QueryHandler
+from gateway.recovery import RECOVER, Recovery
 from gateway.registry import Registry
 from gateway.retention.sweeper import SWEEP, Retention, Sweeper
 from gateway.times import on_gateway_clock
@@ -76,6 +77,8 @@ class GatewayConfig(msgspec.Struct, frozen=True):
     """When to audit all acknowledged writes, on the device's clock. None disables the audit."""
     retention: Retention = Retention()
     upstream_timeout_s: float = TIMEOUT_S
+    durable_registry: bool = False
+    """Whether the devices and their latest values survive a restart. It costs a write per observation."""
 
 
 class _Safe(Message, frozen=True, array_like=True, tag=900):
@@ -119,6 +122,7 @@ class Gateway(Node):
             self._writers[name] = self._writer(name, type_of(destination), write, spool, lanes)
         self._paces = {writer.pace: writer for writer in self._writers.values()}
         self._registry = Registry()
+        self._recovery = Recovery(self._client, self._registry)
         self._duplicates = Duplicates()
         self._dead = DeadLetterTable()
         self._queries = QueryHandler(
@@ -150,6 +154,10 @@ class Gateway(Node):
         self._destinations.on_start(ctx)
         self._pump(ctx)
         self._audit.on_start(ctx)
+        if self._config.durable_registry:
+            self._registry.load(ctx.store)
+            if self._table.leading_to(STORE):
+                self._recovery.run(ctx)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
@@ -182,6 +190,8 @@ class Gateway(Node):
             self._audit.on_timer(ctx)
         elif timer == SWEEP:
             self._sweeper.sweep(ctx)
+        elif timer == RECOVER:
+            self._recovery.run(ctx)
         elif timer in self._paces:
             self._paces[timer].pump(ctx)
         elif not self._queries.peers.on_timer(ctx, timer) and not self._destinations.on_timer(ctx, timer):

@@ -1,4 +1,8 @@
-"""Per-device counters and newest observations, in bounded memory."""
+"""Per-device counters and newest observations, in bounded memory.
+
+The newest observations can also be kept in the device's store, under `l:<device>/<kind>`. They are written
+in the handler that spools the observation, so the two are durable together.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,9 @@ import msgspec
 from edge.intervals import Intervals
 from edge.observation import Observation
 from gateway.messages import DeviceState, Latest
+from gateway.times import on_gateway_clock
 from gateway.validation import NAME, UNNUMBERED
+from underlay.store import Store, prefix_end
 
 GAPS_MAX = 1000
 DEVICES_MAX = 10_000
@@ -18,6 +24,10 @@ KINDS_MAX = 64
 """Per device."""
 PAYLOAD_BYTES_MAX = 1024
 """Larger payloads are not cached."""
+PREFIX = b"l:"
+
+_Saved = tuple[Latest, float]
+"""With the device's newest `t_gen` at that time, on the gateway's clock."""
 
 
 class _DeviceRecord:
@@ -30,14 +40,40 @@ class _DeviceRecord:
 
 
 class Registry:
-    """The devices seen since the gateway started."""
+    """The known devices. Their counters begin when the gateway starts."""
 
     def __init__(self) -> None:
         self._devices: OrderedDict[str, _DeviceRecord] = OrderedDict()
         """Least recently seen first."""
+        self._store: Store | None = None
 
     def __len__(self) -> int:
         return len(self._devices)
+
+    def load(self, store: Store) -> None:
+        """Restore the newest observations from a store, and keep them there from now on."""
+        self._store = store
+        rows = [
+            (key[len(PREFIX) :].decode().partition("/")[0], *msgspec.msgpack.decode(data, type=_Saved))
+            for key, data in store.scan(PREFIX, prefix_end(PREFIX))
+        ]
+        for device, latest, newest in sorted(rows, key=lambda row: row[1].t_kept):
+            known = self._known(device, latest.t_kept)
+            known.newest = max(known.newest, newest)
+            known.latest[latest.kind] = latest
+
+    def found(self, observation: Observation, key: bytes, now: float, unix_now: float) -> None:
+        """Add an observation that the tier holds at `key`. Its `t_gen` stands for its unknown arrival."""
+        device, made_s = observation.id.device, min(now, on_gateway_clock(observation.t_gen, now, unix_now))
+        known = self._devices.get(device)
+        if known is None and len(self._devices) >= DEVICES_MAX:
+            return
+        known = known or self._known(device, made_s)
+        known.last_heard, known.newest = max(known.last_heard, made_s), max(known.newest, made_s)
+        before = known.latest.get(observation.kind)
+        if before.t_event < observation.t_event if before else len(known.latest) < KINDS_MAX:
+            latest = _latest(observation, len(observation.encode()), made_s)
+            self._set_latest(device, msgspec.structs.replace(latest, key=key))
 
     def kept(self, observation: Observation, size_bytes: int, now: float, made_s: float) -> bool:
         """Count a new observation, made at `made_s` on the gateway's clock. True if it reuses a number."""
@@ -52,7 +88,7 @@ class Registry:
         if (before is None and len(known.latest) < KINDS_MAX) or (
             before is not None and before.t_event <= observation.t_event
         ):
-            known.latest[observation.kind] = _latest(observation, size_bytes, now)
+            self._set_latest(observation.id.device, _latest(observation, size_bytes, now))
         return reused
 
     def moved(self, observation: Observation, key: bytes) -> None:
@@ -60,7 +96,7 @@ class Registry:
         known = self._devices.get(observation.id.device)
         latest = known.latest.get(observation.kind) if known else None
         if known and latest and latest.key.startswith(observation.key()):
-            known.latest[observation.kind] = msgspec.structs.replace(latest, key=key)
+            self._set_latest(observation.id.device, msgspec.structs.replace(latest, key=key))
 
     def repeated(self, device: str, now: float) -> None:
         """Count a duplicate."""
@@ -82,22 +118,35 @@ class Registry:
                 duplicates=known.duplicates,
                 dead_letters=known.dead_letters,
                 last_heard=known.last_heard,
-                age_s=max(0.0, now - known.newest) if known.kept else now,
+                age_s=max(0.0, now - known.newest) if known.latest else now,
                 latest=tuple(known.latest[kind] for kind in sorted(known.latest)),
                 reused_numbers=known.reused_numbers,
             )
             for name, known in sorted(self._devices.items())
         )
 
+    def _set_latest(self, device: str, latest: Latest) -> None:
+        known = self._devices[device]
+        known.latest[latest.kind] = latest
+        if self._store is not None:
+            self._store.put(_key(device, latest.kind), msgspec.msgpack.encode((latest, known.newest)))
+
     def _known(self, device: str, now: float) -> _DeviceRecord:
         known = self._devices.get(device)
         if known is None:
             if len(self._devices) >= DEVICES_MAX:
-                self._devices.popitem(last=False)
+                name, forgotten = self._devices.popitem(last=False)
+                if self._store is not None:
+                    for kind in forgotten.latest:
+                        self._store.delete(_key(name, kind))
             known = self._devices[device] = _DeviceRecord()
         self._devices.move_to_end(device)
         known.last_heard = now
         return known
+
+
+def _key(device: str, kind: str) -> bytes:
+    return PREFIX + f"{device}/{kind}".encode()
 
 
 def _latest(observation: Observation, size_bytes: int, now: float) -> Latest:
