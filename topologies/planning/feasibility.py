@@ -12,6 +12,7 @@ import msgspec
 
 from edge.sensor import SensorConfig
 from edge.unconfirmed import OBSERVATION_BYTES_MAX
+from gateway.delivery.routing.targets import OnDisk
 from topologies.faults.timeline import timeline_warnings
 from topologies.planning.airtime import (
     HEADER_BYTES,
@@ -106,6 +107,20 @@ def remarks_on(experiment: Experiment) -> list[str]:
     provenance = experiment.topology.provenance
     own = (each for each in warnings_of(experiment) if each not in provenance.warnings)
     return [*provenance.remarks, *(f"{experiment.name}: {each}" for each in own)]
+
+
+def unwritten_files(experiment: Experiment) -> list[str]:
+    """What a simulated run says about the destinations that would write files."""
+    names = dict.fromkeys(
+        name
+        for routing in experiment.gateways.values()
+        for name, destination in routing.destination.items()
+        if isinstance(destination, OnDisk)
+    )
+    return [
+        f"the destination {name} writes no files in the simulation; for its files, use --fabric mininet"
+        for name in names
+    ]
 
 
 def expected_observations(experiment: Experiment) -> dict[str, int]:
