@@ -65,17 +65,18 @@ function show(part, device, now) {
   put(part.mark, MARKS[state]);
   put(part.role, device.role);
   put(part.standing, state === "up" ? "" : state);
-  put(part.age, device.kept ? `${duration(device.age_s)} old` : "");
+  const heard = device.kept > 0 || device.latest.length > 0; // also before the gateway's last start
+  put(part.age, heard ? `${duration(device.age_s)} old` : "");
   part.readings.show(device.latest.filter((latest) => latest.value !== null), (latest) => latest.kind);
   const oddities = [[device.duplicates, "duplicate"], [device.reused_numbers, "reused number"], [device.dead_letters, "dead letter"]];
   const odd = oddities.filter(([count]) => count).map(([count, what]) => `, ${counted(count, what)}`);
-  put(part.counts, device.kept ? `${counted(device.kept, "observation")} kept${odd.join("")}` : `nothing heard yet${odd.join("")}`);
+  put(part.counts, heard ? `${counted(device.kept, "observation")} kept${odd.join("")}` : `nothing heard yet${odd.join("")}`);
   remember(part, device, now);
 }
 
 // One value for each STEP_S: the largest age in it. Redrawn when a step is over.
 function remember(part, device, now) {
-  const age = device.kept && Number.isFinite(device.age_s) ? device.age_s : null;
+  const age = (device.kept || device.latest.length) && Number.isFinite(device.age_s) ? device.age_s : null;
   const step = Math.floor(now / STEP_S);
   if (part.step === null || step < part.step || step - part.step > STEPS) {
     part.ages = [];

@@ -16,7 +16,7 @@ const CROWN = "M-7 0V-9L-3.5 -5L0 -11L3.5 -5L7 -9V0Z";
 
 export const linkKey = (link) => JSON.stringify([link.a, link.b]);
 // Whether a device is expected to send observations.
-export const sends = (device) => device.kept > 0 || !device.role || device.role === "birdhouse";
+export const sends = (device) => device.kept > 0 || device.latest.length > 0 || !device.role || device.role === "birdhouse";
 // The processes of a device that died, as [program, reason].
 export const failures = (device) => Object.entries(device.failed ?? {});
 // The storage groups that a device leads.

@@ -271,6 +271,7 @@ def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
                 routing=routing,
                 retention=retention_of(spec, experiment.gateways, device),
                 upstream_timeout_s=experiment.timing.upstream_timeout_s(device, forwards_to(routing)),
+                durable_registry=experiment.unending,
             )
             if device in topology.sinks:
                 peers = tuple(sink for sink in topology.sinks if sink != device)

@@ -84,9 +84,6 @@ def dask_workers(scheduler: str, *, one_each: bool = False) -> Iterator[Workers]
         from distributed import KilledWorker
 
         count = sum(client.nthreads().values())
-        if not count:
-            hint = f"start some with `dask worker {scheduler} --nworkers auto --nthreads 1`"
-            raise Unavailable("the Dask scheduler has no workers", key="--scheduler", hint=hint)
         if one_each and count > len(client.nthreads()):
             hint = f"start one on each machine, as root, with `dask worker {scheduler} --nthreads 1`"
             raise Unavailable(

@@ -17,7 +17,7 @@ from topologies.manifest import EmulationValidity, FabricChoice, Manifest, devic
 from topologies.metrics import summarize
 from topologies.network.motion.ways import ways_of
 from topologies.planning.experiment import Experiment
-from topologies.planning.feasibility import remarks_on
+from topologies.planning.feasibility import remarks_on, unwritten_files
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.running.dilation import Attempts, emulate
@@ -55,7 +55,7 @@ def run_experiment(
     """
     with rare_collections():
         plan = build_plan(experiment)
-    unsimulated = _unsimulated(plan) if chosen.fabric == "simulation" else []
+    unsimulated = _unsimulated(plan) + unwritten_files(experiment) if chosen.fabric == "simulation" else []
     remarks = [*remarks_on(experiment), *(f"{experiment.name}: {each}" for each in unsimulated)]
     for remark in remarks:
         say(remark)

@@ -141,6 +141,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
     """The one kind that it selects, if any."""
     records: bool | None = None
     """Whether it takes records or lines. If None, the suffix decides."""
+    needs_sequence: bool = False
 
     def layout_of(self, path: Path) -> Layout | None:
         """A file's layout, or None if it is read as text. Raises BadFile."""
@@ -150,7 +151,13 @@ class ExpectedInput(msgspec.Struct, frozen=True):
         if path.suffix != ".csv" and path.is_file() and not path.stat().st_size:
             return None  # such as an export without observations
         with as_bad_file():
-            return sniff(path, self.options, self.kind)
+            layout = sniff(path, self.options, self.kind)
+        if self.needs_sequence and layout.sequence < 0 and not layout.native:
+            hint = "name it with --columns sequence=NAME; `birdhouse data look` shows gaps in time"
+            raise BadFile(
+                "has no column of sequence numbers, so no gaps can be counted", file=path, hint=hint
+            )
+        return layout
 
 
 def split_files(

@@ -57,6 +57,7 @@ class Job:
         column_types: SQL types of result columns for Parquet, such as `{"mean": "DOUBLE"}`.
         filling: adds the windows without readings. `Observations.window` builds it.
         table: how to read input files, such as which column is which.
+        needs_sequence: refuse input files without a column of sequence numbers.
     """
 
     mapper: Mapper | None = None
@@ -75,6 +76,7 @@ class Job:
     column_types: Mapping[str, str] = field(default_factory=dict, hash=False)
     filling: Filling | None = None
     table: TableOptions = field(default_factory=TableOptions, hash=False)
+    needs_sequence: bool = False
 
     def __post_init__(self) -> None:
         own = self.mapper is not None and self.reducer is not None
@@ -159,7 +161,8 @@ def expected_input(source: JobSource) -> ExpectedInput:
         records = False
     elif job.source != Selection() or re.search(r"[.\"'](device|kind|t_event|fields)\b", source.text):
         records = True
-    return ExpectedInput(job.table, "" if re.search(r"[*?[]", job.source.kind) else job.source.kind, records)
+    kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
+    return ExpectedInput(job.table, kind, records, job.needs_sequence)
 
 
 def _execute(source: JobSource) -> ModuleType:

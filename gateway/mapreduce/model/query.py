@@ -18,6 +18,7 @@ from gateway.mapreduce.aggregates import (
     Count,
     Distinct,
     First,
+    Gaps,
     Last,
     Max,
     Mean,
@@ -133,6 +134,7 @@ class Observations:
             table=self._table,
             filling=replace(self._filling, counts=counts) if self._filling else None,
             partition=partition_by_series if self._filling else None,
+            needs_sequence=any(isinstance(each.aggregate, Gaps) and each.value is SEQUENCE for each in made),
         )
 
     def join(

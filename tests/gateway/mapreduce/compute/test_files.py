@@ -8,7 +8,7 @@ from gateway.mapreduce import JobFailed
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
-from gateway.mapreduce.model.inputs import Selection, split_files
+from gateway.mapreduce.model.inputs import BadFile, Selection, split_files
 from gateway.mapreduce.output.diagnosis import diagnose
 
 HEADER = "device,kind,t_event,value\n"
@@ -71,8 +71,8 @@ def test_gaps_need_sequence_numbers_and_may_be_many():
     path = Path("a.csv")
     path.write_text(PLAIN)
     gaps = ready_made("gaps")
-    (warning,) = diagnose(gaps, [path], run_local(gaps, [path]))
-    assert "a.csv has no column 'sequence'" in warning
+    with pytest.raises(BadFile, match=r"a\.csv: has no column of sequence numbers"):
+        run_local(gaps, [path])
     path.write_text("sequence," + HEADER + "".join(f"{2 * n},a,t,1,1\n" for n in range(20_000)))
     result = run_local(gaps, [path])
     assert diagnose(gaps, [path], result) == ()
