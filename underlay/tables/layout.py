@@ -55,6 +55,28 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     notes: tuple[str, ...] = ()
     """Assumptions that the user should know."""
 
+    tags: tuple[int, ...] = ()
+    """Columns whose cells are appended to the device's name, as in `north/soil`."""
+    device_prefix: str = ""
+    """Precedes the names in the device's column, if several files use the same ones."""
+    unit: int = -1
+    """The column with the unit of the value."""
+    units: dict[str, str] = {}
+    """The unit to which the values of each kind are converted."""
+    strict_width: bool = False
+    """Whether a short row is bad, because blanks separate the cells and any of them may be the empty one."""
+    sections: tuple[tuple[int, tuple[int, ...]], ...] = ()
+    """Later headers with other columns: the line, and where each of `names` is from there on."""
+    time_range_s: tuple[float, float] | None = None
+    """A row with a time outside this range is bad: its number has another scale than the column."""
+
+    def is_plain(self) -> bool:
+        """Whether cells can be taken as they are. If not, only `rows.readings` knows what a row means.
+
+        A reader of plain tables must still leave short rows, and times outside `time_range_s`, to it.
+        """
+        return not (self.tags or self.device_prefix or self.units or self.sections)
+
     @property
     def value(self) -> Field | None:
         """The field `value`, or else the first one."""
