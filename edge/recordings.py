@@ -13,7 +13,6 @@ from underlay.errors import InputError
 from underlay.tables.blocks import blocks
 from underlay.tables.options import TableOptions
 from underlay.tables.rows import Reading, readings
-from underlay.tables.sniffing import sniff
 
 Points = list[tuple[float, float]]
 """Times and values, in the order of time."""
@@ -65,9 +64,11 @@ class RecordedTrack(RegularTrack):
 
 @lru_cache(maxsize=32)
 def _series(packed: bytes, version: tuple[int, int]) -> dict[str, dict[str, Points]]:
+    from underlay.tables.series import layout_of  # noqa: PLC0415 (imports numpy)
+
     recording = msgspec.msgpack.decode(packed, type=Recording)
     path = Path(recording.path)
-    layout = sniff(path, recording.options, recording.wanted_kind)
+    layout = layout_of(path, recording.options, recording.wanted_kind)
     found: dict[str, dict[str, Points]] = {}
     for row in readings(layout, blocks(path, layout), Reading, lambda *_: None):
         if isinstance(row.value, int | float) and abs(row.value) < 1e308:

@@ -18,11 +18,11 @@ zone_names = cache(available_timezones)
 
 
 @cache
-def zone_of(name: str, *, offsets: bool = False) -> tzinfo:
-    """Look up an IANA time zone. The empty name is UTC. Raises ValueError.
+def zone_of(name: str, *, offsets: bool = True) -> tzinfo:
+    """Look up an IANA time zone or a fixed offset such as `+02:00`. The empty name is UTC. Raises ValueError.
 
     Args:
-        offsets: also accept a fixed offset such as `+02:00`. Leave it off if the name goes on to DuckDB.
+        offsets: whether an offset is accepted. DuckDB takes only names.
     """
     if name.upper() in ("", "UTC"):
         return UTC

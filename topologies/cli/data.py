@@ -26,7 +26,8 @@ _FLAGS: dict[str, tuple[Any, str, str]] = {
         list[str],
         "NAME=COLUMN,...",
         "Which column is device, kind, t_event, value or sequence: device=entity_id,value=state. "
-        "With one column per kind: temperature=T,humidity=RH. Join columns with t_event=Date+Time.",
+        "With one column per kind: temperature=T,humidity=RH. "
+        "Join columns with t_event=Date+Time or device=site+id.",
     ),
     "device": (str, "NAME", "The device, if no column gives it. Default: the file's name."),
     "kind": (str, "NAME", "The kind, if no column gives it."),

@@ -16,7 +16,7 @@ from gateway.mapreduce.model.inputs import FileSplit, Selection
 from underlay.errors import InputError
 from underlay.tables.layout import Layout
 from underlay.tables.options import TableOptions
-from underlay.tables.sniffing import sniff
+from underlay.tables.series import layout_of, summary
 from underlay.tables.survey import Series, Survey, describe
 from underlay.tables.times import FORMATS
 
@@ -32,12 +32,12 @@ _CONTAINERS = {
 
 def print_look(path: Path, options: TableOptions, *, as_json: bool) -> None:
     """Describe a table. Raises InputError if it cannot be read."""
-    layout = sniff(path, options)
+    layout = layout_of(path, options)
     split = FileSplit(str(path), 0, path.stat().st_size, layout=layout)
     found = describe(lambda on_bad: records_of_file(split, Selection(), on_bad))
     if found.left_out and not found.readings:
         raise InputError(f"no row can be read; {found.examples[0]}", file=path)
-    warnings = [*layout.notes, *found.warnings]
+    warnings = [*layout.notes, *found.warnings, *found.doubts()]
     if as_json:
         columns = [dict(zip(("name", "meaning", "type"), row, strict=True)) for row in _columns(layout)]
         about = {"format": layout.container, "options": _settings(layout), "columns": columns}
@@ -46,6 +46,7 @@ def print_look(path: Path, options: TableOptions, *, as_json: bool) -> None:
     packed = f", packed with {layout.packing}" if layout.packing else ""
     print(f"{path}: {_CONTAINERS[layout.container]}{packed}, read with these options:")
     print(f"  {shlex.join(_flags(_settings(layout)))}")
+    print(f"  {summary([layout])}")
     _print_rows([("column", "meaning (--columns)", "type"), *_columns(layout)])
     if found.series:
         heading = ("device", "kind", "n", "min", "max", "from (UTC)", "to", "every", "gaps")
@@ -77,7 +78,7 @@ def _settings(layout: Layout) -> TableOptions:
         decimal=layout.decimal if text else "",
         encoding=layout.encoding if text else "",
         sheet=layout.sheet,
-        header_line=layout.first_line - 1 - "".join(layout.names).count("\n")
+        header_line=layout.first_line - layout.unit_lines - 1 - "".join(layout.names).count("\n")
         if text or layout.sheet
         else None,
     )
@@ -92,7 +93,6 @@ def _flags(options: TableOptions) -> Iterator[str]:
 
 def _columns(layout: Layout) -> list[tuple[str, str, str]]:
     meanings = {
-        layout.device: ("device", "text"),
         layout.kind: ("kind", "text"),
         layout.sequence: ("sequence", "number"),
         layout.t_gen: ("t_gen", "number"),
@@ -102,6 +102,8 @@ def _columns(layout: Layout) -> list[tuple[str, str, str]]:
     for field in layout.fields:
         meaning = f"kind {field.name}" if layout.wide else "value" if field is layout.value else "extra field"
         meanings[field.at] = meaning, f"number, {field.unit}".rstrip(", ") if field.numeric else "text"
+    meanings |= dict.fromkeys((layout.device, *layout.tags), ("device", "text"))
+    meanings[layout.unit] = "unit", "text"
     return [(name, *meanings.get(at, ("not used", ""))) for at, name in enumerate(layout.names)]
 
 

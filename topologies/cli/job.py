@@ -136,6 +136,7 @@ def run(
             scheduler=scheduler,
             told=on_progress,
         )
+    _print_columns(paths, source)
     _output(outcome, form, out, rows)
     _plot(outcome, plot, plot_column, plot_unit, source)
 
@@ -174,6 +175,7 @@ def sql(
     job_runs.check_output(out, form.value, inputs or [])
     _check_plot(plot, plot_column, plot_unit)
     outcome = job_runs.run_sql(query, inputs or [], table, since=since, until=until, at=at, token=token)
+    _print_columns(inputs or [], table)
     _output(outcome, form, out, rows)
     _plot(outcome, plot, plot_column, plot_unit)
 
@@ -239,6 +241,16 @@ def explain(
 
     source = job_runs.source_of(job, _parameters(settings), table)
     print_plan(job_runs.explain_job(source, inputs or [], at, token), as_json=as_json)
+
+
+def _print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:
+    from gateway.mapreduce.model.inputs import ExpectedInput
+    from gateway.mapreduce.model.job import expected_input
+    from underlay.tables.series import summary
+
+    expected = ExpectedInput(job, records=True) if isinstance(job, TableOptions) else expected_input(job)
+    if line := summary(filter(None, expected.layouts_of(paths))):
+        print(f"columns: {line}", file=sys.stderr)
 
 
 def _output(outcome: Outcome, form: Format, out: Path | None, rows: int) -> None:

@@ -16,7 +16,6 @@ from topologies.spec.model import SensorSettings
 from underlay.errors import InputError, unknown
 from underlay.tables.blocks import blocks
 from underlay.tables.options import TableOptions, as_spec_keys
-from underlay.tables.sniffing import sniff
 
 
 class Replay(msgspec.Struct, frozen=True):
@@ -53,19 +52,21 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
 
 
 def _replay(recording: Recording, label: str) -> Replay:
-    from underlay.tables.survey import survey  # imports numpy
+    from underlay.tables.series import layout_of  # imports numpy
+    from underlay.tables.survey import survey
 
     path, wanted = Path(recording.path), recording.wanted_kind
-    layout = sniff(path, recording.options, wanted)
+    layout = layout_of(path, recording.options, wanted)
     if (layout.native or layout.payload >= 0) and not (layout.value and layout.value.name == "value"):
         raise InputError("has encoded payloads, not values", hint="name the column of values with --columns")
     found = survey(layout, blocks(path, layout))
     if not found.series:
         raise InputError("has no numbers to replay", hint="`birdhouse data look` shows how it is read")
     series: dict[str, list[RecordedSeries]] = {}
+    exact = any(_plain(each.kind) == _plain(wanted) for each in found.series)
     for each in found.series:
         kind = _plain(each.kind)[:32] or "value"
-        if wanted and kind != _plain(wanted)[:32]:
+        if wanted and (_plain(each.kind) != _plain(wanted) if exact else kind != _plain(wanted)[:32]):
             continue
         if each.first_s < 0 or each.last_s > EVENT_S_MAX:
             raise InputError("has times outside the years 1970 to 2286, which a gateway rejects")
@@ -76,7 +77,7 @@ def _replay(recording: Recording, label: str) -> Replay:
             )
     if not series:
         raise unknown("kind", wanted, (each.kind for each in found.series), None)
-    notes = [*layout.notes, *found.warnings]
+    notes = [*layout.notes, *found.warnings, *found.doubts()]
     if found.left_out:
         notes.append(f"rows left out: {found.left_out}, such as {found.examples[0]}")
     return Replay(series, tuple(f"{label}: {as_spec_keys(note)}" for note in notes))

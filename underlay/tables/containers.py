@@ -6,6 +6,7 @@ import bz2
 import glob
 import gzip
 import lzma
+import re
 import shutil
 import tempfile
 import zipfile
@@ -20,6 +21,8 @@ from underlay.errors import InputError, unknown
 
 PARQUET_ROWS = 491_520
 """Rows converted at a time: four row groups of the usual size."""
+_INDEX = re.compile(r"\d+|\d{4}-\d\d-\d\d.*")
+"""A row's number or time."""
 _PACKINGS = {b"\x1f\x8b": "gzip", b"BZh": "bzip2", b"\xfd7zXZ": "xz", b"PK\x03\x04": "zip"}
 _UNSUPPORTED = {b"\x28\xb5\x2f\xfd": "zstd", b"7z\xbc\xaf": "7z", b"Rar!": "rar"}
 _OPENERS: dict[str, Callable[..., Any]] = {"": open, "gzip": gzip.open, "bzip2": bz2.open, "xz": lzma.open}
@@ -67,6 +70,8 @@ def json_rows(document: Any) -> list[Any]:
         return document
     if not isinstance(document, dict):
         return []
+    if indexed := _indexed_rows(document):
+        return indexed
     lists = {name: each for name, each in document.items() if isinstance(each, list)}
     if lists.keys() >= {"columns", "data"} and all(isinstance(row, list) for row in lists["data"]):
         return [dict(zip(map(str, lists["columns"]), row, strict=False)) for row in lists["data"]]
@@ -137,6 +142,20 @@ def parquet_text(path: Path, packing: str, start: int, end: int) -> Iterator[tup
             with open(folder / "part.csv", "rb") as file:
                 yield at + 1, file
             at, step = at + step, PARQUET_ROWS
+
+
+def _indexed_rows(document: dict[str, Any]) -> list[dict[str, Any]]:
+    """The rows of pandas' `to_json()`: `{column: {index: cell}}`, or `{index: {column: cell}}`."""
+    if not document or not all(isinstance(each, dict) and each for each in document.values()):
+        return []
+    rows: dict[str, dict[str, Any]] = {}
+    if all(map(_INDEX.fullmatch, document)):
+        rows = document
+    elif all(_INDEX.fullmatch(index) for column in document.values() for index in column):
+        for name, column in document.items():
+            for index, cell in column.items():
+                rows.setdefault(index, {})[name] = cell
+    return [{"time": index} | row if len(index) > 9 else row for index, row in rows.items()]
 
 
 def _sheet_cell(cell: Any) -> Any:

@@ -61,12 +61,14 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """Precedes the names in the device's column, if several files use the same ones."""
     unit: int = -1
     """The column with the unit of the value."""
-    units: dict[str, str] = {}
-    """The unit to which the values of each kind are converted."""
+    units: dict[str, dict[str, str]] = {}
+    """By kind: the units that are converted, and their targets. The empty kind stands for all."""
+    unit_lines: int = 0
+    """The lines between the header and `first_line`."""
     strict_width: bool = False
     """Whether a short row is bad, because blanks separate the cells and any of them may be the empty one."""
-    sections: tuple[tuple[int, tuple[int, ...]], ...] = ()
-    """Later headers with other columns: the line, and where each of `names` is from there on."""
+    sections: tuple[tuple[int, int, tuple[int, ...]], ...] = ()
+    """Later headers with other columns: the line, the width, and where each of `names` is from there on."""
     time_range_s: tuple[float, float] | None = None
     """A row with a time outside this range is bad: its number has another scale than the column."""
 

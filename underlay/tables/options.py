@@ -15,7 +15,7 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
     columns: dict[str, str] | str = ""
     """The columns of `device`, `kind`, `t_event`, `value`, `sequence` and `t_gen`, by name or number.
-    `t_event` may join several, as in `Date+Time`. Any other key is a kind that has a column of its own."""
+    `t_event` and `device` may join several, as in `Date+Time`. Any other key is a kind with a column."""
     device: str = ""
     """The device of a table without such a column. The default is the file's name."""
     kind: str = ""

@@ -8,17 +8,22 @@ from difflib import get_close_matches
 
 from msgspec.structs import replace
 
+from underlay import meaning
 from underlay.errors import InputError, nearest, suggestion
-from underlay.tables.cells import name_of, quantities
+from underlay.meaning import QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
+from underlay.tables.cells import QUANTITY, name_of, quantities
 from underlay.tables.layout import Field, Layout
 from underlay.tables.options import TableOptions
 from underlay.tables.times import is_date
 
+DEVICE_NAMES = (
+    "device device_id device_name entity_id station station_id stations_id node node_id "
+    "sensor sensor_id sensor_name"
+)
 _SPELLINGS = {
-    "device": "device device_id device_name entity_id station station_id node node_id "
-    "sensor sensor_id sensor_name",
+    "device": DEVICE_NAMES,
     "kind": "kind quantity metric parameter variable field measurement type",
-    "t_event": "t_event timestamp datetime time date last_changed created_at ts epoch unix_time time_utc",
+    "t_event": TIME_NAMES,
     "value": "value state reading val",
     "sequence": "sequence seq",
     "t_gen": "t_gen",
@@ -26,6 +31,8 @@ _SPELLINGS = {
 }
 """The usual headings of each role, best first. Case, punctuation and units do not matter."""
 _UNIT = re.compile(r"(.+?)[\s,]*(?:[(\[](.*)[)\]]|(°\w?|%\w*|℃))")
+_SERIAL_NUMBER = re.compile(r"\s*\([^()]*S/N[^()]*\)")
+ROW_COUNTER = re.compile(r"#|no\.?|nr\.?|row|index|record|entry_id|unnamed: 0", re.IGNORECASE)
 _TIME_OF_DAY = re.compile(r"\d\d?(:\d\d|\.\d\d\.\d\d$)")
 
 Columns = Sequence[Sequence[str]]
@@ -37,6 +44,7 @@ def heading_of(name: str) -> tuple[str, str]:
     >>> heading_of("Air Temperature (°C)")
     ('air_temperature', '°C')
     """
+    name = re.sub(r"\s*[(\[](\d+)[)\]]$", r"_\1", _SERIAL_NUMBER.sub("", name))  # neither is a unit
     match = _UNIT.fullmatch(name)
     base, unit = (match[1], match[2] or match[3] or "") if match else (name, "")
     return "_".join(base.lower().split()), unit
@@ -45,6 +53,16 @@ def heading_of(name: str) -> tuple[str, str]:
 def is_known(name: str) -> bool:
     """Whether a cell is a usual heading."""
     return any(_key(name) in spellings.replace("_", "").split() for spellings in _SPELLINGS.values())
+
+
+def platform_of(names: Sequence[str]) -> Platform | None:
+    """The columns of a LoRaWAN server's uplinks, which an export may wrap in an object such as `result`."""
+    for platform in (meaning.THE_THINGS_NETWORK, meaning.CHIRPSTACK):
+        for name in (name for name in names if name.endswith(platform.device)):
+            found = Platform(*(name.removesuffix(platform.device) + path for path in platform))
+            if found.time in names:
+                return found
+    return None
 
 
 def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wanted_kind: str) -> Layout:
@@ -57,7 +75,7 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
     Each column gets one meaning, and an earlier step wins: what the user states, then the time, then the
     usual headings of the other roles. The remaining columns become fields.
     """
-    table = _Table(layout.names, sample, options)
+    table = _Table(layout.names, sample, options, options.kind or wanted_kind)
     table.take_usual_headings()
     roles, notes = table.roles, list(layout.notes)
     if "device" not in roles and not options.device and (column := table.possible_device()):
@@ -70,6 +88,8 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
         layout,
         **{role: at for role, at in roles.items() if role != "value"},
         time=table.time,
+        tags=table.tags,
+        unit=table.unit,
         fields=_distinct(fields),
         wide=table.wide,
         device_name="" if "device" in roles else options.device or stem,
@@ -83,23 +103,37 @@ class _Table:
 
     Attributes:
         time: the columns that hold the time.
+        tags: further columns that the user has joined to the device.
+        unit: the column of units, or -1.
         roles: the column of each other role.
         kinds: the column of each kind that the user has stated.
         free: the columns that have no meaning yet.
     """
 
-    def __init__(self, names: Sequence[str], sample: Columns, options: TableOptions) -> None:
-        self._names, self._sample, self._options = names, sample, options
+    def __init__(self, names: Sequence[str], sample: Columns, options: TableOptions, kind: str) -> None:
+        self._names, self._sample, self._options, self._kind = names, sample, options, kind
         stated = dict(options.column_map())
-        time = _stated_time(stated.pop("t_event"), names) if "t_event" in stated else ()
+        self._platform = platform = platform_of(names)
+        if platform:
+            stated = (
+                {"t_event": platform.time} | ({} if options.device else {"device": platform.device}) | stated
+            )
+        device = _joined(stated.pop("device"), names) if "device" in stated else ()
+        time = _joined(stated.pop("t_event"), names) if "t_event" in stated else ()
         self.roles = {role: _find(column, names) for role, column in stated.items()}
+        self.roles |= {"device": device[0]} if device else {}
+        self.tags = device[1:]
         self.kinds = {kind: self.roles.pop(kind) for kind in stated if kind not in _SPELLINGS}
         present = ([cell for cell in column if cell.strip() not in options.missing] for column in sample)
         self._numeric, self._units = zip(*map(quantities, present), strict=True)
         _check_kinds(self.kinds, self.roles, self._numeric)
         free = [at for at in range(len(names)) if at not in (*self.roles.values(), *self.kinds.values())]
         self.time = time or _time_columns(names, sample, free)
-        self.free = [at for at in free if at not in self.time]
+        self.free = [at for at in free if at not in (*self.time, *self.tags)]
+        if platform:
+            self.free = [at for at in self.free if names[at].startswith(platform.readings)]
+        units = (at for at in self.free if is_one_of(names[at], UNIT_NAMES) and not self._numeric[at])
+        self.unit = next(units, -1)
 
     @property
     def wide(self) -> bool:
@@ -112,8 +146,14 @@ class _Table:
         settled = {"t_event", *self.roles, *(("kind", "value", "payload") if self.kinds else ())}
         if "value" in self.roles:
             settled.add("payload")
+        if self._platform:
+            return
+        filled = [at for at in self.free if any(map(str.strip, self._sample[at])) or not self._sample[at]]
         for role in _SPELLINGS:
-            at = -1 if role in settled else _by_spelling(role, self._names, self.free)
+            free = [at for at in self.free if role != "device" or at in filled or self._names[at] == role]
+            at = -1 if role in settled else _by_spelling(role, self._names, free)
+            if role == "value" and role not in settled and self._takes_named_value(at):
+                continue
             if at < 0 or (_key(self._names[at]) != _key(role) and not self._synonym_fits(role, at)):
                 continue
             if getattr(self._options, role, ""):
@@ -124,17 +164,23 @@ class _Table:
 
     def possible_device(self) -> str:
         """The name or number of the first free column of varying text, or an empty string."""
-        varying = (at for at in self.free if not self._numeric[at] and len(set(self._sample[at])) > 1)
+        texts = (at for at in self.free if not self._has_readings(at) and at != self.unit)
+        varying = (at for at in texts if len(set(self._sample[at]) - {""}) > 1)
         return next((self._names[at] or str(at + 1) for at in varying), "")
 
     def wide_fields(self) -> list[Field]:
         """The stated kinds, or else every free column of numbers."""
         names = self._names
-        found = [(heading_of(names[at])[0], at) for at in self.free if self._numeric[at] and names[at]]
+        places = [at for at in self.free if names[at] and self._has_readings(at)]
+        places = [at for at in places if any(self._sample[at]) or not is_one_of(names[at], DEVICE_NAMES)]
+        places = [at for at in places if not ROW_COUNTER.fullmatch(names[at])] or places
+        found = [(self._kind_of(at), at) for at in places]
         if not self.kinds and not found:
             hint = "give --columns value=NAME"
             raise InputError(f"found no column of numbers among {_listed(names)}", hint=hint)
-        return [self._field(kind, at) for kind, at in self.kinds.items() or found]
+        return [replace(self._field(kind, at), numeric=True) for kind, at in found if not self.kinds] or [
+            self._field(kind, at) for kind, at in self.kinds.items()
+        ]
 
     def long_fields(self, notes: list[str]) -> list[Field]:
         """The value, then every free column with a heading. Adds a note if the value is a guess."""
@@ -156,6 +202,38 @@ class _Table:
             notes.append(f"no column gives the kind, so all rows count as {wanted!r}; change it with --kind")
         return wanted or heading
 
+    def _takes_named_value(self, usual: int) -> bool:
+        """Let a column that is named like a kind win over the column with a usual heading of values."""
+        free = [at for at in self.free if self._has_readings(at)]
+        named = [at for at in free if self._kind and _key(self._kind_of(at)) == _key(self._kind)]
+        synonym = usual < 0 or _key(self._names[usual]) != "value"
+        if "kind" not in self.roles and not self._options.kind:  # the table is wide
+            return bool(named) or (
+                synonym
+                and not self._kind
+                and any(is_one_of(_key(self._names[at]), QUANTITIES) for at in free)
+            )
+        if named and synonym and "payload" not in self._names:
+            self.roles["value"] = named[0]
+            self.free.remove(named[0])
+        return "value" in self.roles
+
+    def _has_readings(self, at: int) -> bool:
+        """Whether a column has numbers, even if a failing sensor mostly wrote a word such as `ERR`."""
+        if self._numeric[at]:
+            return True
+        cells = set(map(str.strip, self._sample[at])) - {""}
+        words = [cell for cell in cells if not QUANTITY.fullmatch(cell)]
+        return len(words) <= 2 and len(words) < len(cells)
+
+    def _kind_of(self, at: int) -> str:
+        """A nested field loses its path if that is a platform's, or if it hides the wanted kind."""
+        kind = heading_of(self._names[at])[0]
+        if self._platform and kind != self._kind:
+            return heading_of(self._names[at].removeprefix(self._platform.readings))[0]
+        alike = [name for name in self._names if heading_of(name)[0].rpartition(".")[2] == self._kind]
+        return self._kind if self._kind and alike == [self._names[at]] else kind
+
     def _synonym_fits(self, role: str, at: int) -> bool:
         """Whether a heading such as `type` or `state` can stand for the role. Such words are ambiguous."""
         if getattr(self._options, role, None) or {"device", "kind", "t_event"} <= set(self._names):
@@ -170,7 +248,7 @@ class _Table:
 
 
 def _key(name: str) -> str:
-    return re.sub(r"[\W_]", "", heading_of(name_of(name))[0])
+    return meaning.key_of(heading_of(name_of(name))[0])
 
 
 def _by_spelling(role: str, names: Sequence[str], free: Sequence[int]) -> int:
@@ -194,7 +272,7 @@ def _find(column: str, names: Sequence[str]) -> int:
     raise InputError(f"there is no column {column!r}", key="--columns", hint=hint)
 
 
-def _stated_time(column: str, names: Sequence[str]) -> tuple[int, ...]:
+def _joined(column: str, names: Sequence[str]) -> tuple[int, ...]:
     return tuple(_find(part, names) for part in ([column] if column in names else column.split("+")))
 
 
@@ -225,15 +303,22 @@ def _time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) ->
         for at in free
         if 2 * sum(is_date(cell) and not cell.isdecimal() for cell in cells[at]) > len(cells[at])
     ]
+    compact = [
+        at for at in free if cells[at] and all(cell.isdecimal() and is_date(cell) for cell in cells[at])
+    ]
     named = _by_spelling("t_event", names, [at for at in free if at not in clocks])
-    at = named if named >= 0 else next(iter(dates + clocks), -1)
+    at = named if named >= 0 else next(iter(dates + compact + clocks), -1)
     if at < 0:
         close = nearest("t_event", names) or nearest("time", names) or "NAME"
         raise InputError(
             f"found no column of times among {_listed(names)}", hint=f"give --columns t_event={close}"
         )
     if all(is_date(cell) and ":" not in cell for cell in cells[at][1:3] or cells[at]):
-        return (at, *[clock for clock in clocks if clock != at][:1])
+        hour, minute = (
+            [each for each in free if is_one_of(_key(names[each]), words)][:1]
+            for words in ("hour hr hh stunde", "minute")
+        )
+        return (at, *([clock for clock in clocks if clock != at][:1] or (hour and hour + minute)))
     return (at,)
 
 

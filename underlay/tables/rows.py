@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import csv
 import re
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from itertools import islice
+from math import inf
 from typing import Any, NamedTuple, TypeVar
 
+from underlay.meaning import convert, unit_name
 from underlay.tables.blocks import Block
 from underlay.tables.cells import name_of, number_of, value_parser
-from underlay.tables.layout import Layout
-from underlay.tables.times import RepeatedTime, time_parser
+from underlay.tables.layout import Field, Layout
+from underlay.tables.times import FORMATS, RepeatedTime, time_parser
 
 T = TypeVar("T")
 OnBadRow = Callable[[int, str], None]
@@ -52,6 +55,14 @@ def cells_of(
     return enumerate((line.split(sign) for line in lines), first)
 
 
+def aligned_cells(
+    block: Block, layout: Layout, on_bad: OnBadRow = lambda *_: None
+) -> Iterator[tuple[int, list[str]]]:
+    """Like `cells_of`, but rows below a later header get the columns of the first."""
+    found = cells_of(block, layout.separator, on_bad)
+    return _aligned(found, layout, on_bad) if layout.sections else found
+
+
 def readings(
     layout: Layout,
     found: Iterable[Block],
@@ -67,8 +78,11 @@ def readings(
     if layout.payload >= 0:
         parsers.append(("payload", layout.payload, str))
     device, kind = layout.device_name, layout.kind_name
+    composed, units = bool(layout.tags or layout.device_prefix), layout.units
+    by_place = {field.at: field for field in layout.fields}
+    first_s, last_s = layout.time_range_s or (-inf, inf)
     for block in found:
-        for line, cells in cells_of(block, layout.separator, on_bad):
+        for line, cells in aligned_cells(block, layout, on_bad):
             try:
                 if len(cells) != width:
                     cells = fitted(cells, layout)
@@ -76,7 +90,14 @@ def readings(
                     t_event = time_of(time_cell(cells, layout) if joined else cells[time_at])
                 except RepeatedTime as repeated:
                     t_event = repeated.moments_s[_in_second_pass(line, layout)]
-                if device_at >= 0:
+                if not first_s <= t_event <= last_s:
+                    cell = time_cell(cells, layout)
+                    raise ValueError(
+                        f"the time {cell!r:.40} is not in {FORMATS[layout.time_format]} like the others"
+                    )
+                if composed:
+                    device = name(device_of(cells, layout))
+                elif device_at >= 0:
                     device = name(cells[device_at])
                 sequence = _sequence(cells[sequence_at], layout) if sequence_at >= 0 else line - 1
                 t_gen = t_event
@@ -85,6 +106,8 @@ def readings(
                 if wide:
                     for field, at, parse in parsers:
                         if (value := parse(cells[at])) is not None:
+                            if units:
+                                value = _converted(value, field, by_place[at], cells, layout)
                             yield make(device, sequence, field, t_event, t_gen, {"value": value})
                     continue
                 if kind_at >= 0:
@@ -92,6 +115,10 @@ def readings(
                 fields = {}
                 for field, at, parse in parsers:
                     fields[field] = parse(cells[at])
+                if units and (main := layout.value):
+                    fields[main.name] = _converted(fields[main.name], kind, main, cells, layout)
+                    if layout.unit >= 0 and (unit := by_place.get(layout.unit)):
+                        fields[unit.name] = _units(kind, main, cells, layout)[1]
                 yield make(device, sequence, kind, t_event, t_gen, fields)
             except ValueError as error:
                 if not _is_filler(cells, layout):
@@ -103,14 +130,50 @@ def time_cell(cells: list[str], layout: Layout) -> str:
     return " ".join([cells[at].strip() for at in layout.time])
 
 
+def device_of(cells: list[str], layout: Layout) -> str:
+    """The name of a row's device."""
+    if layout.device < 0:
+        return layout.device_name
+    return layout.device_prefix + "/".join([name_of(cells[at]) for at in (layout.device, *layout.tags)])
+
+
 def fitted(cells: list[str], layout: Layout) -> list[str]:
     """Add or remove empty cells at the end of a row. Raises ValueError if readings would be affected."""
     width = len(layout.names)
     value = layout.value
     needed = max(layout.device, layout.kind, *layout.time, value.at if value else 0, layout.payload)
+    needed = width - 1 if layout.strict_width else max((needed, *layout.tags))
     if len(cells) <= needed or "".join(cells[width:]).strip():
         raise ValueError(f"{len(cells)} columns, but the header has {width}")
     return cells[:width] + [""] * (width - len(cells))
+
+
+def _aligned(
+    found: Iterable[tuple[int, list[str]]], layout: Layout, on_bad: OnBadRow
+) -> Iterator[tuple[int, list[str]]]:
+    starts = [start for start, _, _ in layout.sections]
+    for line, cells in found:
+        if not (n := bisect_right(starts, line)):
+            yield line, cells
+            continue
+        start, width, places = layout.sections[n - 1]
+        if line == start or _is_filler(cells, layout):
+            continue
+        if len(cells) < width or "".join(cells[width:]).strip():
+            on_bad(line, f"{len(cells)} columns, but the header in line {start} has {width}")
+        else:
+            yield line, [cells[at] if at >= 0 else "" for at in places]
+
+
+def _units(kind: str, field: Field, cells: list[str], layout: Layout) -> tuple[str, str]:
+    """A value's unit, and the unit of its series."""
+    in_row = layout.unit >= 0 and not (layout.wide and len(layout.fields) > 1)
+    unit = unit_name((cells[layout.unit] if in_row else "") or field.unit)
+    return unit, (layout.units.get(kind) or layout.units.get("", {})).get(unit, unit)
+
+
+def _converted(value: Any, kind: str, field: Field, cells: list[str], layout: Layout) -> Any:
+    return convert(value, *_units(kind, field, cells, layout)) if isinstance(value, int | float) else value
 
 
 def _quoted(
@@ -164,4 +227,5 @@ def _is_filler(cells: list[str], layout: Layout) -> bool:
     """Whether a row is empty, a comment, or the header again, as after a logger's restart."""
     text = "".join(cells).strip().strip("\x1a\0")
     comment = text.startswith("#") and len(cells) != len(layout.names)
+    comment = comment or text.startswith(("#group", "#datatype", "#default"))  # InfluxDB's annotations
     return not text or comment or tuple(map(name_of, cells)) == layout.names

@@ -20,7 +20,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import lru_cache
-from itertools import groupby, islice
+from itertools import groupby, islice, pairwise, takewhile
 from math import inf
 from pathlib import Path
 from zoneinfo import ZoneInfo
@@ -35,7 +35,7 @@ from underlay.tables.cells import QUANTITY, decimal_sign, name_of
 from underlay.tables.encodings import encoding_of, unicode_form
 from underlay.tables.layout import Layout
 from underlay.tables.options import TableOptions
-from underlay.tables.rows import cells_of, fitted, time_cell
+from underlay.tables.rows import aligned_cells, cells_of, fitted, time_cell
 
 SAMPLE_ROWS = 1000
 ENCODING_BYTES = 64 << 20
@@ -46,6 +46,7 @@ SUFFIXES = re.compile(
     r"(\.(csv|tsv|tab|json|jsonl|ndjson|parquet|xls[xmb]?|ods|gz|bz2|xz|zip))+$", re.IGNORECASE
 )
 _SEPARATORS = ("\t", ";", ",", "|", " ")
+_SORTED_NOTE = "where the clocks go back, the first of two rows with the same time is read as the earlier one"
 
 Rows = list[tuple[int, list[str]]]
 
@@ -194,6 +195,7 @@ def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) 
                 options = replace(options, **{role: name})
     width = len(layout.names)
     rows = [cells + [""] * (width - len(cells)) for _, cells in islice(_rows(path, layout), SAMPLE_ROWS)]
+    rows = list(takewhile(lambda row: not _is_other_header(row, layout), rows))
     sample = [[row[at] for row in rows] for at in range(width)]
     stem = name_of(SUFFIXES.sub("", path.name) if SUFFIXES.search(path.name) else path.stem)
     layout = roles.assign(layout, sample, options, stem, wanted_kind)
@@ -207,6 +209,13 @@ def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) 
             layout, "is converted while it is read, which can be several times slower than plain CSV"
         )
     return layout
+
+
+def _is_other_header(cells: list[str], layout: Layout) -> bool:
+    """Whether other columns begin here. `headers.with_sections` follows them later."""
+    names = tuple(filter(None, map(name_of, cells)))
+    shared = [name for name in names if name in layout.names and not name.isdecimal()]
+    return len(shared) > 1 and names != tuple(filter(None, layout.names))
 
 
 def _decimal(path: Path, layout: Layout, rows: list[list[str]]) -> str:
@@ -224,7 +233,7 @@ def _decimal(path: Path, layout: Layout, rows: list[list[str]]) -> str:
 
 def _rows(path: Path, layout: Layout) -> Iterator[tuple[int, list[str]]]:
     for block in blocks(path, layout):
-        yield from (row for row in cells_of(block, layout.separator) if "".join(row[1]).strip())
+        yield from (row for row in aligned_cells(block, layout) if "".join(row[1]).strip())
 
 
 # -- the header
@@ -281,6 +290,10 @@ def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     header = dict(rows).get(line)
     if header is None:
         raise InputError(f"line {line} has no column names", key="--header-line")
+    above = [at for at, cells in rows if at < line and len(cells) > 1 and times.is_date(cells[0])]
+    if len(above) > 1 and options.header_line is None:
+        note = f"{len(above)} rows with a time above the header in line {line} are not used"
+        layout = _noted(layout, f"{note}; choose another header with --header-line")
     return replace(
         layout, names=tuple(map(name_of, header)), first_line=line + 1 + "".join(header).count("\n")
     )
@@ -307,18 +320,23 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
     stated = {name.casefold() for name in options.column_map().values() if not name.isdecimal()}
     width, _ = _usual_width([(line, list(filter(str.strip, cells))) for line, cells in rows])
     best, best_line, data_rows = (0, 0), 0, 0
+    header: list[str] = []
+    has_rows = False
     for line, cells in rows:
         filled = [cell for cell in map(name_of, cells) if cell]
         known = sum(roles.is_known(cell) or cell.casefold() in stated for cell in filled)
         dated = any(times.is_date(cell) or re.fullmatch(r"\d{9}[\d.]*", cell) for cell in filled)
         if dated or (not known and any(map(QUANTITY.fullmatch, filled))):
             data_rows = data_rows + 1 if len(filled) >= width else 0
+            has_rows = has_rows or (best[0] > 0 and dated and 2 * len(filled) > len(header) > 1)
             if data_rows > 20:
                 break
         elif len(filled) >= min(width, max(2, width / 2)) and (line < rows[-1][0] or len(rows) == 1):
             rating = (known, len(filled))
+            if has_rows and 2 * len(set(header) & set(filled)) >= len(header):
+                break  # a second table, which must not hide the first
             if rating > best or (rating == best and not known and width == 2):
-                best, best_line = rating, line
+                best, best_line, header, has_rows = rating, line, filled, False
     return best_line
 
 
@@ -335,6 +353,10 @@ def _times(path: Path, layout: Layout, options: TableOptions, sample: list[str])
     if form == "excel" and not options.time_format:
         layout = _noted(
             layout, "the times are read as a spreadsheet's day numbers; change it with --time-format"
+        )
+    if form == "iso" and not options.time_format and sample and re.fullmatch(r"\d{10}", sample[0].strip()):
+        layout = _noted(
+            layout, f"{sample[0]!r} is read as a date and an hour; for Unix seconds, give --time-format s"
         )
     if form == "s" and not options.time_format:
         if times.detect_format(sample, (), unix=False) == "excel":
@@ -356,11 +378,11 @@ def _times(path: Path, layout: Layout, options: TableOptions, sample: list[str])
             layout = _noted(
                 layout, "local times need an extra pass over the file, which is several times slower"
             )
-        return replace(layout, second_pass=_second_pass(path, layout))
+        return with_second_pass(path, layout)
     return layout
 
 
-def _second_pass(path: Path, layout: Layout) -> tuple[tuple[int, int], ...]:
+def with_second_pass(path: Path, layout: Layout) -> Layout:
     """Find the ranges of lines in which a repeated local time means the later moment.
 
     When the clocks go back, 02:30 occurs twice, and the cell does not say which one it means. The order of
@@ -375,7 +397,7 @@ def _second_pass(path: Path, layout: Layout) -> tuple[tuple[int, int], ...]:
     for line, cells in _rows(path, layout):
         with suppress(ValueError):
             cells = cells if len(cells) == len(layout.names) else fitted(cells, layout)
-            series = tuple([cells[at] for at in (layout.device, layout.kind) if at >= 0])
+            series = tuple([cells[at] for at in (layout.device, layout.kind, *layout.tags) if at >= 0])
             try:
                 time_s = parse(time_cell(cells, layout))
             except times.RepeatedTime as error:
@@ -390,8 +412,11 @@ def _second_pass(path: Path, layout: Layout) -> tuple[tuple[int, int], ...]:
             steps = (n for n in range(1, len(hour)) if hour[n][1] < hour[n - 1][1])
             turn = next(steps, (len(hour) + 1) // 2 if hour[0][1] == hour[-1][1] else len(hour))
             later |= {line: n >= turn for n, (line, _) in enumerate(hour)}
+            if turn == len(hour) and (twice := [b[0] for a, b in pairwise(hour) if a[1] == b[1]]):
+                later |= dict.fromkeys(twice, True)  # sorted by local time: 02:00, 02:00, 02:30, 02:30
+                layout = layout if _SORTED_NOTE in layout.notes else _noted(layout, _SORTED_NOTE)
     runs = (list(lines) for second, lines in groupby(sorted(later), later.get) if second)
-    return tuple((lines[0], lines[-1]) for lines in runs)
+    return replace(layout, second_pass=tuple((lines[0], lines[-1]) for lines in runs))
 
 
 def _hours(found: list[tuple[int, float]]) -> list[list[tuple[int, float]]]:

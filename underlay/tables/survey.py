@@ -40,6 +40,10 @@ class Series(msgspec.Struct, frozen=True):
     step_s: float
     gaps: int
     longest_gap_s: float
+    repeated: int
+    """Readings with the time and the value of another one."""
+    conflicting: int
+    """Further values at an instant that already has one."""
 
 
 class Survey(msgspec.Struct, frozen=True):
@@ -55,6 +59,17 @@ class Survey(msgspec.Struct, frozen=True):
     examples: list[str]
     """The first rows that are left out, with the reasons."""
     warnings: list[str]
+
+    def doubts(self) -> Iterator[str]:
+        """Say how many readings share an instant with another one of their series."""
+        if repeated := sum(each.repeated for each in self.series):
+            yield f"{repeated:,} readings repeat an earlier one"
+        if found := [each for each in self.series if each.conflicting]:
+            yield (
+                f"{sum(each.conflicting for each in found):,} readings differ from another one at the same "
+                f"instant, such as in {found[0].device!r}; "
+                "if a column separates them, give --columns device=A+B"
+            )
 
 
 def survey(layout: Layout, found: Iterable[Block]) -> Survey:
@@ -130,6 +145,8 @@ def _warnings(columns: dict[tuple[str, str], NDArray[np.float64]], text: str) ->
 def _series(device: str, kind: str, times_s: NDArray[np.float64], values: NDArray[np.float64]) -> Series:
     steps_s = np.diff(np.unique(times_s))
     step_s = float(np.sort(steps_s)[(len(steps_s) - 1) // 2]) if len(steps_s) else 0.0
+    instants = len(steps_s) + 1
+    distinct = instants if instants == len(values) else len(np.unique(times_s + 1j * values))
     gaps_s = steps_s[steps_s > GAP_STEPS * step_s]
     least, most, first_s, last_s = map(float, (values.min(), values.max(), times_s.min(), times_s.max()))
     return Series(
@@ -143,6 +160,8 @@ def _series(device: str, kind: str, times_s: NDArray[np.float64], values: NDArra
         step_s,
         len(gaps_s),
         float(gaps_s.max(initial=0)),
+        len(values) - distinct,
+        distinct - instants,
     )
 
 

@@ -39,7 +39,8 @@ _FILLER = re.compile(
     r"\b(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*|at|of)\b|(?<=\d)(?:st|nd|rd|th)\b|[年月日년월일]"
 )
 _NUMERIC_DATE = re.compile(r"(?<![\d:./-])(\d\d?)([./-]) ?(\d\d?)\2 ?\d\d(?:\d\d)?(?!\d)")
-_COMPACT = re.compile(r"((?:19|20)\d\d[01]\d[0-3]\d)(\d{4}|\d{6})?")
+_COMPACT = re.compile(r"((?:19|20)\d\d[01]\d[0-3]\d)(\d\d|\d{4}|\d{6})?")
+_DATE_AND_HOUR = re.compile(r"(\d{8}|\d+[-./]\d+[-./]\d+) (\d\d?)(?: (\d\d?))?")
 _OFFSETS_H = {"Z": 0, "UTC": 0, "GMT": 0, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9}
 _OFFSETS_H |= {"EST": -5, "EDT": -4, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
 
@@ -104,6 +105,11 @@ def moment_of(cell: str, form: str) -> datetime:
         if not (compact := _COMPACT.fullmatch(text)):
             raise ValueError(text)
         text = f"{compact[1]}T{compact[2] or '00'}"
+    elif parts := _DATE_AND_HOUR.fullmatch(text):  # from separate columns
+        since_midnight = timedelta(hours=int(parts[2]), minutes=int(parts[3] or 0))
+        if since_midnight > timedelta(days=1):
+            raise ValueError(text)
+        return moment_of(parts[1], form) + since_midnight
     elif "." in text:
         text = _DOTTED_CLOCK.sub(lambda clock: ":".join(clock.groups("00")), text)
     try:
@@ -158,7 +164,7 @@ def detect_format(sample: Sequence[str], column: Iterable[str], *, unix: bool) -
 def table_zone(name: str) -> tzinfo:
     """The zone or offset that the option `timezone` names. Raises InputError."""
     try:
-        return zone_of(name, offsets=True)
+        return zone_of(name)
     except ValueError as error:
         raise InputError(str(error), key="--timezone") from None
 

@@ -27,7 +27,7 @@ from underlay.node import Address
 from underlay.tables.blocks import BLOCK_BYTES, count_lines, parts
 from underlay.tables.layout import Layout
 from underlay.tables.options import TableOptions
-from underlay.tables.sniffing import SUFFIXES, sniff
+from underlay.tables.sniffing import SUFFIXES
 
 SPLIT_BYTES = 16 << 20
 """The default size of a file split."""
@@ -143,14 +143,24 @@ class ExpectedInput(msgspec.Struct, frozen=True):
     """Whether it takes records or lines. If None, the suffix decides."""
 
     def layout_of(self, path: Path) -> Layout | None:
-        """A file's layout, or None if it is read as text. Raises BadFile."""
+        """The layout of a file that is read alone, or None if it is read as text. Raises BadFile."""
+        return self.layouts_of([path])[0]
+
+    def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
+        """The layouts of a job's files, which agree on devices and units. Raises BadFile."""
+        from underlay.tables.series import layouts_of  # noqa: PLC0415 (imports numpy)
+
+        tables = list(filter(self._is_table, paths))
+        with as_bad_file():
+            found = dict(zip(tables, layouts_of(tables, self.options, self.kind), strict=True))
+        return [found.get(path) for path in paths]
+
+    def _is_table(self, path: Path) -> bool:
         table = bool(SUFFIXES.search(path.name)) if self.records is None else self.records
         if not table and path.suffix not in (".csv", ".jsonl", ".ndjson"):
-            return None
-        if path.suffix != ".csv" and path.is_file() and not path.stat().st_size:
-            return None  # such as an export without observations
-        with as_bad_file():
-            return sniff(path, self.options, self.kind)
+            return False
+        # An empty file may be an export without observations.
+        return path.suffix == ".csv" or not path.is_file() or path.stat().st_size > 0
 
 
 def split_files(
@@ -158,10 +168,11 @@ def split_files(
 ) -> list[FileSplit]:
     """Divide files into splits of similar size. Raises BadFile if a file cannot be read."""
     splits = []
-    for path, name in zip(paths, _distinct_names(paths), strict=True):
+    layouts = (expected or ExpectedInput()).layouts_of(paths)
+    for path, name, layout in zip(paths, _distinct_names(paths), layouts, strict=True):
         try:
             size_bytes = path.stat().st_size
-            if layout := (expected or ExpectedInput()).layout_of(path):
+            if layout:
                 splits += [
                     FileSplit(str(path.absolute()), *part, name, layout)
                     for part in parts(path, layout, split_bytes)

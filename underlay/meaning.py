@@ -1,0 +1,108 @@
+"""What names, units and times mean. Tables and devices' messages share these rules."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from fractions import Fraction
+from typing import NamedTuple
+
+TIME_NAMES = "t_event timestamp datetime time date last_changed created_at ts epoch unix_time time_utc"
+"""Best first."""
+UNIT_NAMES = "unit units uom unit_of_measurement einheit"
+QUANTITIES = (
+    "temperature humidity pressure illuminance moisture co2 battery power energy voltage current rssi snr"
+)
+"""Names that say what is measured. A field with such a name is never the value of another kind."""
+UNIX_S_MAX = 9_999_999_999.0
+"""The year 2286. A larger time is in a finer unit than seconds."""
+
+_UNIT_FIELDS = {"temperature": "celsius", "humidity": "percent", "battery": "percent"}
+_HOUSEKEEPING = "id device sequence seq uptime linkquality t_gen"
+_SPELLINGS = {
+    **dict.fromkeys(("cel", "c", "°c", "ºc", "℃", "degc", "celsius"), "°C"),
+    **dict.fromkeys(("f", "°f", "ºf", "℉", "degf", "fahrenheit"), "°F"),
+    **dict.fromkeys(("%rh", "%el", "/100", "percent"), "%"),
+    **{unit.lower(): unit for unit in ("hPa", "kPa", "kWh", "Wh", "kW")},
+    "kelvin": "K",
+    "lux": "lx",
+}
+_SCALES = (
+    {"°C": "1", "°F": "5/9", "K": "1"},
+    {"hPa": "1", "mbar": "1", "Pa": "1/100", "kPa": "10", "bar": "1000"},
+    {"W": "1", "mW": "1/1000", "kW": "1000", "MW": "1000000"},
+    {"kWh": "1", "Wh": "1/1000", "MWh": "1000", "J": "1/3600000"},
+    {"V": "1", "mV": "1/1000", "kV": "1000"},
+    {"A": "1", "mA": "1/1000"},
+    {"m": "1", "mm": "1/1000", "cm": "1/100", "km": "1000", "in": "0.0254", "ft": "0.3048"},
+    {"m/s": "1", "km/h": "5/18", "mph": "0.44704", "kn": "463/900"},
+    {"ppm": "1", "ppb": "1/1000"},
+)
+"""Units whose ratio is exact by definition. The first of each group is the preferred one."""
+_SIZES = {unit: Fraction(size) for group in _SCALES for unit, size in group.items()}
+_ZEROS = {"°F": Fraction(32), "K": Fraction("273.15")}
+
+
+class Platform(NamedTuple):
+    """Where a LoRaWAN network server puts things in an uplink, as paths with dots."""
+
+    device: str
+    time: str
+    readings: str
+    application: str
+
+
+THE_THINGS_NETWORK = Platform(
+    "end_device_ids.device_id",
+    "received_at",
+    "uplink_message.decoded_payload.",
+    "end_device_ids.application_ids.application_id",
+)
+"""From "Data Formats" in the manual of The Things Stack."""
+CHIRPSTACK = Platform("deviceInfo.devEui", "time", "object.", "deviceInfo.applicationId")
+"""From `UplinkEvent` in ChirpStack 4. The device's name is not used, because it need not be unique."""
+
+
+def key_of(name: str) -> str:
+    """A name without case and punctuation."""
+    return re.sub(r"[\W_]", "", name.lower())
+
+
+def is_one_of(name: str, names: str) -> bool:
+    """Whether a name is among blank-separated names, ignoring case and punctuation."""
+    return key_of(name) in names.replace("_", "").split()
+
+
+def value_fields(kind: str, names: Iterable[str]) -> list[str]:
+    """The fields that can hold the value of a kind. There is one if the choice is clear.
+
+    >>> value_fields("temperature", ["ts", "state", "Temperature"]), value_fields("level", ["battery", "cm"])
+    (['Temperature'], ['cm'])
+    """
+    names = list(names)
+    for wanted in ("value", key_of(kind), _UNIT_FIELDS.get(kind)):
+        if found := [name for name in names if key_of(name) == wanted]:
+            return found[:1]
+    return [name for name in names if not is_one_of(name, f"{TIME_NAMES} {QUANTITIES} {_HOUSEKEEPING}")]
+
+
+def unit_name(text: str) -> str:
+    """The usual spelling of a unit."""
+    return _SPELLINGS.get(text.lower().replace(" ", ""), text.strip())
+
+
+def base_unit(unit: str) -> str:
+    """The preferred unit among those to which a unit converts exactly."""
+    return next((next(iter(group)) for group in _SCALES if unit in group), unit)
+
+
+def convert(value: float, unit: str, target: str) -> float:
+    """Convert the decimal number as it was written, and round once. The units have one `base_unit`.
+
+    >>> convert(70.7, "°F", "°C"), convert(294.65, "K", "°C"), convert(1.1, "kW", "W")
+    (21.5, 21.5, 1100.0)
+    """
+    if unit == target or not abs(value) < 1e290:
+        return value
+    base = (Fraction(str(value)) - _ZEROS.get(unit, 0)) * _SIZES[unit]
+    return float(base / _SIZES[target] + _ZEROS.get(target, 0))

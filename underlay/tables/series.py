@@ -1,0 +1,243 @@
+"""Checks the guesses of `sniffing` against the data, so that the rows form the right series.
+
+Whoever reads readings gets the layouts here. Later headers and a column of units are found in the whole
+file. Missed keys and the scale of times come from a sample, which is the whole of a small file.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from itertools import islice
+from pathlib import Path
+
+import msgspec
+from msgspec.structs import replace
+
+from underlay.errors import InputError
+from underlay.meaning import UNIX_S_MAX
+from underlay.tables.blocks import BLOCK_BYTES, blocks
+from underlay.tables.cells import QUANTITY
+from underlay.tables.headers import below_units, with_sections
+from underlay.tables.keys import Rows, missed_keys, with_keys
+from underlay.tables.layout import Layout
+from underlay.tables.options import TableOptions
+from underlay.tables.rows import Reading, aligned_cells, readings, time_cell
+from underlay.tables.sniffing import SAMPLE_ROWS, SUFFIXES, sniff, with_second_pass
+from underlay.tables.survey import sample_blocks
+from underlay.tables.times import PER_SECOND, time_parser
+from underlay.tables.units import Usage, units_in, with_one_unit
+
+_WRONG_SCALE_S = 1e7
+"""Seconds that are read as milliseconds, and clocks that were never set, fall before April 1970."""
+_LIST = re.compile(r"\d{3}(,\d{3}){2,}")
+
+
+def layout_of(path: Path, options: TableOptions, wanted_kind: str = "") -> Layout:
+    """The layout of a table that is read alone. Raises InputError."""
+    return layouts_of([path], options, wanted_kind)[0]
+
+
+def layouts_of(paths: Sequence[Path], options: TableOptions, wanted_kind: str = "") -> list[Layout]:
+    """The layouts of tables that are read together. Raises InputError."""
+    found = [_examined(path, options, wanted_kind) for path in paths]
+    shared: dict[tuple[str, ...], set[int]] = {}
+    for layout, keys in found:  # files with one header name their devices alike
+        shared.setdefault(layout.names, set()).update(keys)
+    layouts = [
+        _keyed(path, layout, tuple(sorted(shared[layout.names])))
+        for path, (layout, _) in zip(paths, found, strict=True)
+    ]
+    if len(paths) > 1:
+        layouts = _apart(paths, layouts, options)
+    used = [_units(path, layout) for path, layout in zip(paths, layouts, strict=True)]
+    return with_one_unit(paths, layouts, used)
+
+
+def summary(layouts: Iterable[Layout]) -> str:
+    """Say in one line which columns are the device, the time and the value."""
+    lines = list(dict.fromkeys(map(_summary, layouts)))
+    more = [f"and {len(lines) - 3} more"] if len(lines) > 3 else []
+    return " | ".join([*lines[:3], *more])
+
+
+def _summary(layout: Layout) -> str:
+    def named(places: Iterable[int], sign: str = ", ") -> str:
+        names = [repr(layout.names[at][:60]) for at in places]
+        return sign.join(names[:8]) + (f" and {len(names) - 8} more" if len(names) > 8 else "")
+
+    device = [at for at in (layout.device, *layout.tags) if at >= 0]
+    values = [field.at for field in (layout.fields if layout.wide else filter(None, [layout.value]))]
+    prefix = f"{layout.device_prefix!r} and " if layout.device_prefix else ""
+    parts = [
+        f"device from {prefix}{named(device, '+')}" if device else f"device is {layout.device_name!r}",
+        f"time from {named(layout.time, '+')}",
+        f"value from {named([layout.payload] if layout.payload >= 0 else values)}",
+        *([f"kind from {named([layout.kind])}"] if layout.kind >= 0 else []),
+        *(f"{a} converted to {b}" for units in layout.units.values() for a, b in units.items()),
+    ]
+    used = {*device, *layout.time, *(field.at for field in layout.fields)}
+    used |= {layout.kind, layout.unit, layout.sequence, layout.t_gen, layout.payload}
+    if unused := [at for at, name in enumerate(layout.names) if name and at not in used]:
+        parts.append(f"not used: {named(unused)}")
+    return "; ".join(parts)
+
+
+# -- one file
+
+
+def _version(path: Path) -> object:
+    """A key for caches. It never matches for a small file, which can change within one tick of the clock."""
+    with suppress(OSError):
+        if (status := path.stat()).st_size > BLOCK_BYTES:
+            return status.st_dev, status.st_ino, status.st_size, status.st_ctime_ns
+    return object()
+
+
+def _examined(path: Path, options: TableOptions, wanted_kind: str) -> tuple[Layout, tuple[int, ...]]:
+    try:
+        return _cached_examined(path, _version(path), msgspec.msgpack.encode(options), wanted_kind)
+    except InputError as error:
+        raise InputError(error.problem, file=path, key=error.key, hint=error.hint) from error
+
+
+@lru_cache(maxsize=256)
+def _cached_examined(path: Path, version: object, packed: bytes, kind: str) -> tuple[Layout, tuple[int, ...]]:
+    options = msgspec.msgpack.decode(packed, type=TableOptions)
+    layout = sniff(path, options, kind)
+    if _has_payloads(layout):
+        return layout, ()
+    if layout.container in ("text", "workbook"):
+        layout = with_sections(path, below_units(path, layout))
+    sample = _sample(path, layout)
+    rows = [cells for cells in sample if len(cells) == len(layout.names)]
+    if layout.separator == " " and 2 * sum(bool(QUANTITY.fullmatch(row[-1])) for row in rows) > len(sample):
+        layout = replace(layout, strict_width=True)
+    layout = replace(layout, time_range_s=_time_range_s(layout, rows))
+    if not options.decimal:
+        layout = _without_lists(layout, rows)
+    stated = bool(options.device) or "device" in options.column_map()
+    return layout, missed_keys(layout, rows, stated=stated)
+
+
+def _has_payloads(layout: Layout) -> bool:
+    return layout.native or layout.payload >= 0
+
+
+def _sample(path: Path, layout: Layout) -> Rows:
+    if layout.container == "parquet" or layout.sections:
+        found = list(islice(blocks(path, layout), 1))
+    else:
+        found, _ = sample_blocks(path, layout)
+    rows = (cells for block in found for _, cells in aligned_cells(block, layout))
+    heading, at = layout.names[layout.time[0]], layout.time[0]
+    return [row for row in rows if len(row) > at and row[at] != heading and re.search(r"\d", row[at])]
+
+
+def _time_range_s(layout: Layout, rows: Rows) -> tuple[float, float] | None:
+    """The range of plausible times, unless they count from the start of a run or reach back to 1970."""
+    if layout.time_format not in PER_SECOND:
+        return None
+    parse, times_s = time_parser(layout.time_format), []
+    for row in rows[:: len(rows) // SAMPLE_ROWS + 1]:
+        with suppress(ValueError):
+            times_s.append(parse(time_cell(row, layout)))
+    recent = sum(time_s >= 10 * _WRONG_SCALE_S for time_s in times_s)
+    historic = any(time_s < 0 or _WRONG_SCALE_S <= time_s < 10 * _WRONG_SCALE_S for time_s in times_s)
+    if recent and 2 * recent >= len(times_s) and not historic:
+        return _WRONG_SCALE_S, UNIX_S_MAX
+    return None
+
+
+def _without_lists(layout: Layout, rows: Rows) -> Layout:
+    """`101,104,103` in every row is more likely a list than a hundred million."""
+    for field in layout.fields:
+        cells = (cell for row in rows if (cell := row[field.at].strip()))
+        if not _LIST.fullmatch(first := next(cells, "")) or not all(map(_LIST.fullmatch, cells)):
+            continue
+        problem = f"{first!r:.40} in the column {layout.names[field.at]!r} can be a list or one number"
+        hint = "for one number, give --decimal ."
+        if len(layout.fields) == 1 or (field is layout.value and not layout.wide):
+            raise InputError(problem, hint=hint)
+        fields = tuple(each for each in layout.fields if each is not field)
+        layout = replace(layout, fields=fields, notes=(*layout.notes, f"{problem} and is not used; {hint}"))
+    return layout
+
+
+def _keyed(path: Path, layout: Layout, keys: tuple[int, ...]) -> Layout:
+    layout = with_keys(layout, keys)
+    outdated = (keys and layout.second_pass) or (layout.sections and layout.timezone)
+    return with_second_pass(path, layout) if outdated else layout
+
+
+def _units(path: Path, layout: Layout) -> Usage:
+    try:
+        return _cached_units(path, _version(path), msgspec.msgpack.encode(layout))
+    except InputError as error:
+        raise InputError(error.problem, file=path, hint=error.hint) from error
+
+
+@lru_cache(maxsize=256)
+def _cached_units(path: Path, version: object, packed: bytes) -> Usage:
+    layout = msgspec.msgpack.decode(packed, type=Layout)
+    return frozenset() if _has_payloads(layout) else units_in(path, layout)
+
+
+# -- several files
+
+
+def _apart(paths: Sequence[Path], layouts: list[Layout], options: TableOptions) -> list[Layout]:
+    """Add folders or file names to the devices of files that would otherwise share a series."""
+    whole = [Path(os.path.abspath(path)) for path in paths]
+    if not options.device:
+        folders: dict[str, set[Path]] = {}
+        for path, layout in zip(whole, layouts, strict=True):
+            folders.setdefault(layout.device_name, set()).add(path.parent)
+        for n, (path, layout) in enumerate(zip(whole, layouts, strict=True)):
+            name = layout.device_name
+            if name and len(folders[name]) > 1 and name == SUFFIXES.sub("", path.name).removesuffix(".txt"):
+                folder = path.parent.relative_to(os.path.commonpath(list(folders[name])))
+                layouts[n] = replace(layout, device_name=(folder / name).as_posix())
+    if not (pairs := _rivals(whole, layouts)):
+        return layouts
+    if options.device:
+        one, other = (paths[n] for n in pairs[0])
+        hint = "leave out --device, so that each file is a device"
+        raise InputError(f"has other values than {one} at the same times", file=other, hint=hint)
+    root = os.path.commonpath([path.parent for path in whole])
+    labels = [path.parent.relative_to(root).as_posix() for path in whole]
+    for label_of in (lambda path: SUFFIXES.sub("", path), str):
+        if any(labels[one] == labels[other] for one, other in pairs):
+            labels = [label_of(path.relative_to(root).as_posix()) for path in whole]
+    return [
+        layout
+        if _has_payloads(layout) or label == "."
+        else replace(layout, device_prefix=f"{label}/")
+        if layout.device >= 0
+        else replace(layout, device_name=f"{label}/{layout.device_name}")
+        for layout, label in zip(layouts, labels, strict=True)
+    ]
+
+
+def _rivals(paths: Sequence[Path], layouts: Sequence[Layout]) -> list[tuple[int, int]]:
+    """The pairs of files that mostly disagree where they share a series and an instant.
+
+    Overlapping exports of one source mostly agree.
+    """
+    devices = Counter(layout.device_name for layout in layouts)
+    first: dict[tuple[str, str, float], tuple[int, object]] = {}
+    votes: Counter[tuple[int, int]] = Counter()
+    for n, (path, layout) in enumerate(zip(paths, layouts, strict=True)):
+        if _has_payloads(layout) or devices[layout.device_name] < 2:
+            continue
+        found = readings(layout, islice(blocks(path, layout), 1), Reading, lambda *_: None)
+        for row in islice(found, SAMPLE_ROWS):
+            if row.value is not None:
+                other, value = first.setdefault((row.device, row.kind, row.t_event), (n, row.value))
+                if other != n and paths[other] != path:
+                    votes[other, n] += 1 if value != row.value else -1
+    return [pair for pair, vote in votes.items() if vote > 0]

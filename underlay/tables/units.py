@@ -1,0 +1,82 @@
+"""Gives each series one unit, across all rows and all files of a job."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from underlay.errors import InputError
+from underlay.meaning import base_unit, unit_name
+from underlay.tables.blocks import blocks
+from underlay.tables.cells import name_of
+from underlay.tables.layout import Layout
+from underlay.tables.rows import aligned_cells, device_of
+
+Usage = frozenset[tuple[str, str, str]]
+"""Device, kind and unit. The device or kind is empty if a heading gives the unit for all of them."""
+
+
+def units_in(path: Path, layout: Layout) -> Usage:
+    """Find the units of a table. A column of units takes a pass over the file. Raises InputError."""
+    if layout.unit < 0 or not layout.value:
+        fields = layout.fields if layout.wide else filter(None, [layout.value])
+        return frozenset(
+            (layout.device_name, field.name if layout.wide else layout.kind_name, unit_name(field.unit))
+            for field in fields
+            if field.unit
+        )
+    places = [at for at in (layout.device, *layout.tags, layout.kind, layout.unit) if at >= 0]
+    value_at, heading = layout.value.at, layout.names[layout.unit]
+    rows = {
+        tuple([cells[at] for at in places]): cells
+        for block in blocks(path, layout)
+        for _, cells in aligned_cells(block, layout)
+        if len(cells) > max(*places, value_at) and cells[value_at].strip()
+    }
+    kind = layout.value.name if layout.wide else layout.kind_name
+    found = frozenset(
+        (device_of(cells, layout), name_of(cells[layout.kind]) if layout.kind >= 0 else kind, unit)
+        for cells in rows.values()
+        if (unit := unit_name(cells[layout.unit] or layout.value.unit)) and unit != heading
+    )
+    if layout.wide and len(layout.fields) > 1:
+        if len({unit for _, _, unit in found}) > 1:
+            raise InputError(
+                f"the column {heading!r} has several units, and it is not clear for which column",
+                hint="name that column alone, such as --columns temperature=NAME",
+            )
+        return units_in(path, replace(layout, unit=-1))
+    return found
+
+
+def with_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], used: Sequence[Usage]) -> list[Layout]:
+    """Convert the units of a kind where that is exact. Raises InputError if a series still has two."""
+    of_series: dict[tuple[str, str], str] = {}
+    of_kind: dict[str, dict[str, list[str]]] = {}
+    for path, usage in zip(paths, used, strict=True):
+        for device, kind, unit in sorted(usage):
+            other = of_series.setdefault((device, kind), unit)
+            if base_unit(other) != base_unit(unit):
+                series = " ".join(filter(None, (device, kind))) or "the value"
+                raise InputError(
+                    f"{series} is in {other} and in {unit}, which do not convert exactly",
+                    file=path,
+                    hint="convert one of them, or read them in separate jobs",
+                )
+            of_kind.setdefault(kind, {}).setdefault(base_unit(unit), []).append(unit)
+    found = []
+    for layout, usage in zip(layouts, used, strict=True):
+        units: dict[str, dict[str, str]] = {}
+        notes = []
+        for kind, unit in sorted({each[1:] for each in usage}):
+            base = base_unit(unit)
+            target = base if base in of_kind[kind][base] else min(of_kind[kind][base])
+            if target != unit:
+                units.setdefault(kind, {})[unit] = target
+            if len(of_kind[kind]) > 1:
+                listed = ", ".join(sorted(min(each) for each in of_kind[kind].values()))
+                notes.append(f"the devices have {kind or 'values'} in different units: {listed}")
+        found.append(replace(layout, units=units, notes=(*layout.notes, *dict.fromkeys(notes))))
+    return found
