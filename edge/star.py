@@ -120,12 +120,16 @@ class Star(Node):
 
     protocol = Protocol("star")
 
-    def __init__(self, config: StarConfig, decode: Decode | None = None) -> None:
+    def __init__(
+        self, config: StarConfig, decode: Decode | None = None, retained: Decode | None = None
+    ) -> None:
         self._sessions = {broker: Session(broker, config.session) for broker in config.brokers}
         self._publisher = (
             Publisher(config.publish, self._sessions, bool(config.subscribe)) if config.publish else None
         )
-        self._subscriber = Subscriber(config.subscribe, decode=decode) if config.subscribe else None
+        self._subscriber = (
+            Subscriber(config.subscribe, decode=decode, retained=retained) if config.subscribe else None
+        )
         self._limits = config.session.limits(config.publish.in_flight_max if config.publish else 0)
 
     def on_start(self, ctx: Context) -> None:
@@ -323,10 +327,15 @@ class Subscriber:
     """Delivers observations to the sink. A message is acknowledged once all of its contents are durable."""
 
     def __init__(
-        self, config: SubscribeConfig, client: Address = CLIENT, decode: Decode | None = None
+        self,
+        config: SubscribeConfig,
+        client: Address = CLIENT,
+        decode: Decode | None = None,
+        retained: Decode | None = None,
     ) -> None:
         self._config = config
         self._decode = decode
+        self._decode_retained = retained or decode
         self._client = client
         self._seen = SeenIds()
         self._receipts = Receipts()
@@ -391,8 +400,8 @@ class Subscriber:
         self._acknowledge_if_durable(ctx, waiting)
 
     def _read(self, ctx: Context, message: Received) -> list[Observation]:
-        if self._decode:
-            return self._decode(message.topic, message.payload, ctx.now, ctx.unix_now)
+        if decode := self._decode_retained if message.retain else self._decode:
+            return decode(message.topic, message.payload, ctx.now, ctx.unix_now)
         observation = Observation.decode(message.payload)
         if problem := topic_mismatch(observation, message.topic):
             raise msgspec.DecodeError(problem)

@@ -10,6 +10,7 @@ import msgspec
 
 from edge.datasets import Measurement, Motion
 from edge.observation import Observation
+from underlay.meaning import value_fields
 
 JPEG_START = b"\xff\xd8"
 
@@ -32,7 +33,10 @@ def json_value(payload: bytes) -> Any:
 
 
 def decode_reading(kind: str, payload: bytes) -> Any:
-    """Decode a built-in reading to named units (`{"celsius": 3.9}`), and others with `json_value`."""
+    """Decode a built-in reading to named units (`{"celsius": 3.9}`), and others with `json_value`.
+
+    In an object, the field with the kind's value comes first, which is where jobs look for it.
+    """
     try:
         match kind:
             case "temperature" | "humidity":
@@ -43,7 +47,13 @@ def decode_reading(kind: str, payload: bytes) -> Any:
                 return {"seconds": motion.duration_ms / 1000, "percent": round(motion.area_ppm / 10_000, 2)}
     except (msgspec.DecodeError, UnicodeDecodeError):
         pass  # a custom payload under a built-in kind
-    return json_value(payload)
+    value = json_value(payload)
+    if isinstance(value, dict) and len(value) > 1 and "value" not in value:
+        numbers = (name for name, each in value.items() if isinstance(each, int | float))
+        return {
+            name: value[name] for name in value_fields(kind, map(str, numbers))[:1] if name in value
+        } | value
+    return value
 
 
 def document(observation: Observation) -> dict[str, Any]:

@@ -19,12 +19,13 @@ from gateway.formats.documents import (
 )
 from gateway.formats.filters import disjoint
 from gateway.formats.reading import Reading, device_name, kind_name
-from gateway.formats.senml import SenmlRecord, parse_cbor, read_pack
-from gateway.formats.source import Source, is_json, scalar
+from gateway.formats.senml import ABSOLUTE_S_MIN, SenmlRecord, parse_cbor, read_pack
+from gateway.formats.source import Source, is_json, own_time, scalar, unit_field
 from gateway.readings import JPEG_START
 from gateway.times import UNIX_S_MIN
 from gateway.validation import UNNUMBERED
 from underlay.bounded import BoundedMap
+from underlay.meaning import QUANTITIES, is_one_of, key_of, value_fields
 
 JSON, MSGPACK = "application/json", "application/msgpack"
 SENML_JSON, SENML_CBOR = "application/senml+json", "application/senml+cbor"
@@ -78,6 +79,18 @@ class Decoder:
                 return self._observations(source.read(topic, body, unix_now), now, unix_now)
         return []
 
+    def retained(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
+        """Like `by_topic`, for a message that the broker has retained. It may be of any age.
+
+        Only what has its own time or number is kept, because the gateway recognises it if it is a repeat.
+        """
+        found = self.by_topic(topic, body, now, unix_now)
+        if all(each.id.sequence != UNNUMBERED for each in found):
+            return found
+        # At the time 0, the readings that take their time from the arrival stand out.
+        at_zero = Decoder(self._sources).by_topic(topic, body, now, 0.0)
+        return [each for each in at_zero if each.t_event >= ABSOLUTE_S_MIN]
+
     def _by_content(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
         """Under `birdhouse/<device>/<kind>`, any format is allowed."""
         _, device, kind = topic.split("/")
@@ -92,7 +105,8 @@ class Decoder:
         if isinstance(first, dict) and ("payload" in first or first.keys() >= {"device", "sequence", "kind"}):
             found = from_documents(value, {"device": device, "kind": kind}, now, unix_now)
             return _under_topic(found, topic)
-        return self._observations([Reading(device, kind, value)], now, unix_now)
+        reading = _of_object(device, kind, value) if isinstance(value, dict) else Reading(device, kind, value)
+        return self._observations([reading], now, unix_now)
 
     def _observations(self, readings: list[Reading], now: float, unix_now: float) -> list[Observation]:
         check_length(len(readings))
@@ -119,6 +133,27 @@ def _under_topic(observations: list[Observation], topic: str) -> list[Observatio
         if problem := topic_mismatch(observation, topic):
             raise Malformed(problem)
     return observations
+
+
+def _of_object(device: str, kind: str, fields: dict[str, Any]) -> Reading:
+    """An object is stored whole, with its own time and with its value in the kind's unit."""
+    numbers = [name for name, value in fields.items() if isinstance(scalar(value), int | float)]
+    named = [name for name in fields if key_of(name) == key_of(kind)]
+    chosen = named[:1] or value_fields(kind, [name for name in fields if name in numbers or name == "value"])
+    if len(chosen) != 1 and numbers and is_one_of(kind, QUANTITIES):
+        raise Malformed(f"no field is clearly the {kind}: call one of {', '.join(numbers)[:200]} {kind}")
+    _, unix_s = own_time(fields)
+    if len(chosen) == 1:
+        name, unit = chosen[0], unit_field(fields)
+        reading = Reading(device, kind, scalar(fields[name]), fields.get(unit, ""))
+        fields = fields | {name: reading.value} if name in numbers else fields
+        if unit and type(reading.value) in (int, float) and "celsius" in (converted := reading.with_unit()):
+            fields = converted | {
+                key: each for key, each in fields.items() if key not in (name, unit, "value")
+            }
+        elif name != "value" and ("value" in fields or name not in numbers):
+            fields = fields | {"value": reading.value}
+    return Reading(device, kind, fields, unix_s=unix_s)
 
 
 def _value(body: bytes) -> Any:

@@ -1,4 +1,4 @@
-"""The conventions of plain JSON, Tasmota, Zigbee2MQTT and Home Assistant: which field is which reading.
+"""The conventions of plain JSON and of the platforms that devices use: which field is which reading.
 
 Sources: "JSON Status Responses" in Tasmota's manual, "MQTT Topics and Messages" in Zigbee2MQTT's, and "MQTT
 Statestream" in Home Assistant's.
@@ -7,12 +7,14 @@ Statestream" in Home Assistant's.
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
+import msgspec
+
 from gateway.formats.documents import Malformed
 from gateway.formats.reading import Reading
+from underlay.meaning import CHIRPSTACK, THE_THINGS_NETWORK, Platform
 
 Path = tuple[str, ...]
 Fields = dict[Path, Any]
@@ -30,6 +32,14 @@ class Dialect:
     """Whether a time without a zone is the sender's local time instead of UTC."""
     device_wildcard = 0
     """The index of the topic's wildcard that names the device."""
+
+    def repaired(self, body: bytes) -> bytes:
+        """Correct a sender's known mistakes in JSON."""
+        return body
+
+    def is_text(self, kind: str) -> bool:
+        """Whether a kind's text stays text, even if it looks like a number or a state."""
+        return False
 
     def ignores(self, topic: str) -> bool:
         """Whether the topic carries commands or status instead of readings."""
@@ -54,28 +64,38 @@ class Tasmota(Dialect):
 
     def unit(self, path: Path, fields: Fields) -> str:
         quantity = next((key for key in reversed(path) if not key.isdecimal()), "").rstrip("0123456789")
-        if quantity in ("Temperature", "DewPoint", "HeatIndex"):
-            scale = "C" if path[0] == _ZIGBEE else fields.get(("TempUnit",))
+        if quantity in ("Temperature", "DewPoint", "HeatIndex", "OBJTMP", "AMBTMP"):
+            scale = "C" if _forwarded(path, fields) and path[0] != "LwReceived" else fields.get(("TempUnit",))
             return f"°{scale}" if scale else ""
         if quantity in ("Pressure", "SeaPressure"):
-            return str(fields.get(("PressureUnit",)) or "")
+            return str(fields.get((*path[:-1], "PressureUnit")) or fields.get(("PressureUnit",)) or "")
         return (_ENERGY_UNITS if path[:1] == ("ENERGY",) else _TASMOTA_UNITS).get(quantity, "")
+
+    def repaired(self, body: bytes) -> bytes:
+        return re.sub(rb'(?<=":)-?nan(?=[,}])', b"null", body)  # older versions write it for a failed sensor
 
     def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
         _require_object(fields, "Tasmota")
-        kinds = {
-            path: ".".join(path[2:] if path[0] == _ZIGBEE else path[1:] or path)
-            for path, value in fields.items()
-            if path[-1] not in ("Id", "Endpoint") and (not isinstance(value, str) or value in ("ON", "OFF"))
-        }
-        sensors_of = Counter(kind for path, kind in kinds.items() if path[0] != _CHIP)
-        for path, kind in kinds.items():
-            sensor, owner = path[0], device
-            if sensor == _ZIGBEE:
-                owner = str(fields.get((*path[:2], "Name")) or ".".join((device, *path[1:2])))
-            elif path[1:] and (sensors_of[kind] > 1 or "-" in sensor or sensor == _CHIP):
-                owner = f"{device}.{sensor}"  # otherwise two thermometers would form one series
-            yield Reading(owner, kind, fields[path], self.unit(path, fields))
+        for path, value in fields.items():
+            is_text = isinstance(value, str) and value not in ("ON", "OFF")
+            is_tag = path[-1] == "UID" and path[0] != "IBEACON"
+            if path[-1] not in _TASMOTA_LABELS and (is_tag or not is_text):
+                owner, kind = self._series(device, path, fields)
+                yield Reading(owner, kind, value, self.unit(path, fields))
+
+    def _series(self, device: str, path: Path, fields: Fields) -> tuple[str, str]:
+        """Each sensor is a device of its own, so that no name depends on the other sensors in a message."""
+        if node := _forwarded(path, fields):
+            address = str(fields.get((*node, "Device")) or node[-1])
+            name = fields.get((*node, "Name")) or (node[-1] if node[-1] != address else f"{device}.{address}")
+            endpoint = fields.get((*node, "Endpoint"), 1)
+            return str(name), ".".join(path[len(node) :]) + ("" if endpoint == 1 else f".{endpoint}")
+        if len(path) == 1 or path[0] == "ENERGY":
+            return device, ".".join(path[1:] or path)
+        sensor = path[0]
+        if serial := fields.get((sensor, "Id")) or fields.get((sensor, "MAC")):
+            sensor = re.sub(r"[-_]\d+$", "", sensor) + f"-{serial}"  # probes are renumbered if one fails
+        return f"{device}.{sensor}", ".".join(path[1:])
 
 
 class Zigbee2Mqtt(Dialect):
@@ -85,7 +105,10 @@ class Zigbee2Mqtt(Dialect):
     time = "last_seen"
 
     def ignores(self, topic: str) -> bool:
-        return bool(re.search(r"/bridge/|/(set|get)(/|$)|/availability$", topic))
+        return bool(_ZIGBEE2MQTT_IGNORED.search(topic))
+
+    def is_text(self, kind: str) -> bool:
+        return kind == "action" or kind.endswith("_mode")
 
     def unit(self, path: Path, fields: Fields) -> str:
         return _ZIGBEE2MQTT_UNITS.get(".".join(path), "")
@@ -104,16 +127,62 @@ class HomeAssistant(Dialect):
     topic = "homeassistant/+/+/state"
     device_wildcard = -1
 
+    def repaired(self, body: bytes) -> bytes:
+        try:
+            if body.startswith((b"[", b'"')):
+                msgspec.json.decode(body)
+        except (ValueError, msgspec.DecodeError, RecursionError):
+            return msgspec.json.encode(body.decode(errors="replace"))  # a state such as `[Live] at the park`
+        return body
+
     def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
+        domain = topic.split("/")[-3:][0]
+        prefix = "binary_" if domain == "binary_sensor" else ""  # both domains can have an entity `x_battery`
         if () not in fields:
-            yield from super().readings(device, topic, fields)
+            found = super().readings(device, topic, fields)
+            yield from (reading._replace(kind=prefix + reading.kind) for reading in found)
         elif fields[()] not in ("unknown", "unavailable"):
-            domain = topic.split("/")[-3:][0]
-            parts = _DEVICE_CLASS.fullmatch(device) if domain.endswith("sensor") else None
-            yield Reading(parts[1], parts[2], fields[()]) if parts else Reading(device, domain, fields[()])
+            if prefix and (parts := _BINARY_CLASS.fullmatch(device)):
+                yield Reading(parts[1], parts[2], fields[()])
+            elif domain.endswith("sensor") and (parts := _DEVICE_CLASS.fullmatch(device)):
+                yield Reading(parts[1], prefix + parts[2], fields[()])
+            else:
+                yield Reading(device, domain, fields[()])
 
 
-DIALECTS = {"tasmota": Tasmota(), "zigbee2mqtt": Zigbee2Mqtt(), "home-assistant": HomeAssistant()}
+class LoRaWan(Dialect):
+    """An uplink from a network server. The readings are what its payload formatter has decoded."""
+
+    device_wildcard = -1
+
+    def __init__(self, topic: str, platform: Platform) -> None:
+        self.topic, self.time = topic, platform.time
+        self._inside = tuple(platform.readings.rstrip(".").split("."))
+
+    def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
+        depth = len(self._inside)
+        decoded = {path[depth:]: value for path, value in fields.items() if path[:depth] == self._inside}
+        if not decoded and (("data",) in fields or ("uplink_message", "frm_payload") in fields):
+            raise Malformed(
+                f"the uplink has no {'.'.join(self._inside)}: give the device a payload formatter"
+            )
+        yield from super().readings(device, topic, {path: value for path, value in decoded.items() if path})
+
+
+DIALECTS = {
+    "tasmota": Tasmota(),
+    "zigbee2mqtt": Zigbee2Mqtt(),
+    "home-assistant": HomeAssistant(),
+    "the-things-network": LoRaWan("v3/+/devices/+/up", THE_THINGS_NETWORK),
+    "chirpstack": LoRaWan("application/+/device/+/event/up", CHIRPSTACK),
+}
+
+
+def _forwarded(path: Path, fields: Fields) -> Path:
+    """The object of the Zigbee or LoRaWAN device for which a Tasmota bridge forwards a field, if any."""
+    if path[:1] in (("ZbReceived",), ("ZbInfo",), ("LwReceived",)) and len(path) > 2:
+        return path[:2]
+    return path[:1] if len(path) > 1 and (path[0], "Device") in fields else ()
 
 
 def _require_object(fields: Fields, sender: str) -> None:
@@ -121,13 +190,15 @@ def _require_object(fields: Fields, sender: str) -> None:
         raise Malformed(f"expected a JSON object from {sender}, got a single value")
 
 
-_ZIGBEE = "ZbReceived"
-"""Holds the readings that a Tasmota bridge forwards, by Zigbee device."""
-_CHIP = "ESP32"
-"""Tasmota reports the processor's temperature under this sensor."""
+_TASMOTA_LABELS = ("Id", "Endpoint", "Device", "Node", "Epoch")
+_ZIGBEE2MQTT_IGNORED = re.compile(
+    r"^[^/]+/bridge/|/(set|get)(/|$)|/availability$|/bridge/(state|info|devices|groups|definitions|converters"
+    r"|extensions|logging|log|config|event|health|request|response)(/|$)"
+)
+"""The base topic may have several levels, and a friendly name may contain `bridge`."""
 _TASMOTA_UNITS = {"Humidity": "%RH", "Illuminance": "lx", "CarbonDioxide": "ppm", "BatteryPercentage": "%"}
 _ENERGY_UNITS = {
-    **dict.fromkeys(("Total", "Yesterday", "Today"), "kWh"),
+    **dict.fromkeys(("Total", "Yesterday", "Today", "TotalTariff", "ExportActive"), "kWh"),
     "Power": "W",
     "ApparentPower": "VA",
     "ReactivePower": "var",
@@ -146,6 +217,6 @@ _ZIGBEE2MQTT_UNITS = {
 }
 """`voltage` is left out: it is in V or mV, depending on the device."""
 _DEVICE_CLASS = re.compile(
-    r"(.+)_(temperature|humidity|pressure|illuminance|moisture|co2|battery|power|energy|voltage|current"
-    r"|motion|occupancy|contact)"
+    r"(.+)_(temperature|humidity|pressure|illuminance|moisture|co2|battery|power|energy|voltage|current)"
 )
+_BINARY_CLASS = re.compile(r"(.+)_(motion|occupancy|contact)")

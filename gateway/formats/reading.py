@@ -9,11 +9,12 @@ from math import isfinite
 from typing import Any, NamedTuple
 
 from gateway.formats.documents import Malformed, packed
+from underlay.meaning import convert, unit_name
 
 _SEPARATORS = str.maketrans(" /:", "_.-")
 _INVALID = re.compile(r"[^A-Za-z0-9._-]")
 _DIGITS = 6
-"""Converted temperatures are rounded, so that 70.7 °F is exactly 21.5 °C."""
+"""Converted temperatures are rounded, because ninths have no end."""
 
 
 class Reading(NamedTuple):
@@ -34,20 +35,21 @@ class Reading(NamedTuple):
         if isinstance(value, float) and not isfinite(value):
             raise Malformed(f"the value of {self.kind[:40]!r} must be finite, not {value}")
         plain = packed({"value": value} if isinstance(value, str) else value)
-        return packed(self._with_unit()) if self.unit and type(value) in (int, float) else plain
+        return packed(self.with_unit()) if self.unit and type(value) in (int, float) else plain
 
-    def _with_unit(self) -> dict[str, Any]:
-        match self.unit:
-            case "Cel" | "°C":
-                return {"celsius": self.value}
-            case "°F":
-                return {"celsius": round((self.value - 32) / 1.8, _DIGITS)}
-            case "K" if self.kind.lower() == "temperature":  # the colour of light is in kelvin too
-                return {"celsius": round(self.value - 273.15, _DIGITS)}
-            case "%" | "%RH" | "%EL":
+    def with_unit(self) -> dict[str, Any]:
+        """The fields of a number that has a unit."""
+        match unit := unit_name(self.unit):
+            case "°C" | "°F" | "K" if self.unit not in ("C", "F", "K") or self._is_temperature():
+                celsius = convert(self.value, unit, "°C")
+                return {"celsius": celsius if unit == "°C" else round(celsius, _DIGITS)}
+            case "%":
                 return {"percent": self.value}
-            case unit:
-                return {"value": self.value, "unit": unit}
+        return {"value": self.value, "unit": self.unit}
+
+    def _is_temperature(self) -> bool:
+        """C and F are also coulomb and farad, and the colour of light is in kelvin too."""
+        return self.kind.lower() in ("temperature", "temp")
 
 
 def device_name(text: str) -> str:

@@ -17,7 +17,7 @@ CBOR_BYTES_MAX = 64 * 1024
 """CBOR has numbers of any length, and converting them takes quadratic time."""
 _VERSIONS = (*range(1, 11), 26)
 """Version 26 only adds units (RFC 9100)."""
-_ABSOLUTE_S_MIN = 2**28
+ABSOLUTE_S_MIN = 2**28
 """Smaller times are relative to now (section 4.5.3)."""
 _CBOR_LABELS = dict(
     enumerate(("bs", "bv", "bu", "bt", "bn", "bver", "n", "u", "v", "vs", "vb", "s", "t", "ut", "vd"), -6)
@@ -25,6 +25,8 @@ _CBOR_LABELS = dict(
 _BASE_FIELDS = ("bn", "bt", "bu", "bv", "bs")
 _KIND_OF_UNIT = {"Cel": "temperature", "K": "temperature", "%RH": "humidity", "%EL": "battery", "/": "ratio"}
 _DEVICE_URN = re.compile(r"(urn:(?:dev:\w+|uuid|imei):[^:/_;]+)[:/_;]?(.*)", re.DOTALL)
+_ADDRESS = re.compile(r"(?:[\da-f]{1,4}:){5,7}[\da-f]{1,4}|[\da-f:]*::[\da-f:]*[\da-f]", re.IGNORECASE)
+"""A MAC or IPv6 address, whose colons separate no kind."""
 _LAST_SEGMENT = re.compile(r"(.+)[:/](.*)", re.DOTALL)
 
 _Name = Annotated[str, msgspec.Meta(max_length=256)]
@@ -45,6 +47,8 @@ class SenmlRecord(msgspec.Struct, frozen=True):
     vs: str | None = None
     vb: bool | None = None
     vd: str | None = None
+    vlo: str | None = None
+    """A link to an object, which LwM2M adds."""
     s: int | float | None = None
     t: float = 0.0
 
@@ -74,7 +78,7 @@ def read_pack(pack: Any, unix_now: float, device: str = "", kind: str = "") -> l
         try:
             record = _record(base | named)
             if not named or named.keys() - {*_BASE_FIELDS, "bver"}:
-                readings += _readings(record, unix_now, device, kind)
+                readings += _readings(_with_defaults(record, base), unix_now, device, kind)
         except Malformed as error:
             raise Malformed(error.problem, f"[{n}]{error.where}") from error
         except OverflowError as error:
@@ -92,9 +96,19 @@ def _record(fields: dict[str, Any]) -> SenmlRecord:
     return record
 
 
+def _with_defaults(record: SenmlRecord, base: dict[str, Any]) -> SenmlRecord:
+    """With a base value or a base sum, a missing value or sum is zero (section 4.5.4)."""
+    others = (record.v, record.vs, record.vb, record.vd, record.vlo, record.s)
+    if "bv" in base and all(each is None for each in others):
+        record = msgspec.structs.replace(record, v=0)
+    return msgspec.structs.replace(record, s=0) if "bs" in base and record.s is None else record
+
+
 def _readings(record: SenmlRecord, unix_now: float, device: str, kind: str) -> list[Reading]:
     number = None if record.v is None else record.bv + record.v
-    values = [each for each in (number, record.vs, record.vb, _data(record.vd)) if each is not None]
+    values = [
+        each for each in (number, record.vs, record.vb, record.vlo, _data(record.vd)) if each is not None
+    ]
     if len(values) > 1 or (not values and record.s is None):
         raise Malformed("a SenML record needs one of v, vs, vb and vd, or a sum s")
     unit = record.u or record.bu
@@ -104,7 +118,7 @@ def _readings(record: SenmlRecord, unix_now: float, device: str, kind: str) -> l
         raise Malformed('a SenML record needs a name, such as "shed/temperature"', ".n")
     kind = named_kind or _KIND_OF_UNIT.get(unit, unit) or kind or "value"
     time_s = record.bt + record.t
-    unix_s = time_s if time_s >= _ABSOLUTE_S_MIN else unix_now + time_s if time_s else None
+    unix_s = time_s if time_s >= ABSOLUTE_S_MIN else unix_now + time_s if time_s else None
     readings = [Reading(device, kind, value, unit, unix_s) for value in values]
     if record.s is not None:
         readings.append(Reading(device, f"{kind}.sum", record.bs + record.s, "", unix_s))
@@ -116,6 +130,10 @@ def _split_name(record: SenmlRecord, device: str) -> tuple[str, str]:
     name = record.bn + record.n
     if device and name.startswith("/"):  # a path on the device, as in LwM2M
         return device, name.strip("/")
+    if _ADDRESS.fullmatch(record.bn):
+        return record.bn, record.n.lstrip(":/")
+    if _ADDRESS.fullmatch(name):
+        return name, ""
     if parts := _DEVICE_URN.fullmatch(name) or _LAST_SEGMENT.fullmatch(name):
         return parts[1].strip("/"), parts[2]
     if record.bn and record.n:

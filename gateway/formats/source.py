@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from itertools import islice
 from typing import Any, Literal
 
@@ -17,6 +18,7 @@ from gateway.formats.senml import parse_cbor, read_pack
 from gateway.times import UNIX_S_MIN
 from gateway.validation import EVENT_S_MAX, KIND
 from underlay.errors import InputError
+from underlay.meaning import TIME_NAMES, UNIT_NAMES, is_one_of, key_of
 from underlay.times import parse_iso, zone_of
 
 MESSAGE_BYTES_MAX = 64 * 1024
@@ -31,7 +33,12 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
 
     topic: str = ""
     """An MQTT topic filter, such as `tele/+/SENSOR`. Default: the usual one of `format`."""
-    format: Literal["json", "senml", "tasmota", "zigbee2mqtt", "home-assistant"] | None = None
+    format: (
+        Literal[
+            "json", "senml", "tasmota", "zigbee2mqtt", "home-assistant", "the-things-network", "chirpstack"
+        ]
+        | None
+    ) = None
     """Default: the format whose usual topic this is, or else `json`, which includes bare values."""
     device: str = ""
     """The device's name. `{1}` is the topic's first wildcard (the default), and `{a.b}` is a field."""
@@ -43,9 +50,10 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     units: dict[str, str] = {}
     """The unit of each kind, such as `Cel`, `°F`, `%` or `hPa`."""
     time: str = ""
-    """The field with the time: ISO 8601, or Unix time in s, ms, µs or ns. Default: the time of arrival."""
+    """The field with the time: ISO 8601, or Unix time in s, ms, µs or ns. Default: a field such as
+    `timestamp` that has such a time, or else the time of arrival."""
     timezone: str = ""
-    """The zone of times that have none, such as `Europe/Berlin`."""
+    """The zone of times that have none, such as `Europe/Berlin` or `+01:00`."""
 
     @property
     def filter(self) -> str:
@@ -104,6 +112,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             pack = parse_json(body) if is_json(body) else parse_cbor(body)
             readings = read_pack(pack, unix_now, *self._names(topic, {}))
         else:
+            body = self._dialect.repaired(body)
             message: Any = parse_json(body) if is_json(body) else _text(body)
             fields = dict(islice(_flatten(message), BATCH_MAX + 1))
             if len(fields) > BATCH_MAX:
@@ -122,7 +131,10 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
         paths = {".".join(path): path for path in fields}
         values = {name: fields[path] for name, path in paths.items()}
         device, kind = self._names(topic, values)
-        chosen = self.fields or ({kind: "" if () in fields else "value"} if kind else {})
+        found_time, own_s = own_time(values)
+        unit = unit_field(values)
+        named = next((name for name in values if key_of(name) == key_of(kind)), "value")
+        chosen = self.fields or ({kind: "" if () in fields else named} if kind else {})
         if chosen:
             readings = [
                 Reading(device, each, values[name], dialect.unit(paths[name], fields))
@@ -132,11 +144,23 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             if not readings:
                 raise _missing(" or ".join(chosen.values()), values)
         else:
-            used = {self.time or dialect.time, *_PLACEHOLDER.findall(self.device)} - {""}
+            used = {self.time or dialect.time, found_time, *_PLACEHOLDER.findall(self.device)} - {""}
             rest = {path: values[name] for name, path in paths.items() if name not in used}
             readings = list(dialect.readings(device, topic, rest))
+        numbers = [each for each in readings if type(scalar(each.value)) in (int, float)]
+        if unit and len(numbers) == 1 and not numbers[0].unit:
+            others = (each for each in readings if each is not numbers[0] and each.kind != unit)
+            readings = [numbers[0]._replace(unit=values[unit]), *others]
         unix_s = self._time(values)
-        return [reading._replace(value=scalar(reading.value), unix_s=unix_s) for reading in readings]
+        if not self.time and (unix_s is None or found_time == "Epoch"):  # Tasmota's `Epoch` needs no zone
+            unix_s = own_s
+        return [
+            each._replace(
+                value=each.value if each.value and dialect.is_text(each.kind) else scalar(each.value),
+                unix_s=unix_s,
+            )
+            for each in readings
+        ]
 
     def _names(self, topic: str, values: dict[str, Any]) -> tuple[str, str]:
         """The device and the kind, with their placeholders filled in."""
@@ -170,13 +194,34 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             value = moment.replace(tzinfo=moment.tzinfo or zone_of(self.timezone)).timestamp()
         if value is None or value < UNIX_S_MIN:
             return None
-        for per_s in (1, 10**3, 10**6, 10**9):
-            if UNIX_S_MIN * per_s <= value <= EVENT_S_MAX * per_s:
-                return float(value / per_s)
-        raise Malformed("the time is out of range (2001 to 2286)", f".{name}")
+        if (unix_s := _unix_s(value)) is None:
+            raise Malformed("the time is out of range (2001 to 2286)", f".{name}")
+        return unix_s
 
 
 READY_MADE = tuple(Source(dialect.topic) for dialect in DIALECTS.values())
+
+
+def own_time(values: dict[str, Any]) -> tuple[str, float | None]:
+    """The first field with a usual name of times and a plausible time, and that time.
+
+    An uptime or a time without a zone does not count, because it names no instant.
+    """
+    for name in (name for name in values if is_one_of(name, TIME_NAMES)):
+        value = scalar(values[name])
+        if isinstance(value, str):
+            with suppress(ValueError, OverflowError):
+                value = moment.timestamp() if (moment := parse_iso(value)).tzinfo else None
+        if isinstance(value, int | float) and (unix_s := _unix_s(value)):
+            return name, unix_s
+    return "", None
+
+
+def unit_field(values: dict[str, Any]) -> str:
+    """The name of the field that has the unit, or an empty string."""
+    return next(
+        (name for name in values if is_one_of(name, UNIT_NAMES) and isinstance(values[name], str)), ""
+    )
 
 
 def is_json(body: bytes) -> bool:
@@ -200,6 +245,12 @@ def scalar(value: Any) -> Any:
         return float(text)
     is_identifier = len(digits) > 19 or (len(text) > 1 and text.startswith("0"))
     return value if is_identifier else int(text)
+
+
+def _unix_s(number: float) -> float | None:
+    """The years 2001 to 2286 have different sizes in s, ms, µs and ns."""
+    scales = (per_s for per_s in (1, 10**3, 10**6, 10**9) if UNIX_S_MIN <= number / per_s <= EVENT_S_MAX)
+    return next((number / per_s for per_s in scales), None) if abs(number) < 1e20 else None
 
 
 def _text(body: bytes) -> str | None:

@@ -118,6 +118,7 @@ class Shard(Node):
             SubscribeConfig(config.qos, config.deliver_to, config.filters[number]),
             _client(number),
             Decoder(config.sources).by_topic,
+            Decoder(config.sources).retained,
         )
         self._before: tuple[str, ...] = ()
         self._detector = FailureDetector(config.timeout_s)

@@ -71,7 +71,7 @@ def values(topic, message):
         ("home/a/door", b"open", {"a door": {"value": "open"}}),
         ("packs/a", [{"n": "rain", "v": 1}], {"a rain": 1}),
         ("tele/pool/SENSOR", {"DS18B20": {"Temperature": 70.7}, "TempUnit": "F"}, {"pool water": CELSIUS}),
-        (TASMOTA, {"BMP280": {"Temperature": 70.7}}, {"shed temperature": 70.7}),
+        (TASMOTA, {"BMP280": {"Temperature": 70.7}}, {"shed.BMP280 temperature": 70.7}),
         (TASMOTA, b"", {}),
         (
             ZIGBEE,
@@ -96,16 +96,16 @@ def test_messages(topic, message, expected):
     ("sensors", "expected"),
     [
         ({"Temperature": 21.5, "Switch1": "ON"}, {"shed temperature": CELSIUS, "shed switch1": True}),
-        ({"DS18B20-1": {"Id": "1234", "Temperature": 21.5}}, {"shed.DS18B20-1 temperature": CELSIUS}),
+        ({"DS18B20-1": {"Id": "1234", "Temperature": 21.5}}, {"shed.DS18B20-1234 temperature": CELSIUS}),
         (
             {"DHT11": {"Temperature": None}, "SHT3X": {"Temperature": 21.5}},
             {"shed.SHT3X temperature": CELSIUS},
         ),
         (
             {"ESP32": {"Temperature": 50}, "SHT3X": {"Temperature": 21.5}},
-            {"shed.ESP32 temperature": {"celsius": 50}, "shed temperature": CELSIUS},
+            {"shed.ESP32 temperature": {"celsius": 50}, "shed.SHT3X temperature": CELSIUS},
         ),
-        ({"PMS5003": {"PM2.5": 4}}, {"shed pm2.5": 4}),
+        ({"PMS5003": {"PM2.5": 4}}, {"shed.PMS5003 pm2.5": 4}),
         (
             {"ENERGY": {"TotalStartTime": "2024-01-01", "Power": [5]}},
             {"shed power.0": {"value": 5, "unit": "W"}},
@@ -255,4 +255,9 @@ def test_bad_sources(source, problem, tmp_path):
 
 def test_a_ready_made_source_does_not_read_what_the_gateway_publishes():
     sources = sources_of(parse_spec(PUBLISHING, file="s.toml"), live=True)
-    assert [each.filter for each in sources] == ["tele/+/SENSOR", "zigbee2mqtt/#"]
+    assert [each.filter for each in sources] == [
+        "tele/+/SENSOR",
+        "zigbee2mqtt/#",
+        "v3/+/devices/+/up",
+        "application/+/device/+/event/up",
+    ]

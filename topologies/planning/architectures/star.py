@@ -76,7 +76,8 @@ def deploy(experiment: Experiment) -> Deployment:
 
 
 def _gateway_client(config: StarConfig, sources: tuple[Source, ...]) -> Star:
-    return Star(config, Decoder(sources).by_topic)
+    decoder = Decoder(sources)
+    return Star(config, decoder.by_topic, decoder.retained)
 
 
 class _Clients:

@@ -1,0 +1,119 @@
+"""A message gives the right field, time and unit, under a name that its other fields do not change."""
+
+import json
+from unittest.mock import Mock
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from edge.mqtt.messages import Received
+from edge.observation import Arrived
+from edge.star import SubscribeConfig, Subscriber
+from gateway.formats.decoder import Decoder
+from gateway.formats.documents import Malformed
+from gateway.formats.source import READY_MADE
+from gateway.mapreduce.model.records import Record
+from tests.gateway.formats.test_decoder import NOON, NOW, OWN, TASMOTA, ZIGBEE, decode, values
+
+TEMPERATURE, ISO = "birdhouse/a/temperature", "2024-07-01T12:00:00.000000001Z"
+TTN, CHIRPSTACK = "v3/app@ttn/devices/bed/up", "application/1/device/0a0b/event/up"
+
+
+@pytest.mark.parametrize(
+    ("topic", "message", "device", "t_event"),
+    [
+        (TEMPERATURE, {"battery": 97, "temperature": 21.5}, "a", NOW),
+        (TEMPERATURE, {"ts": NOON, "Temperature": "21.5", "value": 1}, "a", NOON),
+        (TEMPERATURE, {"humidity": 60, "celsius": 21.5, "time": 12}, "a", NOW),
+        (TEMPERATURE, {"value": 70.7, "unit": "°F"}, "a", NOW),
+        ("esp/a/temperature/state", {"rssi": 1, "temperature": 70.7, "unit": "F", "ts": NOON}, "a", NOON),
+        (TASMOTA, {"Time": "2024-07-01T13:00:00", "Epoch": NOON, "Temperature": 21.5}, "shed", NOON),
+        (
+            TTN,
+            {"received_at": ISO, "uplink_message": {"f_cnt": 1, "decoded_payload": {"temperature": 21.5}}},
+            "bed",
+            NOON,
+        ),
+        (CHIRPSTACK, {"time": ISO, "fCnt": 1, "object": {"temperature": 21.5}}, "0a0b", NOON),
+    ],
+)
+def test_a_job_sees_the_temperature(topic, message, device, t_event):
+    (record,) = map(Record.of, decode(topic, message))
+    assert (record.device, record.kind, record.t_event, record.value) == (
+        device,
+        "temperature",
+        t_event,
+        21.5,
+    )
+
+
+@pytest.mark.parametrize(
+    ("topic", "message", "problem"),
+    [
+        (TEMPERATURE, {"battery": 97}, "no field is clearly"),
+        (TEMPERATURE, {"inside": 20, "outside": 5}, "inside, outside"),
+        (CHIRPSTACK, {"data": "AQ=="}, "payload formatter"),
+    ],
+)
+def test_doubt_is_refused(topic, message, problem):
+    with pytest.raises(Malformed, match=problem):
+        decode(topic, message)
+
+
+SENSORS = {
+    "AM2301": {"Temperature": 1},
+    "DS18B20_1": {"Id": "01", "Temperature": 2},
+    "DS18B20_2": {"Id": "02", "Temperature": 3},
+    "0x1A2B": {"Device": "0x1A2B", "Name": "attic", "Temperature": 4},
+}
+
+
+@given(st.sets(st.sampled_from(list(SENSORS)), min_size=1))
+def test_a_series_has_one_name_whichever_sensors_report(names):
+    found = values(TASMOTA, {name: SENSORS[name] for name in sorted(names)})
+    assert len(found) == len(names)
+    assert found.items() <= values(TASMOTA, SENSORS).items()
+
+
+@pytest.mark.parametrize(
+    ("topic", "message", "expected"),
+    [
+        (TASMOTA, {"IBEACON": {"MAC": "AA", "RSSI": -5}}, {"shed.IBEACON-AA rssi": -5}),
+        (
+            TASMOTA,
+            {"ZbReceived": {"0x1": {"Name": "strip", "Power": 1, "Endpoint": 2}}},
+            {"strip power.2": 1},
+        ),
+        (TASMOTA, b'{"A":{"X":nan,"Y":1}}', {"shed.A y": 1}),
+        ("zigbee2mqtt/garden/bridge/north", {"x": 1}, {"garden.bridge.north x": 1}),
+        (ZIGBEE, {"action": "on"}, {"shed action": {"value": "on"}}),
+        ("homeassistant/binary_sensor/shed_battery/state", b"off", {"shed binary_battery": False}),
+        ("homeassistant/sensor/track/state", b"[Live] x", {"track sensor": {"value": "[Live] x"}}),
+        (OWN, [{"n": "x", "bs": 9, "v": 1}], {"shed x": 1, "shed x.sum": 9}),
+        (OWN, [{"n": "x", "bv": 20}, {"n": "y", "vlo": "3:0"}], {"shed x": 20, "shed y": {"value": "3:0"}}),
+        (OWN, [{"bn": "aa:bb:cc:dd:ee:01", "n": "x", "v": 1}], {"aa-bb-cc-dd-ee-01 x": 1}),
+    ],
+)
+def test_platforms(topic, message, expected):
+    assert values(topic, message) == expected
+
+
+@pytest.mark.parametrize(
+    ("topic", "message", "kept"),
+    [
+        (ZIGBEE, {"x": 1}, 0),
+        (OWN, 1, 0),
+        (OWN, [{"t": -5, "v": 1}], 0),
+        (ZIGBEE, {"x": 1, "last_seen": ISO}, 1),
+        (OWN, {"sequence": 1, "payload": 2}, 1),
+    ],
+)
+def test_a_retained_message_needs_its_own_time_or_number(topic, message, kept):
+    decoder, ctx = Decoder(READY_MADE), Mock(now=1.0, unix_now=NOW, device="sink")
+    subscriber = Subscriber(
+        SubscribeConfig(deliver_to="g"), decode=decoder.by_topic, retained=decoder.retained
+    )
+    body = json.dumps(message).encode()
+    subscriber.on_message(ctx, Received("hub", 1, topic, body, 1, retain=True, duplicate=False))
+    assert sum(isinstance(call.args[1], Arrived) for call in ctx.send.call_args_list) == kept
