@@ -26,7 +26,7 @@ from birdhouse import Count, Mean, Observations
 def job():
     return Observations("temperature", device="tasmota_*").key("device").aggregate(n=Count(), mean=Mean())
 """
-SENSORS = {f"tasmota_A0B1C{n}": 10.5 + n for n in range(10)}
+SENSORS = {f"tasmota_A0B1C{n}.BME280": 10.5 + n for n in range(10)}
 
 
 @pytest.fixture(scope="module")
@@ -45,7 +45,7 @@ def http(tmp_path_factory):
                     "-q",
                     "1",
                     "-t",
-                    f"tele/{name}/SENSOR",
+                    f"tele/{name.removesuffix('.BME280')}/SENSOR",
                     "-m",
                     text,
                 )
