@@ -223,7 +223,7 @@ class _Table:
         if self._numeric[at]:
             return True
         cells = set(map(str.strip, self._sample[at])) - {""}
-        words = [cell for cell in cells if not QUANTITY.fullmatch(cell)]
+        words = [cell for cell in sorted(cells) if not QUANTITY.fullmatch(cell)]
         return len(words) <= 2 and len(words) < len(cells)
 
     def _kind_of(self, at: int) -> str:

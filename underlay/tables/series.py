@@ -200,7 +200,7 @@ def _apart(paths: Sequence[Path], layouts: list[Layout], options: TableOptions) 
         for n, (path, layout) in enumerate(zip(whole, layouts, strict=True)):
             name = layout.device_name
             if name and len(folders[name]) > 1 and name == SUFFIXES.sub("", path.name).removesuffix(".txt"):
-                folder = path.parent.relative_to(os.path.commonpath(list(folders[name])))
+                folder = path.parent.relative_to(os.path.commonpath(sorted(folders[name])))
                 layouts[n] = replace(layout, device_name=(folder / name).as_posix())
     if not (pairs := _rivals(whole, layouts)):
         return layouts
