@@ -86,7 +86,8 @@ def _durable_broker(experiment: Experiment, clients: _Clients, sources: tuple[So
 
 
 def _gateway_client(config: StarConfig, sources: tuple[Source, ...]) -> Star:
-    return Star(config, Decoder(sources).by_topic)
+    decoder = Decoder(sources)
+    return Star(config, decoder.by_topic, decoder.retained)
 
 
 class _Clients:
