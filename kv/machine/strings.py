@@ -45,11 +45,11 @@ def strlen(slot: Slot, command: Command) -> Outcome:
 def getrange(slot: Slot, command: Command) -> Outcome:
     start, end = integer(command[2]), integer(command[3])
     value = content_of(slot.get(command[1]))
-    if start < 0:
-        start = max(0, start + len(value))
-    if end < 0:
-        end += len(value)
-    return Outcome(value[start : max(0, end + 1)])
+    if end < start < 0:
+        return Outcome(b"")
+    # As in Redis, an end before the value's beginning means its first byte.
+    start, end = (max(0, index + len(value)) if index < 0 else index for index in (start, end))
+    return Outcome(value[start : end + 1])
 
 
 VALUE_POSITIONS = {b"SET": 2, b"SETNX": 2, b"GETSET": 2, b"SETEX": 3, b"PSETEX": 3}

@@ -114,7 +114,10 @@ DIALOGUES: dict[str, list[tuple[str, Any]]] = {
         ("GETRANGE k -3 -1", b"789"),
         ("GETRANGE k -100 1", b"01"),
         ("GETRANGE k 5 2", b""),
-        ("GETRANGE k 0 -100", b""),
+        ("GETRANGE k 0 -100", b"0"),
+        ("GETRANGE k -100 -11", b"0"),
+        ("GETRANGE k -11 -100", b""),
+        ("GETRANGE k 1 -100", b""),
         ("GETRANGE none 0 -1", b""),
     ],
     "counters count from nothing, and keep the deadline": [
