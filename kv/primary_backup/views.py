@@ -123,11 +123,15 @@ class ViewService(Node):
             if ping.synced and view.backup is not None and not self.view_state.synced:
                 ctx.emit(ViewSynced(view.number))
             self._save(ctx, ViewState(view, True, self.view_state.synced or ping.synced))
-        self._advance(ctx)
+        self._advance(ctx, by_primary=member == view.primary)
         ctx.send(sender, Viewed(self.view_state.view))
 
-    def _advance(self, ctx: Context) -> None:
-        """Start and announce the next view if one is due."""
+    def _advance(self, ctx: Context, *, by_primary: bool = False) -> None:
+        """Start and announce the next view if one is due.
+
+        A synced backup is given up only at a ping of the primary. After a power cut the primary still counts
+        as alive for a moment. A view that relied on it alone would end the service if its disk is damaged.
+        """
         alive = self.alive(ctx.now)
         if self._lost:
             view = None
@@ -136,6 +140,8 @@ class ViewService(Node):
         else:
             view = View(1, alive[0]) if len(alive) == len(self.servers) else None
         if view is None:
+            return
+        if self.view_state.synced and view.primary == self.view_state.view.primary and not by_primary:
             return
         self._silent = False
         self._save(ctx, ViewState(view))

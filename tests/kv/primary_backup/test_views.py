@@ -106,6 +106,14 @@ def test_the_backup_takes_over_and_the_idle_server_becomes_backup() -> None:
     assert course.run() == "3 b c"
 
 
+def test_after_a_power_cut_the_backup_takes_over_from_a_primary_that_does_not_return() -> None:
+    course = Course()
+    assert course.run() == "2 a b"
+    course.server("a").quiet = True
+    course.server("b").restart()
+    assert course.run() == "3 b c"
+
+
 def test_a_restarted_primary_counts_as_dead_though_it_missed_no_ping() -> None:
     course = Course()
     assert course.run() == "2 a b"
