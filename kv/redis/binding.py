@@ -21,6 +21,7 @@ from kv.redis import resp
 from kv.redis.batches import BYTES_MAX, OPERATIONS_MAX
 from kv.redis.messages import Advertised, Asked, Closed, Drained, LongReply, Opened, Replied
 from kv.redis.resp import Limits, RequestParser
+from underlay.hosting import descriptors
 from underlay.messages import Message
 from underlay.node import Node
 from underlay.plan import BindingHost, BindingPlan
@@ -53,6 +54,7 @@ class Bounds(msgspec.Struct, frozen=True):
     """Resource limits for clients."""
 
     clients: int = 1000
+    """Fewer are admitted under a low limit of open files (`underlay.hosting.descriptors`)."""
     waiting_commands: int = 1024
     """A connection is not read while this many commands, or `waiting_bytes`, are queued."""
     waiting_bytes: int = 256 * 1024
@@ -240,7 +242,8 @@ class Connection(asyncio.BufferedProtocol):
         opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         peer, here = (_shown(self._transport.get_extra_info(name)) for name in ("peername", "sockname"))
-        self.number = self._binding.opened(self, peer, here, self._advertised)
+        if descriptors.admits_client(opened.fileno()):
+            self.number = self._binding.opened(self, peer, here, self._advertised)
         if not self.number:
             self._transport.write(resp.error("ERR max number of clients reached"))
             self.end()

@@ -22,6 +22,7 @@ from typing import cast
 import msgspec
 import uvloop
 
+from underlay.hosting import descriptors
 from underlay.kernel.dilation import real_s
 from underlay.messages import FRAME_BYTES_MAX
 from underlay.node import Address
@@ -151,7 +152,7 @@ class Streams:
     def accepted(self, connection: _Connection) -> None:
         """Register an incoming connection and wait for its hello."""
         self._all[connection] = None
-        if len(self._untrusted) >= CALLERS_MAX:
+        if len(self._untrusted) >= CALLERS_MAX or not descriptors.admits_stranger(connection.descriptor):
             connection.reset()
             return
         self._untrusted[connection] = None
@@ -160,6 +161,8 @@ class Streams:
     def on_hello(self, connection: _Connection, ip: str, hello: Hello) -> str | None:
         """Handle a hello. Return the reason if it is invalid."""
         if not hello.address:
+            if not descriptors.admits_client(connection.descriptor):
+                return "too many clients for the limit of open files"
             self._callers += 1
             self._live[connection.become_caller(self._callers)] = connection
             return None
@@ -223,6 +226,11 @@ class _Connection(asyncio.Protocol):
         self._paused = False
         self._write_blocked = False
         """Whether the write buffer is full."""
+
+    @property
+    def descriptor(self) -> int:
+        assert self._transport is not None
+        return int(self._transport.get_extra_info("socket").fileno())
 
     def send(self, data: bytes) -> bool:
         """Queue a frame; whether it is the first since the last `flush`."""

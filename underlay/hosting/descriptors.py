@@ -1,0 +1,37 @@
+"""Shares a process's file descriptors, so that clients cannot take those that its disk and its peers need.
+
+The kernel gives each new file or socket the lowest free number. A client is admitted only with a number in
+the lower half of the limit, so the upper half stays with the device, however many ports clients come through.
+RocksDB's tables may fill a quarter of the limit. The rest is for peers, the journal and compactions.
+"""
+
+from __future__ import annotations
+
+import resource
+
+WANTED = 8192
+"""The soft limit is raised to this, as far as the hard limit allows."""
+
+
+def limit() -> int:
+    """Raise this process's limit of descriptors if it is low, and return it."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft < min(WANTED, hard):
+        soft = min(WANTED, hard)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+    return soft
+
+
+def tables_max() -> int:
+    """How many files a database may keep open."""
+    return limit() // 4
+
+
+def admits_client(descriptor: int) -> bool:
+    """Whether a client may keep the connection with this descriptor."""
+    return descriptor < limit() // 2
+
+
+def admits_stranger(descriptor: int) -> bool:
+    """Whether a connection may stay until it says who it is. It may be a peer, so it gets more room."""
+    return descriptor < limit() * 5 // 8
