@@ -113,6 +113,10 @@ class CompactionQueue:
         """The first page, the number of items taken from it, and the last page."""
         return self._first, self._taken, self._last
 
+    def has_obsolete(self, revision: int) -> bool:
+        """Whether `pop` would return an item."""
+        return self._taken < len(self._head) and self._head[self._taken][0] <= revision
+
     def push(self, item: Obsolete) -> None:
         if self._tail_bytes >= _PAGE_BYTES:
             self.save()

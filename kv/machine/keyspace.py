@@ -52,6 +52,9 @@ Release 0.1.0 expired 500 keys of up to 36 KiB. With other limits its logs would
 
 _COMPACTED_PER_REVISION = 8
 """Obsolete records deleted at each revision, besides one for each record that becomes obsolete."""
+_COMPACTED_PER_TICK = 100
+_QUIET_S = 1.0
+"""A group without writes for this long deletes the remaining obsolete records by ticks."""
 
 
 class Keyspace:
@@ -132,6 +135,17 @@ class Keyspace:
     def expires_next_s(self) -> float | None:
         """No key expires before this log time."""
         return None if self._deadlines.due_ms == NEVER_MS else self._deadlines.due_ms / 1000
+
+    @property
+    def tidies_next_s(self) -> float | None:
+        """The log time at which `tidy` is due, unless an operation comes first."""
+        return self.now_ms / 1000 + _QUIET_S if self.obsolete.has_obsolete(self.oldest) else None
+
+    def tidy(self) -> None:
+        """Delete some versions that no readable revision needs. Nothing that a client can see changes."""
+        if self.obsolete.has_obsolete(self.oldest):
+            self._compact(_COMPACTED_PER_TICK)
+            self.records.changed_bytes += CHECKPOINT_BYTES  # only a checkpoint frees the space
 
     def present(self, slot: int, key: bytes) -> Version | None:
         """The key's newest version, unless it is deleted."""

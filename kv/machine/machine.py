@@ -103,8 +103,11 @@ class KeyValueMachine(StepwiseMachine):
                 space.end()
                 return OK
         spec = COMMANDS.get(command[0]) if command else None
-        if spec is None or not spec.writes:
-            outcome = OK if command == TICK else (yield from self.query_steps(command))
+        if command == TICK:
+            space.tidy()
+            outcome = OK
+        elif spec is None or not spec.writes:
+            outcome = yield from self.query_steps(command)
         else:
             outcome = malformed(command) or (yield from self._write(spec, operation))
         space.end()
@@ -173,7 +176,8 @@ class KeyValueMachine(StepwiseMachine):
 
     @property
     def wakes_at_s(self) -> float | None:
-        return self._space.expires_next_s
+        due = (self._space.expires_next_s, self._space.tidies_next_s)
+        return min((at_s for at_s in due if at_s is not None), default=None)
 
     def export(self) -> Iterator[tuple[int, bytes, Value, int]]:
         """Slot, key, value and deadline in ms of all keys as of this call, by slot. It reads lazily."""
@@ -247,7 +251,7 @@ def _isolated(view: Keyspace, read: Steps[Outcome]) -> Steps[Outcome]:
 
 
 TICK = (b"@tick",)
-"""A no-op that advances the log time, so that keys expire."""
+"""Advances the log time, so that keys expire, and deletes obsolete versions."""
 
 NO_SLOT = SLOTS
 """The slot passed to commands without keys. It holds only sessions and never moves."""

@@ -24,6 +24,7 @@ from underlay.files import sync_path
 from underlay.hosting.disks import store_log
 from underlay.hosting.disks.log_file import ALLOCATED_BYTES, free_bytes
 from underlay.hosting.disks.rocks import folder
+from underlay.hosting.disks.rocks.garbage import Garbage
 from underlay.hosting.disks.rocks.journal import CommitJournal, create_segment
 from underlay.hosting.disks.rocks.store import RocksStore, Writes, prefix_of
 from underlay.hosting.disks.rocks.tables import Tables
@@ -126,6 +127,7 @@ class RocksDisk:
         payload = _encode(record)
         self._journal.append(payload)
         self._room_bytes -= 3 * len(payload)
+        self._garbage.written(len(payload))
         try:
             self._apply(self._tables, record)
         except Damaged as damage:  # A compaction found it. The nodes learn of it at their next call.
@@ -140,6 +142,7 @@ class RocksDisk:
         if (self._path / _DAMAGE_MARK).exists():
             raise Damaged(_LOST)
         tables = self._tables = Tables(self._path / _TABLES)
+        self._garbage = Garbage(tables.get, monotonic())
         first = int(_own_record(tables, _FIRST_SEGMENT))
         self._journal = CommitJournal(
             self._path, first, lambda payload: self._apply(tables, _decode(payload))
@@ -163,9 +166,11 @@ class RocksDisk:
 
     def _apply(self, tables: Tables, record: list[Writes]) -> None:
         for ranges, prefix, batch in record:
+            deleted = [key for key, value in batch.items() if value is None]
+            self._garbage.deleting(prefix, deleted, ranges=bool(ranges))
             tables.write(ranges, prefix, batch)
             self._ranges += len(ranges)
-            self._has_deletions = self._has_deletions or bool(ranges) or None in batch.values()
+            self._has_deletions = self._has_deletions or bool(ranges or deleted)
 
     def _maintain(self) -> None:
         """Measure the room, and finish or begin a checkpoint, when these are due."""
@@ -177,9 +182,10 @@ class RocksDisk:
             return
         unflushed_bytes = journal.segment_bytes + self._flushing_bytes
         spare_bytes = free_bytes(str(self._path)) - unflushed_bytes - 2 * ALLOCATED_BYTES
-        self._room_bytes = spare_bytes - min(tables.size_bytes + unflushed_bytes, COMPACTION_BYTES)
+        stored_bytes = tables.size_bytes + unflushed_bytes
+        self._room_bytes = spare_bytes - min(stored_bytes, COMPACTION_BYTES)
         self._measured_s = now_s
-        reclaim = (
+        reclaim = self._garbage.due(now_s, stored_bytes) or (
             self._room_bytes < SHORT_BYTES and self._has_deletions and now_s > self._reclaimed_s + RECLAIM_S
         )
         try:
@@ -208,6 +214,7 @@ class RocksDisk:
         self._ranges = 0
         if compact:
             self._has_deletions, self._reclaimed_s = False, monotonic()
+            self._garbage.collected()
         self._checkpoint = self._thread.submit(finish)
 
     def _on_damage(self, damage: Damaged) -> None:
