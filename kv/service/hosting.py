@@ -10,13 +10,16 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from typing import Annotated
 
 import msgspec
 
 from kv.messages import AskStatus, NotHere, Status, Submit
+from kv.primary_backup.views import ViewService
 from kv.records import ChecksummedStore
 from kv.server import Server
 from kv.service.scrubbing import SCRUB, Scrubber
+from kv.service.view_copy import CopiedViews
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer
 from underlay.store import Damaged, Store
@@ -29,13 +32,16 @@ class Damage(msgspec.Struct, frozen=True):
     """An occasion on which a replica discarded its data."""
 
     group: str
-    unix_s: float
+    unix_s: Annotated[float, msgspec.Meta(ge=0, le=1e11)]
+    """Bounded, because a damaged line must not give a time that has no date."""
     problem: str
 
 
 def hosted(make: Callable[[], Node], folder: Path, epoch: int) -> Node:
     """Make a node of the host with this folder."""
     node = make()
+    if isinstance(node, ViewService):
+        return CopiedViews(node, folder, epoch)
     return _HostedReplica(node, folder, epoch) if isinstance(node, Server) else node
 
 

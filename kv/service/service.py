@@ -21,7 +21,7 @@ from kv.messages import group_of
 from kv.redis.binding import Listener, redis_port
 from kv.service.hosting import hosted
 from kv.sharding.config import GROUPS_MAX
-from kv.tiers import Tier, port_of
+from kv.tiers import VIEWS, Tier, port_of
 from underlay.errors import InputError
 from underlay.files import replacing
 from underlay.hosting.loopback import Site
@@ -109,7 +109,8 @@ class Service(msgspec.Struct, frozen=True):
         return HostConfig(nodes, layout.controller, {} if layout.kind == "sharded" else layout.groups)
 
     def _hosted(self, node: NodePlan, folder: Path) -> NodePlan:
-        make = partial(hosted, node.make, folder, self.epochs.get(node.name, 0))
+        epoch = sum(self.epochs.values()) if node.name == VIEWS else self.epochs.get(node.name, 0)
+        make = partial(hosted, node.make, folder, epoch)
         return msgspec.structs.replace(node, make=make)
 
 
@@ -192,7 +193,7 @@ def change_lock(folder: Path) -> Iterator[Path]:
 def claim(folder: Path, host: str, hint: str | None = None) -> IO[str]:
     """Lock a host of the store until the returned file is closed. Raises InputError if in use, or OSError."""
     (folder / host).mkdir(exist_ok=True)
-    file = (folder / host / "claim").open("a+")
+    file = (folder / host / "claim").open("a+", errors="replace")
     try:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError as error:

@@ -78,8 +78,8 @@ def serve(
         settings: Paxos settings of a new store.
         say: receives progress messages.
 
-    Raises InputError if the folder, hosts or ports are in use or do not match. Raises RunFailed if a host
-    cannot start or all hosts have exited.
+    Raises InputError if the folder, hosts or ports are in use or do not match. Raises RunFailed if no host
+    can start or all hosts have exited.
     """
     ensure_store(folder, kind, hosts, groups, replicas, port, settings)
     with change_lock(folder):
@@ -161,19 +161,26 @@ class _Supervisor:
         return [host for host in present if host == self._only]
 
     def _start_all(self) -> None:
-        """With `respawn`, go on without the hosts that cannot start."""
+        """Go on without the hosts that cannot start."""
         try:
             self._start(*self._own_hosts())
         except RunFailed:
-            if not self._respawn:
+            if len(self._own_hosts()) == 1:
                 raise
             for host in self.hosts.running:  # they still wait for the common start
                 self.hosts.kill(host)
             check_ports(self._service, self._own_hosts())  # another store may have started at the same time
+            failures = {}
             for host in self._own_hosts():
-                self._try_to_start(host)
+                try:
+                    self._start(host)
+                except RunFailed as error:
+                    failures[host] = error
             if not self.hosts.running:
                 raise
+            for host, failure in failures.items():
+                self._say(str(failure))
+                self._on_down(host)
 
     def _start(self, *hosts: str) -> None:
         for host in hosts:

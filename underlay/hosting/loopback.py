@@ -240,9 +240,10 @@ class LocalDevices:
 
     def _await_ready(self, device: str, deadline_s: float) -> None:
         process = self._running[device]
-        message = (
-            receive_message(process.channel) if _readable([process.channel.fileno()], deadline_s) else None
-        )
+        if not _readable([process.channel.fileno()], deadline_s):
+            self.kill(device)
+            raise RunFailed(f"{device} does not start: it was not ready within {READY_TIMEOUT_S:g} s")
+        message = receive_message(process.channel)
         if not isinstance(message, Ready):
             self.kill(device)
             lines = last_lines(self.site.log(device))
@@ -293,8 +294,11 @@ def _readable(fds: Iterable[int], deadline_s: float) -> list[int]:
 
 
 def _count_up(path: Path) -> int:
-    """Durably increment the number in the file and return it."""
-    number = int(path.read_text()) + 1 if path.exists() else 1
+    """Durably increment the number in the file and return it. A damaged file counts as missing."""
+    try:
+        number = int(path.read_bytes()[:9]) + 1
+    except (FileNotFoundError, ValueError):  # Peers use it only to drop old connections sooner.
+        number = 1
     with replacing(path) as fresh:
         fresh.write_text(f"{number}\n")
     return number

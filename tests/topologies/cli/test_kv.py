@@ -109,10 +109,13 @@ def test_a_full_or_damaged_disk_costs_one_host_and_is_reported(tmp_path: Path) -
     full = folder / "store2" / ".incarnation.part"  # the first file that a start writes
     full.symlink_to("/dev/full")
     problem = f"store2 does not start: {full.parent}: No space left on device"
-    result = kv("serve", "--dir", folder)
+    result = kv("serve", "--dir", folder, "--host", "store2")
     assert (result.returncode, result.stderr.decode()) == (1, f"birdhouse: {problem}\n")
 
     full.mkdir()  # The failed start removed the link. A folder stays in the way of every start.
+    with serving(folder) as running:
+        running.until(f"store2 does not start: {full.parent}: Is a directory")
+        assert done("get", "k", "--dir", folder) == b"v"
     with serving(folder, "--respawn") as running:
         running.until(f"ends it\nbirdhouse: store2 does not start: {full.parent}: Is a directory")
         assert done("get", "k", "--dir", folder) == b"v"

@@ -18,7 +18,9 @@ from weakref import WeakSet
 
 import rocksdict
 
+from underlay.hosting import descriptors
 from underlay.hosting.disks.rocks.gaps import Gaps, Range
+from underlay.hosting.disks.rocks.manifest import check_manifests
 from underlay.hosting.disks.rocks.prefetch import Prefetcher
 from underlay.hosting.disks.rocks.writeback import WRITE_BYTES, Writeback
 from underlay.store import Batch, Damaged
@@ -40,6 +42,7 @@ class Tables:
         self.on_damage: Callable[[Damaged], None] = lambda _: None
         self._cursors = WeakSet[Cursor]()
         self._gaps = Gaps(self._neighbours)
+        check_manifests(folder)
         options = _options(create)
         try:
             # Without the column family, rocksdict takes its options from the folder.
@@ -130,15 +133,18 @@ class Tables:
         options.set_iterate_upper_bound(within[1])
         iterator = self._db.iter(options)
 
-        def find(seek: Callable[[bytes], None], target: bytes) -> bytes | None:
-            seek(target)
+        def find(target: bytes, *, backwards: bool = False) -> bytes | None:
+            (iterator.seek_for_prev if backwards else iterator.seek)(target)
             iterator.status()
             return iterator.key() if iterator.valid() else None
 
-        # rocksdict cannot set a lower bound, so look back only if some key will end the search.
-        if (first := find(iterator.seek, within[0])) is None or first > key:
-            return None, first
-        return find(iterator.seek_for_prev, key), find(iterator.seek, key)
+        try:
+            # rocksdict cannot set a lower bound, so look back only if some key will end the search.
+            if (first := find(within[0])) is None or first > key:
+                return None, first
+            return find(key, backwards=True), find(key)
+        finally:
+            iterator = None  # An exception keeps this frame, and an iterator must not outlive `close`.
 
     def _end_idle_threads(self) -> None:
         """A process that is forked later would wait for threads that it does not have."""
@@ -273,7 +279,8 @@ def _options(create: bool) -> rocksdict.Options:
     options.set_level_zero_stop_writes_trigger(250)
     options.set_writable_file_max_buffer_size(WRITE_BYTES)
     options.set_avoid_unnecessary_blocking_io(True)
-    options.set_max_open_files(500)  # Each keeps its index and Bloom filter in memory, a few bytes a key.
+    # Each open table keeps its index and Bloom filter in memory, a few bytes a key.
+    options.set_max_open_files(min(500, descriptors.tables_max()))
     options.set_max_file_opening_threads(1)
     options.set_manifest_preallocation_size(0)
     options.set_max_total_wal_size(4096)  # Limits the space that is reserved for the unused log.
