@@ -123,15 +123,11 @@ class ViewService(Node):
             if ping.synced and view.backup is not None and not self.view_state.synced:
                 ctx.emit(ViewSynced(view.number))
             self._save(ctx, ViewState(view, True, self.view_state.synced or ping.synced))
-        self._advance(ctx, by_primary=member == view.primary)
+        self._advance(ctx, member)
         ctx.send(sender, Viewed(self.view_state.view))
 
-    def _advance(self, ctx: Context, *, by_primary: bool = False) -> None:
-        """Start and announce the next view if one is due.
-
-        A synced backup is given up only at a ping of the primary. After a power cut the primary still counts
-        as alive for a moment. A view that relied on it alone would end the service if its disk is damaged.
-        """
+    def _advance(self, ctx: Context, pinging: Member | None = None) -> None:
+        """Start and announce the next view if one is due."""
         alive = self.alive(ctx.now)
         if self._lost:
             view = None
@@ -139,9 +135,7 @@ class ViewService(Node):
             view = successor(self.view_state, alive, silent=self._silent)
         else:
             view = View(1, alive[0]) if len(alive) == len(self.servers) else None
-        if view is None:
-            return
-        if self.view_state.synced and view.primary == self.view_state.view.primary and not by_primary:
+        if view is None or (view.primary != pinging and self._may_have_died_too(view.primary)):
             return
         self._silent = False
         self._save(ctx, ViewState(view))
@@ -149,6 +143,18 @@ class ViewService(Node):
         ctx.emit(ViewBegan(view.number, *names))
         for member in alive:
             ctx.send(member.address, Viewed(view))
+
+    def _may_have_died_too(self, chosen: Member | None) -> bool:
+        """Whether this server of a synced view is not known to have outlived the other one.
+
+        After a power cut both still count as alive for a moment. A new view relies on its primary's disk
+        alone. If that disk returned damaged, the service would end although the other one is complete.
+        """
+        view = self.view_state.view
+        if not self.view_state.synced or chosen is None or view.primary is None or view.backup is None:
+            return False
+        other = view.backup if chosen.address == view.primary.address else view.primary
+        return self._heard[chosen.address].at_s <= self._heard[other.address].at_s + 2 * self.settings.ping_s
 
     def _save(self, ctx: Context, view_state: ViewState) -> None:
         if view_state != self.view_state:

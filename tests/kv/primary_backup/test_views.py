@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from kv.messages import AskStatus, Status
 from kv.primary_backup import Settings, ViewService
 from kv.primary_backup.messages import VIEW_MESSAGES, AskView, Ping, View, Viewed, ViewIs
@@ -106,12 +108,13 @@ def test_the_backup_takes_over_and_the_idle_server_becomes_backup() -> None:
     assert course.run() == "3 b c"
 
 
-def test_after_a_power_cut_the_backup_takes_over_from_a_primary_that_does_not_return() -> None:
+@pytest.mark.parametrize(("returns", "lost"), ["ab", "ba"])
+def test_after_a_power_cut_either_server_is_enough(returns: str, lost: str) -> None:
     course = Course()
     assert course.run() == "2 a b"
-    course.server("a").quiet = True
-    course.server("b").restart()
-    assert course.run() == "3 b c"
+    course.server(lost).quiet = True
+    course.server(returns).restart()
+    assert course.run() == f"3 {returns} c"
 
 
 def test_a_restarted_primary_counts_as_dead_though_it_missed_no_ping() -> None:
