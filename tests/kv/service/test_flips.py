@@ -66,7 +66,9 @@ def test_flips_before_a_start_and_while_serving(tmp_path, monkeypatch, seed):
     kinds = files_by_kind(host)
     if KINDS[seed % 3] == "primary-backup" and host.name != "store3":
         del kinds[".sst"]  # After a start only the primary's copy counts, until it has sent all of it.
-    for kind in rng.sample(sorted(kinds), 3):
+    chosen = rng.sample(sorted(kinds), 3)
+    print("flips in", host.name, chosen)
+    for kind in ["views.copy"] if "views.copy" in chosen else chosen:  # One of the two copies must stay.
         flip_somewhere(rng.choice(kinds[kind]), rng)
     with running(store.folder) as hosts:
         store.check(hosts)
