@@ -7,7 +7,7 @@ observations from the sensors, records deliveries, and retries at a sink or gate
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -138,7 +138,7 @@ class DeviceContext:
         if self._placement.deliver_to:
             self._deliveries.offer(self._ctx, observation, observation)
 
-    def discard(self, observation: Observation, reason: Literal["too-large", "queue-full"]) -> None:
+    def discard(self, observation: Observation, reason: str) -> None:
         """Record that this device gives an observation up, so that `why` can say so."""
         self._ctx.emit(Discarded(str(observation.id), reason))
 

@@ -202,7 +202,11 @@ def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
         steps.append((steps[0][0] if rounded else made.t_s, f"made, {made.size_bytes:,} bytes"))
     copied = "acknowledged by the broker on" if "qos" in trace.schedule.options else "copied to"
     steps += [(t_s, f"{copied} {device}") for t_s, device in trace.sightings.copies.get(id_, ())]
-    steps += [(t_s, f"reached {device}") for device, t_s in trace.arrived.get(id_, {}).items()]
+    arrived = trace.arrived.get(id_, {})
+    if track := trace.sightings.tracks.get(id_):
+        hops = ((device, each.sender) for device, each in track.came.items() if device not in arrived)
+        steps += [(track.reached_s[device], f"came to {device} from {sender}") for device, sender in hops]
+    steps += [(t_s, f"reached {device}") for device, t_s in arrived.items()]
     steps += [(trace.stored[id_], "stored")] if id_ in trace.stored else []
     lines = [f"{t_s:.3f} s: {what}" for t_s, what in sorted(steps, key=lambda step: step[0])]
     lines = lines if len(lines) <= 2 * EVENTS_MAX else [*lines[:EVENTS_MAX], "...", *lines[-EVENTS_MAX:]]

@@ -121,6 +121,8 @@ def reason_details(reason: Reason) -> Iterator[str]:
         yield f"faults: {'; '.join(reason.faults)}" + f" and {reason.more_faults:,} more" * bool(
             reason.more_faults
         )
+    if reason.after_repair:
+        yield f"{reason.after_repair:,} due after the repair, before routes and protocol had recovered"
     if reason.keys:
         yield f"keys: {', '.join(reason.keys)}"
 

@@ -10,7 +10,7 @@ import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from math import isfinite
-from typing import Any, Literal, NoReturn
+from typing import Any, NoReturn
 
 import msgspec
 
@@ -186,9 +186,9 @@ class _Guard(DeviceContext):
         self._ctx.emit(Claimed(str(id_), observation.fingerprint().hex(), line))
         super().deliver(observation, hops)
 
-    def discard(self, observation: Observation, reason: Literal["too-large", "queue-full"]) -> None:
-        if reason not in ("too-large", "queue-full"):
-            raise ValueError(f'the reason must be "too-large" or "queue-full", not {reason!r}')
+    def discard(self, observation: Observation, reason: str) -> None:
+        if not isinstance(reason, str) or not 0 < len(reason) <= 40:
+            raise ValueError(f'the reason is a text of 1 to 40 characters, such as "no-ack", not {reason!r}')
         super().discard(observation, reason)
 
     def set_timer(self, key: Timer, delay_s: float) -> None:

@@ -82,7 +82,7 @@ def execute(source: ProtocolSource, code: CodeType, device: str = "") -> Classes
     variables, and keep them through a crash, which real devices do not.
     """
     module = ModuleType(f"birdhouse_protocol_{threading.get_ident()}_{device}")
-    vars(module).update(HELPERS, __file__=source.file, __package__=source.package)
+    vars(module).update(HELPERS, print=_log, __file__=source.file, __package__=source.package)
     sys.modules[module.__name__] = module  # where dataclasses and msgspec resolve annotations
     LOOPS.turns = 0
     token = _executing.set(True)
@@ -93,6 +93,11 @@ def execute(source: ProtocolSource, code: CodeType, device: str = "") -> Classes
     protocol = _protocol_class(module, source)
     names = {**vars(module), **dict(inspect.getmembers(protocol))}
     return Classes(protocol, _options_class(protocol, names, source), _subclasses(names, Message))
+
+
+def _log(*values: object, file: Any = None, **options: Any) -> None:
+    """A protocol's `print`. Standard output belongs to the command, which may be writing JSON."""
+    print(*values, file=file or sys.stderr, **options)
 
 
 def user_line(error: BaseException, source: ProtocolSource) -> int:

@@ -371,3 +371,36 @@ def test_a_loss_after_the_deadline_is_not_blamed_for_the_miss():
 def test_a_sink_that_sends_on_and_does_not_deliver_is_told_so():
     text = changed("ctx.deliver(message.observation, message.hops)", "pass", "!= sender", "!= ''")
     assert list(reasons(run(text))) == ["the protocol on the sink received it and did not deliver it"]
+
+
+def test_a_protocol_gives_its_own_reason_for_a_discard():
+    text = changed(
+        "        if message.hops <",
+        "        if ctx.role == 'hub':\n            ctx.discard(message.observation, 'ttl')\n"
+        "        elif message.hops <",
+    )
+    assert reasons(run(text)) == {"the protocol discarded it as 'ttl' on hub": 30}
+
+
+def test_what_a_protocol_prints_stays_off_standard_output(capfd):
+    run(changed("= set()\n", "= set()\n        print('started', ctx.device)\n"))
+    printed = capfd.readouterr()
+    assert "started cam3" in printed.err
+    assert "started" not in printed.out
+
+
+def test_a_crash_after_the_deadline_is_not_the_only_reason():
+    """The batch with cam3:8 to cam3:15 would leave at about 16 s."""
+    result = run(
+        BATCHING, duration_s=36, cooldown_s=10, fault=[{"kind": "crash", "device": "hub", "at_s": 15}]
+    )
+    (early,) = result.why("cam3:8").reasons
+    assert early.text.startswith("the hub was down, though only after the deadline; until then, ")
+    assert result.why("cam3:14").reasons[0].text == "the hub was down"
+
+
+def test_the_time_of_recovery_is_counted_and_the_way_is_told():
+    result = run(fault=[CRASH | {"device": "hub"}], route_convergence_s=2)
+    (reason,) = result.summary.ledger.reasons
+    assert reason.after_repair == 2 * 3  # seconds and birdhouses
+    assert "came to cam1 from cam2" in str(result.why("cam3:2"))

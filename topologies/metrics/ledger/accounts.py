@@ -162,12 +162,20 @@ class Accounts:
         outage = journeys.severed_by(case, place.device)
         suffices = outage is not None and outage.start_s <= cut_off_s and outage.subject in journeys.brokers
         if cut_off_s < place.lost_s and place.device not in targets and not suffices:
-            return "no_path", self._why_cut_off(place, targets, cut_off_s), place.device
+            finding = self._why_cut_off(place, targets, cut_off_s)
+            return "no_path", self._with_earlier_cause(case, finding), place.device
         if outage and outage.start_s < place.lost_s:
             keys = journeys.remedies(outage) or ("route_convergence_s",) * (self.ways.convergence_s == inf)
-            return "no_path", by_fault(outage, keys=keys), place.device
+            return "no_path", self._with_earlier_cause(case, by_fault(outage, keys=keys)), place.device
         fate: Fate = "under_way" if place.lost_s == inf else "lost"
         return fate, place.loss or journeys.held_back(case), place.device
+
+    def _with_earlier_cause(self, case: Case, cut: Finding) -> Finding:
+        """A fault that began after the deadline decided the fate, but it is not why the pair was missed."""
+        deadline_s = case.made_s + self.journeys.deadline_s
+        if cut.cause != "fault" or any(each.start_s <= deadline_s for each in cut.faults):
+            return cut
+        return cut._replace(cause="cut-later", behind=self.journeys.held_back(case))
 
     def _why_cut_off(self, place: Place, targets: tuple[str, ...], cut_off_s: float) -> Finding:
         """The permanent fault that took the last path, and those on the route of the healthy network."""

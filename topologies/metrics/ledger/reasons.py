@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence, Set
 from functools import cache, partial
 from itertools import starmap
+from math import inf
 
 from msgspec.structs import replace
 
@@ -53,7 +54,7 @@ def clause(findings: Iterable[Finding]) -> str:
     counts = Counter(findings)
     ranked = [finding for finding, _ in counts.most_common()]
     cause = ranked[0].cause
-    if cause in ("fault", "not-back", "aftermath"):
+    if cause in ("fault", "not-back", "aftermath", "cut-later"):
         text = CAUSES[cause].format(_faults([fault for each in ranked for fault in each.faults]))
     else:
         lost = [fault.subject for each in ranked for fault in each.faults if cause == "disk-lost"]
@@ -67,7 +68,10 @@ def clause(findings: Iterable[Finding]) -> str:
     most = max(behind.values(), key=Counter.total, default=Counter())
     if 2 * most.total() <= counts.total():
         return text
-    return f"{text}{'' if most.total() == counts.total() else ', mostly'} while {clause(most)}"
+    mostly = "" if most.total() == counts.total() else ", mostly"
+    if cause == "cut-later":
+        return f"{text}; until then{mostly}, {clause(most)}"
+    return f"{text}{mostly} while {clause(most)}"
 
 
 def _faults(faults: Sequence[Outage]) -> str:
@@ -130,6 +134,11 @@ def _counted(misses: Iterable[Miss]) -> Counter[Finding]:
     return counts
 
 
+def _due_after_repair(miss: Miss) -> bool:
+    faults = miss.finding.faults
+    return miss.finding.cause == "fault" and all(each.until(inf) < miss.due_s for each in faults)
+
+
 def _reason(group: str, misses: Sequence[Miss]) -> Reason:
     fates, kinds, places, waiting_at = (Counter[str]() for _ in range(4))
     for miss in misses:
@@ -152,6 +161,7 @@ def _reason(group: str, misses: Sequence[Miss]) -> Reason:
         waiting_at=dict(waiting_at.most_common(LISTED_MAX)),
         faults=tuple(labels[:LISTED_MAX]),
         more_faults=max(0, len(labels) - LISTED_MAX),
+        after_repair=sum(miss.pairs for miss in misses if _due_after_repair(miss)),
         keys=tuple(dict.fromkeys(keys))[:LISTED_MAX],
         start_s=misses[0].due_s,
         end_s=misses[-1].due_s,

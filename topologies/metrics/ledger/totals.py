@@ -68,6 +68,8 @@ class Reason(msgspec.Struct, frozen=True, kw_only=True):
     """The faults behind it, the most harmful first."""
     more_faults: int = 0
     """How many more there are than `faults` lists."""
+    after_repair: int = 0
+    """How many of the pairs were due after their faults had ended."""
     keys: tuple[str, ...] = ()
     """The spec keys that would change it."""
     start_s: float = 0.0

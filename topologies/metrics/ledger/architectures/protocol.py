@@ -105,6 +105,8 @@ class ProtocolJourneys(Journeys):
 
     def discarded(self, case: Case, device: str, t_s: float, reason: str) -> Place:
         """That the protocol did not send it on goes without saying."""
+        if reason not in ("too-large", "queue-full"):
+            return Place(device, t_s, Finding("discarded", f"{reason!r} on {device}"))
         place = super().discarded(case, device, t_s, reason)
         if place.loss and place.loss.behind and place.loss.behind.cause == "not-sent-on":
             return place._replace(loss=place.loss._replace(behind=place.loss.behind.behind))
