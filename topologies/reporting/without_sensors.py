@@ -10,8 +10,6 @@ from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
 from topologies.reporting.grouping import architectures, counted
 from topologies.reporting.rows import Line, Spread
-from topologies.reporting.templates import render_page
-from topologies.reporting.verdicts import tally, worst_runs
 
 if TYPE_CHECKING:
     from topologies.reporting.shown_runs import ShownRun
@@ -52,6 +50,9 @@ def counted_time(summary: Summary) -> str:
 
 def render(shown: Sequence[ShownRun], warnings: Sequence[str]) -> str:
     """The report as HTML."""
+    from topologies.reporting.templates import render_page
+    from topologies.reporting.verdicts import tally, worst_runs
+
     summaries = [run.summary for run in shown]
     groups = architectures(counted(summaries))
     return render_page(
