@@ -144,6 +144,8 @@ def _change(before: Repeat, after: Repeat) -> str:
     changes = []
     if after.on_time != before.on_time:
         changes.append(f"{after.on_time:,} on time instead of {before.on_time:,}")
+    if after.on_time < before.on_time:
+        changes[0] += " (perhaps by chance: other traffic meets other losses)"
     if after.not_stored != before.not_stored:
         changes.append(f"{after.not_stored:,} lost or late in storage instead of {before.not_stored:,}")
     times = [f"{each.storage_unavailable_s:.1f} s" for each in (after, before)]

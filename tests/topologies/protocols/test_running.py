@@ -404,3 +404,14 @@ def test_the_time_of_recovery_is_counted_and_the_way_is_told():
     (reason,) = result.summary.ledger.reasons
     assert reason.after_repair == 2 * 3  # seconds and birdhouses
     assert "came to cam1 from cam2" in str(result.why("cam3:2"))
+
+
+def test_a_discard_names_the_fault_that_caused_it():
+    text = changed(
+        "        if message.hops <",
+        "        if ctx.device == 'cam1' and 5 < ctx.now < 8:\n"
+        "            ctx.discard(message.observation, 'no-ack')\n"
+        "        if message.hops <",
+    )
+    (reason,) = run(text, fault=[CRASH | {"device": "hub"}], route_convergence_s=0).summary.ledger.reasons
+    assert reason.text == "the protocol discarded it as 'no-ack' on cam1 while the hub was down"

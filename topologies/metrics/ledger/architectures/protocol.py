@@ -106,11 +106,18 @@ class ProtocolJourneys(Journeys):
     def discarded(self, case: Case, device: str, t_s: float, reason: str) -> Place:
         """That the protocol did not send it on goes without saying."""
         if reason not in ("too-large", "queue-full"):
-            return Place(device, t_s, Finding("discarded", f"{reason!r} on {device}"))
+            _, addressee, sent_s = self._stop(case.id, case.receiver, case.arrived_s)
+            losses = self._losses(case._replace(made_s=sent_s), self.legs(case)) if addressee else ()
+            behind = next(filter(None, losses), None)
+            return Place(device, t_s, Finding("discarded", f"{reason!r} on {device}", behind=behind))
         place = super().discarded(case, device, t_s, reason)
         if place.loss and place.loss.behind and place.loss.behind.cause == "not-sent-on":
             return place._replace(loss=place.loss._replace(behind=place.loss.behind.behind))
         return place
+
+    def _lasts(self, finding: Finding, way: Way) -> bool:
+        """A few lost batches do not show that the flow could never work."""
+        return not finding.cause.startswith("air") and super()._lasts(finding, way)
 
     def _was_waiting(self, case: Case, t_s: float) -> bool:
         return self._longest_wait_s > 0 and t_s < case.flow.overtaken_s(case.made_s)
@@ -145,12 +152,14 @@ class ProtocolJourneys(Journeys):
         track = self.trace.sightings.tracks.get(case.id)
         held = track and sum(track.held_before(case.arrived_s).values()) >= self.deadline_s - self.least_s
         if addressee:
-            if track and track.unanswered[addressee][holder].first_s > case.made_s + self.deadline_s:
+            first_s = track.unanswered[addressee][holder].first_s if track else sent_s
+            if first_s > case.made_s + self.deadline_s:
                 # It was too late before it was first sent there, whatever became of that message.
                 legs = super().legs(case)
                 usual = super().findings(case, legs, self.ways.at(legs, case.made_s, until_s), until_s)
-            else:
-                yield from self._losses(case._replace(made_s=sent_s), legs)
+            else:  # A repeat after the deadline did not decide whether it was on time.
+                in_time_s = sent_s if sent_s <= case.made_s + self.deadline_s else first_s
+                yield from self._losses(case._replace(made_s=in_time_s), legs)
         elif repaired := self._repaired(case):
             first = next(filter(None, usual), None)
             yield repaired if first is None or first.cause in _VAGUE else first
