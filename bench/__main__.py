@@ -33,6 +33,7 @@ BENCHMARKS = {
     "gateway": "ingest by HTTP, CoAP and MQTT into the sharded store, beside mosquitto alone",
     "dashboard": "how soon the page shows a system that is up, and what showing it costs its gateway",
     "mapreduce": "jobs beside DuckDB and Dask, on thin links, with slow and lost workers",
+    "mapreduce_commands": "whole job commands on nine kinds of file, beside DuckDB's whole command",
     "gossip": "messages and latency of a broadcast, crashes, ten thousand birdhouses",
     "machine": "an operation on the key-value machine",
 }

@@ -71,7 +71,8 @@ InputOption = Annotated[
     typer.Option(
         "--input",
         metavar="FILE",
-        help="Read this file (CSV, Excel, JSON, Parquet, text) instead of the store; repeatable. "
+        help="Read this file (CSV, Excel, JSON, Parquet, text) or folder of Parquet instead of the store; "
+        "repeatable. "
         "`birdhouse data look FILE` shows how it is understood.",
     ),
 ]
@@ -120,10 +121,10 @@ def run(
     from topologies.cli.job_tables import live_progress
     from topologies.running import job_runs
 
-    job_runs.check_output(out, form.value, inputs or [])
+    paths = _files(inputs)
+    job_runs.check_output(out, form.value, paths)
     _check_plot(plot, plot_column, plot_unit)
     source = job_runs.source_of(job, _parameters(settings), table)
-    paths = inputs or []
     kind = executor or (Executor.local if paths else Executor.birdhouse)
     with live_progress(quiet=not sys.stderr.isatty()) as on_progress:
         outcome = job_runs.run(
@@ -171,7 +172,8 @@ def sql(
     """
     from topologies.running import job_runs
 
-    job_runs.check_output(out, form.value, inputs or [])
+    inputs = _files(inputs)
+    job_runs.check_output(out, form.value, inputs)
     _check_plot(plot, plot_column, plot_unit)
     outcome = job_runs.run_sql(query, inputs or [], table, since=since, until=until, at=at, token=token)
     _output(outcome, form, out, rows)
@@ -238,7 +240,7 @@ def explain(
     from topologies.running import job_runs
 
     source = job_runs.source_of(job, _parameters(settings), table)
-    print_plan(job_runs.explain_job(source, inputs or [], at, token), as_json=as_json)
+    print_plan(job_runs.explain_job(source, _files(inputs), at, token), as_json=as_json)
 
 
 def _output(outcome: Outcome, form: Format, out: Path | None, rows: int) -> None:
@@ -252,6 +254,12 @@ def _output(outcome: Outcome, form: Format, out: Path | None, rows: int) -> None
         with owned_by_caller(out):
             written = job_runs.write(outcome.result, out, form.value, summary_lines(outcome))
         print(f"result: {written}", file=sys.stderr)
+
+
+def _files(inputs: list[Path] | None) -> list[Path]:
+    from underlay.tables.containers import table_files
+
+    return table_files(inputs or [])
 
 
 def _check_plot(plot: Path | None, columns: list[str] | None, unit: str) -> None:

@@ -1,4 +1,7 @@
-"""Output of `birdhouse job`: progress, results, lists and plans."""
+"""Output of `birdhouse job`: progress, results, lists and plans.
+
+Tables for the terminal are imported on demand. That would be a third of the time of a small job with --out.
+"""
 
 from __future__ import annotations
 
@@ -6,22 +9,21 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
-from rich.console import Console
-from rich.live import Live
-from rich.markup import escape
-from rich.table import Table as RichTable
 
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.compute.columns import SLOW
-from gateway.mapreduce.engine.messages import JobState, TaskState
-from topologies.cli.tables import console, print_json, rows_table
+from gateway.mapreduce.model.sorted_runs import pairs_of
 from topologies.formats import size
-from topologies.job_results import JobResult, file_name
-from topologies.reporting.jobs import job_cells, plain
-from topologies.running.job_runs import JobPlan, Outcome
+
+if TYPE_CHECKING:
+    from rich.table import Table as RichTable
+
+    from gateway.mapreduce.engine.messages import JobState, TaskState
+    from topologies.job_results import JobResult
+    from topologies.running.job_runs import JobPlan, Outcome
 
 PREVIEW_ROWS = 12
 
@@ -32,6 +34,9 @@ def live_progress(*, quiet: bool) -> Iterator[Callable[[JobState], None]]:
     if quiet:
         yield lambda _: None
         return
+    from rich.console import Console
+    from rich.live import Live
+
     screen = Console(stderr=True)
     with Live(console=screen, transient=True, refresh_per_second=8) as live:
         yield lambda state: live.update(_progress(state))
@@ -45,6 +50,10 @@ def print_outcome(outcome: Outcome, form: str, rows_max: int) -> None:
     elif form == "jsonl":
         sys.stdout.write(table.json_lines())
     else:
+        from rich.markup import escape
+
+        from topologies.reporting.jobs import plain
+
         shown = [
             dict(zip(map(escape, table.columns), map(plain, row), strict=True))
             for row in table.rows[:rows_max]
@@ -63,7 +72,8 @@ def print_summary(outcome: Outcome) -> None:
 
 def summary_lines(outcome: Outcome) -> list[str]:
     result, state = outcome.result, outcome.state
-    lines = [f"{result.records} records, {sum(1 for _ in result.rows())} rows; sha256 {result.digest[:16]}"]
+    rows = sum(1 for part in result.parts for _ in pairs_of(part))
+    lines = [f"{result.records} records, {rows} rows; sha256 {result.digest[:16]}"]
     if state is not None:
         lines.append(
             f"{state.maps} maps ({state.local_maps} data-local), {state.reduces} reduces, "
@@ -83,6 +93,8 @@ def summary_lines(outcome: Outcome) -> list[str]:
 
 
 def print_jobs(listed: dict[str, Any], *, as_json: bool) -> None:
+    from topologies.cli.tables import print_json
+
     if as_json:
         print_json(listed)
         return
@@ -111,6 +123,8 @@ def print_jobs(listed: dict[str, Any], *, as_json: bool) -> None:
 
 
 def print_state(state: JobState, *, as_json: bool) -> None:
+    from topologies.cli.tables import console, print_json
+
     if as_json:
         print_json(msgspec.to_builtins(state))
         return
@@ -135,6 +149,8 @@ def print_state(state: JobState, *, as_json: bool) -> None:
 
 
 def print_plan(plan: JobPlan, *, as_json: bool) -> None:
+    from topologies.cli.tables import print_json
+
     if as_json:
         print_json(msgspec.to_builtins(plan))
         return
@@ -151,6 +167,10 @@ def print_plan(plan: JobPlan, *, as_json: bool) -> None:
 
 def print_run_jobs(runs: Sequence[tuple[Path, str, Sequence[JobResult]]]) -> None:
     """Print each job's figures in every run, and the first rows of its first non-empty result."""
+    from topologies.cli.tables import console, rows_table
+    from topologies.job_results import file_name
+    from topologies.reporting.jobs import job_cells, plain
+
     names = dict.fromkeys(job.name for _, _, found in runs for job in found)
     heads = (
         "records",
@@ -194,6 +214,8 @@ def print_run_jobs(runs: Sequence[tuple[Path, str, Sequence[JobResult]]]) -> Non
 
 
 def _print_rows(rows: Sequence[dict[str, Any]]) -> None:
+    from topologies.cli.tables import console, rows_table
+
     if rows:
         console().print(rows_table(rows))
 
@@ -204,6 +226,9 @@ def _defaults(job: str) -> str:
 
 
 def _progress(state: JobState) -> RichTable:
+    from rich.markup import escape
+    from rich.table import Table as RichTable
+
     table = RichTable.grid(padding=(0, 2))
     running = [task for task in state.tasks if task.state == "in progress"]
     table.add_row("job", f"{escape(state.name)} ({state.id}), {state.state}, {state.seconds:.1f} s")

@@ -27,6 +27,8 @@ BLOCK_BYTES = 1 << 18
 ROW_BYTES_MAX = 1 << 20
 """A quote that stays open for longer than this is an error in its line."""
 END = sys.maxsize
+_PARQUET_ROW_BYTES = 32
+"""A row of Parquet is as much work as this much text, however well it is compressed."""
 
 
 def blocks(
@@ -40,11 +42,7 @@ def blocks(
         case "workbook":
             found = _delimited(containers.sheet_rows(path, layout.packing, layout.sheet), 1, size_bytes)
         case "parquet":
-            found = (
-                block
-                for first, file in containers.parquet_text(path, layout.packing, start, end)
-                for block in _whole_rows(iter(partial(file.read, size_bytes), b""), ",", first)
-            )
+            found = _parquet_part(path, layout, start, end, size_bytes)
         case _:
             objects = json_objects(path, layout, start, end, line)
             found = _delimited((map(row.get, layout.names) for row in objects), line, size_bytes)
@@ -61,6 +59,8 @@ def parts(path: Path, layout: Layout, part_bytes: int) -> list[tuple[int, int, i
     size_bytes = path.stat().st_size
     count = max(1, round(size_bytes / part_bytes))
     if layout.container == "parquet" and not layout.packing:
+        with containers.parquet_rows(path, "") as rows:
+            count = min(size_bytes, max(count, round(len(rows.span) * _PARQUET_ROW_BYTES / part_bytes)))
         return [(size_bytes * n // count, size_bytes * (n + 1) // count, 1) for n in range(count)]
     starts, at = [(0, 1)], 0
     if layout.in_place and count > 1:
@@ -74,6 +74,12 @@ def parts(path: Path, layout: Layout, part_bytes: int) -> list[tuple[int, int, i
                 at += len(data)
     ends = [start for start, _ in starts[1:]] + [size_bytes]
     return [(start, end, line) for (start, line), end in zip(starts, ends, strict=True)]
+
+
+def parquet_blocks(rows: containers.ParquetRows, size_bytes: int) -> Iterator[Block]:
+    """Yield rows of Parquet as text, for the row reader."""
+    for first, file in containers.parquet_text(rows):
+        yield from _whole_rows(iter(partial(file.read, size_bytes), b""), ",", first)
 
 
 def text_blocks(
@@ -117,6 +123,11 @@ def count_lines(data: bytes) -> int:
     import numpy as np  # devices without a file do not need it
 
     return int(np.count_nonzero(np.frombuffer(data, np.uint8) == ord("\n")))
+
+
+def _parquet_part(path: Path, layout: Layout, start: int, end: int, size_bytes: int) -> Iterator[Block]:
+    with containers.parquet_rows(path, layout.packing, start, end) as rows:
+        yield from parquet_blocks(rows, size_bytes)
 
 
 def _json(path: Path, data: bytes, line: int) -> Any:

@@ -6,15 +6,18 @@ import bz2
 import glob
 import gzip
 import lzma
+import os
 import shutil
 import tempfile
 import zipfile
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from io import BytesIO
+from itertools import takewhile
 from pathlib import Path
-from typing import IO, Any
+from typing import IO, Any, NamedTuple
+from urllib.parse import unquote
 
 from underlay.errors import InputError, unknown
 
@@ -115,28 +118,95 @@ def sheet_rows(path: Path, packing: str, name: str) -> Iterator[list[Any]]:
             yield [_sheet_cell(cell) for cell in row]
 
 
+class ParquetRows(NamedTuple):
+    """A range of the rows of an open Parquet file."""
+
+    database: Any
+    """The connection to DuckDB."""
+    whole: Any
+    """All rows, with `file_row_number` as the last column."""
+    span: range
+    folder: Path
+    """For temporary files."""
+
+    def table(self) -> Any:
+        """The rows as a relation of DuckDB."""
+        rows = f"file_row_number >= {self.span.start} and file_row_number < {self.span.stop}"
+        return self.whole.filter(rows).project("* exclude (file_row_number)")
+
+
+def table_files(paths: Iterable[Path]) -> list[Path]:
+    """Replace each folder by the Parquet files in it and below it. Raises InputError.
+
+    As in Hive and Spark, names that begin with a dot or an underscore are not data.
+    """
+    found = []
+    for path in paths:
+        if not path.is_dir():
+            found.append(path)
+            continue
+        files = sorted(_data_files(path))
+        for file in files:
+            with unpacked(file, "") as content:
+                if content.read(4) != b"PAR1":
+                    problem = f"is not Parquet, but lies in the folder {path}"
+                    raise InputError(problem, file=file, hint="give each file with an --input of its own")
+        if not files:
+            raise InputError("the folder holds no Parquet files", file=path)
+        found += files
+    return found
+
+
+def partitions_of(path: Path) -> dict[str, str]:
+    """The Hive partitions that a file lies in.
+
+    >>> partitions_of(Path("/data/site=north%20gate/station=a/part-0.parquet"))
+    {'site': 'north gate', 'station': 'a'}
+    """
+    folders = takewhile(lambda folder: folder.name.find("=") > 0, Path(os.path.abspath(path)).parents)
+    pairs = [folder.name.split("=", 1) for folder in folders][::-1]
+    return {
+        unquote(name): "" if cell == "__HIVE_DEFAULT_PARTITION__" else unquote(cell) for name, cell in pairs
+    }
+
+
 def parquet_names(path: Path, packing: str) -> tuple[str, ...]:
-    """The column names of a Parquet file."""
-    with _parquet(path, packing) as (table, _):
-        return tuple(table.columns[:-1])
+    """The column names of a Parquet file, followed by those of its partitions."""
+    with parquet_rows(path, packing) as rows:
+        return tuple(rows.whole.columns[:-1])
 
 
-def parquet_text(path: Path, packing: str, start: int, end: int) -> Iterator[tuple[int, IO[bytes]]]:
-    """Yield first row numbers and CSV text. A range of bytes stands for the same share of the rows."""
-    with _parquet(path, packing) as (table, folder):
+@contextmanager
+def parquet_rows(path: Path, packing: str, start: int = 0, end: int | None = None) -> Iterator[ParquetRows]:
+    """Open a Parquet file. A range of bytes stands for the same share of the rows."""
+    with _parquet(path, packing) as (database, table, folder):
         size_bytes = path.stat().st_size
         ((rows,),) = table.aggregate("count(*)").fetchall()
-        at, stop = (rows * min(edge, size_bytes) // size_bytes for edge in (start, end))
-        columns = "* exclude (file_row_number)"
-        if ("payload", "BLOB") in zip(table.columns, map(str, table.types), strict=True):
-            columns += " replace (to_base64(payload) as payload)"  # as in the gateway's CSV export
-        step = 10_000  # sniffing needs only the first rows
-        while at < stop:
-            part = table.filter(f"file_row_number >= {at} and file_row_number < {min(stop, at + step)}")
-            part.project(columns).write_csv(str(folder / "part.csv"), header=False)
-            with open(folder / "part.csv", "rb") as file:
-                yield at + 1, file
-            at, step = at + step, PARQUET_ROWS
+        edges = (start, size_bytes if end is None else min(end, size_bytes))
+        yield ParquetRows(database, table, range(*(rows * edge // size_bytes for edge in edges)), folder)
+
+
+def parquet_text(rows: ParquetRows) -> Iterator[tuple[int, IO[bytes]]]:
+    """Yield first row numbers and CSV text."""
+    columns = "*"
+    if ("payload", "BLOB") in zip(rows.whole.columns, map(str, rows.whole.types), strict=True):
+        columns += " replace (to_base64(payload) as payload)"  # as in the gateway's CSV export
+    left, step = rows.span, 10_000  # sniffing needs only the first rows
+    while left:
+        part = rows._replace(span=left[:step]).table()
+        part.project(columns).write_csv(str(rows.folder / "part.csv"), header=False)
+        with open(rows.folder / "part.csv", "rb") as file:
+            yield left.start + 1, file
+        left, step = left[step:], PARQUET_ROWS
+
+
+def _data_files(folder: Path) -> Iterator[Path]:
+    try:
+        entries = [each for each in folder.iterdir() if not each.name.startswith((".", "_"))]
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", file=folder) from error
+    for entry in entries:
+        yield from _data_files(entry) if entry.is_dir() else (entry,)
 
 
 def _sheet_cell(cell: Any) -> Any:
@@ -157,7 +227,7 @@ def _workbook(path: Path, packing: str) -> Iterator[Any]:
 
 
 @contextmanager
-def _parquet(path: Path, packing: str) -> Iterator[tuple[Any, Path]]:
+def _parquet(path: Path, packing: str) -> Iterator[tuple[Any, Any, Path]]:
     import duckdb
 
     settings: dict[str, Any] = {"threads": 1, "autoinstall_known_extensions": False}
@@ -169,9 +239,16 @@ def _parquet(path: Path, packing: str) -> Iterator[tuple[Any, Path]]:
         try:
             with duckdb.connect(config=settings) as database:
                 pattern = glob.escape(str(plain))
-                yield (
-                    database.read_parquet(pattern, file_row_number=True, hive_partitioning=False),
-                    Path(folder),
-                )
+                table = database.read_parquet(pattern, file_row_number=True, hive_partitioning=False)
+                own = {name.lower() for name in table.columns}
+                added = [
+                    duckdb.ConstantExpression(cell).alias(name)
+                    for name, cell in partitions_of(path).items()
+                    if name.lower() not in own
+                ]
+                if added:
+                    columns = duckdb.StarExpression(exclude=["file_row_number"])
+                    table = table.select(columns, *added, duckdb.ColumnExpression("file_row_number"))
+                yield database, table, Path(folder)
         except duckdb.Error as error:
             raise InputError(f"is not readable Parquet: {str(error).splitlines()[0]}", file=path) from error

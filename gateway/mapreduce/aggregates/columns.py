@@ -6,18 +6,17 @@ of a common scale, which are so short that adding them never rounds.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from functools import cached_property, partial
+from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
 from itertools import pairwise
 from math import frexp
-from operator import is_not
 from typing import Any
 
 import msgspec
 import numpy as np
-from numpy.typing import NDArray
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, integer_of
+from gateway.mapreduce.aggregates.coded import Coded, Indexes, Numbers, renumber
 from gateway.mapreduce.aggregates.distinct import Distinct
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.extremes import First, Last, Max, Min, MinMax
@@ -27,69 +26,12 @@ from gateway.mapreduce.aggregates.moments import Count, Mean, Moments, Sum, Vari
 from gateway.mapreduce.aggregates.quantile import Quantile
 from gateway.mapreduce.aggregates.topk import TopK
 
-Indexes = NDArray[np.intp]
-Numbers = NDArray[np.float64]
 AnyAggregate = Aggregate[Any, Any, Any]
 
 _decode = msgspec.msgpack.Decoder().decode
 _MANTISSA_BITS = 53
 _SQUARABLE_MIN = 1e-130
 """The rounding error of a smaller number's square could underflow."""
-
-
-class Coded:
-    """A dictionary-encoded column: row `n` holds `values[codes[n]]`. Values may repeat or be unused."""
-
-    def __init__(self, values: list[Any], codes: Indexes) -> None:
-        self.values = values
-        self.codes = codes
-
-    @classmethod
-    def constant(cls, value: Any, rows: int) -> Coded:
-        return cls([value], np.broadcast_to(np.intp(0), rows))
-
-    @classmethod
-    def joined(cls, columns: Sequence[Coded]) -> Coded:
-        values: list[Any] = []
-        codes = np.empty(sum(len(column.codes) for column in columns), np.intp)
-        at = 0
-        for column in columns:
-            np.add(column.codes, len(values), out=codes[at : at + len(column.codes)])
-            values += column.values
-            at += len(column.codes)
-        return cls(values, codes)
-
-    def present(self) -> NDArray[np.bool_]:
-        """Which rows hold something other than None."""
-        return self.test(partial(is_not, None))
-
-    def take(self, rows: Indexes) -> Coded:
-        return Coded(self.values, self.codes[rows])
-
-    def test(self, predicate: Callable[[Any], Any]) -> NDArray[np.bool_]:
-        """Evaluate a predicate for all rows, calling it once per entry of the dictionary."""
-        return np.fromiter(map(predicate, self.values), bool, len(self.values))[self.codes]
-
-    def compact(self) -> Coded:
-        """Drop the unused values."""
-        used, codes = renumber(self.codes, len(self.values))
-        return (
-            self if len(used) == len(self.values) else Coded([self.values[n] for n in used.tolist()], codes)
-        )
-
-    def tolist(self) -> list[Any]:
-        rows: list[Any] = np.fromiter(self.values, object, len(self.values))[self.codes].tolist()
-        return rows
-
-
-def renumber(codes: Indexes, size: int) -> tuple[Indexes, Indexes]:
-    """Like `np.unique` with its inverse, for `0 <= codes < size`. Takes linear time if `size` is small."""
-    if size > 4 * len(codes):
-        return np.unique(codes, return_inverse=True)
-    present = np.zeros(size, bool)
-    present[codes] = True
-    used = np.flatnonzero(present)
-    return used, codes if len(used) == size else (np.cumsum(present) - 1)[codes]
 
 
 class Grouped:

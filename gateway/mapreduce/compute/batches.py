@@ -7,15 +7,16 @@ from contextlib import suppress
 from fnmatch import fnmatchcase
 from functools import partial
 from itertools import chain
-from math import isfinite
+from math import inf, isfinite, nan
 from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
 
-from gateway.mapreduce.aggregates.columns import Coded, Indexes, renumber
-from gateway.mapreduce.compute.conversion import numbers_of, parsed, times_of, unquoted
+from gateway.mapreduce.aggregates.coded import Coded, Doubles, Indexes, Numbers, renumber
+from gateway.mapreduce.compute.conversion import TIME_BYTES_MAX, numbers_of, parsed, times_of, unquoted
 from gateway.mapreduce.compute.files import OnSkipped, blocks_of, layout_of, records_of_block, records_of_file
+from gateway.mapreduce.compute.parquet import ParquetCells
 from gateway.mapreduce.compute.tokenizer import NotVectorizable, Tokens
 from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.model.operators import Field
@@ -24,7 +25,7 @@ from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRo
 from underlay.tables.cells import name_of, number_of, value_parser
 from underlay.tables.layout import Field as TableField
 from underlay.tables.layout import Layout
-from underlay.tables.times import time_parser
+from underlay.tables.times import RepeatedTime, time_parser
 
 DEVICE, KIND, T_EVENT, T_GEN = (ATTRIBUTES[name] for name in ("device", "kind", "t_event", "t_gen"))
 Mask = NDArray[np.bool_]
@@ -35,14 +36,36 @@ class Batch(dict[Getter, Coded]):
 
     @classmethod
     def joined(cls, batches: Sequence[Batch]) -> Batch:
-        return cls({getter: Coded.joined([batch[getter] for batch in batches]) for getter in batches[0]})
+        columns = {getter: [batch[getter] for batch in batches] for getter in batches[0]}
+        return cls({getter: each[0].joined(each) for getter, each in columns.items()})
 
     @property
     def rows(self) -> int:
         return len(self[T_EVENT].codes)
 
+    @property
+    def times(self) -> Doubles:
+        times = self[T_EVENT]
+        assert isinstance(times, Doubles)
+        return times
+
     def take(self, rows: Indexes) -> Batch:
-        return Batch({getter: column.take(rows).compact() for getter, column in self.items()})
+        """Devices and kinds keep their whole `Names`."""
+        taken = {getter: column.take(rows) for getter, column in self.items()}
+        return Batch({key: each if key in (DEVICE, KIND) else each.compact() for key, each in taken.items()})
+
+
+class Names(dict[bytes, int]):
+    """Numbers the cells of a column of names. Blocks share it, so that each name is decoded once."""
+
+    def __init__(self) -> None:
+        self.decoded: list[str] = []
+        self.garbled = False
+
+    def __missing__(self, cell: bytes) -> int:
+        self.decoded.append(name := name_of(cell.decode(errors="replace")))
+        self.garbled |= "\ufffd" in name
+        return self.setdefault(cell, len(self))
 
 
 def is_column(getter: Getter) -> bool:
@@ -56,6 +79,8 @@ def columnar_layout(split: FileSplit) -> Layout:
         raise NotVectorizable("the file is not a table")
     if layout.native or layout.payload >= 0:
         raise NotVectorizable("the file is in the gateway's export format")
+    if not layout.is_plain():
+        raise NotVectorizable("the table has several columns for a device, several units or several headers")
     return layout
 
 
@@ -71,7 +96,7 @@ def records_by_column(
     def records(line: int, data: bytes) -> Iterator[Record]:
         if layout.fields and not layout.wide:
             with suppress(NotVectorizable):
-                block = ParsedBlock(layout, line, data)
+                block = ParsedBlock.of_text(layout, line, data)
                 if not any(block.unusual_rows()):
                     return block.records(selection)
         return filter(selection.takes(), records_of_block(split, line, data, left_out))
@@ -82,9 +107,22 @@ def records_by_column(
 class ParsedBlock:
     """A block of rows that begins in line `line`. Columns are parsed on demand. Raises NotVectorizable."""
 
-    def __init__(self, layout: Layout, line: int, data: bytes) -> None:
-        self._layout, self._line, self._data = layout, line, data
-        self._tokens = Tokens(data, layout.separator, len(layout.names))
+    @classmethod
+    def of_text(
+        cls, layout: Layout, line: int, data: bytes, names: dict[int, Names] | None = None
+    ) -> ParsedBlock:
+        block = cls(layout, line, Tokens(data, layout.separator, len(layout.names)), names or {})
+        block._data = data
+        if not data.isascii():
+            block._column(DEVICE)
+            block._column(KIND)
+        return block
+
+    def __init__(
+        self, layout: Layout, line: int, cells: Tokens | ParquetCells, names: dict[int, Names]
+    ) -> None:
+        self._layout, self._line, self._data = layout, line, b""
+        self._tokens, self._known_names = cells, names
         self._rows = len(self._tokens.complete)
         self._usual: Mask = np.ones(self._rows, bool)
         self._parsed: dict[Getter | TableField, Coded] = {}
@@ -93,9 +131,6 @@ class ParsedBlock:
             self._parse_numbers(SEQUENCE, layout.sequence, int)
         if layout.t_gen >= 0:
             self._parse_numbers(T_GEN, layout.t_gen, float)
-        if not data.isascii():
-            self._column(DEVICE)
-            self._column(KIND)
 
     def batches(
         self, selection: Selection, getters: Sequence[Getter], numeric: Sequence[Getter]
@@ -114,6 +149,10 @@ class ParsedBlock:
             found.append((batch, chosen if kind is None else chosen & self._field(kind).present()))
         return [_where(batch, rows & self._usual) for batch, rows in found]
 
+    @property
+    def usual_rows(self) -> int:
+        return int(np.count_nonzero(self._usual))
+
     def records(self, selection: Selection) -> Iterator[Record]:
         """Return the selected records of the usual rows of a table that is not wide."""
         rows = np.flatnonzero(self._chosen(selection) & self._usual)
@@ -131,6 +170,7 @@ class ParsedBlock:
     def unusual_rows(self) -> Iterator[tuple[int, bytes]]:
         """Yield the first line and the text of each run of rows that `batches` has left out."""
         tokens = self._tokens
+        assert isinstance(tokens, Tokens)
         unusual = np.ones(len(tokens.bounds) - 1, bool)
         unusual[tokens.complete] = ~self._usual
         edges = np.flatnonzero(np.diff(unusual, prepend=False, append=False))
@@ -147,7 +187,7 @@ class ParsedBlock:
             (KIND, "*" if self._layout.wide else selection.kind),
         ):
             if pattern != "*":
-                chosen &= self._column(getter).test(partial(fnmatchcase, pat=pattern))
+                chosen &= self._column(getter).compact().test(partial(fnmatchcase, pat=pattern))
         return chosen
 
     def _column(self, getter: Getter, kind: TableField | None = None) -> Coded:
@@ -182,20 +222,27 @@ class ParsedBlock:
     def _names(self, at: int, constant: str) -> Coded:
         if at < 0:
             return Coded.constant(constant, self._rows)
-        column = self._cells(at)
-        column.values = [name_of(cell.decode(errors="replace")) for cell in column.values]
-        if "\ufffd" in "".join(column.values):
-            self._usual &= column.test(lambda name: "\ufffd" not in name)
+        cells, names = self._cells(at), self._known_names.get(at)
+        names = Names() if names is None else names
+        numbers = np.fromiter(map(names.__getitem__, cells.values), np.intp, len(cells.values))
+        column = Coded(names.decoded, numbers[cells.codes])
+        if names.garbled:
+            self._usual &= column.compact().test(lambda name: "\ufffd" not in name)
         return column
 
     def _field(self, field: TableField | None) -> Coded:
         if field is None:
             return Coded.constant(None, self._rows)
         if field not in self._parsed:
-            layout, cells = self._layout, self._cells(field.at)
+            layout = self._layout
             missing = {parsed(word.encode(), number_of, None) for word in layout.missing}
-            values = numbers_of(cells.values, value_parser(layout, field), layout.decimal, missing)
-            self._parsed[field] = Coded(values, cells.codes)
+            typed = isinstance(self._tokens, ParquetCells) and field.numeric and layout.decimal == "."
+            if typed and (column := self._tokens.numbers(field.at)):  # type: ignore[union-attr]
+                values = [None if n in missing else n for n in column.values] if missing else column.values
+            else:
+                column = self._cells(field.at)
+                values = numbers_of(column.values, value_parser(layout, field), layout.decimal, missing)
+            self._parsed[field] = Coded(values, column.codes)
         return self._parsed[field]
 
     def _parse_numbers(self, getter: Getter, at: int, kind: Callable[[Any], Any]) -> None:
@@ -208,17 +255,52 @@ class ParsedBlock:
         self._parsed[getter] = Coded(list(map(kind, column.values)), column.codes)
 
     def _parse_times(self) -> None:
+        layout, tokens = self._layout, self._tokens
+        times = (tokens.times(layout) if isinstance(tokens, ParquetCells) else None) or self._times_of_text()
+        first_s, last_s = layout.time_range_s or (-inf, inf)
+        self._times = times.numbers
+        valid = (first_s <= self._times) & (self._times <= last_s)
+        if not valid.all():
+            self._usual &= valid[times.codes]
+        self._parsed[T_EVENT] = times
+
+    def _times_of_text(self) -> Doubles:
         layout = self._layout
-        cells, *more = map(self._cells, layout.time)
-        for part in more:
-            size = len(part.values)
-            used, codes = renumber(cells.codes * size + part.codes, len(cells.values) * size)
-            pairs = Coded(cells.values, used // size).tolist(), Coded(part.values, used % size).tolist()
-            cells = Coded([b"%b %b" % (a.strip(), b.strip()) for a, b in zip(*pairs, strict=True)], codes)
+        if len(layout.time) == 1 and not self._tokens.quoted:
+            texts, codes = self._tokens.array(layout.time[0])
+        else:
+            cells, *more = map(self._cells, layout.time)
+            for part in more:
+                size = len(part.values)
+                used, codes = renumber(cells.codes * size + part.codes, len(cells.values) * size)
+                pairs = Coded(cells.values, used // size).tolist(), Coded(part.values, used % size).tolist()
+                cells = Coded([b"%b %b" % (a.strip(), b.strip()) for a, b in zip(*pairs, strict=True)], codes)
+            short = max(map(len, cells.values), default=0) <= TIME_BYTES_MAX
+            texts, codes = np.array(cells.values, bytes if short else object), cells.codes
         parse = time_parser(layout.time_format, layout.timezone)
-        self._times = times_of(cells.values, parse, layout.time_format)
-        self._usual &= np.isfinite(self._times)[cells.codes]
-        self._parsed[T_EVENT] = Coded(self._times.tolist(), cells.codes)
+        times = times_of(texts, parse, layout.time_format)
+        if not layout.timezone or not len(invalid := np.flatnonzero(np.isnan(times))):
+            return Doubles(times, codes)
+        # In the hour that a clock change repeats, the line decides which moment is meant.
+        later: Numbers = times.copy()
+        times[invalid], later[invalid] = zip(
+            *(_moments_s(cell, parse) for cell in texts[invalid].tolist()), strict=True
+        )
+        lines = self._tokens.lines_before(self._tokens.complete) + self._line
+        edges = [line for first, last in sorted(layout.second_pass) for line in (first, last + 1)]
+        in_second_pass = np.searchsorted(edges, lines, side="right") % 2
+        return Doubles(np.append(times, later), codes + len(times) * in_second_pass).compact()
+
+
+def _moments_s(cell: bytes, parse: Callable[[str], float]) -> tuple[float, float]:
+    """Both moments of a local time that occurs twice, and otherwise NaN."""
+    try:
+        parse(cell.decode(errors="surrogateescape"))
+    except RepeatedTime as repeated:
+        return repeated.moments_s
+    except (ValueError, OverflowError):
+        pass
+    return nan, nan
 
 
 def _where(batch: Batch, rows: Mask) -> Batch:

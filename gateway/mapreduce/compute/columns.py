@@ -7,36 +7,125 @@ The pairs are the same bytes as those that the job's collector makes from single
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
 from functools import cache
 from math import inf
 from operator import itemgetter
-from typing import Any
+from typing import Any, Protocol, runtime_checkable
 
 import numpy as np
 
-from gateway.mapreduce.aggregates.columns import Coded, Grouped, is_supported, renumber, takes_numbers
+from gateway.mapreduce.aggregates.coded import Coded, Doubles, renumber
+from gateway.mapreduce.aggregates.columns import Grouped, is_supported, takes_numbers
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.compute.batches import (
+    DEVICE,
+    KIND,
     T_EVENT,
     Batch,
+    Names,
     ParsedBlock,
     columnar_layout,
     is_column,
 )
 from gateway.mapreduce.compute.files import OnSkipped, blocks_of, records_of_block
+from gateway.mapreduce.compute.fingerprints import Fingerprints
+from gateway.mapreduce.compute.parquet import parquet_cells
 from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.inputs import FileSplit, Selection
-from gateway.mapreduce.model.operators import PAIR_BYTES, Column, Grouping
+from gateway.mapreduce.model.operators import PAIR_BYTES, Column, Grouping, Operator
 from gateway.mapreduce.model.query import TIMED, VALUE, Getter, reading
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.sorted_runs import Pair
+from underlay.tables.blocks import Block
+from underlay.tables.layout import Layout
 
 SLOW = "records read one by one, several times slower, because "
 """The counters that report the slow path begin with this."""
-_CELL_BYTES, _DISTINCT_BYTES, _STATE_BYTES = 16, 64, 250
+_CELL_BYTES, _DISTINCT_BYTES, _NAME_BYTES, _STATE_BYTES = 12, 64, 250, 100
 """Approximate memory use of a batch, with its temporary arrays."""
+
+
+@runtime_checkable
+class BatchOperator(Protocol):
+    """An operator without user code that can map whole batches."""
+
+    def getters(self, layout: Layout) -> Sequence[Getter]:
+        """The columns that it needs. Raises NotVectorizable."""
+
+    def pairs_of(self, batch: Batch) -> list[Pair]:
+        """Map records whose values are numbers or None. Raises NotVectorizable."""
+
+
+class ColumnReader:
+    """Reads the selected records of a split as batches, and singly where that is not possible."""
+
+    def __init__(
+        self,
+        selection: Selection,
+        getters: Sequence[Getter],
+        numeric: Sequence[Getter],
+        budget_bytes: int,
+        prints: Fingerprints | None,
+    ) -> None:
+        """Text in a `numeric` column makes a single record. `prints` is given all selected records."""
+        self._selection, self._numeric, self._prints = selection, numeric, prints
+        self._getters = list(dict.fromkeys([T_EVENT, *getters, *(prints.getters if prints else ())]))
+        self._budget_bytes = budget_bytes
+        self._names: dict[int, Names] = {}
+
+    def read(
+        self, split: FileSplit, left_out: OnSkipped
+    ) -> Iterator[tuple[list[Batch], Iterable[Record], str]]:
+        """Yield each block's batches, its single records, and the reason if those are many."""
+        self._layout = layout = columnar_layout(split)
+        if layout.container != "parquet":
+            yield from self._of_text(split, blocks_of(split, block_bytes(self._budget_bytes)), left_out)
+            return
+        for cells in parquet_cells(split, layout, max(1000, self._budget_bytes // 128)):
+            batches = None
+            with suppress(NotVectorizable):
+                block = ParsedBlock(layout, cells.line, cells, self._known_names())
+                batches = block.batches(self._selection, self._getters, self._numeric)
+            if batches is not None and block.usual_rows == len(cells.complete):
+                yield self._counted(block, batches), (), ""
+            else:
+                yield from self._of_text(split, cells.as_text(block_bytes(self._budget_bytes)), left_out)
+
+    def _of_text(
+        self, split: FileSplit, blocks: Iterable[Block], left_out: OnSkipped
+    ) -> Iterator[tuple[list[Batch], Iterable[Record], str]]:
+        for line, data in blocks:
+            try:
+                block = ParsedBlock.of_text(self._layout, line, data, self._known_names())
+                batches = self._counted(block, block.batches(self._selection, self._getters, self._numeric))
+                unusual = list(block.unusual_rows())
+                many = sum(len(text) for _, text in unusual) > max(len(data) // 50, 4096)
+                reason = "their rows have missing cells or unusual times" if many else ""
+            except NotVectorizable as error:
+                batches, unusual, reason = [], [(line, data)], str(error)
+            records = (record for rows in unusual for record in records_of_block(split, *rows, left_out))
+            prints = self._prints
+            yield (
+                batches,
+                prints.selected(records) if prints else filter(self._selection.takes(), records),
+                reason,
+            )
+
+    def _counted(self, block: ParsedBlock, batches: list[Batch]) -> list[Batch]:
+        if self._prints:
+            for batch in batches:
+                self._prints.add(batch)
+            if not self._layout.wide:
+                self._prints.tally.unselected += block.usual_rows - batches[0].rows
+        return batches
+
+    def _known_names(self) -> dict[int, Names]:
+        if not self._names or sum(map(len, self._names.values())) * _NAME_BYTES > self._budget_bytes:
+            self._names = {at: Names() for at in (self._layout.device, self._layout.kind)}
+        return self._names
 
 
 class ColumnCollector:
@@ -63,6 +152,7 @@ class ColumnCollector:
         split: FileSplit,
         left_out: OnSkipped,
         on_bad: Callable[[Record, Exception], None],
+        prints: Fingerprints | None = None,
     ) -> Iterator[Iterator[Pair]]:
         """Collect a split. Yields sorted pairs to spill whenever the budget is used up."""
         layout = columnar_layout(split)
@@ -70,28 +160,20 @@ class ColumnCollector:
             raise NotVectorizable("the table has no values")
         waiting: list[Batch] = []
         waiting_bytes = 0
-        for line, data in blocks_of(split, block_bytes(self._budget_bytes)):
-            try:
-                block = ParsedBlock(layout, line, data)
-                batches = block.batches(self._selection, self._getters, self._numeric)
-                unusual = list(block.unusual_rows())
-                many = sum(len(text) for _, text in unusual) > max(len(data) // 50, 4096)
-                reason = "their rows have missing cells or unusual times" if many else ""
-            except NotVectorizable as error:
-                batches, unusual, reason = [], [(line, data)], str(error)
-            records = (record for rows in unusual for record in records_of_block(split, *rows, left_out))
-            for record in filter(self._selection.takes(), records):
+        names: dict[int, int] = {}
+        reader = ColumnReader(self._selection, self._getters, self._numeric, self._budget_bytes, prints)
+        for batches, records, reason in reader.read(split, left_out):
+            for record in records:
                 self._take(record, on_bad, reason)
                 if self._singles.size_bytes > self._budget_bytes:
                     yield self.drain()
             for batch in batches:
-                waiting.append(batch)
-                waiting_bytes += sum(
-                    batch.rows * _CELL_BYTES + len(c.values) * _DISTINCT_BYTES for c in batch.values()
-                )
+                waiting.append(Batch({getter: batch[getter] for getter in self._getters}))
+                for getter, column in waiting[-1].items():
+                    waiting_bytes += _size_bytes(column, names if getter in (DEVICE, KIND) else {})
             if waiting_bytes > self._budget_bytes:
                 yield from self._aggregate(waiting)
-                waiting_bytes = 0
+                waiting_bytes, names = 0, {}
         yield from self._aggregate(waiting)
         if layout.container not in ("text", "parquet"):
             self.slow = Counter({"the file is not CSV or Parquet": self.records})
@@ -120,8 +202,9 @@ class ColumnCollector:
         waiting.clear()
         if batch is None or batch.rows == 0:
             return
+        batch |= {getter: batch[getter].compact() for getter in (DEVICE, KIND) if getter in batch}
         self.records += batch.rows
-        self.watermark_s = max(self.watermark_s, *batch[T_EVENT].values)
+        self.watermark_s = max(self.watermark_s, float(batch.times.numbers.max()))
         keys_max = max(1000, self._budget_bytes // (_STATE_BYTES * (len(self._grouping.columns) + 2)))
         try:
             for pair in _pairs_of(batch, self._grouping, keys_max):
@@ -133,9 +216,23 @@ class ColumnCollector:
             raise NotVectorizable("a key or value is invalid") from error
 
 
+def is_vectorizable(operator: Operator) -> bool:
+    with suppress(NotVectorizable):
+        return isinstance(operator, Grouping) and bool(_needed(operator))
+    return False
+
+
 def block_bytes(budget_bytes: int) -> int:
     """How much text to parse at a time."""
     return min(max(budget_bytes // 32, 1 << 14), 2 << 20)
+
+
+def _size_bytes(column: Coded, counted: dict[int, int]) -> int:
+    """`counted` has the lengths of shared dictionaries, by their identity, and is updated."""
+    if isinstance(column, Doubles):
+        return len(column.codes) * _CELL_BYTES + 2 * column.numbers.nbytes
+    before, counted[id(column.values)] = counted.get(id(column.values), 0), len(column.values)
+    return len(column.codes) * _CELL_BYTES + (len(column.values) - before) * _DISTINCT_BYTES
 
 
 def _getter(column: Column) -> Getter:
@@ -162,7 +259,7 @@ def _pairs_of(batch: Batch, grouping: Grouping, keys_max: int) -> Iterator[Pair]
     Raises what the collector would raise for a bad record.
     """
     parts = [_packed(batch[getter]) for getter in grouping.key_parts]
-    panes = _panes(batch[T_EVENT], grouping.windows)
+    panes = _panes(batch.times, grouping.windows)
     groups, size = panes.codes, len(panes.values)
     for part in parts:
         used, groups = renumber(groups * len(part.values) + part.codes, size * len(part.values))
@@ -170,11 +267,12 @@ def _pairs_of(batch: Batch, grouping: Grouping, keys_max: int) -> Iterator[Pair]
     if size > keys_max:
         for first in range(0, size, keys_max):
             rows = np.flatnonzero((first <= groups) & (groups < first + keys_max))
-            yield from _pairs_of(batch.take(rows), grouping, keys_max)
+            some = Batch({getter: column.take(rows).compact() for getter, column in batch.items()})
+            yield from _pairs_of(some, grouping, keys_max)
         return
     grouped = {}
     for getter in dict.fromkeys(map(_getter, grouping.columns)):
-        times = np.array(batch[T_EVENT].values)[batch[T_EVENT].codes] if getter is TIMED else None
+        times = batch.times.numbers[batch.times.codes] if getter is TIMED else None
         grouped[getter] = Grouped(batch[VALUE if getter is TIMED else getter], groups, size, times)
     states = [grouped[_getter(column)].packed_states(column.aggregate) for column in grouping.columns]
     examples = np.empty(size, np.intp)
@@ -205,7 +303,7 @@ def _packed(column: Coded) -> Coded:
     return Coded(list(map(keys.pack, found)), numbers[column.codes])
 
 
-def _panes(times: Coded, windows: Windows | None) -> Coded:
+def _panes(times: Doubles, windows: Windows | None) -> Coded:
     """Return the packed starts of each row's windows.
 
     A *pane* is a span of times that are all in the same windows. Windows of 1 h that slide by 15 min have
@@ -214,7 +312,7 @@ def _panes(times: Coded, windows: Windows | None) -> Coded:
     """
     if windows is None:
         return Coded.constant([b""], len(times.codes))
-    numbers = np.array(times.values)
+    numbers = times.numbers
     ordered = np.sort(numbers)
     begins, panes = [ordered.item(0)], [windows.starts(ordered.item(0))]
 

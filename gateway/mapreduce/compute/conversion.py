@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from gateway.mapreduce.aggregates.columns import Numbers
+from gateway.mapreduce.aggregates.coded import Numbers
 from underlay.tables.times import FIRST_S, LAST_S, PER_SECOND
 
 Parser = Callable[[str], Any]
@@ -20,7 +20,7 @@ Parser = Callable[[str], Any]
 _CHUNK_CELLS = 256
 """One unusual cell sends this many to the parser."""
 _SHAPES_MAX = 16
-_TIME_BYTES_MAX = 64
+TIME_BYTES_MAX = 64
 _CLOCK = re.compile(rb"[^:]*\d:(\d\d)(?::(\d\d)(?:\.(\d{1,6}))?)?(?![\d.,:])")
 _DIGITS_US = (600_000_000, 60_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1000, 100, 10, 1)
 _DIGITS_MAX = (5, 9, 5, 9, 9, 9, 9, 9, 9, 9)
@@ -61,29 +61,50 @@ def numbers_of(
     return values
 
 
-def times_of(cells: list[bytes], parse: Parser, form: str) -> Numbers:
-    """Parse times in the reader's format `form`. Invalid ones are NaN."""
-    times = np.full(len(cells), nan)
-    if cells and max(map(len, cells)) <= _TIME_BYTES_MAX:
+def times_of(cells: Any, parse: Parser, form: str) -> Numbers:
+    """Parse a list or an array of times in the reader's format `form`. Invalid ones are NaN."""
+    texts = np.asarray(cells)
+    times = np.full(len(texts), nan)
+    if len(texts) and texts.dtype.kind == "S" and texts.itemsize <= TIME_BYTES_MAX:
         if form in PER_SECOND:
-            times = np.array(numbers_of(cells, float, "."), np.float64) / PER_SECOND[form]
+            numbers = _whole_numbers(texts)
+            if numbers is None:
+                numbers = np.array(numbers_of(texts.tolist(), float, "."), np.float64)
+            times = numbers / PER_SECOND[form]
             times[(times < FIRST_S) | (times > LAST_S) | (times == 0)] = nan  # JSON drops the sign of -0
         else:
-            _by_hour(cells, parse, times)
+            _by_hour(texts, parse, times)
     rest = np.flatnonzero(np.isnan(times))
-    times[rest] = [parsed(cells[n], parse, nan) for n in rest.tolist()]
+    times[rest] = [parsed(cell, parse, nan) for cell in texts[rest].tolist()]
     return times
 
 
-def _by_hour(cells: list[bytes], parse: Parser, times: Numbers) -> None:
+def _whole_numbers(texts: Any) -> Numbers | None:
+    """The nearest doubles, if all cells are digits, equally many, and fit in 64 bits."""
+    size = len(texts[0])
+    signs = texts.view(np.uint8).reshape(len(texts), -1)
+    if not 0 < size <= 19 or signs[:, size : size + 1].any():
+        return None
+    digits = np.ascontiguousarray(signs[:, :size].T) - np.uint8(ord("0"))
+    if digits.max() > 9:
+        return None
+    numbers = np.zeros(len(texts), np.uint64)
+    for start in range(0, size, 4):  # short integers are several times faster
+        group = np.zeros(len(texts), np.uint16)
+        for digit in digits[start : start + 4]:
+            group = group * np.uint16(10) + digit
+        numbers = numbers * np.uint64(10 ** min(4, size - start)) + group
+    return numbers.astype(np.float64)
+
+
+def _by_hour(texts: Any, parse: Parser, times: Numbers) -> None:
     """Fill in `times` where it can. Cells have the same shape if they differ only in digits."""
-    texts = np.array(cells)
     shapes = np.frombuffer(texts.tobytes().translate(_TO_ZEROS), texts.dtype)
-    left = np.arange(len(cells))
+    left = np.arange(len(texts))
     for _ in range(_SHAPES_MAX):
         alike = shapes[left] == shapes[left[0]]
         rows, left = left[alike], left[~alike]
-        if clock := _CLOCK.match(cells[rows[0]]):
+        if clock := _CLOCK.match(texts[rows[0]]):
             places = [at for group in (1, 2, 3) for at in range(*clock.span(group))]
             times[rows] = _of_one_shape(texts[rows], places, parse)
         if len(left) == 0:

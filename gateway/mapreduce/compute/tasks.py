@@ -16,6 +16,7 @@ Source: OSDI 2004, §3.1, §4.6 (skipping bad records).
 from __future__ import annotations
 
 import os
+from collections import Counter, deque
 from collections.abc import Iterable, Iterator, MutableSequence
 from contextlib import ExitStack, contextmanager, suppress
 from itertools import islice
@@ -25,19 +26,21 @@ from typing import TypeVar
 import msgspec
 
 from gateway.mapreduce.aggregates import Unsuitable
-from gateway.mapreduce.compute.batches import records_by_column
+from gateway.mapreduce.compute.batches import columnar_layout, records_by_column
 from gateway.mapreduce.compute.check import SAMPLE_RECORDS, find_violation
-from gateway.mapreduce.compute.columns import SLOW, ColumnCollector, block_bytes
-from gateway.mapreduce.compute.files import OnSkipped
+from gateway.mapreduce.compute.columns import SLOW, BatchOperator, ColumnCollector, ColumnReader, block_bytes
+from gateway.mapreduce.compute.files import OnSkipped, records_of_file
+from gateway.mapreduce.compute.fingerprints import Fingerprints
 from gateway.mapreduce.compute.isolation import limit_memory, tune_memory
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch, progress_buffer
 from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
-from gateway.mapreduce.model.inputs import FileSplit, records_of
+from gateway.mapreduce.model.inputs import FileSplit, Selection, records_of
 from gateway.mapreduce.model.job import Job, JobSource, load
 from gateway.mapreduce.model.operators import BadValue, Collector, Grouping, Operator, UserCodeError, combined
+from gateway.mapreduce.model.query import VALUE
 from gateway.mapreduce.model.records import AnyRecord
 from gateway.mapreduce.model.sorted_runs import FAN_IN_MAX, Pair, grouped, merged, read_run, write_run
 from underlay.messages import Message
@@ -74,6 +77,8 @@ class MapRequest(msgspec.Struct, frozen=True):
     budget_bytes: int = BUDGET_BYTES
     checks: bool = False
     """Whether to check the combiner or aggregates on a sample first."""
+    fingerprints: bool = False
+    """Whether to write a table's fingerprints to `<output>.prints`, and their tally to `<output>.tally`."""
 
 
 class Mapped(Message, frozen=True, array_like=True, tag=370):
@@ -148,6 +153,25 @@ def map_with_retries(order: MapRequest, scratch: Scratch) -> Mapped:
         order = msgspec.structs.replace(order, suspects=order.suspects | fresh)
 
 
+def fingerprint_task(order: MapRequest, scratch: Scratch) -> Mapped:
+    """Write the fingerprints of a table's split, without running the job."""
+    split = order.given
+    assert isinstance(split, FileSplit)
+    try:
+        job = _enter(order.job, scratch)
+        with _fingerprints(order, job, scratch) as prints:
+            assert prints is not None
+            reader = ColumnReader(job.source, (), (), _budget_bytes(order, job), prints)
+            try:
+                for _, records, _ in reader.read(split, lambda where, why: None):
+                    deque(records, 0)
+            except NotVectorizable:  # raised before the first row
+                deque(prints.selected(records_of_file(split, Selection())), 0)
+    except _TASK_ERRORS as error:
+        return _failed(Mapped, order, error)
+    return Mapped(order.output)
+
+
 def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
     try:
         job = _enter(order.job, scratch)
@@ -210,7 +234,7 @@ class _Mapping:
         self._operator = job.does
         self._scratch = scratch
         self._progress = progress
-        self._budget_bytes = min(order.budget_bytes, (job.memory_mb << 20) // 6)
+        self._budget_bytes = _budget_bytes(order, job)
         self._spills: list[tuple[str, ...]] = []
         self._records = 0
         self._watermark_s = -inf
@@ -225,10 +249,13 @@ class _Mapping:
             raise JobFailed(f"{given.path}: a worker cannot read this file; it must exist on every worker")
         if self._order.checks and (problem := self._checked()):
             raise JobFailed(f"job {self._order.job.name}: {problem}")
-        if not isinstance(given, FileSplit) or not isinstance(self._operator, Grouping):
+        if not isinstance(given, FileSplit) or not isinstance(self._operator, Grouping | BatchOperator):
             return self._by_records()
         try:
-            mapped, slow = self._by_columns(given, self._operator)
+            if isinstance(self._operator, Grouping):
+                mapped, slow = self._by_columns(given, self._operator)
+            else:
+                mapped, slow = self._by_batches(given, self._operator)
         except (NotVectorizable, _TooManyBadRecords) as error:
             self._bad, self._spills = [], []
             mapped = self._by_records()
@@ -240,11 +267,16 @@ class _Mapping:
     def _by_records(self) -> Mapped:
         counters = Counters()
         collector = self._operator.collector()
-        with suppress(_TooManyBadRecords), counters, self._opened(self._on_skipped) as records:
+        with (
+            suppress(_TooManyBadRecords),
+            counters,
+            _fingerprints(self._order, self._job, self._scratch) as prints,
+            self._opened(self._on_skipped, prints) as records,
+        ):
             self._take_all(records, collector, counters)
         self._records += sum(bad.index < 0 for bad in self._bad)
         failed = len(self._failing) + len(self._bad)
-        if failed > self._job.bad_records_max or (failed == self._records and failed > 0):
+        if failed > self._job.bad_records_max:
             worst = (self._failing or self._bad)[0]
             share = "all" if failed == self._records else f"{failed} of the first {self._records}"
             return Mapped(
@@ -281,15 +313,39 @@ class _Mapping:
             self._leave_out(str(record), describe_error(error, self._order.job.file, "mapper", str(record)))
 
         collector = ColumnCollector(grouping, self._job.source, self._budget_bytes)
-        for pairs in collector.read(split, self._on_skipped, on_bad):
-            self._spill(pairs)
-        if self._bad and not collector.records:
-            raise _TooManyBadRecords
+        with _fingerprints(self._order, self._job, self._scratch) as prints:
+            for pairs in collector.read(split, self._on_skipped, on_bad, prints):
+                self._spill(pairs)
         self._check_time(collector.watermark_s)
         sizes, bad = self._finish(collector.drain()), self._bad
         records, samples = collector.records + len(bad), tuple(bad[:SAMPLES_MAX])
         mapped = Mapped(self._order.output, sizes, records, collector.watermark_s, {}, samples, len(bad))
         return mapped, collector.slow
+
+    def _by_batches(self, split: FileSplit, operator: BatchOperator) -> tuple[Mapped, dict[str, int]]:
+        """Like `_by_columns`, for an operator that does not aggregate."""
+        getters, singles = operator.getters(columnar_layout(split)), self._operator.collector()
+        pairs: list[Pair] = []
+        pairs_bytes, records, slow = 0, 0, Counter[str]()
+        with _fingerprints(self._order, self._job, self._scratch) as prints:
+            reader = ColumnReader(self._job.source, getters, (VALUE,), self._budget_bytes, prints)
+            for batches, others, reason in reader.read(split, self._on_skipped):
+                for record in others:
+                    singles.take(record)
+                    slow[reason] += 1
+                for batch in batches:
+                    records += batch.rows
+                    pairs += (made := operator.pairs_of(batch))
+                    pairs_bytes += sum(len(value) for _, value in made)
+                if pairs_bytes + singles.size_bytes > self._budget_bytes:
+                    self._spill(iter(sorted([*pairs, *singles.drain()])))
+                    pairs, pairs_bytes = [], 0
+        sizes, bad = self._finish(iter(sorted([*pairs, *singles.drain()]))), self._bad
+        records += slow.total() + len(bad)
+        del slow[""]
+        return Mapped(
+            self._order.output, sizes, records, bad=tuple(bad[:SAMPLES_MAX]), bad_count=len(bad)
+        ), slow
 
     def _take_all(self, records: Iterator[AnyRecord], collector: Collector, counters: Counters) -> None:
         order, progress, budget_bytes = self._order, self._progress, self._budget_bytes
@@ -356,10 +412,14 @@ class _Mapping:
             raise _TooManyBadRecords
 
     @contextmanager
-    def _opened(self, left_out: OnSkipped = lambda where, why: None) -> Iterator[Iterator[AnyRecord]]:
+    def _opened(
+        self, left_out: OnSkipped = lambda where, why: None, prints: Fingerprints | None = None
+    ) -> Iterator[Iterator[AnyRecord]]:
         given, selection = self._order.given, self._job.source
         if isinstance(given, FileSplit):
-            yield records_by_column(given, selection, left_out, block_bytes(self._budget_bytes) // 4)
+            size_bytes = block_bytes(self._budget_bytes) // 4
+            records = records_by_column(given, Selection() if prints else selection, left_out, size_bytes)
+            yield prints.selected(records) if prints else records
         else:
             with self._scratch.reading(given) as file:
                 yield records_of(file, selection)
@@ -417,6 +477,23 @@ class _Mapping:
             for part, batch in enumerate(waiting):
                 sizes[part] += write_run(files[part], batch)
         return names, tuple(sizes)
+
+
+@contextmanager
+def _fingerprints(order: MapRequest, job: Job, scratch: Scratch) -> Iterator[Fingerprints | None]:
+    if not (order.fingerprints and isinstance(order.given, FileSplit) and order.given.layout):
+        yield None
+        return
+    with scratch.writing(f"{order.output}.prints") as file:
+        prints = Fingerprints(job, order.given.layout, file)
+        yield prints
+        tally = prints.finish()
+    with scratch.writing(f"{order.output}.tally") as file:
+        file.write(tally)
+
+
+def _budget_bytes(order: MapRequest, job: Job) -> int:
+    return min(order.budget_bytes, (job.memory_mb << 20) // 6)
 
 
 def _enter(source: JobSource, scratch: Scratch) -> Job:

@@ -5,18 +5,17 @@ It does not interpret cells. The table reader does that, once for each distinct 
 
 from __future__ import annotations
 
+from typing import Any
+
 import numpy as np
 from numpy.typing import NDArray
 
-from gateway.mapreduce.aggregates.columns import Coded, Indexes
+from gateway.mapreduce.aggregates.coded import Coded, Indexes, factorize
 
 _NEWLINE, _RETURN, _QUOTE, _BLANK = b'\n\r" '
 _WORDS_MAX = 12
 """Cells of up to this many 64-bit words are compared as integers."""
 _MASKS = np.array([(1 << 8 * size) - 1 for size in range(9)], np.uint64)
-_MULTIPLIER = np.uint64(0x9E3779B97F4A7C15)
-"""Fibonacci hashing (Knuth, TAOCP 3, §6.4)."""
-_HASH_ROUNDS = 3
 
 
 class NotVectorizable(Exception):
@@ -68,27 +67,32 @@ class Tokens:
 
     def column(self, at: int) -> Coded:
         """Return the cells of a column as bytes, with their quotes."""
+        cells, codes = self.array(at)
+        return Coded(cells.tolist(), codes)
+
+    def array(self, at: int) -> tuple[NDArray[Any], Indexes]:
+        """Like `column`, with the distinct cells in an array."""
         begins = self._ends[:, at - 1] + 1 if at else self.bounds[self.complete]
         ends = self._ends[:, at]
         if self._returns and at == self._ends.shape[1] - 1:
             ends = ends - (self._data[ends - 1] == _RETURN)
         if len(begins) == 0:
-            return Coded([], begins)
+            return np.zeros(0, "S8"), begins
         lengths = ends - begins
         shortest, longest = int(lengths.min()), int(lengths.max())
         if longest > 8 * _WORDS_MAX:
             found: dict[bytes, int] = {}
             cells = (self._block[a:b] for a, b in zip(begins.tolist(), ends.tolist(), strict=True))
             numbers = [found.setdefault(cell, len(found)) for cell in cells]
-            return Coded(list(found), np.array(numbers))
+            return np.array(list(found), object), np.array(numbers)
         size = max(1, -(-longest // 8)) * 8
         at_every_byte = np.ndarray(len(self._data), f"V{size}", self._block, strides=(1,))
         padded = at_every_byte[begins]
         words = padded.view("<u8").reshape(len(begins), -1).T
         for n in range(shortest // 8, len(words)):
             words[n] &= _MASKS.take((longest if shortest == longest else lengths) - 8 * n, mode="clip")
-        rows, codes = _factorize(list(words))
-        return Coded(padded[rows].view(f"S{size}").tolist(), codes)
+        rows, codes = factorize(list(words))
+        return (padded if len(rows) == len(padded) else padded[rows]).view(f"S{size}"), codes
 
 
 def _unquoted(data: NDArray[np.uint8], marks: NDArray[np.bool_]) -> Indexes:
@@ -103,45 +107,3 @@ def _unquoted(data: NDArray[np.uint8], marks: NDArray[np.bool_]) -> Indexes:
     if inside[-1] or not marks[before].all() or not (marks[after] | (data[after] == _RETURN)).all():
         raise NotVectorizable("a cell has a quote in the middle")
     return np.compress(~(inside | is_quote), places)
-
-
-def _factorize(words: list[NDArray[np.uint64]]) -> tuple[Indexes, Indexes]:
-    """Return representative rows, and for each row the index of an equal representative."""
-    count = len(words[0])
-    changes = np.zeros(count, bool)
-    changes[0] = True
-    for word in words:
-        changes[1:] |= word[1:] != word[:-1]
-    if np.count_nonzero(changes) * 4 < count:  # long runs, as in a sorted column
-        starts = np.flatnonzero(changes)
-        rows, codes = _factorize([word[starts] for word in words])
-        return starts[rows], np.repeat(codes, np.diff(starts, append=count))
-    equal = _equal_rows(words, _HASH_ROUNDS)
-    rows = np.flatnonzero(equal == np.arange(count))
-    numbers = np.empty(count, np.intp)
-    numbers[rows] = np.arange(len(rows))
-    return rows, numbers[equal]
-
-
-def _equal_rows(words: list[NDArray[np.uint64]], rounds: int) -> Indexes:
-    """Find each row's representative in a hash table. After `rounds` collisions, a row represents itself."""
-    rows = np.arange(len(words[0]))
-    if rounds == 0 or len(rows) == 0:
-        return rows
-    bits = max(16, len(rows).bit_length())
-    hashes = words[0] * _MULTIPLIER
-    for word in words[1:]:
-        hashes ^= hashes >> np.uint64(32)
-        hashes += word
-        hashes *= _MULTIPLIER
-    hashes >>= np.uint64(64 - bits)
-    slots = hashes.view(np.intp)
-    table = np.empty(1 << bits, np.intp)
-    table[slots] = rows
-    equal = table[slots]
-    differs = words[0][equal] != words[0]
-    for word in words[1:]:
-        differs |= word[equal] != word
-    collided = np.flatnonzero(differs)
-    equal[collided] = collided[_equal_rows([word[collided] for word in words], rounds - 1)]
-    return equal

@@ -2,26 +2,33 @@
 
 from __future__ import annotations
 
+import os
 import tempfile
 from collections.abc import Sequence
-from math import inf
+from math import ceil, inf
 from pathlib import Path
 
+import msgspec
+
+from gateway.mapreduce.compute.columns import is_vectorizable
+from gateway.mapreduce.compute.fingerprints import Findings, Tally, findings_of
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import (
     BUDGET_BYTES,
     MapRequest,
     ReduceRequest,
+    fingerprint_task,
     map_with_retries,
     reduce_task,
 )
 from gateway.mapreduce.executors.limited import check_bad_records, run_limited
-from gateway.mapreduce.model.inputs import SPLIT_BYTES, split_files
+from gateway.mapreduce.model.inputs import SPLIT_BYTES, FileSplit, split_files
 from gateway.mapreduce.model.job import JobSource, expected_input, load
 from gateway.mapreduce.output.results import Result
 
 SMALL_BYTES = 1 << 16
 """Reducing less than this takes no longer than starting another process."""
+LARGE_SPLIT_BYTES = 64 << 20
 
 
 def run_local(
@@ -29,15 +36,18 @@ def run_local(
     paths: Sequence[Path],
     *,
     budget_bytes: int = BUDGET_BYTES,
-    split_bytes: int = SPLIT_BYTES,
+    split_bytes: int | None = None,
 ) -> Result:
     """Run a job over files. Raises JobFailed."""
     job = load(source)
+    splits = split_files(paths, split_bytes or _split_bytes(source, paths), expected_input(source))
     with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
         scratch = DiskScratch(Path(folder), isolated=False)
         map_orders = [
-            MapRequest(source, split, f"m{number}", budget_bytes=budget_bytes, checks=number == 0)
-            for number, split in enumerate(split_files(paths, split_bytes, expected_input(source)))
+            MapRequest(
+                source, split, f"m{number}", budget_bytes=budget_bytes, checks=number == 0, fingerprints=True
+            )
+            for number, split in enumerate(splits)
         ]
         maps = run_limited(map_with_retries, map_orders, scratch)
         check_bad_records(source, maps)
@@ -49,4 +59,39 @@ def run_local(
         shuffled_bytes = sum(sum(mapped.sizes) for mapped in maps)
         reduces = run_limited(reduce_task, reduce_orders, scratch, parallel=shuffled_bytes > SMALL_BYTES)
         parts = [Path(folder, order.output).read_bytes() for order in reduce_orders]
-    return Result.of(job, parts, maps, reduces)
+        findings = _findings(Path(folder), splits)
+    return msgspec.structs.replace(Result.of(job, parts, maps, reduces), findings=findings)
+
+
+def examine(source: JobSource, paths: Sequence[Path]) -> Findings:
+    """Compare the readings of files, for a job that ran elsewhere. Raises JobFailed."""
+    splits = split_files(paths, SPLIT_BYTES, expected_input(source))
+    with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
+        orders = [
+            MapRequest(source, each, f"m{n}", fingerprints=True)
+            for n, each in enumerate(splits)
+            if each.layout
+        ]
+        run_limited(fingerprint_task, orders, DiskScratch(Path(folder), isolated=False))
+        return _findings(Path(folder), splits)
+
+
+def _findings(folder: Path, splits: Sequence[FileSplit]) -> Findings:
+    decode = msgspec.msgpack.Decoder(Tally).decode
+    return findings_of(
+        [
+            (split, folder / f"m{n}.prints", decode((folder / f"m{n}.tally").read_bytes()))
+            for n, split in enumerate(splits)
+            if split.layout
+        ]
+    )
+
+
+def _split_bytes(source: JobSource, paths: Sequence[Path]) -> int:
+    """By column, much of the work is per key and split. So each core gets few splits, and equally many."""
+    if len(paths) != 1 or not paths[0].is_file() or not is_vectorizable(load(source).does):
+        return SPLIT_BYTES
+    share_bytes = paths[0].stat().st_size / len(os.sched_getaffinity(0))
+    if share_bytes < SPLIT_BYTES or paths[0].suffix == ".parquet":
+        return SPLIT_BYTES
+    return int(share_bytes / ceil(share_bytes / LARGE_SPLIT_BYTES))

@@ -33,6 +33,8 @@ REDUCES = 4
 BAD_RECORDS_MAX = 100
 TABLE_PARAMETER = "input.table"
 """The parameter that overrides `Job.table`, as JSON. No function can have a parameter of this name."""
+SAME_INSTANT_PARAMETER = "input.same_instant"
+"""With the value `keep`, a series in the input files may have several values at one instant."""
 
 Plain = str | int | float | bool | None
 Partition = Callable[[Any, int], Any]
@@ -130,6 +132,8 @@ def load(source: JobSource) -> Job:
     job = _loaded.get(digest)
     if job is None:
         own = dict(source.parameters)
+        if own.pop(SAME_INSTANT_PARAMETER, "keep") != "keep":
+            raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER} can only be set to keep")
         try:
             table = msgspec.json.decode(str(own.pop(TABLE_PARAMETER, "{}")), type=TableOptions)
         except msgspec.DecodeError as error:

@@ -11,6 +11,7 @@ from itertools import chain, islice
 from pathlib import Path
 
 from gateway.mapreduce.compute.files import records_of_file
+from gateway.mapreduce.executors.local import examine
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, Selection
 from gateway.mapreduce.model.job import JobSource, expected_input, load
@@ -18,6 +19,7 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE
 from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.output.input_check import check_input
 from gateway.mapreduce.output.results import Result
 from underlay.errors import InputError, nearest, suggestion
 from underlay.tables.survey import sample_blocks, survey
@@ -31,11 +33,12 @@ _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
 def diagnose(source: JobSource, paths: Sequence[Path], result: Result) -> tuple[str, ...]:
     """Return warnings about a result. `paths` is empty if the job read the store.
 
-    Raises InputError if the job groups by a field that no record has.
+    Raises InputError if the job groups by a field that no record has, or if its files mix two series.
     """
     tables = _tables(source, paths)
     notes = (f"{table.name}: {note}" for table in tables for note in _notes(table))
-    return (*notes, *_about_names(source, tables, result))
+    checked = check_input(source, result.findings or examine(source, paths)) if tables else ()
+    return (*notes, *_about_names(source, tables, result), *checked)
 
 
 def units_of(source: JobSource, paths: Sequence[Path]) -> dict[str, str]:
@@ -74,10 +77,8 @@ def _notes(table: FileSplit) -> list[str]:
     assert layout is not None
     if layout.native or layout.payload >= 0:
         return list(layout.notes)
-    sample, whole = sample_blocks(Path(table.path), layout)
-    found = survey(layout, sample)
-    missing = f"{found.missing:,} of {found.readings:,} {'' if whole else 'sampled '}rows have no value"
-    return [*layout.notes, *found.warnings, *([missing] if found.missing and found.series else [])]
+    sample, _ = sample_blocks(Path(table.path), layout)
+    return [*layout.notes, *survey(layout, sample).warnings]
 
 
 def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result) -> tuple[str, ...]:

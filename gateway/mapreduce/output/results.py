@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 
+from gateway.mapreduce.compute.fingerprints import Findings
 from gateway.mapreduce.compute.tasks import BadRecord, Mapped, Reduced
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import sum_counters
@@ -39,6 +40,8 @@ class Result(msgspec.Struct, frozen=True):
     """The zone in which times are shown. Empty for UTC."""
     column_types: dict[str, str] = {}
     """The SQL types that the job declares for its columns."""
+    findings: Findings | None = None
+    """What the executor saw in the input files, if it has looked."""
 
     @classmethod
     def of(

@@ -12,16 +12,19 @@ from typing import Any
 
 import duckdb
 import msgspec
+import numpy as np
 
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.sorted_runs import Pair, write_run
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.results import Result, iso_time
-from gateway.mapreduce.sql.export import write_export
+from gateway.mapreduce.sql.export import Columns, write_export
 from underlay.errors import InputError
 
 FIELDS_MAX = 200
 """The most frequent fields become columns. All of them are in the JSON column `fields`."""
+SORTED_RECORDS_MAX = 250_000
+"""Up to this size, `readings` is in time order. Sorting more would take longer than most queries."""
 
 _EXPORTED = {
     "device": "VARCHAR", "kind": "VARCHAR", "value": "DOUBLE", "text": "VARCHAR", "sequence": "HUGEINT",
@@ -79,17 +82,49 @@ def _one_line(error: duckdb.Error) -> str:
 
 def _load(connection: duckdb.DuckDBPyConnection, exported: Result, path: Path) -> None:
     connection.execute(f"CREATE TABLE exported ({', '.join(map(' '.join, _EXPORTED.items()))})")
-    if any(exported.parts):
-        with path.open("wb") as file:
-            write_export(exported, file)
-        lines = connection.read_json(str(path), format="newline_delimited", columns=_EXPORTED)
-        lines.order("t_event, device, kind, sequence").insert_into("exported")
+    with path.open("wb") as file:
+        batches = write_export(exported, file)
+    if path.stat().st_size:
+        connection.read_json(str(path), format="newline_delimited", columns=_EXPORTED).insert_into("exported")
+    rows = "FROM exported" + (f" UNION ALL BY NAME {_registered(connection, batches)}" if batches else "")
+    if exported.records <= SORTED_RECORDS_MAX:
+        connection.execute(
+            f"CREATE OR REPLACE TABLE exported AS FROM ({rows}) ORDER BY t_event, device, kind, sequence"
+        )
+        rows = "FROM exported"
     connection.execute(f"""
         CREATE VIEW readings AS SELECT device, kind, to_timestamp(t_event) AS time, value, text,
             {"".join(f"{column}, " for column in _field_columns(connection))}
             sequence, t_event, coalesce(t_gen, t_event) AS t_gen, fields
-        FROM exported
+        FROM ({rows})
     """)
+
+
+def _registered(connection: duckdb.DuckDBPyConnection, batches: list[Columns]) -> str:
+    """Hand the batches to DuckDB as arrays, in which it takes NaN for NULL. Returns a query of their rows."""
+    sizes = [len(batch["t_event"].indexes()) for batch in batches]
+    arrays, selected = {}, []
+    for name in dict.fromkeys(name for batch in batches for name in batch):
+        is_text, at = _EXPORTED[name] == "VARCHAR", 0
+        names = dict.fromkeys(each for batch in batches for each in batch[name].values) if is_text else {}
+        codes = {each: code for code, each in enumerate(names)}
+        array = arrays[name] = np.empty(sum(sizes), np.min_scalar_type(len(codes)) if is_text else np.float64)
+        for batch, size in zip(batches, sizes, strict=True):
+            if (column := batch.get(name)) is None:
+                array[at : at + size] = np.nan
+            elif isinstance(column.values, bytes):
+                array[at : at + size] = np.frombuffer(column.values, "<f8")[column.indexes()]
+            else:
+                array[at : at + size] = np.array([codes[each] for each in column.values])[column.indexes()]
+            at += size
+        if is_text:
+            connection.execute(
+                f"SET VARIABLE {name}s = from_json(?, '[\"VARCHAR\"]')", [json.dumps(list(names))]
+            )
+        value = f"getvariable('{name}s')[{name}::BIGINT + 1]" if is_text else f"{name}::{_EXPORTED[name]}"
+        selected.append(f"{value} AS {name}")
+    connection.register("exported_columns", arrays)
+    return f"SELECT {', '.join(selected)} FROM exported_columns"
 
 
 def _field_columns(connection: duckdb.DuckDBPyConnection) -> Iterator[str]:

@@ -5,7 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from gateway.mapreduce.aggregates import MinMax, Quantile, Sum, Variance
-from gateway.mapreduce.aggregates.columns import Coded, Grouped
+from gateway.mapreduce.aggregates.coded import Coded
+from gateway.mapreduce.aggregates.columns import Grouped
 
 VALUES = st.none() | st.floats(-1e15, 1e15) | st.floats(0.5, 1) | st.integers(-(2**53), 2**53)
 

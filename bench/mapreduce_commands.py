@@ -1,0 +1,156 @@
+"""Whole commands beside DuckDB's whole command on two cores: `python -m bench.mapreduce_commands`.
+
+Both start an interpreter, read the same file, and write the same hourly figures as CSV. They run in turns,
+and the ratio is the median over these pairs. Memory is the peak of the summed resident sets of a command's
+processes. The results must agree.
+"""
+
+from __future__ import annotations
+
+import argparse
+import csv
+import os
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import suppress
+from dataclasses import dataclass
+from math import isclose
+from pathlib import Path
+from statistics import median
+
+import duckdb
+import psutil
+
+MEMORY_MB_MAX = 1000
+_HOURS = 175
+_START_S = 1_729_800_000
+"""The hours include the end of summer time in Berlin."""
+_FIGURES = "count({0}) as n, avg({0}) as mean, min({0}) as min, max({0}) as max"
+_LONG = "device, 'temperature' as kind, {} as time, value"
+_UTC = "make_timestamp(us)"
+_DUCKDB = "import duckdb, sys; duckdb.connect(config={'threads': 2}).execute(sys.argv[1])"
+
+
+@dataclass(frozen=True)
+class Case:
+    """A file, as SQL over `device`, `us` and `value`, and how each side reads it."""
+
+    target: float = 2
+    columns: str = _LONG.format("us // 1000000")
+    hour: str = "time // 3600"
+    value: str = "value"
+    suffix: str = "csv"
+    writing: str = ""
+    devices: int = 200
+    step_s: float = 0
+    """The time between a device's readings. By default they fill `_HOURS`."""
+    command: tuple[str, ...] = ("run", "hourly")
+
+
+_SQL = f"select device, floor(t_event / 3600), {_FIGURES.format('value')} from readings group by all"
+CASES = {
+    "plain": Case(),
+    "iso": Case(
+        columns=_LONG.format(f"strftime({_UTC}, '%Y-%m-%dT%H:%M:%SZ')"), hour="epoch_us(time) // 3600000000"
+    ),
+    "nanoseconds": Case(columns=_LONG.format("us * 1000 + i % 200 * 1009"), hour="time // 3600000000000"),
+    "quoted": Case(writing="(force_quote *)"),
+    "wide": Case(
+        columns="device, us // 1000000 as time, value as temperature, i % 90 as humidity, i % 7 as light",
+        value="temperature",
+    ),
+    "local": Case(
+        columns=_LONG.format("timezone('Europe/Berlin', to_timestamp(us // 1000000))"),
+        hour="date_trunc('hour', time)",
+        command=("run", "hourly", "--timezone", "Europe/Berlin"),
+    ),
+    "parquet": Case(3, _LONG.format(_UTC), "date_trunc('hour', time)", suffix="parquet"),
+    "devices": Case(3, devices=100_000, step_s=60),
+    "sql": Case(3, command=("sql", _SQL)),
+}
+
+
+def write_file(case: Case, rows: int, path: Path) -> None:
+    """Write readings in time order."""
+    step_us = int(1e6 * (case.step_s or max(1, _HOURS * 3600 * case.devices // rows)))
+    with duckdb.connect() as connection:
+        connection.execute(f"""
+            set enable_progress_bar = false;
+            copy (select {case.columns} from (
+                select i, 'cam' || i % {case.devices} as device, (hash(i) % 4500)::int / 100 as value,
+                    {_START_S * 10**6} + i // {case.devices} * {step_us} as us from range({rows}) t(i)
+            )) to '{path}' {case.writing}
+        """)
+
+
+def compare(name: str, rows: int, pairs: int, folder: Path) -> None:
+    """Print one line for a case."""
+    case = CASES[name]
+    path, ours, theirs = folder / f"readings.{case.suffix}", folder / "ours.csv", folder / "theirs.csv"
+    write_file(case, rows, path)
+    program = str(Path(sys.executable).with_name("birdhouse"))
+    query = (
+        f"select device, {case.hour}, {_FIGURES.format(case.value)} from '{path}' group by all order by all"
+    )
+    commands = (
+        [program, "job", *case.command, "--input", str(path), "--out", str(ours)],
+        [sys.executable, "-c", _DUCKDB, f"copy ({query}) to '{theirs}'"],
+    )
+    runs = [[_measure(command) for command in commands] for _ in range(pairs)]
+    if not all(map(isclose, _totals(ours), _totals(theirs))):
+        raise RuntimeError(f"{name}: the results differ")
+    path.unlink()
+    ratio = median(own[0] / other[0] for own, other in runs)
+    (own_s, own_mb), (other_s, other_mb) = (
+        (median(run[0] for run in side), max(run[1] for run in side)) for side in zip(*runs, strict=True)
+    )
+    verdict = "met" if ratio <= case.target and own_mb < MEMORY_MB_MAX else "MISSED"
+    print(
+        f"{name:12}{own_s:7.2f} s{own_mb:6.0f} MB{other_s:7.2f} s{other_mb:6.0f} MB"
+        f"{ratio:7.1f}{case.target:8g}  {verdict}",
+        flush=True,
+    )
+
+
+def _measure(command: list[str]) -> tuple[float, float]:
+    """Wall time in seconds, and peak memory in MB."""
+    began_s, peak_bytes = time.perf_counter(), 0
+    with psutil.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE) as process:
+        while process.poll() is None:
+            with suppress(psutil.NoSuchProcess):
+                family = (process, *process.children())
+                peak_bytes = max(peak_bytes, sum(each.memory_info().rss for each in family))
+            with suppress(psutil.TimeoutExpired):
+                process.wait(0.03)
+        took_s = time.perf_counter() - began_s
+        if process.returncode:
+            raise RuntimeError(process.stderr.read().decode())
+    return took_s, peak_bytes / 1e6
+
+
+def _totals(path: Path) -> tuple[float, float]:
+    """The number of readings in a result, and their sum."""
+    with path.open() as file:
+        rows = [(int(row["n"]), float(row["mean"])) for row in csv.DictReader(file)]
+    return sum(n for n, _ in rows), sum(n * mean for n, mean in rows)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
+    parser.add_argument("--rows", type=int, nargs="+", default=[3_000_000])
+    parser.add_argument("--cases", nargs="+", choices=CASES, default=list(CASES))
+    parser.add_argument("--pairs", type=int, default=3)
+    given = parser.parse_args()
+    os.sched_setaffinity(0, sorted(os.sched_getaffinity(0))[:2])
+    for rows in given.rows:
+        print(f"{rows:,} rows; the target also asks for less than {MEMORY_MB_MAX} MB")
+        print(f"{'':12}{'Birdhouse':>18}{'DuckDB':>18}{'ratio':>7}{'target':>8}")
+        with tempfile.TemporaryDirectory(prefix="birdhouse-bench-") as folder:
+            for name in given.cases:
+                compare(name, rows, given.pairs, Path(folder))
+
+
+if __name__ == "__main__":
+    main()

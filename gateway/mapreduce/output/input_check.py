@@ -1,0 +1,167 @@
+"""Says what the fingerprints of a job's whole input show, and stops a job that would mix two series."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections import Counter
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+import numpy as np
+
+from gateway.mapreduce.compute.files import blocks_of, records_of_block, records_of_file
+from gateway.mapreduce.compute.fingerprints import Findings, Fingerprints
+from gateway.mapreduce.model.inputs import BadFile, FileSplit
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, load
+from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.output.results import iso_time
+from underlay.tables.cells import name_of
+from underlay.tables.rows import aligned_cells
+
+_BLOCK_BYTES = 1 << 16
+_ROW_CHARACTERS_MAX = 200
+
+
+class _Place(NamedTuple):
+    """A reading and the row that it comes from. A gateway's JSON lines have no line and no cells here."""
+
+    split: FileSplit
+    record: Record
+    line: int = 0
+    cells: dict[str, str] = {}  # noqa: RUF012  # a field's default
+
+    def __str__(self) -> str:
+        if not self.line:
+            return f"{self.split.name}, record {self.record}: {self.record.value!r:.{_ROW_CHARACTERS_MAX}}"
+        row = ",".join(self.cells.values())
+        return f"{self.split.name} line {self.line}: {row[:_ROW_CHARACTERS_MAX]!r}"
+
+
+def check_input(source: JobSource, findings: Findings) -> Iterator[str]:
+    """Yield warnings. Raises BadFile if a series has two values at one instant.
+
+    That is only a warning for a job whose own code reads a record's other fields, since it may use them to
+    tell the rows apart.
+    """
+    job, tallies = load(source), [tally for _, tally in findings.tallies]
+    if findings.conflicting:
+        count = f"{_counted(findings.conflicting, 'reading')} at an instant that already has another value"
+        if source.parameters.get(SAME_INSTANT_PARAMETER):
+            yield f"{count}; all of them count"
+        elif pair := _conflict(job, findings):
+            record = pair[0].record
+            time = iso_time(datetime.fromtimestamp(record.t_event, UTC), job.timezone)
+            problem = (
+                f"the series {record.device!r}, {record.kind!r} has two values at {time} (in all, {count}):\n"
+                f"  {pair[0]}\n  {pair[1]}\n{_candidates(*pair)}"
+            )
+            if ".fields" in source.text:
+                yield problem
+            else:
+                raise BadFile(
+                    f"{problem} If all values should count, give --set {SAME_INSTANT_PARAMETER}=keep."
+                )
+    if findings.repeated:
+        yield f"{_counted(findings.repeated, 'repeated reading')} (same series, time and value); every copy counts"
+    readings = sum(sum(tally.runs) for tally in tallies)
+    if (empty := sum(tally.empty for tally in tallies)) and readings:
+        yield f"{empty:,} of {empty + readings:,} rows have no value"
+    if (unselected := sum(tally.unselected for tally in tallies)) and readings + empty:
+        yield f"{_counted(unselected, 'row')} of other kinds, devices or times not used"
+    yield from _odd_times(findings)
+
+
+def _odd_times(findings: Findings) -> Iterator[str]:
+    """Times from 0 on are usual in a simulation, so 1970 is odd only if the other times are much later."""
+    eras = sum((Counter(tally.eras) for _, tally in findings.tallies), Counter[int]())
+    odd = {0: "before 1800", 5: "after 2099"} | ({2: "in 1970"} if eras[4] and not eras[3] else {})
+    for era, when in odd.items():
+        if eras[era]:
+            name = next(split.name for split, tally in findings.tallies if tally.eras.get(era))
+            yield (
+                f"{name}: {eras[era]:,} of {eras.total():,} times are {when}; "
+                "a clock was not set, or they have another scale (--time-format)"
+            )
+
+
+def _conflict(job: Job, findings: Findings) -> tuple[_Place, _Place] | None:
+    """Read the suspects again, and return the first two that really disagree."""
+    seen: dict[str, tuple[list[object], _Place]] = {}
+    suspects = np.array(findings.suspects, np.uint64)
+    for split in findings.suspect_splits:
+        prints = Fingerprints(job, split.layout)
+        for place in _suspects(split, job, prints, suspects):
+            instant = repr([getter(place.record) for getter in prints.instant])
+            values = [getter(place.record) for getter in prints.values]
+            first_values, first = seen.setdefault(instant, (values, place))
+            if repr(first_values) != repr(values) and first_values != values:
+                return first, place
+    return None
+
+
+def _suspects(split: FileSplit, job: Job, prints: Fingerprints, suspects: np.ndarray) -> Iterator[_Place]:
+    layout, takes = split.layout, job.source.takes()
+    assert layout is not None
+
+    def among(records: list[Record]) -> list[Record]:
+        if not records:
+            return []
+        instants, _, present = prints.hashes(prints.batch_of(records))
+        return [records[n] for n in np.flatnonzero(np.isin(instants, suspects) & present).tolist()]
+
+    def read(line: int, data: bytes) -> list[Record]:
+        return among(list(filter(takes, records_of_block(split, line, data, lambda where, why: None))))
+
+    if layout.native:
+        found = (each for each in records_of_file(split, job.source) if isinstance(each, Record))
+        while records := list(islice(found, 1000)):
+            yield from (_Place(split, record) for record in among(records))
+        return
+    for first, data in blocks_of(split, _BLOCK_BYTES):
+        if not read(first, data):
+            continue
+        lines, rows = data.split(b"\n"), list(aligned_cells((first, data), layout))
+        for line, cells in rows:
+            end = line - first + 1 + sum(cell.count("\n") for cell in cells)
+            for record in read(line, b"\n".join(lines[line - first : end]) + b"\n"):
+                yield _Place(split, record, line, dict(zip(layout.names, map(name_of, cells), strict=False)))
+
+
+def _candidates(one: _Place, other: _Place) -> str:
+    """Name what differs between two rows, apart from their values and the spelling of their times."""
+    layout = other.split.layout
+    assert layout is not None
+    values = (
+        [field for field in layout.fields if field.name == other.record.kind]
+        if layout.wide
+        else [layout.value]
+    )
+    taken = {layout.names[at] for at in (*layout.time, *(field.at for field in values if field))}
+    columns = [
+        name for name, cell in other.cells.items() if name not in taken and one.cells.get(name) != cell
+    ]
+    found = []
+    if columns:
+        device = [layout.names[at] for at in (layout.device, *layout.tags) if at >= 0]
+        option = shlex.quote(f"device={'+'.join([*device, columns[0]])}")
+        found.append(
+            f"The rows differ in {', '.join(map(repr, columns))}. "
+            f"If that tells devices apart, give for example --columns {option}."
+        )
+    if one.split.path != other.split.path:
+        common = os.path.commonpath([one.split.path, other.split.path])
+        parts = [Path(place.split.path).relative_to(common).parts for place in (one, other)]
+        what = "folders" if min(map(len, parts)) > 1 else "files"
+        found.append(
+            f"They come from the {what} {parts[0][0]!r} and {parts[1][0]!r}. "
+            "If these hold different devices, run the job on each."
+        )
+    return " ".join(found) or "No other column tells the rows apart; the times may be too coarse."
+
+
+def _counted(number: int, noun: str) -> str:
+    return f"{number:,} {noun}{'' if number == 1 else 's'}"
