@@ -197,7 +197,7 @@ def parquet_text(rows: ParquetRows) -> Iterator[tuple[int, IO[bytes]]]:
         part.project(columns).write_csv(str(rows.folder / "part.csv"), header=False)
         with open(rows.folder / "part.csv", "rb") as file:
             yield left.start + 1, file
-        left, step = left[step:], PARQUET_ROWS
+        left, step = left[step:], min(3 * step, PARQUET_ROWS)
 
 
 def _data_files(folder: Path) -> Iterator[Path]:

@@ -7,7 +7,7 @@ of a common scale, which are so short that adding them never rounds.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from functools import cached_property
+from functools import cached_property, reduce
 from itertools import pairwise
 from math import frexp
 from typing import Any
@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from gateway.mapreduce.aggregates.aggregate import Aggregate, integer_of
+from gateway.mapreduce.aggregates.aggregate import Aggregate
 from gateway.mapreduce.aggregates.coded import Coded, Indexes, Numbers, renumber
 from gateway.mapreduce.aggregates.distinct import Distinct
 from gateway.mapreduce.aggregates.exact import Exact
@@ -190,14 +190,29 @@ def has_bulk_results(aggregate: AnyAggregate) -> bool:
     return type(aggregate) in (Count, Sum, Mean, Min, Max, MinMax)
 
 
-def bulk_results(aggregate: AnyAggregate, packed: Iterable[bytes]) -> list[Any]:
-    """Finish many states without validating them. They must come from this aggregate's `pack`."""
+def bulk_results(aggregate: AnyAggregate, packed: Iterable[bytes], starts: list[int]) -> list[Any]:
+    """Merge and finish many states without validating them. They must come from this aggregate's `pack`.
+
+    `starts` has the index of each key's first state.
+    """
     states = list(map(_decode, packed))
+    merge = _merged_sums if isinstance(aggregate, Sum | Mean) else aggregate.merge
+    if isinstance(aggregate, Sum | Mean):
+        states = [(count, int.from_bytes(total, signed=True), scale) for count, total, scale in states]
+    if len(starts) < len(states):
+        states = [reduce(merge, states[start:end]) for start, end in pairwise([*starts, len(states)])]
     if isinstance(aggregate, Sum):
-        return [Exact(integer_of(total), scale).value() for _, total, scale in states]
+        return [Exact(total, scale).value() for _, total, scale in states]
     if isinstance(aggregate, Mean):
-        return [Exact(integer_of(total), scale).divided_by(n) if n else None for n, total, scale in states]
-    return [aggregate.finish(state) for state in states]
+        return [Exact(total, scale).divided_by(n) if n else None for n, total, scale in states]
+    return list(map(aggregate.finish, states))
+
+
+def _merged_sums(a: tuple[int, int, int], b: tuple[int, int, int]) -> tuple[int, int, int]:
+    """Each is a count, and the numerator and scale of an exact sum."""
+    if a[2] < b[2]:
+        a, b = b, a
+    return a[0] + b[0], a[1] + (b[1] << a[2] - b[2]), a[2]
 
 
 def takes_numbers(aggregate: AnyAggregate) -> bool:

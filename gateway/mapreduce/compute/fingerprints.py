@@ -10,7 +10,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise
+from concurrent.futures import ThreadPoolExecutor
+from itertools import compress, pairwise
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -36,6 +37,8 @@ _PREFIX = np.uint64(0xFFFFF << 44)
 """Both hashes of a reading have these bits in common, so that they can be compared range by range."""
 _RANGE_ROWS = 2_000_000
 """About this many hashes are in memory at a time."""
+_CACHED_ROWS = 100_000
+"""So many are sorted within the processor's cache."""
 _RECORDS_MAX = 4096
 _ALL_SUSPECTS_ROWS_MAX = 50_000
 """In a larger input only one suspect is looked up, which needs fewer splits to be read again."""
@@ -160,7 +163,7 @@ def findings_of(files: Sequence[tuple[FileSplit, Path, Tally]]) -> Findings:
     """Compare the fingerprints of all splits."""
     tallies = tuple((split, tally) for split, _, tally in files)
     rows = sum(sum(tally.runs) for _, tally in tallies)
-    ranges = rows // _RANGE_ROWS + 1
+    ranges = max(rows // _RANGE_ROWS, min(16, rows // _CACHED_ROWS)) + 1
     edges = np.array([(n << 64) // ranges for n in range(1, ranges)], np.uint64) & _PREFIX
     spans = [list(_spans(path, tally, edges)) for _, path, tally in files]
     repeated = conflicting = 0
@@ -182,10 +185,10 @@ def findings_of(files: Sequence[tuple[FileSplit, Path, Tally]]) -> Findings:
         again: Hashes = hashes[1:][hashes[1:] == hashes[:-1]]
         return again
 
-    for at in range(ranges):
-        if not len(instants := surplus(0, at)):
-            continue
-        readings = surplus(1, at)
+    with ThreadPoolExecutor(2) as threads:  # numpy sorts without the interpreter's lock
+        shared = list(threads.map(lambda at: len(surplus(0, at)) > 0, range(ranges)))
+    for at in compress(range(ranges), shared):
+        instants, readings = surplus(0, at), surplus(1, at)
         repeated += len(readings)
         conflicting += max(0, len(instants) - len(readings))
         if conflicting and not splits:

@@ -9,6 +9,7 @@ type code and therefore sort by value.
 from __future__ import annotations
 
 import struct
+from collections.abc import Iterable
 from math import isfinite
 
 Key = object
@@ -25,6 +26,8 @@ _INTEGER_MAX = 1 << 63
 _DOUBLE = struct.Struct(">Q")
 _FLOAT = struct.Struct(">d")
 _EXACT_MAX = 1 << 53
+_LAST_BYTES = 11
+"""A small integer and the end of its tuple."""
 
 
 class BadKey(TypeError):
@@ -54,6 +57,21 @@ def unpack(data: bytes) -> Key:
     if end != len(data):
         raise ValueError(f"{data[:40]!r} is not a valid key: {len(data) - end} trailing bytes")
     return key
+
+
+def unpack_all(packed: Iterable[bytes]) -> list[Key]:
+    """Like `unpack` for each of some valid keys. Faster for sorted tuples that differ in their last number."""
+    found: list[Key] = []
+    head, before = b"", tuple[Key, ...]()
+    lasts: dict[bytes, Key] = {}
+    for data in packed:
+        if data[:-_LAST_BYTES] == head and (tail := data[-_LAST_BYTES:]) in lasts and head:
+            found.append((*before, lasts[tail]))
+            continue
+        found.append(key := unpack(data))
+        if isinstance(key, tuple) and key and type(key[-1]) is int and abs(key[-1]) < _EXACT_MAX:
+            head, before, lasts[data[-_LAST_BYTES:]] = data[:-_LAST_BYTES], key[:-1], key[-1]
+    return found
 
 
 def _pack(key: Key, out: bytearray) -> None:

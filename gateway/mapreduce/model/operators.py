@@ -7,11 +7,12 @@ and aggregates are commutative. Source: OSDI 2004, §2, §4.3.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from inspect import isgenerator
 from itertools import chain, islice, repeat
-from operator import call
+from operator import call, itemgetter
 from typing import Any, Protocol
 
 import msgspec
@@ -298,12 +299,20 @@ class Grouping:
     def finish_all(self, pairs: Iterable[Pair]) -> Iterator[Pair]:
         """Yield the row of each key in a sorted sequence of pairs, finishing many keys at a time."""
         names = [column.name for column in self.columns]
-        unique = self.one_per_key(pairs)
-        while chunk := dict(islice(unique, 256)):
-            states = zip(*map(_decode, chunk.values()), strict=True)
-            results = map(bulk_results, (column.aggregate for column in self.columns), states)
+        rest = iter(pairs)
+        waiting: list[Pair] = []
+        while more := list(islice(rest, 1024)) or waiting:
+            # The last key may go on in the next pairs.
+            chunk, waiting = (waiting, []) if more is waiting else _before_last_key(waiting + more)
+            if not chunk:
+                waiting = list(self.one_per_key(waiting))
+                continue
+            found, values = zip(*chunk, strict=True)
+            starts = [at for at, key in enumerate(found) if not at or key != found[at - 1]]
+            states = zip(self.columns, zip(*map(_decode, values), strict=True), strict=True)
+            results = [bulk_results(column.aggregate, packed, starts) for column, packed in states]
             rows = map(dict, map(zip, repeat(names), zip(*results, strict=True)))
-            yield from zip(chunk, [pack_value(row) for row in rows], strict=True)
+            yield from zip([found[at] for at in starts], list(map(pack_value, rows)), strict=True)
 
     def one_per_key(self, pairs: Iterable[Pair]) -> Iterator[Pair]:
         """Like `combined`, but faster if most keys occur once."""
@@ -380,6 +389,11 @@ class _States:
             for column, state, value in zip(columns, states, values, strict=True)
         ]
         states[:] = added
+
+
+def _before_last_key(pairs: list[Pair]) -> tuple[list[Pair], list[Pair]]:
+    at = bisect_left(pairs, pairs[-1][0], key=itemgetter(0))
+    return pairs[:at], pairs[at:]
 
 
 def _short(value: object) -> str:

@@ -20,7 +20,7 @@ from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, 
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.results import iso_time
 from underlay.tables.cells import name_of
-from underlay.tables.rows import aligned_cells
+from underlay.tables.rows import cells_of
 
 _BLOCK_BYTES = 1 << 16
 _ROW_CHARACTERS_MAX = 200
@@ -124,7 +124,7 @@ def _suspects(split: FileSplit, job: Job, prints: Fingerprints, suspects: np.nda
     for first, data in blocks_of(split, _BLOCK_BYTES):
         if not read(first, data):
             continue
-        lines, rows = data.split(b"\n"), list(aligned_cells((first, data), layout))
+        lines, rows = data.split(b"\n"), list(cells_of((first, data), layout.separator))
         for line, cells in rows:
             end = line - first + 1 + sum(cell.count("\n") for cell in cells)
             for record in read(line, b"\n".join(lines[line - first : end]) + b"\n"):

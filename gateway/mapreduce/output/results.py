@@ -5,9 +5,13 @@ from __future__ import annotations
 import csv
 import io
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
+from functools import cache
 from hashlib import sha256
+from itertools import chain
+from operator import itemgetter
+from types import NoneType
 from typing import Any
 
 import msgspec
@@ -81,7 +85,10 @@ class Result(msgspec.Struct, frozen=True):
         """Convert the rows to named columns."""
         if not any(self.parts) and not self.key_names:
             return Table(tuple(self.column_types), (), 0)
-        return table_of(self.key_names, self.window_s, list(self.rows()), self.timezone)
+        pairs = sorted(chain.from_iterable(map(pairs_of, self.parts)), key=itemgetter(0))
+        found = keys.unpack_all([key for key, _ in pairs])
+        rows = [unpack_value(value) for _, value in pairs]
+        return _table(self.key_names, self.window_s, found, rows, self.timezone)
 
 
 class Table(msgspec.Struct, frozen=True):
@@ -97,7 +104,11 @@ class Table(msgspec.Struct, frozen=True):
         text = io.StringIO()
         writer = csv.writer(text)
         writer.writerow(map(_cell, self.columns))
-        writer.writerows([_cell(value) for value in row] for row in self.rows)
+        columns = [
+            column if set(map(type, column)) <= {int, float, NoneType} else _converted(_cell, column)
+            for column in zip(*self.rows, strict=True)
+        ]
+        writer.writerows(zip(*columns, strict=True))
         return text.getvalue()
 
     def json_lines(self) -> str:
@@ -110,13 +121,37 @@ def table_of(
     key_names: tuple[str, ...], window_s: float, rows: list[tuple[Any, Any]], timezone: str = ""
 ) -> Table:
     """Build a table. Dicts with string keys become columns, two levels deep (`numbers.missing`)."""
-    cells = [_flat(row) for _, row in rows]
-    names = list(dict.fromkeys(name for row in cells for name in row))
-    expanded = [
-        (*_key_cells(key, len(key_names), window_s, timezone), *(row.get(name) for name in names))
-        for (key, _), row in zip(rows, cells, strict=True)
-    ]
-    return Table((*key_names, *names), tuple(expanded), len(key_names))
+    return _table(key_names, window_s, [key for key, _ in rows], [row for _, row in rows], timezone)
+
+
+def _table(
+    key_names: tuple[str, ...], window_s: float, found: list[Any], rows: list[Any], timezone: str
+) -> Table:
+    """Works column by column, which is several times faster than cell by cell."""
+    width = len(key_names)
+    flat = (
+        set(map(type, rows)) == {dict}
+        and all(rows)
+        and set(map(type, chain.from_iterable(rows))) == {str}
+        and dict not in map(type, chain.from_iterable(map(dict.values, rows)))
+    )
+    cells = rows if flat else list(map(_flat, rows))
+    names = list(dict.fromkeys(chain.from_iterable(cells)))
+    padded = (
+        key if isinstance(key, tuple) and len(key) == width else (key, *[None] * (width - 1)) for key in found
+    )
+    columns: list[Sequence[Any]] = list(zip(*padded, strict=True))
+    if window_s and columns:
+        start = cache(lambda time_s: iso_time(datetime.fromtimestamp(time_s, UTC), timezone))
+        columns[-1] = list(map(start, columns[-1]))
+    columns = [_converted(_plain, column) for column in columns]
+    columns += [[row.get(name) for row in cells] for name in names]
+    return Table((*key_names, *names), tuple(zip(*columns, strict=True)), width)
+
+
+def _converted(convert: Callable[[Any], Any], column: Sequence[Any]) -> list[Any]:
+    """Convert a column's cells, and each text only once."""
+    return list(map(cache(convert) if set(map(type, column)) == {str} else convert, column))
 
 
 def iso_time(time: datetime, timezone: str = "") -> str:
@@ -138,15 +173,6 @@ def _flat(row: Any) -> dict[str, Any]:
         else:
             found[name] = value
     return found
-
-
-def _key_cells(key: Any, width: int, window_s: float, timezone: str) -> tuple[Any, ...]:
-    cells = key if isinstance(key, tuple) and len(key) == width else (key,)
-    if len(cells) != width:
-        cells = (*cells, *(None for _ in range(width - len(cells))))
-    if window_s:
-        cells = (*cells[:-1], iso_time(datetime.fromtimestamp(cells[-1], UTC), timezone))
-    return tuple(_plain(cell) for cell in cells)
 
 
 def _plain(cell: Any) -> Any:

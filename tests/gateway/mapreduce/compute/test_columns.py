@@ -5,6 +5,7 @@ from math import nan
 from pathlib import Path
 from random import Random
 
+import duckdb
 import msgspec
 import numpy as np
 import pytest
@@ -18,7 +19,9 @@ from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.scratch import MemoryScratch
 from gateway.mapreduce.compute.tokenizer import Tokens
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.inputs import FileSplit, Selection
+from gateway.mapreduce.sql import database, export
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.tables.layout import Field, Layout
 from underlay.tables.times import time_parser
@@ -111,6 +114,88 @@ def test_mappers_get_the_records_of_the_row_reader(seed, tmp_path):
         return [repr((str(r), r.kind, r.t_event, r.t_gen, r.value, r.fields)) for r in records], bad
 
     assert read(records_by_column, 1 << 16) == read(records_of_file)
+
+
+PARQUET_TIMES = [
+    ("make_timestamp(us)", "iso", ""),
+    ("make_timestamp(us)", "iso", "Europe/Berlin"),
+    ("make_timestamp(us)::timestamptz", "iso", "Europe/Berlin"),
+    ("make_timestamp_ns(us * 1000 + 999)", "iso", ""),
+    ("strftime(make_timestamp(us), '%d.%m.%Y %H:%M')", "dmy", "Europe/Berlin"),
+    ("us * 1000 + 999", "ns", ""),
+    ("us / 1e6", "s", ""),
+    ("if(i = 70, null, us // 1000)", "ms", ""),
+]
+PARQUET_VALUES = [
+    "v",
+    "v::float",
+    "v::decimal(9, 3)",
+    "v::int",
+    "v::varchar",
+    "if(i % 50 = 0, 'nan', v)",
+    "v * 1e300",
+]
+
+
+@pytest.mark.parametrize("seed", range(16))
+def test_parquet_by_column_gives_the_bytes_of_its_rows(seed, tmp_path, monkeypatch):
+    rng, path = Random(seed), tmp_path / "a.parquet"
+    time, form, zone = PARQUET_TIMES[seed % len(PARQUET_TIMES)]
+    device = rng.choice(["i % 3", "[' cam1', 'cam1', 'a,\"b\"', 'é', '', null][i % 6 + 1]"])
+    with duckdb.connect() as connection:
+        connection.execute(f"""
+            copy (select {device} d, 't' k, {time} t, i // 2 s, {rng.choice(PARQUET_VALUES)} v, i % 4 x from (
+                select i, 1729990000000000 + i * 97123457 us, nullif(hash(i, {seed}) % 40, 7) / 7 - 2 v
+                from range(200) r(i))) to '{path}'
+        """)
+    layout = Layout("parquet", names=tuple("dktsvx"), device=0, kind=1, time=(2,), sequence=3)
+    layout = msgspec.structs.replace(
+        layout,
+        fields=(Field("value", 4), Field("x", 5)),
+        wide=rng.random() < 0.3,
+        missing=rng.choice([(), ("-2", "2")]),
+        time_format=form,
+        timezone=zone,
+        second_pass=((60, 120),),
+    )
+    split = FileSplit(str(path), 0, path.stat().st_size, layout=layout)
+    expected = map_output(QUERIES[0].replace(".aggregate", ".where(bool).aggregate"), split)
+    monkeypatch.delattr(tasks._Mapping, "_by_records")
+    assert map_output(QUERIES[0], split) == expected
+
+
+@pytest.mark.parametrize("sorted_max", [0, 1000])
+def test_sql_gets_the_same_rows_by_column(sorted_max, tmp_path, monkeypatch):
+    path = tmp_path / "a.csv"
+    rows = [f'"d\'{n % 3}",t,{n}.5,{n},{["1", "", "on", "0.1"][n % 4]}\n' for n in range(300)]
+    path.write_text("device,kind,t_event,sequence,value\n" + "".join(rows))
+    monkeypatch.setattr(database, "SORTED_RECORDS_MAX", sorted_max)
+
+    def result():
+        exported = run_local(export.export_source(Selection(since_s=9)), [path], split_bytes=2000)
+        return database.run_query("from readings order by all", exported).table()
+
+    by_column = result()
+    monkeypatch.setattr(tasks, "BatchOperator", Layout)  # which no operator is
+    assert by_column == result()
+    assert len(by_column.rows) == 291
+
+
+@pytest.mark.parametrize("digits", [1, 4, 10, 13, 19, 20])
+def test_whole_numbers_are_the_times_of_the_row_reader(digits):
+    rng, parse = Random(digits), time_parser("ns")
+    cells = [b"%0*d" % (digits, rng.randrange(10**digits)) for _ in range(500)]
+    for each in (cells, [*cells, b"1" + cells[0]], [*cells, cells[0][1:]]):
+        np.testing.assert_array_equal(
+            times_of(each, parse, "ns"), [parsed(cell, parse, nan) for cell in each]
+        )
+
+
+def test_keys_are_unpacked_together_as_one_by_one():
+    rng = Random(1)
+    parts = ["", "a", "a\0", 1, 2, 2.5, 1 << 60, None, (1,), ("a", 2)]
+    packed = sorted(keys.pack(tuple(rng.choices(parts, k=rng.randrange(4)))) for _ in range(3000))
+    assert keys.unpack_all(packed) == list(map(keys.unpack, packed))
 
 
 def test_cells_that_collide_in_the_hash_table_stay_apart():

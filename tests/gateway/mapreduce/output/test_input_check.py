@@ -1,0 +1,132 @@
+"""Every reading of the input is compared with all others, whatever the splits and the way of reading."""
+
+from collections import Counter
+from random import Random
+
+import duckdb
+import pytest
+from msgspec.structs import replace
+
+from gateway.mapreduce import JobFailed, JobSource
+from gateway.mapreduce.compute import fingerprints
+from gateway.mapreduce.executors.local import examine, run_local
+from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.output.diagnosis import diagnose
+from tests.gateway.mapreduce.scene import IMPORT, Scene
+from underlay.errors import InputError
+from underlay.tables.containers import table_files
+
+START_S = 1_717_200_000
+HEADER = "device,kind,t_event,value\n"
+MEAN = 'Observations("t").key("device").aggregate(m=Mean())'
+CLEAN = [f"d{n % 4},t,{START_S + n // 4},{n % 7}" for n in range(3000)]
+
+
+def job(query=MEAN, **parameters):
+    return JobSource("j", "j.py", f"{IMPORT}job = {query}", parameters)
+
+
+def write(path, rows, header=HEADER):
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(header + "\n".join(rows) + "\n")
+    return path
+
+
+def warnings(source, *paths):
+    return diagnose(source, paths, run_local(source, paths, split_bytes=9000))
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_counts_are_those_of_a_plain_comparison_of_all_rows(seed, tmp_path, monkeypatch):
+    monkeypatch.setattr(fingerprints, "_RANGE_ROWS", 100)
+    rng = Random(seed)
+    values = {"1": 1, "1.0": 1, "-0.0": 0, "0": 0, "-1": -1, "-2": -2, "2.5": 2.5, "": None}
+    rows = [
+        (rng.choice("abc"), rng.choice("tth"), START_S + rng.randrange(300), rng.choice(list(values)))
+        for _ in range(900)
+    ]
+    path = write(tmp_path / "a.csv", [",".join(map(str, row)) for row in rows])
+    readings = Counter((d, t, values[v]) for d, kind, t, v in rows if kind == "t" and v)
+    expected = (
+        readings.total() - len(readings),
+        len(readings) - len({reading[:2] for reading in readings}),
+        sum(kind == "t" and not v for _, kind, _, v in rows),
+        sum(kind != "t" for _, kind, _, _ in rows),
+    )
+    by_rows = job(MEAN.replace(".key", ".where(bool).key"))
+    split_bytes = rng.choice([2000, 1 << 20])
+    results = [run_local(each, [path], split_bytes=split_bytes) for each in (job(), by_rows)]
+    assert results[0].digest == results[1].digest
+    for found in (*(result.findings for result in results), examine(job(), [path])):
+        empty, unselected = (
+            sum(getattr(tally, name) for _, tally in found.tallies) for name in ("empty", "unselected")
+        )
+        assert (found.repeated, found.conflicting, empty, unselected) == expected
+
+
+def test_two_values_at_one_instant_in_distant_splits_stop_the_job(tmp_path):
+    rows = [f"{row},inside" for row in CLEAN] + [f"d1,t,{START_S + 1},99,outside"]
+    path = write(tmp_path / "a.csv", rows, "device,kind,t_event,value,probe\n")
+    with pytest.raises(InputError) as caught:
+        warnings(job(), path)
+    for part in (
+        f"a.csv line 7: 'd1,t,{START_S + 1},5,inside'",
+        f"a.csv line 3002: 'd1,t,{START_S + 1},99,outside'",
+        "--columns device=device+probe",
+        "--set input.same_instant=keep",
+    ):
+        assert part in str(caught.value)
+    assert "all of them count" in warnings(job(**{"input.same_instant": "keep"}), path)[-1]
+    assert not warnings(job(MEAN.replace('"device"', '"device", "probe"')), path)
+
+
+def test_a_job_that_ran_elsewhere_is_checked_across_folders(tmp_path):
+    paths = [write(tmp_path / "x/a.csv", CLEAN), write(tmp_path / "y/a.csv", [f"d3,t,{START_S + 700},99"])]
+    result = replace(run_local(job(), paths), findings=None)
+    with pytest.raises(InputError, match="the folders 'x' and 'y'"):
+        diagnose(job(), paths, result)
+
+
+@pytest.mark.parametrize(
+    ("row", "warning"),
+    [
+        (CLEAN[0], "1 repeated reading "),
+        (f"d0,t,{START_S + 900},", "1 of 3,001 rows have no value"),
+        (f"d0,h,{START_S},1", "1 row of other kinds"),
+    ],
+)
+def test_one_odd_row_at_the_end_is_said(row, warning, tmp_path):
+    (said,) = warnings(job(), write(tmp_path / "a.csv", [*CLEAN, row]))
+    assert warning in said
+
+
+@pytest.mark.parametrize(("time", "when"), [("1970-01-01", "in 1970"), ("2106-02-07", "after 2099")])
+def test_a_clock_that_was_not_set_is_said(time, when, tmp_path):
+    rows = [f"d{n},t,2024-06-01T00:00:00Z,1" for n in range(2000)] + [f"a,t,{time}T00:00:05Z,1"]
+    assert f"1 of 2,001 times are {when}" in warnings(job(), write(tmp_path / "a.csv", rows))[-1]
+
+
+@pytest.mark.parametrize("query", [MEAN, MEAN.replace(".key", ".where(bool).key")])
+def test_a_bad_record_that_is_alone_in_its_split_is_skipped(query, tmp_path):
+    paths = [write(tmp_path / "dead.csv", ["b,t,5,ERR"]), write(tmp_path / "good.csv", ["a,t,5,20"])]
+    engine = Scene()
+    submitted = engine.submit(job(query), *paths)
+    engine.finished(submitted)
+    for result in (run_local(job(query), paths), engine.result(submitted)):
+        assert (dict(result.rows()), result.bad_records) == ({("a",): {"m": 20}}, 1)
+    with pytest.raises(JobFailed, match="no other gives any output"):
+        run_local(job(query), paths[:1])
+
+
+def test_partitions_of_a_folder_become_columns(tmp_path):
+    with duckdb.connect() as database:
+        database.execute(f"""
+            copy (from values ('a b', {START_S}, 4.0), ('c', {START_S}, 24.0) t(station, time, temperature))
+            to '{tmp_path / "data"}' (format parquet, partition_by station)
+        """)
+    (tmp_path / "data/_SUCCESS").touch()
+    rows = run_local(ready_made("hourly"), table_files([tmp_path / "data"])).table().rows
+    assert [(row[0], row[4]) for row in rows] == [("a b", 4), ("c", 24)]
+    (tmp_path / "data/more.csv").write_text(HEADER)
+    with pytest.raises(InputError, match="more.csv.*is not Parquet"):
+        table_files([tmp_path / "data"])
