@@ -26,6 +26,7 @@ PARQUET_ROWS = 491_520
 """Rows converted at a time: four row groups of the usual size."""
 _INDEX = re.compile(r"\d+|\d{4}-\d\d-\d\d.*")
 """A row's number or time."""
+_NO_DEVICE_PARTITIONS = ("kind", "date", "dt", "ds", "year", "month", "week", "day", "hour")
 _PACKINGS = {b"\x1f\x8b": "gzip", b"BZh": "bzip2", b"\xfd7zXZ": "xz", b"PK\x03\x04": "zip"}
 _UNSUPPORTED = {b"\x28\xb5\x2f\xfd": "zstd", b"7z\xbc\xaf": "7z", b"Rar!": "rar"}
 _OPENERS: dict[str, Callable[..., Any]] = {"": open, "gzip": gzip.open, "bzip2": bz2.open, "xz": lzma.open}
@@ -173,6 +174,21 @@ def partitions_of(path: Path) -> dict[str, str]:
     return {
         unquote(name): "" if cell == "__HIVE_DEFAULT_PARTITION__" else unquote(cell) for name, cell in pairs
     }
+
+
+def parquet_device(path: Path) -> str:
+    """The device of a part of a data set that has no column for it, or "" for a file on its own.
+
+    The parts of one series differ in their file names and in partitions by time, so neither may name it.
+
+    >>> parquet_device(Path("/data/plot=x/year=2024/part-0.parquet")), parquet_device(Path("/shed/part-1.parquet"))
+    ('x', 'shed')
+    """
+    partitions = partitions_of(path)
+    if not partitions and not re.match(r"(part[-.]|data_)\d", path.name):
+        return ""
+    names = [cell for name, cell in partitions.items() if name.lower() not in _NO_DEVICE_PARTITIONS]
+    return "/".join(names) or Path(os.path.abspath(path)).parents[len(partitions)].name
 
 
 def parquet_names(path: Path, packing: str) -> tuple[str, ...]:

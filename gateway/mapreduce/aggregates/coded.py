@@ -39,6 +39,8 @@ class Coded:
             if id(column.values) not in starts:
                 starts[id(column.values)] = len(values)
                 values += column.values
+        if len(values) == 1:
+            return cls.constant(values[0], sum(len(column.codes) for column in columns))
         return cls(values, _joined_codes(columns, [starts[id(column.values)] for column in columns]))
 
     def present(self) -> NDArray[np.bool_]:
@@ -54,6 +56,8 @@ class Coded:
 
     def compact(self) -> Coded:
         """Drop the unused values."""
+        if len(self.values) == 1 and len(self.codes):
+            return self
         used, codes = renumber(self.codes, len(self.values))
         return (
             self if len(used) == len(self.values) else Coded([self.values[n] for n in used.tolist()], codes)

@@ -225,7 +225,10 @@ class ParsedBlock:
         cells, names = self._cells(at), self._known_names.get(at)
         names = Names() if names is None else names
         numbers = np.fromiter(map(names.__getitem__, cells.values), np.intp, len(cells.values))
-        column = Coded(names.decoded, numbers[cells.codes])
+        one = len(names) == 1
+        column = Coded(
+            names.decoded, np.broadcast_to(np.intp(0), self._rows) if one else numbers[cells.codes]
+        )
         if names.garbled:
             self._usual &= column.compact().test(lambda name: "\ufffd" not in name)
         return column

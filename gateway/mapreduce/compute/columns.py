@@ -232,7 +232,8 @@ def _size_bytes(column: Coded, counted: dict[int, int]) -> int:
     if isinstance(column, Doubles):
         return len(column.codes) * _CELL_BYTES + 2 * column.numbers.nbytes
     before, counted[id(column.values)] = counted.get(id(column.values), 0), len(column.values)
-    return len(column.codes) * _CELL_BYTES + (len(column.values) - before) * _DISTINCT_BYTES
+    rows = len(column.codes) if len(column.values) > 1 else 0
+    return rows * _CELL_BYTES + (len(column.values) - before) * _DISTINCT_BYTES
 
 
 def _getter(column: Column) -> Getter:
@@ -261,7 +262,7 @@ def _pairs_of(batch: Batch, grouping: Grouping, keys_max: int) -> Iterator[Pair]
     parts = [_packed(batch[getter]) for getter in grouping.key_parts]
     panes = _panes(batch.times, grouping.windows)
     groups, size = panes.codes, len(panes.values)
-    for part in parts:
+    for part in [part for part in parts if len(part.values) > 1] or parts[:1]:
         used, groups = renumber(groups * len(part.values) + part.codes, size * len(part.values))
         size = len(used)
     if size > keys_max:
@@ -300,7 +301,9 @@ def _packed(column: Coded) -> Coded:
     """Pack a component of the key. Equal values get the same code."""
     found: dict[Any, int] = {}
     numbers = np.array([found.setdefault(value, len(found)) for value in column.values])
-    return Coded(list(map(keys.pack, found)), numbers[column.codes])
+    return Coded(
+        list(map(keys.pack, found)), column.codes if len(found) == len(numbers) else numbers[column.codes]
+    )
 
 
 def _panes(times: Doubles, windows: Windows | None) -> Coded:

@@ -65,12 +65,12 @@ def test_counts_are_those_of_a_plain_comparison_of_all_rows(seed, tmp_path, monk
 
 
 def test_two_values_at_one_instant_in_distant_splits_stop_the_job(tmp_path):
-    rows = [f"{row},inside" for row in CLEAN] + [f"d1,t,{START_S + 1},99,outside"]
+    rows = [f"{row},p{n}" for n, row in enumerate(CLEAN)] + [f"d1,t,{START_S + 1},99,outside"]
     path = write(tmp_path / "a.csv", rows, "device,kind,t_event,value,probe\n")
     with pytest.raises(InputError) as caught:
         warnings(job(), path)
     for part in (
-        f"a.csv line 7: 'd1,t,{START_S + 1},5,inside'",
+        f"a.csv line 7: 'd1,t,{START_S + 1},5,p5'",
         f"a.csv line 3002: 'd1,t,{START_S + 1},99,outside'",
         "--columns device=device+probe",
         "--set input.same_instant=keep",
@@ -112,8 +112,9 @@ def test_a_bad_record_that_is_alone_in_its_split_is_skipped(query, tmp_path):
     engine = Scene()
     submitted = engine.submit(job(query), *paths)
     engine.finished(submitted)
-    for result in (run_local(job(query), paths), engine.result(submitted)):
-        assert (dict(result.rows()), result.bad_records) == ({("a",): {"m": 20}}, 1)
+    result = run_local(job(query), paths)
+    assert (dict(result.rows()), result.bad_records) == ({("a",): {"m": 20}}, 1)
+    assert (engine.result(submitted).digest, engine.state(submitted).bad_records) == (result.digest, 1)
     with pytest.raises(JobFailed, match="no other gives any output"):
         run_local(job(query), paths[:1])
 
