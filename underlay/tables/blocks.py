@@ -59,8 +59,9 @@ def parts(path: Path, layout: Layout, part_bytes: int) -> list[tuple[int, int, i
     size_bytes = path.stat().st_size
     count = max(1, round(size_bytes / part_bytes))
     if layout.container == "parquet" and not layout.packing:
-        with containers.parquet_rows(path, "") as rows:
-            count = min(size_bytes, max(count, round(len(rows.span) * _PARQUET_ROW_BYTES / part_bytes)))
+        if size_bytes > BLOCK_BYTES:
+            with containers.parquet_rows(path, "") as rows:
+                count = min(size_bytes, max(count, round(len(rows.span) * _PARQUET_ROW_BYTES / part_bytes)))
         return [(size_bytes * n // count, size_bytes * (n + 1) // count, 1) for n in range(count)]
     starts, at = [(0, 1)], 0
     if layout.in_place and count > 1:

@@ -14,6 +14,7 @@ import zipfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from functools import cache
 from io import BytesIO
 from itertools import takewhile
 from pathlib import Path
@@ -181,8 +182,10 @@ def parquet_device(path: Path) -> str:
 
     The parts of one series differ in their file names and in partitions by time, so neither may name it.
 
-    >>> parquet_device(Path("/data/plot=x/year=2024/part-0.parquet")), parquet_device(Path("/shed/part-1.parquet"))
-    ('x', 'shed')
+    >>> parquet_device(Path("/data/plot=x/year=2024/part-0.parquet"))
+    'x'
+    >>> parquet_device(Path("/shed/part-1.parquet"))
+    'shed'
     """
     partitions = partitions_of(path)
     if not partitions and not re.match(r"(part[-.]|data_)\d", path.name):
@@ -261,18 +264,26 @@ def _workbook(path: Path, packing: str) -> Iterator[Any]:
         raise InputError(f"is not a readable workbook: {error}", file=path) from error
 
 
+@cache
+def _database(pid: int) -> Any:
+    """One for each process, because starting it takes longer than reading a small file. It has no threads."""
+    import duckdb
+
+    unwanted = dict.fromkeys(("autoinstall_known_extensions", "enable_external_file_cache"), False)
+    return duckdb.connect(config={"threads": 1, **unwanted})
+
+
 @contextmanager
 def _parquet(path: Path, packing: str) -> Iterator[tuple[Any, Any, Path]]:
     import duckdb
 
-    settings: dict[str, Any] = {"threads": 1, "autoinstall_known_extensions": False}
     with tempfile.TemporaryDirectory(prefix="birdhouse-table-") as folder:
         plain = Path(folder, "whole.parquet") if packing else path.absolute()
         if packing:
             with unpacked(path, packing) as file, open(plain, "wb") as copy:
                 shutil.copyfileobj(file, copy)
         try:
-            with duckdb.connect(config=settings) as database:
+            with _database(os.getpid()).cursor() as database:
                 pattern = glob.escape(str(plain))
                 table = database.read_parquet(pattern, file_row_number=True, hive_partitioning=False)
                 own = {name.lower() for name in table.columns}
@@ -286,4 +297,5 @@ def _parquet(path: Path, packing: str) -> Iterator[tuple[Any, Any, Path]]:
                     table = table.select(columns, *added, duckdb.ColumnExpression("file_row_number"))
                 yield database, table, Path(folder)
         except duckdb.Error as error:
+            _database.cache_clear()  # some errors make it unusable
             raise InputError(f"is not readable Parquet: {str(error).splitlines()[0]}", file=path) from error

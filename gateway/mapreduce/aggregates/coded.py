@@ -32,16 +32,16 @@ class Coded:
 
     @classmethod
     def joined(cls, columns: Sequence[Coded]) -> Coded:
-        """Columns that share their dictionary go on sharing it."""
+        """Neighbours that share their dictionary go on sharing it."""
         values: list[Any] = []
-        starts: dict[int, int] = {}
+        starts, before = [], None
         for column in columns:
-            if id(column.values) not in starts:
-                starts[id(column.values)] = len(values)
-                values += column.values
+            if column.values is not before:
+                values += (before := column.values)
+            starts.append(len(values) - len(column.values))
         if len(values) == 1:
             return cls.constant(values[0], sum(len(column.codes) for column in columns))
-        return cls(values, _joined_codes(columns, [starts[id(column.values)] for column in columns]))
+        return cls(values, _joined_codes(columns, starts))
 
     def present(self) -> NDArray[np.bool_]:
         """Which rows hold something other than None."""

@@ -160,7 +160,7 @@ class ColumnCollector:
             raise NotVectorizable("the table has no values")
         waiting: list[Batch] = []
         waiting_bytes = 0
-        names: dict[int, int] = {}
+        counted: dict[Getter, tuple[list[Any], int]] = {}
         reader = ColumnReader(self._selection, self._getters, self._numeric, self._budget_bytes, prints)
         for batches, records, reason in reader.read(split, left_out):
             for record in records:
@@ -170,10 +170,10 @@ class ColumnCollector:
             for batch in batches:
                 waiting.append(Batch({getter: batch[getter] for getter in self._getters}))
                 for getter, column in waiting[-1].items():
-                    waiting_bytes += _size_bytes(column, names if getter in (DEVICE, KIND) else {})
+                    waiting_bytes += _size_bytes(column, getter, counted)
             if waiting_bytes > self._budget_bytes:
                 yield from self._aggregate(waiting)
-                waiting_bytes, names = 0, {}
+                waiting_bytes, counted = 0, {}
         yield from self._aggregate(waiting)
         if layout.container not in ("text", "parquet"):
             self.slow = Counter({"the file is not CSV or Parquet": self.records})
@@ -227,11 +227,13 @@ def block_bytes(budget_bytes: int) -> int:
     return min(max(budget_bytes // 32, 1 << 14), 2 << 20)
 
 
-def _size_bytes(column: Coded, counted: dict[int, int]) -> int:
-    """`counted` has the lengths of shared dictionaries, by their identity, and is updated."""
+def _size_bytes(column: Coded, getter: Getter, counted: dict[Getter, tuple[list[Any], int]]) -> int:
+    """`counted` keeps each getter's last dictionary and its length, so that a shared one counts once."""
     if isinstance(column, Doubles):
         return len(column.codes) * _CELL_BYTES + 2 * column.numbers.nbytes
-    before, counted[id(column.values)] = counted.get(id(column.values), 0), len(column.values)
+    values, size = counted.get(getter, ([], 0))
+    before = size if values is column.values else 0
+    counted[getter] = column.values, len(column.values)
     rows = len(column.codes) if len(column.values) > 1 else 0
     return rows * _CELL_BYTES + (len(column.values) - before) * _DISTINCT_BYTES
 

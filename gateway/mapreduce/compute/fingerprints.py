@@ -10,8 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from itertools import compress, pairwise
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -21,6 +20,7 @@ from numpy.typing import NDArray
 from xxhash import xxh3_64_intdigest
 
 from gateway.mapreduce.aggregates.coded import Coded, Doubles
+from gateway.mapreduce.aggregates.columns import takes_numbers
 from gateway.mapreduce.compute.batches import DEVICE, KIND, T_EVENT, Batch
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import Job
@@ -75,10 +75,14 @@ class Fingerprints:
     def __init__(self, job: Job, layout: Layout | None, file: BinaryIO | None = None) -> None:
         grouping = job.operator if isinstance(job.operator, Grouping) else Grouping((), ())
         self.instant: list[Getter] = [T_EVENT, DEVICE, KIND, *_fields(grouping.key_parts)]
-        if layout and (layout.native or layout.payload >= 0):
-            self.instant.append(SEQUENCE)  # the store tells such readings apart
+        counts_sequence = any(column.value is SEQUENCE for column in grouping.columns)
+        if layout and (layout.native or layout.payload >= 0 or (counts_sequence and layout.sequence >= 0)):
+            self.instant.append(SEQUENCE)  # the store, or the job, tells readings apart by their numbers
         self.values: list[Getter] = [VALUE, *_fields(column.value for column in grouping.columns)]
         self.getters = [*self.instant, *self.values]
+        self._takes_numbers = any(
+            column.value is VALUE and takes_numbers(column.aggregate) for column in grouping.columns
+        )
         self.tally = Tally()
         self._takes = job.source.takes()
         self._wide = bool(layout and layout.wide)
@@ -99,10 +103,11 @@ class Fingerprints:
 
     def add(self, batch: Batch) -> None:
         """Add selected readings."""
-        instants, readings, present = self.hashes(batch)
-        if not present.all():
+        instants, readings, compared = self.hashes(batch)
+        if not compared.all():
+            present = np.any([batch[getter].present() for getter in self.values], axis=0)
             self.tally.empty += int(np.count_nonzero(~present))
-            instants, readings = instants[present], readings[present]
+            instants, readings = instants[compared], readings[compared]
         eras = np.searchsorted(ERAS_S, batch.times.numbers, side="right")
         if len(eras) and eras.min() == eras.max():
             found = {int(eras[0]): batch.rows}
@@ -127,7 +132,7 @@ class Fingerprints:
         return batch
 
     def hashes(self, batch: Batch) -> tuple[Hashes, Hashes, NDArray[np.bool_]]:
-        """Return both hashes of each row, and whether it has a value."""
+        """Return both hashes of each row, and whether it has a value that the job can use."""
         instants, present = np.zeros(batch.rows, np.uint64), np.zeros(batch.rows, bool)
         for getter in self.instant:
             self._mix_in(instants, getter, batch[getter])
@@ -135,6 +140,8 @@ class Fingerprints:
         for getter in self.values:
             self._mix_in(readings, getter, batch[getter])
             present |= batch[getter].present() if None in batch[getter].values else True
+        if self._takes_numbers and str in map(type, batch[VALUE].values):
+            present &= batch[VALUE].test(lambda value: type(value) is not str)  # a bad record is skipped
         readings &= ~_PREFIX
         readings |= instants & _PREFIX
         return instants, readings, present
@@ -185,10 +192,10 @@ def findings_of(files: Sequence[tuple[FileSplit, Path, Tally]]) -> Findings:
         again: Hashes = hashes[1:][hashes[1:] == hashes[:-1]]
         return again
 
-    with ThreadPoolExecutor(2) as threads:  # numpy sorts without the interpreter's lock
-        shared = list(threads.map(lambda at: len(surplus(0, at)) > 0, range(ranges)))
-    for at in compress(range(ranges), shared):
-        instants, readings = surplus(0, at), surplus(1, at)
+    for at in range(ranges):
+        if not len(instants := surplus(0, at)):
+            continue
+        readings = surplus(1, at)
         repeated += len(readings)
         conflicting += max(0, len(instants) - len(readings))
         if conflicting and not splits:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -53,9 +54,10 @@ class ParquetCells:
     def column(self, at: int) -> Coded:
         """Return a column's distinct values as text, like the cells of CSV."""
         text, database = f"coalesce(#{at + 1}::varchar, '')", self._rows.database
-        self._table.project(f"{text} as cell").create_view("cells")
-        database.execute("create or replace type cell as enum (select distinct cell from cells)")
-        ((values,),) = database.execute("select enum_range(null::cell)").fetchall()
+        with _or_as_text():
+            self._table.project(f"{text} as cell").create_view("cells")
+            database.execute("create or replace type cell as enum (select distinct cell from cells)")
+            ((values,),) = database.execute("select enum_range(null::cell)").fetchall()
         if "\n" in (joined := "".join(values)) or "\r" in joined or "\0" in joined:
             raise NotVectorizable("a cell contains a control character")
         codes = self._fetched(f"enum_code({text}::cell)")
@@ -99,4 +101,16 @@ class ParquetCells:
         return Doubles(times[rows], codes)
 
     def _fetched(self, expression: str) -> Any:
-        return self._table.project(f"{expression} as it").fetchnumpy()["it"]
+        with _or_as_text():
+            return self._table.project(f"{expression} as it").fetchnumpy()["it"]
+
+
+@contextmanager
+def _or_as_text() -> Iterator[None]:
+    """If the file is damaged, the row reader says so."""
+    import duckdb  # noqa: PLC0415  # a job over CSV does not need it
+
+    try:
+        yield
+    except duckdb.Error as error:
+        raise NotVectorizable("DuckDB cannot read a column") from error

@@ -249,13 +249,14 @@ class _Mapping:
             raise JobFailed(f"{given.path}: a worker cannot read this file; it must exist on every worker")
         if self._order.checks and (problem := self._checked()):
             raise JobFailed(f"job {self._order.job.name}: {problem}")
-        if not isinstance(given, FileSplit) or not isinstance(self._operator, Grouping | BatchOperator):
+        operator: object = self._operator
+        if not isinstance(given, FileSplit) or not isinstance(operator, Grouping | BatchOperator):
             return self._by_records()
         try:
-            if isinstance(self._operator, Grouping):
-                mapped, slow = self._by_columns(given, self._operator)
+            if isinstance(operator, Grouping):
+                mapped, slow = self._by_columns(given, operator)
             else:
-                mapped, slow = self._by_batches(given, self._operator)
+                mapped, slow = self._by_batches(given, operator)
         except (NotVectorizable, _TooManyBadRecords) as error:
             self._bad, self._spills = [], []
             mapped = self._by_records()
@@ -331,7 +332,10 @@ class _Mapping:
             reader = ColumnReader(self._job.source, getters, (VALUE,), self._budget_bytes, prints)
             for batches, others, reason in reader.read(split, self._on_skipped):
                 for record in others:
-                    singles.take(record)
+                    try:
+                        singles.take(record)
+                    except (ValueError, TypeError, OverflowError) as error:
+                        raise NotVectorizable("a value is invalid") from error
                     slow[reason] += 1
                 for batch in batches:
                     records += batch.rows

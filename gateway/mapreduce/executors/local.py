@@ -11,18 +11,17 @@ from pathlib import Path
 import msgspec
 
 from gateway.mapreduce.compute.columns import is_vectorizable
-from gateway.mapreduce.compute.fingerprints import Findings, Tally, findings_of
+from gateway.mapreduce.compute.examination import findings_in
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import (
     BUDGET_BYTES,
     MapRequest,
     ReduceRequest,
-    fingerprint_task,
     map_with_retries,
     reduce_task,
 )
 from gateway.mapreduce.executors.limited import check_bad_records, run_limited
-from gateway.mapreduce.model.inputs import SPLIT_BYTES, FileSplit, split_files
+from gateway.mapreduce.model.inputs import SPLIT_BYTES, split_files
 from gateway.mapreduce.model.job import JobSource, expected_input, load
 from gateway.mapreduce.output.results import Result
 
@@ -59,32 +58,8 @@ def run_local(
         shuffled_bytes = sum(sum(mapped.sizes) for mapped in maps)
         reduces = run_limited(reduce_task, reduce_orders, scratch, parallel=shuffled_bytes > SMALL_BYTES)
         parts = [Path(folder, order.output).read_bytes() for order in reduce_orders]
-        findings = _findings(Path(folder), splits)
+        findings = findings_in(Path(folder), splits)
     return msgspec.structs.replace(Result.of(job, parts, maps, reduces), findings=findings)
-
-
-def examine(source: JobSource, paths: Sequence[Path]) -> Findings:
-    """Compare the readings of files, for a job that ran elsewhere. Raises JobFailed."""
-    splits = split_files(paths, SPLIT_BYTES, expected_input(source))
-    with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
-        orders = [
-            MapRequest(source, each, f"m{n}", fingerprints=True)
-            for n, each in enumerate(splits)
-            if each.layout
-        ]
-        run_limited(fingerprint_task, orders, DiskScratch(Path(folder), isolated=False))
-        return _findings(Path(folder), splits)
-
-
-def _findings(folder: Path, splits: Sequence[FileSplit]) -> Findings:
-    decode = msgspec.msgpack.Decoder(Tally).decode
-    return findings_of(
-        [
-            (split, folder / f"m{n}.prints", decode((folder / f"m{n}.tally").read_bytes()))
-            for n, split in enumerate(splits)
-            if split.layout
-        ]
-    )
 
 
 def _split_bytes(source: JobSource, paths: Sequence[Path]) -> int:

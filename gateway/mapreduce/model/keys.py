@@ -60,7 +60,7 @@ def unpack(data: bytes) -> Key:
 
 
 def unpack_all(packed: Iterable[bytes]) -> list[Key]:
-    """Like `unpack` for each of some valid keys. Faster for sorted tuples that differ in their last number."""
+    """Like `unpack` for each key. Faster for sorted tuples that differ in their last number."""
     found: list[Key] = []
     head, before = b"", tuple[Key, ...]()
     lasts: dict[bytes, Key] = {}

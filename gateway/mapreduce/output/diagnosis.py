@@ -10,8 +10,8 @@ from fnmatch import fnmatchcase
 from itertools import chain, islice
 from pathlib import Path
 
+from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.executors.local import examine
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, Selection
 from gateway.mapreduce.model.job import JobSource, expected_input, load

@@ -65,12 +65,15 @@ def check_input(source: JobSource, findings: Findings) -> Iterator[str]:
                 raise BadFile(
                     f"{problem} If all values should count, give --set {SAME_INSTANT_PARAMETER}=keep."
                 )
+        else:
+            yield count
     if findings.repeated:
-        yield f"{_counted(findings.repeated, 'repeated reading')} (same series, time and value); every copy counts"
-    readings = sum(sum(tally.runs) for tally in tallies)
-    if (empty := sum(tally.empty for tally in tallies)) and readings:
-        yield f"{empty:,} of {empty + readings:,} rows have no value"
-    if (unselected := sum(tally.unselected for tally in tallies)) and readings + empty:
+        repeated = _counted(findings.repeated, "repeated reading")
+        yield f"{repeated} (same series, time and value); every copy counts"
+    selected = sum(sum(tally.eras.values()) for tally in tallies)
+    if 0 < (empty := sum(tally.empty for tally in tallies)) < selected:
+        yield f"{empty:,} of {selected:,} rows have no value"
+    if (unselected := sum(tally.unselected for tally in tallies)) and selected:
         yield f"{_counted(unselected, 'row')} of other kinds, devices or times not used"
     yield from _odd_times(findings)
 
@@ -110,8 +113,8 @@ def _suspects(split: FileSplit, job: Job, prints: Fingerprints, suspects: np.nda
     def among(records: list[Record]) -> list[Record]:
         if not records:
             return []
-        instants, _, present = prints.hashes(prints.batch_of(records))
-        return [records[n] for n in np.flatnonzero(np.isin(instants, suspects) & present).tolist()]
+        instants, _, compared = prints.hashes(prints.batch_of(records))
+        return [records[n] for n in np.flatnonzero(np.isin(instants, suspects) & compared).tolist()]
 
     def read(line: int, data: bytes) -> list[Record]:
         return among(list(filter(takes, records_of_block(split, line, data, lambda where, why: None))))

@@ -1,7 +1,8 @@
 """A job that returns the selected records themselves, as compressed batches.
 
 As a job, it reads files like any other job, and each group of the store at one revision. Compression matters
-because the store keeps the results of recent jobs. A batch is gzipped JSON lines or, if a table is read by column, `Columns`.
+because the store keeps the results of recent jobs. A batch is gzipped JSON lines or,
+if a table is read by column, `Columns`.
 """
 
 from __future__ import annotations

@@ -9,10 +9,11 @@ from msgspec.structs import replace
 
 from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.compute import fingerprints
-from gateway.mapreduce.executors.local import examine, run_local
+from gateway.mapreduce.compute.examination import examine
+from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
-from tests.gateway.mapreduce.scene import IMPORT, Scene
+from tests.gateway.mapreduce.scene import IMPORT, Scene, observations
 from underlay.errors import InputError
 from underlay.tables.containers import table_files
 
@@ -119,6 +120,35 @@ def test_a_bad_record_that_is_alone_in_its_split_is_skipped(query, tmp_path):
         run_local(job(query), paths[:1])
 
 
+def test_a_bad_record_that_is_alone_in_the_splits_of_the_store_is_skipped():
+    engine, stored = Scene(), observations(9, devices=4, each=1)
+    engine.store(stored)
+    text = f"Job(lambda r: [(0, 1 // (r.device != {stored[0].id.device!r}))], lambda key, ones: sum(ones))"
+    state = engine.finished(submitted := engine.submit(job(text)))
+    assert (state.bad_records, dict(engine.result(submitted).rows())) == (1, {0: 3})
+
+
+def test_a_bad_record_is_no_second_value(tmp_path):
+    assert not warnings(job(), write(tmp_path / "a.csv", [*CLEAN, f"d0,t,{START_S},ERR"]))
+
+
+def test_damage_deep_in_a_parquet_file_is_named(tmp_path):
+    path = tmp_path / "a.parquet"
+    with duckdb.connect() as database:
+        database.execute(f"""
+            copy (select 'a' device, 't' kind, {START_S} + i t_event, i / 7 "value" from range(40000) r(i))
+            to '{path}' (row_group_size 4096)
+        """)
+        ((at,),) = database.execute(
+            f"select max(data_page_offset) from parquet_metadata('{path}')"
+        ).fetchall()
+    with path.open("r+b") as file:
+        file.seek(at)
+        file.write(b"\xff" * 64)
+    with pytest.raises(JobFailed, match="is not readable Parquet"):
+        run_local(job(), [path])
+
+
 def test_partitions_of_a_folder_become_columns(tmp_path):
     with duckdb.connect() as database:
         database.execute(f"""
@@ -129,5 +159,5 @@ def test_partitions_of_a_folder_become_columns(tmp_path):
     rows = run_local(ready_made("hourly"), table_files([tmp_path / "data"])).table().rows
     assert [(row[0], row[4]) for row in rows] == [("a b", 4), ("c", 24)]
     (tmp_path / "data/more.csv").write_text(HEADER)
-    with pytest.raises(InputError, match="more.csv.*is not Parquet"):
+    with pytest.raises(InputError, match=r"more\.csv.*is not Parquet"):
         table_files([tmp_path / "data"])
