@@ -264,13 +264,28 @@ def _workbook(path: Path, packing: str) -> Iterator[Any]:
         raise InputError(f"is not a readable workbook: {error}", file=path) from error
 
 
+@contextmanager
+def parquet_errors(path: Path) -> Iterator[None]:
+    """Convert DuckDB's errors to InputError."""
+    import duckdb
+
+    try:
+        yield
+    except duckdb.Error as error:
+        _database.cache_clear()  # some errors make it unusable
+        raise InputError(f"is not readable Parquet: {str(error).splitlines()[0]}", file=path) from error
+
+
 @cache
-def _database(pid: int) -> Any:
-    """One for each process, because starting it takes longer than reading a small file. It has no threads."""
+def _database() -> Any:
+    """It stays open, because starting it takes longer than reading a small file."""
     import duckdb
 
     unwanted = dict.fromkeys(("autoinstall_known_extensions", "enable_external_file_cache"), False)
     return duckdb.connect(config={"threads": 1, **unwanted})
+
+
+os.register_at_fork(before=_database.cache_clear)  # a child that closed its parent's database would hang
 
 
 @contextmanager
@@ -282,20 +297,16 @@ def _parquet(path: Path, packing: str) -> Iterator[tuple[Any, Any, Path]]:
         if packing:
             with unpacked(path, packing) as file, open(plain, "wb") as copy:
                 shutil.copyfileobj(file, copy)
-        try:
-            with _database(os.getpid()).cursor() as database:
-                pattern = glob.escape(str(plain))
-                table = database.read_parquet(pattern, file_row_number=True, hive_partitioning=False)
-                own = {name.lower() for name in table.columns}
-                added = [
-                    duckdb.ConstantExpression(cell).alias(name)
-                    for name, cell in partitions_of(path).items()
-                    if name.lower() not in own
-                ]
-                if added:
-                    columns = duckdb.StarExpression(exclude=["file_row_number"])
-                    table = table.select(columns, *added, duckdb.ColumnExpression("file_row_number"))
-                yield database, table, Path(folder)
-        except duckdb.Error as error:
-            _database.cache_clear()  # some errors make it unusable
-            raise InputError(f"is not readable Parquet: {str(error).splitlines()[0]}", file=path) from error
+        with parquet_errors(path), _database().cursor() as database:
+            pattern = glob.escape(str(plain))
+            table = database.read_parquet(pattern, file_row_number=True, hive_partitioning=False)
+            own = {name.lower() for name in table.columns}
+            added = [
+                duckdb.ConstantExpression(cell).alias(name)
+                for name, cell in partitions_of(path).items()
+                if name.lower() not in own
+            ]
+            if added:
+                columns = duckdb.StarExpression(exclude=["file_row_number"])
+                table = table.select(columns, *added, duckdb.ColumnExpression("file_row_number"))
+            yield database, table, Path(folder)

@@ -13,7 +13,7 @@ from gateway.mapreduce.aggregates.coded import Coded, Doubles, Indexes, factoriz
 from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model.inputs import FileSplit, as_bad_file
 from underlay.tables.blocks import Block, parquet_blocks
-from underlay.tables.containers import ParquetRows, parquet_rows
+from underlay.tables.containers import ParquetRows, parquet_errors, parquet_rows
 from underlay.tables.layout import Layout
 from underlay.tables.times import PER_SECOND
 
@@ -29,7 +29,7 @@ def parquet_cells(split: FileSplit, layout: Layout, rows_max: int) -> Iterator[P
     """Yield the rows of a split in pieces. Each is valid until the next is drawn."""
     with as_bad_file(), parquet_rows(Path(split.path), layout.packing, split.start, split.end) as rows:
         for at in range(0, len(rows.span), rows_max):
-            yield ParquetCells(rows._replace(span=rows.span[at : at + rows_max]))
+            yield ParquetCells(Path(split.path), rows._replace(span=rows.span[at : at + rows_max]))
 
 
 class ParquetCells:
@@ -37,8 +37,8 @@ class ParquetCells:
 
     quoted = False
 
-    def __init__(self, rows: ParquetRows) -> None:
-        self._rows = rows
+    def __init__(self, path: Path, rows: ParquetRows) -> None:
+        self._path, self._rows = path, rows
         self._table = rows.table()
         self._types = list(map(str, self._table.types))
         self.line = rows.span.start + 1
@@ -46,7 +46,8 @@ class ParquetCells:
 
     def as_text(self, size_bytes: int) -> Iterator[Block]:
         """The same rows for the row reader."""
-        return parquet_blocks(self._rows, size_bytes)
+        with as_bad_file(), parquet_errors(self._path):
+            yield from parquet_blocks(self._rows, size_bytes)
 
     def lines_before(self, rows: Indexes) -> Indexes:
         raise NotVectorizable("line numbers are those of the text")

@@ -129,7 +129,8 @@ def test_a_bad_record_that_is_alone_in_the_splits_of_the_store_is_skipped():
 
 
 def test_a_bad_record_is_no_second_value(tmp_path):
-    assert not warnings(job(), write(tmp_path / "a.csv", [*CLEAN, f"d0,t,{START_S},ERR"]))
+    result = run_local(job(), [write(tmp_path / "a.csv", [*CLEAN, f"d0,t,{START_S},ERR"])])
+    assert (result.bad_records, result.findings.conflicting) == (1, 0)
 
 
 def test_damage_deep_in_a_parquet_file_is_named(tmp_path):
