@@ -2,11 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import tempfile
 from collections.abc import Sequence
-from math import inf
+from math import ceil, inf
 from pathlib import Path
 
+import msgspec
+
+from gateway.mapreduce.compute.columns import is_vectorizable
+from gateway.mapreduce.compute.examination import findings_in
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import (
     BUDGET_BYTES,
@@ -22,6 +27,7 @@ from gateway.mapreduce.output.results import Result
 
 SMALL_BYTES = 1 << 16
 """Reducing less than this takes no longer than starting another process."""
+LARGE_SPLIT_BYTES = 64 << 20
 
 
 def run_local(
@@ -29,15 +35,18 @@ def run_local(
     paths: Sequence[Path],
     *,
     budget_bytes: int = BUDGET_BYTES,
-    split_bytes: int = SPLIT_BYTES,
+    split_bytes: int | None = None,
 ) -> Result:
     """Run a job over files. Raises JobFailed."""
     job = load(source)
+    splits = split_files(paths, split_bytes or _split_bytes(source, paths), expected_input(source))
     with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
         scratch = DiskScratch(Path(folder), isolated=False)
         map_orders = [
-            MapRequest(source, split, f"m{number}", budget_bytes=budget_bytes, checks=number == 0)
-            for number, split in enumerate(split_files(paths, split_bytes, expected_input(source)))
+            MapRequest(
+                source, split, f"m{number}", budget_bytes=budget_bytes, checks=number == 0, fingerprints=True
+            )
+            for number, split in enumerate(splits)
         ]
         maps = run_limited(map_with_retries, map_orders, scratch)
         check_bad_records(source, maps)
@@ -49,4 +58,15 @@ def run_local(
         shuffled_bytes = sum(sum(mapped.sizes) for mapped in maps)
         reduces = run_limited(reduce_task, reduce_orders, scratch, parallel=shuffled_bytes > SMALL_BYTES)
         parts = [Path(folder, order.output).read_bytes() for order in reduce_orders]
-    return Result.of(job, parts, maps, reduces)
+        findings = findings_in(Path(folder), splits)
+    return msgspec.structs.replace(Result.of(job, parts, maps, reduces), findings=findings)
+
+
+def _split_bytes(source: JobSource, paths: Sequence[Path]) -> int:
+    """By column, much of the work is per key and split. So each core gets few splits, and equally many."""
+    if len(paths) != 1 or not paths[0].is_file() or not is_vectorizable(load(source).does):
+        return SPLIT_BYTES
+    share_bytes = paths[0].stat().st_size / len(os.sched_getaffinity(0))
+    if share_bytes < SPLIT_BYTES or paths[0].suffix == ".parquet":
+        return SPLIT_BYTES
+    return int(share_bytes / ceil(share_bytes / LARGE_SPLIT_BYTES))
