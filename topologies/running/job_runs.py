@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from datetime import UTC
 from pathlib import Path
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import msgspec
 
@@ -44,7 +44,6 @@ from underlay.tables.options import TableOptions
 from underlay.times import zone_of
 
 PLOTS = (".svg", ".png")
-_SQL_SLOW_RECORDS = 500_000
 OnProgress = Callable[[JobState], None]
 
 
@@ -72,8 +71,7 @@ def source_of(
         else:
             # A table in local time should get local days and hours.
             zone = {}
-            # Windows need a named zone. With an offset such as +02:00, they stay in UTC.
-            if table and job in ready.WINDOWED and isinstance(times.table_zone(table.timezone), ZoneInfo):
+            if table and job in ready.WINDOWED and times.table_zone(table.timezone) is not UTC:
                 zone["timezone"] = table.timezone
             source = ready.ready_made(job, {**zone, **(parameters or {})})
         source = with_table(source, table or TableOptions())
@@ -157,7 +155,7 @@ def run_sql(
     from gateway.mapreduce.sql.database import check_query, run_query
 
     try:
-        zone_of(table.timezone)
+        zone_of(table.timezone, offsets=False)
         selection = select("*", "*", since, until, table.timezone)
     except ValueError as error:
         raise InputError(str(error)) from error
@@ -168,12 +166,7 @@ def run_sql(
         export_source(selection), table if paths else msgspec.structs.replace(table, timezone="")
     )
     exported = run(source, "local" if paths else "birdhouse", paths, at=at, token=token)
-    warnings = exported.warnings
-    if paths and exported.result.records >= _SQL_SLOW_RECORDS:
-        warnings += ("--input loads record by record; for a clean file, select from 'FILE' is much faster",)
-    return msgspec.structs.replace(
-        exported, warnings=warnings, result=run_query(query, exported.result, table.timezone)
-    )
+    return msgspec.structs.replace(exported, result=run_query(query, exported.result, table.timezone))
 
 
 def fetch_result(id_: str, at: str, token: str = "") -> Outcome:

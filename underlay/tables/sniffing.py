@@ -35,6 +35,7 @@ from underlay.tables.cells import QUANTITY, decimal_sign, name_of
 from underlay.tables.encodings import encoding_of, unicode_form
 from underlay.tables.layout import Layout
 from underlay.tables.options import TableOptions
+from underlay.tables.repeated_hours import blocks_near_changes
 from underlay.tables.rows import aligned_cells, cells_of, fitted, time_cell
 
 SAMPLE_ROWS = 1000
@@ -198,13 +199,19 @@ def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) 
     rows = list(takewhile(lambda row: not _is_other_header(row, layout), rows))
     sample = [[row[at] for row in rows] for at in range(width)]
     stem = name_of(SUFFIXES.sub("", path.name) if SUFFIXES.search(path.name) else path.stem)
+    stem = (containers.parquet_device(path) if layout.container == "parquet" else "") or stem
     layout = roles.assign(layout, sample, options, stem, wanted_kind)
     if layout.native or layout.payload >= 0:
         layout = replace(layout, notes=("--missing does not apply to payloads",) if options.missing else ())
     decimal = options.decimal or _decimal(path, layout, rows)
     layout = replace(layout, decimal=decimal, missing=tuple(map(str, options.missing)))
     layout = _times(path, layout, options, [time_cell(row, layout) for row in rows])
-    if path.stat().st_size > LARGE_BYTES and (layout.container != "text" or not layout.in_place):
+    direct = (
+        not layout.packing
+        if layout.container == "parquet"
+        else layout.container == "text" and layout.in_place
+    )
+    if path.stat().st_size > LARGE_BYTES and not direct:
         layout = _noted(
             layout, "is converted while it is read, which can be several times slower than plain CSV"
         )
@@ -374,10 +381,6 @@ def _times(path: Path, layout: Layout, options: TableOptions, sample: list[str])
     if local and not zone:
         return _noted(layout, "the times have no zone and are read as UTC; change it with --timezone")
     if local and isinstance(times.table_zone(zone), ZoneInfo):
-        if path.stat().st_size > LARGE_BYTES:
-            layout = _noted(
-                layout, "local times need an extra pass over the file, which is several times slower"
-            )
         return with_second_pass(path, layout)
     return layout
 
@@ -394,7 +397,8 @@ def with_second_pass(path: Path, layout: Layout) -> Layout:
     repeated: dict[tuple[object, ...], list[tuple[int, float]]] = {}
     before_s: dict[tuple[str, ...], float] = {}
     trend = 0
-    for line, cells in _rows(path, layout):
+    found_rows = (row for block in blocks_near_changes(path, layout) for row in aligned_cells(block, layout))
+    for line, cells in found_rows:
         with suppress(ValueError):
             cells = cells if len(cells) == len(layout.names) else fitted(cells, layout)
             series = tuple([cells[at] for at in (layout.device, layout.kind, *layout.tags) if at >= 0])

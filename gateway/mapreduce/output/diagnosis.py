@@ -64,11 +64,11 @@ def blaming_files(paths: Sequence[Path]) -> Iterator[None]:
 
 
 def _tables(source: JobSource, paths: Sequence[Path]) -> list[FileSplit]:
-    expected = expected_input(source)
+    layouts = expected_input(source).layouts_of(paths)
     return [
         FileSplit(str(path), 0, path.stat().st_size, label=str(path), layout=layout)
-        for path in paths
-        if (layout := expected.layout_of(path))
+        for path, layout in zip(paths, layouts, strict=True)
+        if layout
     ]
 
 

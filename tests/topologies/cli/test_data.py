@@ -43,7 +43,7 @@ def test_look_says_what_was_understood():
 def test_the_command_that_look_suggests_gives_hourly_means_and_a_plot():
     command = birdhouse("data look garden.csv --missing -999 --timezone +02:00").split("birdhouse ")[-1]
     first = json.loads(birdhouse(f"{command} --format jsonl").splitlines()[0])
-    assert (first["window"], first["n"], first["mean"]) == ("2024-06-15T10:00:00Z", 2, 13)
+    assert (first["window"], first["n"], first["mean"]) == ("2024-06-15T12:00:00+02:00", 2, 13)
     assert Path("hourly.png").read_bytes().startswith(b"\x89PNG")
 
 
