@@ -250,7 +250,11 @@ def _print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:
     from gateway.mapreduce.model.job import expected_input
     from underlay.tables.series import summary
 
-    expected = ExpectedInput(job, records=True) if isinstance(job, TableOptions) else expected_input(job)
+    expected = (
+        ExpectedInput(job, records=True, missed_keys="add")
+        if isinstance(job, TableOptions)
+        else expected_input(job)
+    )
     if line := summary(filter(None, expected.layouts_of(paths))):
         print(f"columns: {line}", file=sys.stderr)
 

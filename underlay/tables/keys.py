@@ -27,11 +27,12 @@ _COUNTER_MIN = 20
 """Fewer numbers that follow each other may be sensors that report in turn."""
 
 
-def missed_keys(layout: Layout, rows: Rows, *, stated: bool) -> tuple[int, ...]:
+def missed_keys(layout: Layout, rows: Rows, *, stated: bool, strict: bool = True) -> tuple[int, ...]:
     """The columns that must be added to the device. Raises InputError if the choice is not clear.
 
     Args:
         stated: whether the user has said what the device is. Then nothing is added.
+        strict: whether an unclear choice is an error.
     """
     known = [at for at in (layout.device, layout.kind, *layout.tags) if at >= 0]
     if platform := platform_of(layout.names):  # the other columns describe the radio
@@ -64,6 +65,8 @@ def missed_keys(layout: Layout, rows: Rows, *, stated: bool) -> tuple[int, ...]:
     alike = not any(_splits(rows, [*known, *keys, *best], at) for choice in choices for at in choice)
     if common and alike and not stated and set(best) <= set(names):
         return (*keys, *best)
+    if not strict:
+        return tuple(keys)
     device = [at for at in (layout.device, *layout.tags, *keys) if at >= 0]
     options = ("+".join(layout.names[at] or str(at + 1) for at in (*device, *each)) for each in choices[:4])
     raise InputError(

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 import re
-from typing import Any
+from typing import Any, Literal
 
 import msgspec
 
 from underlay.errors import InputError
+
+MissedKeys = Literal["add-or-stop", "add", "leave"]
+"""What to do about columns that separate a device's series: add them to its name and refuse an unclear
+choice, add only clear ones, or leave them to a job that tells its rows apart itself."""
 
 
 class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):

@@ -25,7 +25,7 @@ from underlay.tables.cells import QUANTITY
 from underlay.tables.headers import below_units, with_sections
 from underlay.tables.keys import Rows, missed_keys, with_keys
 from underlay.tables.layout import Layout
-from underlay.tables.options import TableOptions
+from underlay.tables.options import MissedKeys, TableOptions
 from underlay.tables.rows import Reading, aligned_cells, readings, time_cell
 from underlay.tables.sniffing import SAMPLE_ROWS, SUFFIXES, sniff, with_second_pass
 from underlay.tables.survey import sample_blocks
@@ -42,9 +42,11 @@ def layout_of(path: Path, options: TableOptions, wanted_kind: str = "") -> Layou
     return layouts_of([path], options, wanted_kind)[0]
 
 
-def layouts_of(paths: Sequence[Path], options: TableOptions, wanted_kind: str = "") -> list[Layout]:
+def layouts_of(
+    paths: Sequence[Path], options: TableOptions, wanted_kind: str = "", missed: MissedKeys = "add-or-stop"
+) -> list[Layout]:
     """The layouts of tables that are read together. Raises InputError."""
-    found = [_examined(path, options, wanted_kind) for path in paths]
+    found = [_examined(path, options, wanted_kind, missed) for path in paths]
     shared: dict[tuple[str, ...], set[int]] = {}
     for layout, keys in found:  # files with one header name their devices alike
         shared.setdefault(layout.names, set()).update(keys)
@@ -53,7 +55,7 @@ def layouts_of(paths: Sequence[Path], options: TableOptions, wanted_kind: str = 
         for path, (layout, _) in zip(paths, found, strict=True)
     ]
     if len(paths) > 1:
-        layouts = _apart(paths, layouts, options)
+        layouts = _apart(paths, layouts, options, missed)
     used = [_units(path, layout) for path, layout in zip(paths, layouts, strict=True)]
     return with_one_unit(paths, layouts, used)
 
@@ -98,15 +100,19 @@ def _version(path: Path) -> object:
     return object()
 
 
-def _examined(path: Path, options: TableOptions, wanted_kind: str) -> tuple[Layout, tuple[int, ...]]:
+def _examined(
+    path: Path, options: TableOptions, wanted_kind: str, missed: MissedKeys
+) -> tuple[Layout, tuple[int, ...]]:
     try:
-        return _cached_examined(path, _version(path), msgspec.msgpack.encode(options), wanted_kind)
+        return _cached_examined(path, _version(path), msgspec.msgpack.encode(options), wanted_kind, missed)
     except InputError as error:
         raise InputError(error.problem, file=path, key=error.key, hint=error.hint) from error
 
 
 @lru_cache(maxsize=256)
-def _cached_examined(path: Path, version: object, packed: bytes, kind: str) -> tuple[Layout, tuple[int, ...]]:
+def _cached_examined(
+    path: Path, version: object, packed: bytes, kind: str, missed: MissedKeys
+) -> tuple[Layout, tuple[int, ...]]:
     options = msgspec.msgpack.decode(packed, type=TableOptions)
     layout = sniff(path, options, kind)
     if _has_payloads(layout):
@@ -120,8 +126,10 @@ def _cached_examined(path: Path, version: object, packed: bytes, kind: str) -> t
     layout = replace(layout, time_range_s=_time_range_s(layout, rows))
     if not options.decimal:
         layout = _without_lists(layout, rows)
+    if missed == "leave":
+        return layout, ()
     stated = bool(options.device) or "device" in options.column_map()
-    return layout, missed_keys(layout, rows, stated=stated)
+    return layout, missed_keys(layout, rows, stated=stated, strict=missed == "add-or-stop")
 
 
 def _has_payloads(layout: Layout) -> bool:
@@ -190,7 +198,9 @@ def _cached_units(path: Path, version: object, packed: bytes) -> Usage:
 # -- several files
 
 
-def _apart(paths: Sequence[Path], layouts: list[Layout], options: TableOptions) -> list[Layout]:
+def _apart(
+    paths: Sequence[Path], layouts: list[Layout], options: TableOptions, missed: MissedKeys
+) -> list[Layout]:
     """Add folders or file names to the devices of files that would otherwise share a series."""
     whole = [Path(os.path.abspath(path)) for path in paths]
     if not options.device:
@@ -202,7 +212,7 @@ def _apart(paths: Sequence[Path], layouts: list[Layout], options: TableOptions) 
             if name and len(folders[name]) > 1 and name == SUFFIXES.sub("", path.name).removesuffix(".txt"):
                 folder = path.parent.relative_to(os.path.commonpath(sorted(folders[name])))
                 layouts[n] = replace(layout, device_name=(folder / name).as_posix())
-    if not (pairs := _rivals(whole, layouts)):
+    if missed == "leave" or not (pairs := _rivals(whole, layouts)):
         return layouts
     if options.device:
         one, other = (paths[n] for n in pairs[0])

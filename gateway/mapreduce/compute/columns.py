@@ -36,7 +36,7 @@ from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.model.operators import PAIR_BYTES, Column, Grouping, Operator
-from gateway.mapreduce.model.query import TIMED, VALUE, Getter, reading
+from gateway.mapreduce.model.query import TIMED, VALUE, Getter, has_reading, reading
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.sorted_runs import Pair
 from underlay.tables.blocks import Block
@@ -205,6 +205,10 @@ class ColumnCollector:
         batch |= {getter: batch[getter].compact() for getter in (DEVICE, KIND) if getter in batch}
         self.records += batch.rows
         self.watermark_s = max(self.watermark_s, float(batch.times.numbers.max()))
+        if self._grouping.where and not (present := batch[VALUE].present()).all():
+            batch = Batch({key: each.take(np.flatnonzero(present)).compact() for key, each in batch.items()})
+            if not batch.rows:
+                return
         keys_max = max(1000, self._budget_bytes // (_STATE_BYTES * (len(self._grouping.columns) + 2)))
         try:
             for pair in _pairs_of(batch, self._grouping, keys_max):
@@ -244,7 +248,7 @@ def _getter(column: Column) -> Getter:
 
 
 def _needed(grouping: Grouping) -> list[Getter]:
-    if grouping.where is not None:
+    if grouping.where not in (None, has_reading):
         raise NotVectorizable("the job filters with a function")
     if not all(map(is_column, grouping.key_parts)):
         raise NotVectorizable("the key is a function")
@@ -253,7 +257,7 @@ def _needed(grouping: Grouping) -> list[Getter]:
         raise NotVectorizable("a value is computed by a function")
     if not all(is_supported(column.aggregate) for column in grouping.columns):
         raise NotVectorizable("the job has an aggregate of its own")
-    return list(dict.fromkeys([T_EVENT, *grouping.key_parts, *values]))
+    return list(dict.fromkeys([T_EVENT, *grouping.key_parts, *values, *[VALUE] * bool(grouping.where)]))
 
 
 def _pairs_of(batch: Batch, grouping: Grouping, keys_max: int) -> Iterator[Pair]:

@@ -1,9 +1,9 @@
 """Which birdhouses see the most?"""
 
 from gateway.mapreduce import Job, Observations, TopK
-from gateway.mapreduce.model.query import reading
+from gateway.mapreduce.model.query import has_reading
 
 
 def job(kind: str = "motion*", k: int = 10) -> Job:
-    everybody = Observations(kind).where(lambda record: reading(record) is not None).key("kind")
+    everybody = Observations(kind).where(has_reading).key("kind")
     return everybody.aggregate(busiest=("device", TopK(k)))

@@ -26,7 +26,7 @@ from underlay.errors import InputError
 from underlay.node import Address
 from underlay.tables.blocks import BLOCK_BYTES, count_lines, parts
 from underlay.tables.layout import Layout
-from underlay.tables.options import TableOptions
+from underlay.tables.options import MissedKeys, TableOptions
 from underlay.tables.sniffing import SUFFIXES
 
 SPLIT_BYTES = 16 << 20
@@ -142,6 +142,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
     records: bool | None = None
     """Whether it takes records or lines. If None, the suffix decides."""
     needs_sequence: bool = False
+    missed_keys: MissedKeys = "add-or-stop"
 
     def layout_of(self, path: Path) -> Layout | None:
         """The layout of a file that is read alone, or None if it is read as text. Raises BadFile."""
@@ -153,7 +154,9 @@ class ExpectedInput(msgspec.Struct, frozen=True):
 
         tables = list(filter(self._is_table, paths))
         with as_bad_file():
-            found = dict(zip(tables, layouts_of(tables, self.options, self.kind), strict=True))
+            found = dict(
+                zip(tables, layouts_of(tables, self.options, self.kind, self.missed_keys), strict=True)
+            )
         for path, layout in found.items():
             if self.needs_sequence and layout.sequence < 0 and not layout.native:
                 problem = "has no column of sequence numbers, so no gaps can be counted"

@@ -22,10 +22,10 @@ from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.keys import Key
-from gateway.mapreduce.model.operators import Combiner, Functions, Mapper, Operator, Reducer
+from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
 from underlay.bounded import BoundedMap
 from underlay.errors import suggestion
-from underlay.tables.options import TableOptions
+from underlay.tables.options import MissedKeys, TableOptions
 
 SOURCE_BYTES_MAX = 40 * 1024
 """A job file has to fit in one message."""
@@ -166,7 +166,16 @@ def expected_input(source: JobSource) -> ExpectedInput:
     elif job.source != Selection() or re.search(r"[.\"'](device|kind|t_event|fields)\b", source.text):
         records = True
     kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
-    return ExpectedInput(job.table, kind, records, job.needs_sequence)
+    return ExpectedInput(job.table, kind, records, job.needs_sequence, _missed_keys(source, job))
+
+
+def _missed_keys(source: JobSource, job: Job) -> MissedKeys:
+    """A job that groups by a field or reads `record.fields` gets its devices as the file names them."""
+    if not isinstance(job.does, Grouping) and job.operator is not None and ".fields" in source.text:
+        return "add"  # SQL, whose query may tell the other rows apart
+    by_field = isinstance(job.does, Grouping) and any(isinstance(each, Field) for each in job.does.key_parts)
+    own = by_field or ".fields" in source.text or SAME_INSTANT_PARAMETER in source.parameters
+    return "leave" if own else "add-or-stop"
 
 
 def _execute(source: JobSource) -> ModuleType:

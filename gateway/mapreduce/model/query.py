@@ -253,6 +253,11 @@ def reading(record: Any) -> Any:
     return record.value if record.fields else 1
 
 
+def has_reading(record: Any) -> bool:
+    """A filter that leaves out empty values. Unlike other functions, it does not slow a job down."""
+    return reading(record) is not None
+
+
 # The vectorized path recognizes these getters by identity.
 ATTRIBUTES: dict[str, Getter] = {
     name: attrgetter(name)

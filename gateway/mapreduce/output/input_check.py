@@ -19,7 +19,9 @@ from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, load
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.results import iso_time
+from underlay.meaning import QUANTITIES, is_one_of
 from underlay.tables.cells import name_of
+from underlay.tables.roles import ROW_COUNTER, heading_of
 from underlay.tables.rows import aligned_cells
 
 _BLOCK_BYTES = 1 << 16
@@ -44,8 +46,8 @@ class _Place(NamedTuple):
 def check_input(source: JobSource, findings: Findings) -> Iterator[str]:
     """Yield warnings. Raises BadFile if a series has two values at one instant.
 
-    That is only a warning for a job whose own code reads a record's other fields, since it may use them to
-    tell the rows apart.
+    That is only a warning if nothing separates the rows, or if the job's own code reads a record's other
+    fields, since it may use them to tell the rows apart.
     """
     job, tallies = load(source), [tally for _, tally in findings.tallies]
     if findings.conflicting:
@@ -55,16 +57,18 @@ def check_input(source: JobSource, findings: Findings) -> Iterator[str]:
         elif pair := _conflict(job, findings):
             record = pair[0].record
             time = iso_time(datetime.fromtimestamp(record.t_event, UTC), job.timezone)
+            candidates = _candidates(*pair)
             problem = (
                 f"the series {record.device!r}, {record.kind!r} has two values at {time} (in all, {count}):\n"
-                f"  {pair[0]}\n  {pair[1]}\n{_candidates(*pair)}"
+                f"  {pair[0]}\n  {pair[1]}\n"
             )
-            if ".fields" in source.text:
-                yield problem
+            if not candidates:
+                yield f"{problem}Nothing tells the rows apart, so all count; the times may be too coarse."
+            elif ".fields" in source.text:
+                yield problem + candidates
             else:
-                raise BadFile(
-                    f"{problem} If all values should count, give --set {SAME_INSTANT_PARAMETER}=keep."
-                )
+                keep = f"If all values should count, give --set {SAME_INSTANT_PARAMETER}=keep."
+                raise BadFile(f"{problem}{candidates} {keep}")
         else:
             yield count
     if findings.repeated:
@@ -143,7 +147,8 @@ def _candidates(one: _Place, other: _Place) -> str:
         if layout.wide
         else [layout.value]
     )
-    taken = {layout.names[at] for at in (*layout.time, *(field.at for field in values if field))}
+    places = (*layout.time, layout.sequence, layout.t_gen, *(field.at for field in values if field))
+    taken = {layout.names[at] for at in places if at >= 0} | set(filter(_names_nothing, layout.names))
     columns = [
         name for name, cell in other.cells.items() if name not in taken and one.cells.get(name) != cell
     ]
@@ -163,7 +168,12 @@ def _candidates(one: _Place, other: _Place) -> str:
             f"They come from the {what} {parts[0][0]!r} and {parts[1][0]!r}. "
             "If these hold different devices, run the job on each."
         )
-    return " ".join(found) or "No other column tells the rows apart; the times may be too coarse."
+    return " ".join(found)
+
+
+def _names_nothing(heading: str) -> bool:
+    """Whether a column counts rows or holds another measurement, and so differs between any two rows."""
+    return bool(ROW_COUNTER.fullmatch(heading)) or is_one_of(heading_of(heading)[0], QUANTITIES)
 
 
 def _counted(number: int, noun: str) -> str:

@@ -167,10 +167,10 @@ def test_the_engine_gives_the_same_bytes(tmp_path):
         ("'1d', '1h', timezone='UTC'", "sliding window cannot have a time zone"),
         ("'1h', fill='ffill'", "fill must be empty, previous, linear or a number"),
         ("'1h', gap_max='2h'", "gap_max needs fill"),
-        ("'1s', fill=0", "a gap of 1,704,067,199 windows after t_event 0"),
+        ("'1s', fill=0", "a gap of 704,067,199 windows after t_event 1"),
     ],
 )
 def test_mistakes_are_named(tmp_path, arguments, problem):
-    path = written(tmp_path, [("a", "t", 0, 1), ("a", "t", START_S, 1)])
+    path = written(tmp_path, [("a", "t", 10**9, 1), ("a", "t", START_S, 1)])
     with pytest.raises(JobFailed, match=problem):
         run_local(job(f"Observations().window({arguments}).aggregate(n=Count())"), [path])

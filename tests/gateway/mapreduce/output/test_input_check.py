@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from gateway.mapreduce import JobFailed, JobSource
-from gateway.mapreduce.compute import fingerprints
+from gateway.mapreduce.compute import fingerprints, tasks
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
@@ -162,3 +162,26 @@ def test_partitions_of_a_folder_become_columns(tmp_path):
     (tmp_path / "data/more.csv").write_text(HEADER)
     with pytest.raises(InputError, match=r"more\.csv.*is not Parquet"):
         table_files([tmp_path / "data"])
+
+
+def test_rows_that_nothing_separates_all_count_with_a_warning(tmp_path):
+    path = write(
+        tmp_path / "a.csv", [f"a,t,{START_S},1,7", f"a,t,{START_S},3,8"], HEADER[:-1] + ",sequence\n"
+    )
+    assert dict(run_local(job(), [path]).rows()) == {("a",): {"m": 2}}
+    assert "Nothing tells the rows apart" in warnings(job(), path)[-1]
+
+
+@pytest.mark.parametrize("cells", [("air", "soil"), ("10", "20")])
+def test_a_job_that_separates_the_series_itself_keeps_the_files_devices(cells, tmp_path):
+    rows = [f"a,t,{START_S + n},{value},{cell}" for n in range(3) for value, cell in enumerate(cells)]
+    path = write(tmp_path / "a.csv", rows, HEADER[:-1] + ",depth\n")
+    by_depth = run_local(job(MEAN.replace('"device"', '"device", "depth"')), [path])
+    assert [(key[0], row["m"]) for key, row in by_depth.rows()] == [("a", 0), ("a", 1)]
+    assert dict(run_local(job(**{"input.same_instant": "keep"}), [path]).rows()) == {("a",): {"m": 0.5}}
+
+
+def test_leaving_out_empty_values_keeps_the_path_by_column(tmp_path, monkeypatch):
+    path = write(tmp_path / "a.csv", [*CLEAN, f"x,t,{START_S},", f"x,h,{START_S},"])
+    monkeypatch.delattr(tasks._Mapping, "_by_records")
+    assert run_local(ready_made("devices"), [path]).table().rows == (("t", 3000, 4),)
