@@ -19,6 +19,9 @@ UNIX_S_MAX = 9_999_999_999.0
 
 _UNIT_FIELDS = {"temperature": "celsius", "humidity": "percent", "battery": "percent"}
 _HOUSEKEEPING = "id device sequence seq uptime linkquality t_gen"
+_HEALTH = "battery bat batt voltage vcc rssi snr heap free_heap error err errno code status"
+"""They describe the device, not what it measures."""
+_ANY_VALUE = "val v reading state data measurement percent"
 _SPELLINGS = {
     **dict.fromkeys(("cel", "c", "°c", "ºc", "℃", "degc", "celsius"), "°C"),
     **dict.fromkeys(("f", "°f", "ºf", "℉", "degf", "fahrenheit"), "°F"),
@@ -83,7 +86,29 @@ def value_fields(kind: str, names: Iterable[str]) -> list[str]:
     for wanted in ("value", key_of(kind), _UNIT_FIELDS.get(kind)):
         if found := [name for name in names if key_of(name) == wanted]:
             return found[:1]
-    return [name for name in names if not is_one_of(name, f"{TIME_NAMES} {QUANTITIES} {_HOUSEKEEPING}")]
+    names = [name for name in names if not is_one_of(name, f"{TIME_NAMES} {_HOUSEKEEPING}")]
+    readings = [name for name in names if not is_one_of(name, _HEALTH)]
+    unnamed = [name for name in readings if not is_one_of(name, QUANTITIES)]
+    if is_one_of(kind, QUANTITIES):
+        return [name for name in names if _can_mean(key_of(name), key_of(kind))] or unnamed
+    return unnamed or readings
+
+
+def _can_mean(name: str, quantity: str) -> bool:
+    """Whether a field is named by an abbreviation of the quantity, by a unit, or by a word for any value."""
+    abbreviates = name == quantity[0] or quantity[:3] in name or (name, quantity) == ("rh", "humidity")
+    is_unit = unit_name(name) in _SIZES or unit_name(name) == "lx" or name in map(str.lower, _SIZES)
+    return abbreviates or is_unit or is_one_of(name, _ANY_VALUE)
+
+
+def temperature_unit(name: str) -> str:
+    """The unit in a field's name, or an empty string.
+
+    >>> [temperature_unit(name) for name in ("tempF", "temperature_c", "fahrenheit", "temp")]
+    ['°F', '°C', '°F', '']
+    """
+    unit = unit_name(re.sub(r"^t(emp(erature)?)?", "", key_of(name)))
+    return unit if unit in ("°C", "°F", "K") else ""
 
 
 def unit_name(text: str) -> str:

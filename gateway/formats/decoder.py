@@ -20,12 +20,12 @@ from gateway.formats.documents import (
 from gateway.formats.filters import disjoint
 from gateway.formats.reading import Reading, device_name, kind_name
 from gateway.formats.senml import ABSOLUTE_S_MIN, SenmlRecord, parse_cbor, read_pack
-from gateway.formats.source import Source, is_json, own_time, scalar, unit_field
+from gateway.formats.source import Source, is_json, own_time, parse_message, scalar, unit_field
 from gateway.readings import JPEG_START
 from gateway.times import UNIX_S_MIN
 from gateway.validation import UNNUMBERED
 from underlay.bounded import BoundedMap
-from underlay.meaning import QUANTITIES, is_one_of, key_of, value_fields
+from underlay.meaning import QUANTITIES, is_one_of, key_of, temperature_unit, value_fields
 
 JSON, MSGPACK = "application/json", "application/msgpack"
 SENML_JSON, SENML_CBOR = "application/senml+json", "application/senml+cbor"
@@ -141,13 +141,18 @@ def _of_object(device: str, kind: str, fields: dict[str, Any]) -> Reading:
     named = [name for name in fields if key_of(name) == key_of(kind)]
     chosen = named[:1] or value_fields(kind, [name for name in fields if name in numbers or name == "value"])
     if len(chosen) != 1 and numbers and is_one_of(kind, QUANTITIES):
-        raise Malformed(f"no field is clearly the {kind}: call one of {', '.join(numbers)[:200]} {kind}")
+        raise Malformed(f"no field is clearly the {kind}: name it {kind!r}; got {', '.join(numbers)[:200]}")
     _, unix_s = own_time(fields)
     if len(chosen) == 1:
         name, unit = chosen[0], unit_field(fields)
-        reading = Reading(device, kind, scalar(fields[name]), fields.get(unit, ""))
+        named_unit = temperature_unit(name) if kind == "temperature" else ""
+        reading = Reading(device, kind, scalar(fields[name]), fields.get(unit, named_unit))
         fields = fields | {name: reading.value} if name in numbers else fields
-        if unit and type(reading.value) in (int, float) and "celsius" in (converted := reading.with_unit()):
+        if (
+            (unit or named_unit in ("°F", "K"))
+            and type(reading.value) in (int, float)
+            and "celsius" in (converted := reading.with_unit())
+        ):
             fields = converted | {
                 key: each for key, each in fields.items() if key not in (name, unit, "value")
             }
@@ -160,7 +165,7 @@ def _value(body: bytes) -> Any:
     if body.startswith(JPEG_START):
         return body
     if is_json(body):
-        return parse_json(body)
+        return parse_message(body)
     value = scalar(body.decode("utf-8-sig", errors="replace").rstrip("\0"))
     if not isinstance(value, int | float):
         raise Malformed("expected a number such as 21.5, JSON, SenML, a JPEG or an observation in msgpack")

@@ -71,9 +71,6 @@ class Tasmota(Dialect):
             return str(fields.get((*path[:-1], "PressureUnit")) or fields.get(("PressureUnit",)) or "")
         return (_ENERGY_UNITS if path[:1] == ("ENERGY",) else _TASMOTA_UNITS).get(quantity, "")
 
-    def repaired(self, body: bytes) -> bytes:
-        return re.sub(rb'(?<=":)-?nan(?=[,}])', b"null", body)  # older versions write it for a failed sensor
-
     def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
         _require_object(fields, "Tasmota")
         for path, value in fields.items():

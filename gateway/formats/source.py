@@ -18,7 +18,7 @@ from gateway.formats.senml import parse_cbor, read_pack
 from gateway.times import UNIX_S_MIN
 from gateway.validation import EVENT_S_MAX, KIND
 from underlay.errors import InputError
-from underlay.meaning import TIME_NAMES, UNIT_NAMES, is_one_of, key_of
+from underlay.meaning import TIME_NAMES, UNIT_NAMES, is_one_of, key_of, unit_name
 from underlay.times import parse_iso, zone_of
 
 MESSAGE_BYTES_MAX = 64 * 1024
@@ -113,7 +113,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             readings = read_pack(pack, unix_now, *self._names(topic, {}))
         else:
             body = self._dialect.repaired(body)
-            message: Any = parse_json(body) if is_json(body) else _text(body)
+            message: Any = parse_message(body) if is_json(body) else _text(body)
             fields = dict(islice(_flatten(message), BATCH_MAX + 1))
             if len(fields) > BATCH_MAX:
                 raise Malformed(f"the message has more than {BATCH_MAX} fields")
@@ -148,6 +148,8 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             rest = {path: values[name] for name, path in paths.items() if name not in used}
             readings = list(dialect.readings(device, topic, rest))
         numbers = [each for each in readings if type(scalar(each.value)) in (int, float)]
+        if unit and unit_name(values[unit]) in ("°C", "°F"):
+            numbers = [each for each in numbers if is_one_of(each.kind, "temperature temp")] or numbers
         if unit and len(numbers) == 1 and not numbers[0].unit:
             others = (each for each in readings if each is not numbers[0] and each.kind != unit)
             readings = [numbers[0]._replace(unit=values[unit]), *others]
@@ -222,6 +224,14 @@ def unit_field(values: dict[str, Any]) -> str:
     return next(
         (name for name in values if is_one_of(name, UNIT_NAMES) and isinstance(values[name], str)), ""
     )
+
+
+def parse_message(body: bytes) -> Any:
+    """Like `parse_json`, but take the bare `nan` that firmware prints after a failed reading for null."""
+    try:
+        return parse_json(body)
+    except Malformed:
+        return parse_json(re.sub(rb'(?<=":)\s*-?(?i:nan)(?=\s*[,}])', b"null", body))
 
 
 def is_json(body: bytes) -> bool:

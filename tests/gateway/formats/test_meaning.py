@@ -27,6 +27,9 @@ TTN, CHIRPSTACK = "v3/app@ttn/devices/bed/up", "application/1/device/0a0b/event/
         (TEMPERATURE, {"ts": NOON, "Temperature": "21.5", "value": 1}, "a", NOON),
         (TEMPERATURE, {"humidity": 60, "celsius": 21.5, "time": 12}, "a", NOW),
         (TEMPERATURE, {"value": 70.7, "unit": "°F"}, "a", NOW),
+        (TEMPERATURE, {"heap": 23000, "tempF": 70.7}, "a", NOW),
+        (TEMPERATURE, {"hum": 40, "temp": 21.5}, "a", NOW),
+        (TEMPERATURE, b'{"humidity": nan, "temperature": 21.5}', "a", NOW),
         ("esp/a/temperature/state", {"rssi": 1, "temperature": 70.7, "unit": "F", "ts": NOON}, "a", NOON),
         (TASMOTA, {"Time": "2024-07-01T13:00:00", "Epoch": NOON, "Temperature": 21.5}, "shed", NOON),
         (
@@ -52,6 +55,8 @@ def test_a_job_sees_the_temperature(topic, message, device, t_event):
     ("topic", "message", "problem"),
     [
         (TEMPERATURE, {"battery": 97}, "no field is clearly"),
+        (TEMPERATURE, {"error": 2}, "no field is clearly"),
+        (TEMPERATURE, {"status": "boot", "heap": 23000}, "got heap"),
         (TEMPERATURE, {"inside": 20, "outside": 5}, "inside, outside"),
         (CHIRPSTACK, {"data": "AQ=="}, "payload formatter"),
     ],
@@ -59,6 +64,11 @@ def test_a_job_sees_the_temperature(topic, message, device, t_event):
 def test_doubt_is_refused(topic, message, problem):
     with pytest.raises(Malformed, match=problem):
         decode(topic, message)
+
+
+def test_what_describes_the_device_is_not_its_reading():
+    (record,) = map(Record.of, decode("birdhouse/a/soil", {"battery": 3.7, "moisture": 41}))
+    assert record.value == 41
 
 
 SENSORS = {
@@ -87,6 +97,11 @@ def test_a_series_has_one_name_whichever_sensors_report(names):
         ),
         (TASMOTA, b'{"A":{"X":nan,"Y":1}}', {"shed.A y": 1}),
         ("zigbee2mqtt/garden/bridge/north", {"x": 1}, {"garden.bridge.north x": 1}),
+        (
+            ZIGBEE,
+            {"temp": 70.7, "x": 40, "unit": "F"},
+            {"shed temp": {"celsius": 21.5}, "shed x": 40},
+        ),
         (ZIGBEE, {"action": "on"}, {"shed action": {"value": "on"}}),
         ("homeassistant/binary_sensor/shed_battery/state", b"off", {"shed binary_battery": False}),
         ("homeassistant/sensor/track/state", b"[Live] x", {"track sensor": {"value": "[Live] x"}}),
