@@ -187,7 +187,7 @@ class _Guard(DeviceContext):
         super().deliver(observation, hops)
 
     def discard(self, observation: Observation, reason: str) -> None:
-        if not isinstance(reason, str) or not 0 < len(reason) <= 40:
+        if type(reason) is not str or not 0 < len(reason) <= 40:
             raise ValueError(f'the reason is a text of 1 to 40 characters, such as "no-ack", not {reason!r}')
         super().discard(observation, reason)
 

@@ -21,7 +21,10 @@ from underlay.tables.rows import time_cell
 from underlay.tables.times import time_parser
 
 Rows = Sequence[list[str]]
-_IDENTIFIERS = f"{DEVICE_NAMES} id board logger probe channel meter mac serial dev_eui"
+_IDENTIFIERS = (
+    f"{DEVICE_NAMES} id board logger probe channel meter mac mac_address serial dev_eui entity_name"
+)
+_ID_SUFFIX = re.compile(r"(?i:(location|feed|site|room|meter|logger|probe|sensor|device)[ _-]?(id|index))$")
 _CANDIDATES_MAX, _KEYS_MAX, _ROWS_MAX = 12, 3, 1000
 _COUNTER_MIN = 20
 """Fewer numbers that follow each other may be sensors that report in turn."""
@@ -44,7 +47,7 @@ def missed_keys(layout: Layout, rows: Rows, *, stated: bool, strict: bool = True
     places = (*known, *layout.time)
     if free and len({tuple([row[at] for at in places]) for row in rows}) == len(rows):
         free = [at for at in free if _is_identifier(layout, at)]  # no two rows share an instant
-    free = [at for at in free if _is_label(layout, rows, at)]
+    free = [at for at in free if is_label(layout, rows, at)]
     keys: list[int] = []
     if not stated and not {"device", "kind", "t_event"} <= set(layout.names):
         for at in free:  # such series are different even if they never report at the same instant
@@ -86,19 +89,25 @@ def with_keys(layout: Layout, keys: Sequence[int]) -> Layout:
         tags=tuple(tags),
         device_name="",
         fields=tuple(field for field in layout.fields if not layout.wide or field.at not in keys),
-        notes=tuple(note for note in layout.notes if not note.startswith("all rows count as one device")),
+        notes=without_one_device(layout.notes),
     )
 
 
+def without_one_device(notes: Sequence[str]) -> tuple[str, ...]:
+    """Remove the first guess at a column of devices, once the data has given a better one."""
+    return tuple(note for note in notes if not note.startswith("all rows count as one device"))
+
+
 def _is_identifier(layout: Layout, at: int) -> bool:
-    return is_one_of(layout.names[at].rpartition(".")[2], _IDENTIFIERS)
+    name = layout.names[at].rpartition(".")[2]
+    return is_one_of(name, _IDENTIFIERS) or bool(_ID_SUFFIX.search(name))
 
 
 def _has_numbers(rows: Rows, at: int) -> bool:
     return all(QUANTITY.fullmatch(cell) for cell in {row[at].strip() for row in rows} if cell)
 
 
-def _is_label(layout: Layout, rows: Rows, at: int) -> bool:
+def is_label(layout: Layout, rows: Rows, at: int) -> bool:
     """Whether a column can name series: its cells vary and recur, unlike those of a row counter."""
     if is_one_of(re.sub(r"[(\[].*", "", layout.names[at]), QUANTITIES) or ROW_COUNTER.fullmatch(
         layout.names[at]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from difflib import get_close_matches
+from itertools import chain
 
 from msgspec.structs import replace
 
@@ -84,13 +85,18 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
             f"give for example --columns 'device={column}'"
         )
     fields = table.wide_fields() if table.wide else table.long_fields(notes)
+    distinct = _distinct(fields)
+    if table.wide and len({field.name for field in fields}) < len(fields):
+        same = [each for each in distinct if each not in fields][:3]
+        listed = ", ".join(f"column {each.at + 1} is {each.name!r}" for each in same)
+        notes.append(f"several columns have one name, so {listed}; name them with --columns KIND=NUMBER")
     return replace(
         layout,
         **{role: at for role, at in roles.items() if role != "value"},
         time=table.time,
         tags=table.tags,
         unit=table.unit,
-        fields=_distinct(fields),
+        fields=distinct,
         wide=table.wide,
         device_name="" if "device" in roles else options.device or stem,
         kind_name=options.kind or table.common_kind(wanted_kind, notes),
@@ -133,7 +139,7 @@ class _Table:
         if platform:
             self.free = [at for at in self.free if names[at].startswith(platform.readings)]
         units = (at for at in self.free if is_one_of(names[at], UNIT_NAMES) and not self._numeric[at])
-        self.unit = next(units, -1)
+        self.unit = next(chain(units, (at for at in self.free if _has_units(sample[at]))), -1)
 
     @property
     def wide(self) -> bool:
@@ -165,7 +171,10 @@ class _Table:
     def possible_device(self) -> str:
         """The name or number of the first free column of varying text, or an empty string."""
         texts = (at for at in self.free if not self._has_readings(at) and at != self.unit)
-        varying = (at for at in texts if len(set(self._sample[at]) - {""}) > 1)
+        counts = {at: len(set(self._sample[at]) - {""}) for at in texts if not _has_dates(self._sample[at])}
+        varying = sorted(
+            (at for at in counts if counts[at] > 1), key=lambda at: counts[at] == len(self._sample[at])
+        )
         return next((self._names[at] or str(at + 1) for at in varying), "")
 
     def wide_fields(self) -> list[Field]:
@@ -247,6 +256,16 @@ class _Table:
         return Field(name, at, self._units[at] or heading_of(self._names[at])[1], self._numeric[at])
 
 
+def _has_dates(cells: Sequence[str]) -> bool:
+    return all(is_date(cell) or _TIME_OF_DAY.match(cell) for cell in map(str.strip, cells[:9]))
+
+
+def _has_units(cells: Sequence[str]) -> bool:
+    """Whether the cells are several units of one quantity, such as Wh and kWh, whatever their heading."""
+    units = {meaning.unit_name(cell) for cell in set(cells) if cell.strip()}
+    return any(len(unit) > 1 for unit in units) and len(units) > 1 == len(set(map(meaning.base_unit, units)))
+
+
 def _key(name: str) -> str:
     return meaning.key_of(heading_of(name_of(name))[0])
 
@@ -314,12 +333,24 @@ def _time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) ->
             f"found no column of times among {_listed(names)}", hint=f"give --columns t_event={close}"
         )
     if all(is_date(cell) and ":" not in cell for cell in cells[at][1:3] or cells[at]):
+        # A whole time stamp beats its own date, which a data set repeats as a partition.
+        for each in (each for each in dates if each != at and each not in clocks):
+            if len(set(cells[at])) < len(cells[at]) and _refines(cells[each], cells[at]):
+                return (each,)
         hour, minute = (
             [each for each in free if is_one_of(_key(names[each]), words)][:1]
             for words in ("hour hr hh stunde", "minute")
         )
         return (at, *([clock for clock in clocks if clock != at][:1] or (hour and hour + minute)))
     return (at,)
+
+
+def _refines(stamps: Sequence[str], dates: Sequence[str]) -> bool:
+    """Whether time stamps mostly lie on the dates beside them. Those of a later update do not."""
+    agreeing = sum(
+        ":" in stamp and stamp.startswith(date) for stamp, date in zip(stamps, dates, strict=False)
+    )
+    return 2 * agreeing > len(dates)
 
 
 def _distinct(fields: Sequence[Field]) -> tuple[Field, ...]:

@@ -20,10 +20,11 @@ from msgspec.structs import replace
 
 from underlay.errors import InputError
 from underlay.meaning import UNIX_S_MAX
+from underlay.tables.alternation import alternation
 from underlay.tables.blocks import BLOCK_BYTES, blocks
 from underlay.tables.cells import QUANTITY
 from underlay.tables.headers import below_units, with_sections
-from underlay.tables.keys import Rows, missed_keys, with_keys
+from underlay.tables.keys import Rows, missed_keys, with_keys, without_one_device
 from underlay.tables.layout import Layout
 from underlay.tables.options import MissedKeys, TableOptions
 from underlay.tables.rows import Reading, aligned_cells, readings, time_cell
@@ -129,7 +130,10 @@ def _cached_examined(
     if missed == "leave":
         return layout, ()
     stated = bool(options.device) or "device" in options.column_map()
-    return layout, missed_keys(layout, rows, stated=stated, strict=missed == "add-or-stop")
+    keys = missed_keys(layout, rows, stated=stated, strict=missed == "add-or-stop")
+    if not keys and (doubts := tuple(alternation(layout, rows))):
+        layout = replace(layout, notes=(*without_one_device(layout.notes), *doubts))
+    return layout, keys
 
 
 def _has_payloads(layout: Layout) -> bool:

@@ -204,6 +204,11 @@ def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) 
     if layout.native or layout.payload >= 0:
         layout = replace(layout, notes=("--missing does not apply to payloads",) if options.missing else ())
     decimal = options.decimal or _decimal(path, layout, rows)
+    if not options.decimal and decimal == "," and (number := _with_point(layout, rows)):
+        layout = _noted(
+            layout,
+            f"the comma is read as the decimal sign, but {number!r} has a point; change it with --decimal .",
+        )
     layout = replace(layout, decimal=decimal, missing=tuple(map(str, options.missing)))
     layout = _times(path, layout, options, [time_cell(row, layout) for row in rows])
     direct = (
@@ -236,6 +241,12 @@ def _decimal(path: Path, layout: Layout, rows: list[list[str]]) -> str:
             later = (row for _, row in cells_of(block, layout.separator))
             cells |= dict.fromkeys(row[at] for row in later for at in places if at < len(row))
     return decimal_sign(cells, layout.separator)
+
+
+def _with_point(layout: Layout, rows: list[list[str]]) -> str:
+    """A number whose point cannot separate thousands."""
+    cells = (row[field.at].strip() for row in rows for field in layout.fields if field.numeric)
+    return next((cell for cell in cells if re.fullmatch(r"[-+]?\d+\.(\d\d?|\d{4,})", cell)), "")
 
 
 def _rows(path: Path, layout: Layout) -> Iterator[tuple[int, list[str]]]:
@@ -301,9 +312,21 @@ def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     if len(above) > 1 and options.header_line is None:
         note = f"{len(above)} rows with a time above the header in line {line} are not used"
         layout = _noted(layout, f"{note}; choose another header with --header-line")
+    if _is_upper_heading(upper := dict(rows).get(line - 1, []), header):
+        note = f"line {line - 1}, {layout.separator.join(upper)!r:.60}, is not used"
+        layout = _noted(
+            layout, f"{note}; if it is part of the headings, name columns with --columns KIND=NUMBER"
+        )
     return replace(
         layout, names=tuple(map(name_of, header)), first_line=line + 1 + "".join(header).count("\n")
     )
+
+
+def _is_upper_heading(cells: list[str], header: list[str]) -> bool:
+    """Whether a line has words above the header's columns, and none above the first, unlike a title."""
+    filled = [cell for cell in map(str.strip, cells) if cell]
+    words = not any(QUANTITY.fullmatch(cell) or times.is_date(cell) for cell in filled)
+    return len(filled) > 1 and words and not cells[0].strip() and 2 * len(cells) > len(header)
 
 
 def _separator(path: Path, layout: Layout) -> str:

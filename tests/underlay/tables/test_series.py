@@ -181,3 +181,34 @@ def test_columns_and_repeated_rows_are_said(tmp_path):
     repeated, conflicting = survey(layout, blocks(path, layout)).doubts()
     assert repeated.startswith("1 readings repeat")
     assert conflicting.startswith("1 readings differ")
+
+
+def notes(tmp_path, text):
+    return "\n".join(layouts_of(written(tmp_path, {"a.csv": text}), TableOptions())[0].notes)
+
+
+@pytest.mark.parametrize("labels", [(111, 222), ("north", "south")])
+def test_series_that_alternate_without_sharing_an_instant_are_noticed(tmp_path, labels):
+    rows = [(T + 60 * n + side, labels[side], 10 * side + n / 4) for n in range(6) for side in (0, 1)]
+    assert "--columns 'device=quelle'" in notes(tmp_path, csv("time,quelle,temperature", rows))
+    assert len({row[0] for row in read(csv("time,feed_id,temperature", rows))}) == 2
+    smooth = [(time, label, (time - T) / 60) for time, label, _ in rows]
+    assert "jump" not in notes(tmp_path, csv("time,quelle,temperature", smooth))
+
+
+@pytest.mark.parametrize(
+    ("text", "note"),
+    [
+        (f",Indoor,Outdoor\nTime,T,T\n{NOON},1,2\n", "column 3 is 't_2'"),
+        (f",Temp,Hi\nTime,Out,Temp\n{NOON},1,2\n", "line 1, ',Temp,Hi', is not used"),
+        (f'time,lat,t,d\n{NOON},40.77,"+0200,5","+0100,1"\n', "'40.77' has a point"),
+    ],
+)
+def test_doubtful_headings_and_numbers_are_said(tmp_path, text, note):
+    assert note in notes(tmp_path, text)
+
+
+def test_a_time_stamp_beats_its_date_and_units_need_no_known_heading():
+    assert read(csv("date,when,t", [("2024-06-15", NOON, 1)] * 2)) == [("a", "t", 0, 1)] * 2
+    assert read(csv("date,updated,t", [("2024-06-14", NOON, 1)] * 2))[0][2] == -37.5 * 3600
+    assert [row[3] for row in read(f"time,e,eenheid\n{T},2,kWh\n{T + 1},2400,Wh\n")] == [2, 2.4]
