@@ -162,6 +162,8 @@ def _notes(books: Books) -> Iterator[str]:
         books.ledger.fates.under_way or books.ledger.fates.lost
     ):
         yield "Whether your protocol would still send an observation is a guess, and so is lost or under way."
+    if any(each.cause == "held" for each in books.ledger.reasons):
+        yield "Birdhouse cannot see what your protocol waited for. It may have been a message that was lost."
     if trace.schedule.architecture == "program":
         if books.ledger.fates.lost:
             yield "Birdhouse cannot see into your programs: what they still hold may count as lost."
@@ -206,6 +208,8 @@ def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
     if track := trace.sightings.tracks.get(id_):
         hops = ((device, each.sender) for device, each in track.came.items() if device not in arrived)
         steps += [(track.reached_s[device], f"came to {device} from {sender}") for device, sender in hops]
+        discards = ((device, trace.sightings.discards.get((id_, device))) for device in track.reached_s)
+        steps += [(found[0], f"discarded on {device}: {found[1]}") for device, found in discards if found]
     steps += [(t_s, f"reached {device}") for device, t_s in arrived.items()]
     steps += [(trace.stored[id_], "stored")] if id_ in trace.stored else []
     lines = [f"{t_s:.3f} s: {what}" for t_s, what in sorted(steps, key=lambda step: step[0])]

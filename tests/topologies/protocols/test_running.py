@@ -366,6 +366,7 @@ def test_a_loss_after_the_deadline_is_not_blamed_for_the_miss():
     found = [result.why(f"cam3:{number}") for number in range(8, 12)]
     assert [each.reasons[0].cause for each in found] == ["held"] * 4
     assert sum(each.fates.late for each in found) == 2  # the air lost the other two
+    assert "links.radio.loss_ratio" in found[0].reasons[0].keys  # it might have waited for a lost message
 
 
 def test_a_sink_that_sends_on_and_does_not_deliver_is_told_so():

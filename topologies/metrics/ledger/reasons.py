@@ -135,8 +135,8 @@ def _counted(misses: Iterable[Miss]) -> Counter[Finding]:
 
 
 def _due_after_repair(miss: Miss) -> bool:
-    faults = miss.finding.faults
-    return miss.finding.cause == "fault" and all(each.until(inf) < miss.due_s for each in faults)
+    faults = faults_of(miss.finding) if miss.finding.cause in ("fault", "discarded") else ()
+    return bool(faults) and all(each.until(inf) < miss.due_s for each in faults)
 
 
 def _reason(group: str, misses: Sequence[Miss]) -> Reason:

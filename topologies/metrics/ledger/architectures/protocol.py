@@ -16,7 +16,7 @@ from typing import NamedTuple
 from topologies.metrics.ledger.architectures.unconfirmed import UnconfirmedJourneys
 from topologies.metrics.ledger.causes import Finding
 from topologies.metrics.ledger.flows import Case
-from topologies.metrics.ledger.journeys import Journeys, Place
+from topologies.metrics.ledger.journeys import Journeys, Place, as_of
 from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
 from topologies.metrics.outages import Outage
 from topologies.metrics.sightings import Attempts
@@ -108,7 +108,7 @@ class ProtocolJourneys(Journeys):
         if reason not in ("too-large", "queue-full"):
             _, addressee, sent_s = self._stop(case.id, case.receiver, case.arrived_s)
             losses = self._losses(case._replace(made_s=sent_s), self.legs(case)) if addressee else ()
-            behind = next(filter(None, losses), None)
+            behind = next((as_of(t_s, each) for each in losses if each), None)
             return Place(device, t_s, Finding("discarded", f"{reason!r} on {device}", behind=behind))
         place = super().discarded(case, device, t_s, reason)
         if place.loss and place.loss.behind and place.loss.behind.cause == "not-sent-on":
@@ -185,7 +185,12 @@ class ProtocolJourneys(Journeys):
         for target in self.targets(case.receiver) if case.arrived_s < inf else ():
             waits_s[target] = max(0.0, case.arrived_s - track.reached_s.get(target, inf))
         if sum(waits_s.values()) >= self.least_s:
-            yield Finding("held", max(waits_s, key=waits_s.__getitem__))
+            # It may have waited for a request or an answer, which the trace cannot link to the observation.
+            both_ways = self.ways.at(
+                tuple(leg._replace(answered=True) for leg in super().legs(case)), case.made_s
+            )
+            loss = self.obstacles.loss(both_ways.hops, case.made_s, until_s)
+            yield Finding("held", max(waits_s, key=waits_s.__getitem__), behind=loss)
 
     def _repaired(self, case: Case) -> Finding | None:
         """The loss that cost a late pair the most time, if it would have been on time without repeats."""
