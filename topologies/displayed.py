@@ -21,6 +21,10 @@ class Displayed:
     def __repr__(self) -> str:
         return str(_notebook().one_line(self))
 
+    def __str__(self) -> str:
+        """`print` shows all fields of a plain record. Only its `repr`, as in a notebook, is one line."""
+        return super().__repr__() if hasattr(self, "__struct_fields__") else repr(self)
+
 
 def _notebook() -> Any:
     return import_module("topologies.notebook")

@@ -22,7 +22,7 @@ from underlay.tables.times import time_parser
 
 Rows = Sequence[list[str]]
 _IDENTIFIERS = (
-    f"{DEVICE_NAMES} id board logger probe channel meter mac mac_address serial dev_eui entity_name"
+    f"{DEVICE_NAMES} id board logger probe channel meter mac mac_address serial dev_eui entity_name topic"
 )
 _ID_SUFFIX = re.compile(r"(?i:(location|feed|site|room|meter|logger|probe|sensor|device)[ _-]?(id|index))$")
 _CANDIDATES_MAX, _KEYS_MAX, _ROWS_MAX = 12, 3, 1000
@@ -76,6 +76,15 @@ def missed_keys(layout: Layout, rows: Rows, *, stated: bool, strict: bool = True
         f"a series has several values at {time_cell(clashes[0][0], layout)}",
         hint="to tell them apart, give " + " or ".join(f"--columns 'device={each}'" for each in options),
     )
+
+
+def unsettled_identifiers(layout: Layout, rows: Rows) -> list[int]:
+    """The columns such as `channel` that separate nothing in a sample, but may do so elsewhere."""
+    known = [at for at in (layout.device, layout.kind, *layout.tags) if at >= 0]
+    if platform_of(layout.names) or {"device", "kind", "t_event"} <= set(layout.names):
+        return []
+    named = (at for at in range(len(layout.names)) if at not in known and _is_identifier(layout, at))
+    return [at for at in named if not _splits(rows, known, at)]
 
 
 def with_keys(layout: Layout, keys: Sequence[int]) -> Layout:

@@ -78,6 +78,8 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
     """
     table = _Table(layout.names, sample, options, options.kind or wanted_kind)
     table.take_usual_headings()
+    if not layout.native:
+        table.take_plain_payload(is_json=layout.container in ("json", "jsonl"))
     roles, notes = table.roles, list(layout.notes)
     if "device" not in roles and not options.device and (column := table.possible_device()):
         notes.append(
@@ -167,6 +169,13 @@ class _Table:
                 raise InputError(f"the table has the column {self._names[at]!r}", key=f"--{role}", hint=hint)
             self.roles[role] = at
             self.free.remove(at)
+
+    def take_plain_payload(self, *, is_json: bool) -> None:
+        """Outside a gateway's export, `payload` is the value itself if nothing encodes it, as in Node-RED."""
+        at = self.roles.get("payload", -1)
+        exported = {"device", "kind", "t_event"} <= set(self._names)
+        if at >= 0 and "value" not in self.roles and (is_json or (self._numeric[at] and not exported)):
+            self.roles["value"] = self.roles.pop("payload")
 
     def possible_device(self) -> str:
         """The name or number of the first free column of varying text, or an empty string."""

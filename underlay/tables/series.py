@@ -1,7 +1,7 @@
 """Checks the guesses of `sniffing` against the data, so that the rows form the right series.
 
-Whoever reads readings gets the layouts here. Later headers and a column of units are found in the whole
-file. Missed keys and the scale of times come from a sample, which is the whole of a small file.
+Whoever reads readings gets the layouts here. Later headers, units and the columns with the usual names of
+identifiers are checked in the whole file. Other keys and the scale of times come from a sample.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import lru_cache
 from itertools import islice
+from operator import itemgetter
 from pathlib import Path
 
 import msgspec
@@ -24,7 +25,7 @@ from underlay.tables.alternation import alternation
 from underlay.tables.blocks import BLOCK_BYTES, blocks
 from underlay.tables.cells import QUANTITY
 from underlay.tables.headers import below_units, with_sections
-from underlay.tables.keys import Rows, missed_keys, with_keys, without_one_device
+from underlay.tables.keys import Rows, missed_keys, unsettled_identifiers, with_keys, without_one_device
 from underlay.tables.layout import Layout
 from underlay.tables.options import MissedKeys, TableOptions
 from underlay.tables.rows import Reading, aligned_cells, readings, time_cell
@@ -35,6 +36,7 @@ from underlay.tables.units import Usage, units_in, with_one_unit
 
 _WRONG_SCALE_S = 1e7
 """Seconds that are read as milliseconds, and clocks that were never set, fall before April 1970."""
+_COMBINATIONS_MAX = 200_000
 _LIST = re.compile(r"\d{3}(,\d{3}){2,}")
 
 
@@ -120,7 +122,7 @@ def _cached_examined(
         return layout, ()
     if layout.container in ("text", "workbook"):
         layout = with_sections(path, below_units(path, layout))
-    sample = _sample(path, layout)
+    sample, whole = _sample(path, layout)
     rows = [cells for cells in sample if len(cells) == len(layout.names)]
     if layout.separator == " " and 2 * sum(bool(QUANTITY.fullmatch(row[-1])) for row in rows) > len(sample):
         layout = replace(layout, strict_width=True)
@@ -130,6 +132,8 @@ def _cached_examined(
     if missed == "leave":
         return layout, ()
     stated = bool(options.device) or "device" in options.column_map()
+    if not stated and not whole and (unsettled := unsettled_identifiers(layout, rows)):
+        rows = [*rows, *_rows_of_each(path, layout, unsettled)]
     keys = missed_keys(layout, rows, stated=stated, strict=missed == "add-or-stop")
     if not keys and (doubts := tuple(alternation(layout, rows))):
         layout = replace(layout, notes=(*without_one_device(layout.notes), *doubts))
@@ -140,14 +144,28 @@ def _has_payloads(layout: Layout) -> bool:
     return layout.native or layout.payload >= 0
 
 
-def _sample(path: Path, layout: Layout) -> Rows:
+def _sample(path: Path, layout: Layout) -> tuple[Rows, bool]:
+    """Some rows, and whether they are all."""
     if layout.container == "parquet" or layout.sections:
-        found = list(islice(blocks(path, layout), 1))
+        found = list(islice(blocks(path, layout), 2))
+        found, whole = found[:1], len(found) < 2
     else:
-        found, _ = sample_blocks(path, layout)
+        found, whole = sample_blocks(path, layout)
     rows = (cells for block in found for _, cells in aligned_cells(block, layout))
     heading, at = layout.names[layout.time[0]], layout.time[0]
-    return [row for row in rows if len(row) > at and row[at] != heading and re.search(r"\d", row[at])]
+    return [row for row in rows if len(row) > at and row[at] != heading and re.search(r"\d", row[at])], whole
+
+
+def _rows_of_each(path: Path, layout: Layout, identifiers: Sequence[int]) -> Rows:
+    """Read the whole file for a row of each combination of device, kind and identifiers."""
+    key = itemgetter(*(at for at in (layout.device, layout.kind, *layout.tags) if at >= 0), *identifiers)
+    width, time_at = len(layout.names), layout.time[0]
+    found: dict[object, list[str]] = {}
+    for block in blocks(path, layout):
+        found |= {key(cells): cells for _, cells in aligned_cells(block, layout) if len(cells) == width}
+        if len(found) > _COMBINATIONS_MAX:
+            break
+    return [row for row in found.values() if row[time_at] != layout.names[time_at]]
 
 
 def _time_range_s(layout: Layout, rows: Rows) -> tuple[float, float] | None:

@@ -212,3 +212,16 @@ def test_a_time_stamp_beats_its_date_and_units_need_no_known_heading():
     assert read(csv("date,when,t", [("2024-06-15", NOON, 1)] * 2)) == [("a", "t", 0, 1)] * 2
     assert read(csv("date,updated,t", [("2024-06-14", NOON, 1)] * 2))[0][2] == -37.5 * 3600
     assert [row[3] for row in read(f"time,e,eenheid\n{T},2,kWh\n{T + 1},2400,Wh\n")] == [2, 2.4]
+
+
+def test_a_channel_that_appears_in_few_rows_of_a_large_file_is_a_series():
+    rows = [(T + n, "log", "B" if n == 50_001 else "A", 20) for n in range(70_000)]
+    assert {row[0] for row in read(csv("time,device,channel,temperature", rows))} == {"log/A", "log/B"}
+
+
+def test_a_plain_payload_is_the_value():
+    lines = [
+        {"topic": name, "qos": 0, "payload": n % 2 + 5, "timestamp": T + n} for n, name in enumerate("xyxy")
+    ]
+    for text in ("\n".join(map(json.dumps, lines)), csv(",".join(lines[0]), [row.values() for row in lines])):
+        assert {(row[0], row[3]) for row in read(text)} == {("x", 5), ("y", 6)}
