@@ -9,6 +9,10 @@ from typing import NamedTuple
 
 TIME_NAMES = "t_event timestamp datetime time date last_changed created_at ts epoch unix_time time_utc"
 """Best first."""
+DEVICE_NAMES = (
+    "device device_id device_name entity_id station station_id stations_id node node_id "
+    "sensor sensor_id sensor_name"
+)
 UNIT_NAMES = "unit units uom unit_of_measurement einheit"
 QUANTITIES = (
     "temperature humidity pressure illuminance moisture co2 battery power energy voltage current rssi snr"

@@ -18,7 +18,7 @@ from gateway.formats.documents import (
     parse_json,
 )
 from gateway.formats.filters import disjoint
-from gateway.formats.reading import Reading, device_name, kind_name
+from gateway.formats.reading import Reading, check_series, device_name, kind_name
 from gateway.formats.senml import ABSOLUTE_S_MIN, SenmlRecord, parse_cbor, read_pack
 from gateway.formats.source import Source, is_json, own_time, parse_message, scalar, unit_field
 from gateway.readings import JPEG_START
@@ -110,6 +110,7 @@ class Decoder:
 
     def _observations(self, readings: list[Reading], now: float, unix_now: float) -> list[Observation]:
         check_length(len(readings))
+        check_series(readings)
         found = []
         for reading in readings:
             device, kind = device_name(reading.device), kind_name(reading.kind)

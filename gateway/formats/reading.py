@@ -9,7 +9,7 @@ from math import isfinite
 from typing import Any, NamedTuple
 
 from gateway.formats.documents import Malformed, packed
-from underlay.meaning import convert, unit_name
+from underlay.meaning import DEVICE_NAMES, base_unit, convert, is_one_of, unit_name
 
 _SEPARATORS = str.maketrans(" /:", "_.-")
 _INVALID = re.compile(r"[^A-Za-z0-9._-]")
@@ -50,6 +50,26 @@ class Reading(NamedTuple):
     def _is_temperature(self) -> bool:
         """C and F are also coulomb and farad, and the colour of light is in kelvin too."""
         return self.kind.lower() in ("temperature", "temp")
+
+
+def check_series(readings: list[Reading]) -> None:
+    """Raise Malformed if one message would put different things into one series."""
+    first: dict[tuple[str, str], Reading] = {}
+    for reading in readings if len(readings) > 1 else ():
+        other = first.setdefault((reading.device, kind_name(reading.kind)), reading)
+        kind = f"{reading.kind!r:.40}"
+        if other.kind != reading.kind:
+            raise Malformed(f"{other.kind!r:.40} and {kind} would be one kind: rename one of them")
+        if other.unit and reading.unit and _stored_unit(other) != _stored_unit(reading):
+            units = f"{other.unit!r:.20} and in {reading.unit!r:.20}"
+            raise Malformed(f"{kind} is in {units}: give each quantity a name of its own")
+        if other.value != reading.value and is_one_of(reading.kind, DEVICE_NAMES):
+            raise Malformed(f"the field {kind} names several devices: add it to the source's `device`")
+
+
+def _stored_unit(reading: Reading) -> str:
+    unit = unit_name(reading.unit)
+    return unit if base_unit(unit) != "°C" else "°C"
 
 
 def device_name(text: str) -> str:

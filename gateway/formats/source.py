@@ -148,11 +148,12 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             rest = {path: values[name] for name, path in paths.items() if name not in used}
             readings = list(dialect.readings(device, topic, rest))
         numbers = [each for each in readings if type(scalar(each.value)) in (int, float)]
-        if unit and unit_name(values[unit]) in ("°C", "°F"):
+        unit, text = (unit, values[unit]) if unit else _unit_among(readings)
+        if unit and unit_name(text) in ("°C", "°F"):
             numbers = [each for each in numbers if is_one_of(each.kind, "temperature temp")] or numbers
         if unit and len(numbers) == 1 and not numbers[0].unit:
             others = (each for each in readings if each is not numbers[0] and each.kind != unit)
-            readings = [numbers[0]._replace(unit=values[unit]), *others]
+            readings = [numbers[0]._replace(unit=text), *others]
         unix_s = self._time(values)
         if not self.time and (unix_s is None or found_time == "Epoch"):  # Tasmota's `Epoch` needs no zone
             unix_s = own_s
@@ -224,6 +225,12 @@ def unit_field(values: dict[str, Any]) -> str:
     return next(
         (name for name in values if is_one_of(name, UNIT_NAMES) and isinstance(values[name], str)), ""
     )
+
+
+def _unit_among(readings: list[Reading]) -> tuple[str, str]:
+    """The name and the text of a field of units that a platform has nested among the readings."""
+    texts = (each for each in readings if isinstance(each.value, str))
+    return next(((each.kind, each.value) for each in texts if is_one_of(each.kind, UNIT_NAMES)), ("", ""))
 
 
 def parse_message(body: bytes) -> Any:

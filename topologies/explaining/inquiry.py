@@ -161,7 +161,10 @@ def _notes(books: Books) -> Iterator[str]:
     if trace.schedule.architecture == "protocol" and (
         books.ledger.fates.under_way or books.ledger.fates.lost
     ):
-        yield "Whether your protocol would still send an observation is a guess, and so is lost or under way."
+        yield (
+            "Whether your protocol would still send an observation is a guess. So is whether an "
+            "observation is lost or under way, and whether a crash or the network lost it."
+        )
     if any(each.cause == "held" for each in books.ledger.reasons):
         yield "Birdhouse cannot see what your protocol waited for. It may have been a message that was lost."
     if trace.schedule.architecture == "program":

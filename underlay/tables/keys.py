@@ -13,10 +13,10 @@ from itertools import combinations, pairwise
 from msgspec.structs import replace
 
 from underlay.errors import InputError
-from underlay.meaning import QUANTITIES, is_one_of
+from underlay.meaning import DEVICE_NAMES, QUANTITIES, is_one_of
 from underlay.tables.cells import QUANTITY
 from underlay.tables.layout import Layout
-from underlay.tables.roles import DEVICE_NAMES, ROW_COUNTER, platform_of
+from underlay.tables.roles import ROW_COUNTER, platform_of
 from underlay.tables.rows import time_cell
 from underlay.tables.times import time_parser
 
@@ -25,6 +25,10 @@ _IDENTIFIERS = (
     f"{DEVICE_NAMES} id board logger probe channel meter mac mac_address serial dev_eui entity_name topic"
 )
 _ID_SUFFIX = re.compile(r"(?i:(location|feed|site|room|meter|logger|probe|sensor|device)[ _-]?(id|index))$")
+_ANY_ID = re.compile(
+    r"(?<!val)(?<!hum)(?<!gr)(?<!liqu)(?<!flu)(?<!ac)(?<!sol)id$|eui$|address$", re.IGNORECASE
+)
+"""In a table without a column of devices, this is enough."""
 _CANDIDATES_MAX, _KEYS_MAX, _ROWS_MAX = 12, 3, 1000
 _COUNTER_MIN = 20
 """Fewer numbers that follow each other may be sensors that report in turn."""
@@ -109,7 +113,8 @@ def without_one_device(notes: Sequence[str]) -> tuple[str, ...]:
 
 def _is_identifier(layout: Layout, at: int) -> bool:
     name = layout.names[at].rpartition(".")[2]
-    return is_one_of(name, _IDENTIFIERS) or bool(_ID_SUFFIX.search(name))
+    any_id = layout.device < 0 and _ANY_ID.search(name)
+    return is_one_of(name, _IDENTIFIERS) or bool(any_id or _ID_SUFFIX.search(name))
 
 
 def _has_numbers(rows: Rows, at: int) -> bool:

@@ -11,16 +11,12 @@ from msgspec.structs import replace
 
 from underlay import meaning
 from underlay.errors import InputError, nearest, suggestion
-from underlay.meaning import QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
+from underlay.meaning import DEVICE_NAMES, QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
 from underlay.tables.cells import QUANTITY, name_of, quantities
 from underlay.tables.layout import Field, Layout
 from underlay.tables.options import TableOptions
 from underlay.tables.times import is_date
 
-DEVICE_NAMES = (
-    "device device_id device_name entity_id station station_id stations_id node node_id "
-    "sensor sensor_id sensor_name"
-)
 _SPELLINGS = {
     "device": DEVICE_NAMES,
     "kind": "kind quantity metric parameter variable field measurement type",

@@ -15,6 +15,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from underlay.tables.blocks import BLOCK_BYTES, Block, blocks
+from underlay.tables.cells import QUANTITY
 from underlay.tables.layout import Layout
 from underlay.tables.rows import Reading, readings
 
@@ -131,7 +132,9 @@ def _warnings(columns: dict[tuple[str, str], NDArray[np.float64]], text: str) ->
     if odd := sorted({each for pairs in columns.values() for each in _outliers(pairs[1::2])}):
         listed = ",".join(map(str, odd))
         yield f"{listed} stands out but counts as a reading; if it means none, give --missing={listed}"
-    if text and columns:
+    if QUANTITY.fullmatch(text):
+        yield f"values such as {text!r:.40} are not read, because the units in their column's cells differ"
+    elif text and columns:
         yield f"values such as {text!r:.40} are not numbers; if they mean no reading, give --missing"
     for names in zip(*columns, strict=True):  # the devices, then the kinds
         spellings: dict[str, str] = {}

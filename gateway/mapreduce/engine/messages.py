@@ -369,7 +369,8 @@ class JobState(msgspec.Struct, frozen=True):
 
     def result(self, parts: Iterable[bytes]) -> Result:
         """The result of this finished job, given its partitions."""
-        same = {name: getattr(self, name) for name in Result.__struct_fields__ if name != "parts"}
+        names = (name for name in Result.__struct_fields__ if name in self.__struct_fields__)
+        same = {name: getattr(self, name) for name in names}
         return Result(parts=tuple(parts), **same)
 
 

@@ -38,6 +38,7 @@ TTN, CHIRPSTACK = "v3/app@ttn/devices/bed/up", "application/1/device/0a0b/event/
             "bed",
             NOON,
         ),
+        (CHIRPSTACK, {"time": ISO, "object": {"temperature": 70.7, "unit": "F"}}, "0a0b", NOON),
         (CHIRPSTACK, {"time": ISO, "fCnt": 1, "object": {"temperature": 21.5}}, "0a0b", NOON),
     ],
 )
@@ -58,6 +59,9 @@ def test_a_job_sees_the_temperature(topic, message, device, t_event):
         (TEMPERATURE, {"error": 2}, "no field is clearly"),
         (TEMPERATURE, {"status": "boot", "heap": 23000}, "got heap"),
         (TEMPERATURE, {"inside": 20, "outside": 5}, "inside, outside"),
+        (OWN, [{"n": "x", "u": "Cel", "v": 35}, {"n": "x", "u": "%RH", "v": 60}], "'Cel' and in '%RH'"),
+        (ZIGBEE, {"T": 21, "t": 5000}, "would be one kind"),
+        (ZIGBEE, [{"sensor": "in", "temp": 21}, {"sensor": "out", "temp": 2}], "several devices"),
         (CHIRPSTACK, {"data": "AQ=="}, "payload formatter"),
     ],
 )

@@ -366,7 +366,7 @@ def test_a_loss_after_the_deadline_is_not_blamed_for_the_miss():
     found = [result.why(f"cam3:{number}") for number in range(8, 12)]
     assert [each.reasons[0].cause for each in found] == ["held"] * 4
     assert sum(each.fates.late for each in found) == 2  # the air lost the other two
-    assert "links.radio.loss_ratio" in found[0].reasons[0].keys  # it might have waited for a lost message
+    assert "cannot see what your protocol waited for" in str(found[0])
 
 
 def test_a_sink_that_sends_on_and_does_not_deliver_is_told_so():
@@ -416,3 +416,12 @@ def test_a_discard_names_the_fault_that_caused_it():
     )
     (reason,) = run(text, fault=[CRASH | {"device": "hub"}], route_convergence_s=0).summary.ledger.reasons
     assert reason.text == "the protocol discarded it as 'no-ack' on cam1 while the hub was down"
+
+
+def test_a_discard_does_no_harm_if_a_copy_got_further():
+    text = changed(
+        "        if message.hops <",
+        "        if ctx.role != 'sink':\n            ctx.discard(message.observation, 'done')\n"
+        "        if ctx.role != 'hub' and message.hops <",
+    )
+    assert reasons(run(text)) == {"the protocol discarded it as 'done' on hub": 30}

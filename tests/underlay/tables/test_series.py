@@ -193,6 +193,7 @@ def test_series_that_alternate_without_sharing_an_instant_are_noticed(tmp_path, 
     assert "--columns 'device=quelle'" in notes(tmp_path, csv("time,quelle,temperature", rows))
     assert len({row[0] for row in read(csv("time,feed_id,temperature", rows))}) == 2
     smooth = [(time, label, (time - T) / 60) for time, label, _ in rows]
+    assert len({row[0] for row in read(csv("time,itemid,temperature", smooth))}) == 2
     assert "jump" not in notes(tmp_path, csv("time,quelle,temperature", smooth))
 
 

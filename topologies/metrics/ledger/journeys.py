@@ -122,10 +122,14 @@ class Journeys:
             return Place(
                 case.receiver, case.made_s, Finding("dead-letter", trace.dead_letters[case.id], faults, keys)
             )
-        for device in (case.source, *self.targets(case.receiver)):
+        for device in self.sole_holders(case):
             if discard := trace.sightings.discards.get((case.id, device)):
                 return self.discarded(case, device, *discard)
         return self.kept_at(case)
+
+    def sole_holders(self, case: Case) -> tuple[str, ...]:
+        """The devices whose discard ends a pair's way."""
+        return (case.source, *self.targets(case.receiver))
 
     def severed_by(self, case: Case, device: str) -> Outage | None:
         """The permanent fault after which the protocol cannot take a pair further, although a path exists.

@@ -70,6 +70,11 @@ class ProtocolJourneys(Journeys):
             device = found[device].sender
         return found
 
+    def sole_holders(self, case: Case) -> tuple[str, ...]:
+        """A source may give up for lack of an acknowledgement, although its copy got further."""
+        holder = self._stop(case.id, case.receiver, case.arrived_s).holder
+        return tuple(each for each in super().sole_holders(case) if holder in ("", each))
+
     def severed_by(self, case: Case, device: str) -> Outage | None:
         """Only the death of all that stand for the subscriber ends the way for any protocol."""
         _, addressee, _ = self._stop(case.id, case.receiver, case.arrived_s)
@@ -89,8 +94,11 @@ class ProtocolJourneys(Journeys):
         if addressee:
             way, resend_s = self.ways.at(self.legs(case), sent_s), self.trace.sightings.resend_s
             due_s = sent_s + way.transit(case.size_bytes)[0] + _SLACK_S
-            again_s = self._datagrams.queued_until_s(way, due_s) + 2 * max(resend_s, self._longest_wait_s)
-            was_retrying = crash and resend_s and crash.start_s < again_s
+            left_s = self._datagrams.queued_until_s(way, due_s)
+            again_s = left_s + 2 * max(resend_s, self._longest_wait_s)
+            if crash and crash.start_s >= left_s + 2 * resend_s and resend_s:
+                crash = None  # It had stopped repeating by then.
+            was_retrying = crash and resend_s
             if again_s < self.trace.manifest.duration_s and not (was_retrying or self.trace.schedule.streams):
                 why = next(filter(None, self._losses(case._replace(made_s=sent_s), self.legs(case))), None)
                 return Place(holder, min(usual.lost_s, sent_s), why)
