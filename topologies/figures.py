@@ -259,7 +259,7 @@ class Cost(Section, title="Cost"):
     bytes_on_air = Figure("traffic.bytes_on_air", BYTES, "less")
     """All transmissions on all hops, with link framing."""
     setup_bytes = Figure("traffic.setup_bytes", BYTES, "less")
-    """Sent during the warm-up, and not part of `bytes_on_air`."""
+    """Sent before the first counted observation, and not part of `bytes_on_air`."""
     air_bytes_per_delivered = Figure(
         "traffic.air_bytes_per_delivered", BYTES, "less", "bytes on air / delivered"
     )

@@ -30,7 +30,7 @@ class Traffic(msgspec.Struct, frozen=True, kw_only=True):
     """Bytes of packets that carry observations, including framing."""
     control_bytes: int
     setup_bytes: int
-    """Traffic during the warm-up. Not included in `bytes_on_air`."""
+    """Traffic before the first counted observation. Not included in `bytes_on_air`."""
     frames: int
     lost_frames: int
     queue_dropped: int

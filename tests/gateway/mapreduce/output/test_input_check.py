@@ -126,6 +126,8 @@ def test_a_bad_record_that_is_alone_in_the_splits_of_the_store_is_skipped():
     text = f"Job(lambda r: [(0, 1 // (r.device != {stored[0].id.device!r}))], lambda key, ones: sum(ones))"
     state = engine.finished(submitted := engine.submit(job(text)))
     assert (state.bad_records, dict(engine.result(submitted).rows())) == (1, {0: 3})
+    fetched = state.result(engine.result(submitted).parts)  # as a client builds it
+    assert (fetched.bad_records, dict(fetched.rows())) == (1, {0: 3})
 
 
 def test_a_bad_record_is_no_second_value(tmp_path):
