@@ -10,7 +10,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import pairwise
+from concurrent.futures import ThreadPoolExecutor
+from itertools import compress, pairwise
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -39,6 +40,7 @@ _RANGE_ROWS = 2_000_000
 """About this many hashes are in memory at a time."""
 _CACHED_ROWS = 100_000
 """So many are sorted within the processor's cache."""
+_THREADS = 2
 _RECORDS_MAX = 4096
 _ALL_SUSPECTS_ROWS_MAX = 50_000
 """In a larger input only one suspect is looked up, which needs fewer splits to be read again."""
@@ -192,9 +194,10 @@ def findings_of(files: Sequence[tuple[FileSplit, Path, Tally]]) -> Findings:
         again: Hashes = hashes[1:][hashes[1:] == hashes[:-1]]
         return again
 
-    for at in range(ranges):
-        if not len(instants := surplus(0, at)):
-            continue
+    with ThreadPoolExecutor(_THREADS) as threads:  # reading and sorting release the interpreter's lock
+        has_surplus = list(threads.map(lambda at: len(surplus(0, at)) > 0, range(ranges)))
+    for at in compress(range(ranges), has_surplus):
+        instants = surplus(0, at)
         readings = surplus(1, at)
         repeated += len(readings)
         conflicting += max(0, len(instants) - len(readings))
