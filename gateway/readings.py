@@ -49,7 +49,7 @@ def decode_reading(kind: str, payload: bytes) -> Any:
         pass  # a custom payload under a built-in kind
     value = json_value(payload)
     if isinstance(value, dict) and len(value) > 1 and "value" not in value:
-        numbers = (name for name, each in value.items() if isinstance(each, int | float))
+        numbers = (name for name, each in value.items() if isinstance(each, int | float | None))
         return {
             name: value[name] for name in value_fields(kind, map(str, numbers))[:1] if name in value
         } | value

@@ -92,10 +92,15 @@ def value_fields(kind: str, names: Iterable[str]) -> list[str]:
             return found[:1]
     names = [name for name in names if not is_one_of(name, f"{TIME_NAMES} {_HOUSEKEEPING}")]
     readings = [name for name in names if not is_one_of(name, _HEALTH)]
-    unnamed = [name for name in readings if not is_one_of(name, QUANTITIES)]
+    unnamed = [name for name in readings if not _is_quantity(key_of(name))]
     if is_one_of(kind, QUANTITIES):
         return [name for name in names if _can_mean(key_of(name), key_of(kind))] or unnamed
     return unnamed or readings
+
+
+def _is_quantity(name: str) -> bool:
+    """Whether a name is that of a quantity, or short for one, like `hum`."""
+    return len(name) > 2 and any(quantity.startswith(name) for quantity in QUANTITIES.split())
 
 
 def _can_mean(name: str, quantity: str) -> bool:

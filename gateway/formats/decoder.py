@@ -105,6 +105,8 @@ class Decoder:
         if isinstance(first, dict) and ("payload" in first or first.keys() >= {"device", "sequence", "kind"}):
             found = from_documents(value, {"device": device, "kind": kind}, now, unix_now)
             return _under_topic(found, topic)
+        if isinstance(first, dict) and isinstance(value, list) and all(map(_is_timed, value)):
+            return self._observations([_of_object(device, kind, each) for each in value], now, unix_now)
         reading = _of_object(device, kind, value) if isinstance(value, dict) else Reading(device, kind, value)
         return self._observations([reading], now, unix_now)
 
@@ -136,11 +138,17 @@ def _under_topic(observations: list[Observation], topic: str) -> list[Observatio
     return observations
 
 
+def _is_timed(item: Any) -> bool:
+    return isinstance(item, dict) and own_time(item)[1] is not None
+
+
 def _of_object(device: str, kind: str, fields: dict[str, Any]) -> Reading:
     """An object is stored whole, with its own time and with its value in the kind's unit."""
     numbers = [name for name, value in fields.items() if isinstance(scalar(value), int | float)]
     named = [name for name in fields if key_of(name) == key_of(kind)]
-    chosen = named[:1] or value_fields(kind, [name for name in fields if name in numbers or name == "value"])
+    # A failed reading is null, and no other field may take its place.
+    possible = [name for name in fields if name in numbers or name == "value" or scalar(fields[name]) is None]
+    chosen = named[:1] or value_fields(kind, possible)
     if len(chosen) != 1 and numbers and is_one_of(kind, QUANTITIES):
         raise Malformed(f"no field is clearly the {kind}: name it {kind!r}; got {', '.join(numbers)[:200]}")
     _, unix_s = own_time(fields)

@@ -211,6 +211,12 @@ def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
     if track := trace.sightings.tracks.get(id_):
         hops = ((device, each.sender) for device, each in track.came.items() if device not in arrived)
         steps += [(track.reached_s[device], f"came to {device} from {sender}") for device, sender in hops]
+        steps += [
+            (t_s, f"{sender} sent it to {device}, where it never arrived")
+            for device, senders in track.unanswered.items()
+            for sender, first_s, last_s in senders.values()
+            for t_s in dict.fromkeys((first_s, last_s))
+        ]
         discards = ((device, trace.sightings.discards.get((id_, device))) for device in track.reached_s)
         steps += [(found[0], f"discarded on {device}: {found[1]}") for device, found in discards if found]
     steps += [(t_s, f"reached {device}") for device, t_s in arrived.items()]

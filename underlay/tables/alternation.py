@@ -2,15 +2,16 @@
 
 In the order of time, the values of two mixed series jump back and forth. If they become smooth when the rows
 are divided by some column, that column probably names the series. A valve's state can do the same to a
-flow, so this is only a warning.
+flow, so this is only a warning. So is a column whose names take turns, whatever the values do.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from underlay.tables.cells import number_of
+from underlay.tables.cells import QUANTITY, number_of
 from underlay.tables.keys import Rows, is_label
 from underlay.tables.layout import Layout
 from underlay.tables.rows import time_cell
@@ -35,18 +36,38 @@ def alternation(layout: Layout, rows: Rows) -> Iterator[str]:
         at for at in free if not any(layout.decimal in row[at] and row[at][-1].isdigit() for row in rows)
     )
     for at in [at for at in names if is_label(layout, rows, at)][:_COLUMNS_MAX]:
-        for value in [each for each in values if each != at][:_VALUES_MAX]:
-            mixed, apart = _steps(layout, rows, known, value), _steps(layout, rows, [*known, at], value)
-            enough = len(apart) >= max(_STEPS_MIN, len(mixed) / 2) and any(apart)
-            if enough and _SMOOTHER * sum(apart) / len(apart) < sum(mixed) / len(mixed):
-                device = "+".join(
-                    layout.names[each] or str(each + 1) for each in (*known, at) if each != layout.kind
-                )
-                yield (
-                    f"the values of {layout.names[value]!r} jump back and forth with the column "
-                    f"{layout.names[at]!r}; if it tells devices apart, give --columns 'device={device}'"
-                )
-                return
+        others = [each for each in values if each != at][:_VALUES_MAX]
+        if jumping := [each for each in others if _smooths(layout, rows, known, at, each)]:
+            sign = f"the values of {layout.names[jumping[0]]!r} jump back and forth with"
+        elif at not in values and _takes_turns(rows, known, at):
+            sign = "the rows of a series take turns in"
+        else:
+            continue
+        device = "+".join(layout.names[each] or str(each + 1) for each in (*known, at) if each != layout.kind)
+        advice = f"if it tells devices apart, give --columns 'device={device}'"
+        yield f"{sign} the column {layout.names[at]!r}; {advice}"
+        return
+
+
+def _smooths(layout: Layout, rows: Rows, known: Sequence[int], at: int, value: int) -> bool:
+    mixed, apart = _steps(layout, rows, known, value), _steps(layout, rows, [*known, at], value)
+    enough = len(apart) >= max(_STEPS_MIN, len(mixed) / 2) and any(apart)
+    return enough and _SMOOTHER * sum(apart) / len(apart) < sum(mixed) / len(mixed)
+
+
+def _takes_turns(rows: Rows, known: Sequence[int], at: int) -> bool:
+    """Whether a few names follow each other in a fixed order, as when a logger polls its channels."""
+    last: dict[tuple[str, ...], str] = {}
+    pairs: Counter[tuple[object, ...]] = Counter()
+    for row in rows:
+        key = tuple([row[each] for each in known])
+        if key in last:
+            pairs[key, last[key], row[at]] += 1
+        last[key] = row[at]
+    names = {row[at] for row in rows}
+    regular = sum(count for (_, before, after), count in pairs.items() if before != after and count > 2)
+    fixed = len(pairs) <= 1.5 * len({pair[:2] for pair in pairs})
+    return fixed and regular > 0.8 * pairs.total() and not all(map(QUANTITY.fullmatch, names))
 
 
 def _in_order(layout: Layout, rows: Rows) -> Rows:

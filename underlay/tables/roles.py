@@ -19,7 +19,7 @@ from underlay.tables.times import is_date
 
 _SPELLINGS = {
     "device": DEVICE_NAMES,
-    "kind": "kind quantity metric parameter variable field measurement type",
+    "kind": "kind quantity metric parameter variable field measure_name measurement type",
     "t_event": TIME_NAMES,
     "value": "value state reading val",
     "sequence": "sequence seq",

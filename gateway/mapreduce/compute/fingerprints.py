@@ -10,7 +10,6 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from itertools import compress, pairwise
 from pathlib import Path
 from typing import Any, BinaryIO
@@ -28,6 +27,7 @@ from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE, Getter
 from gateway.mapreduce.model.records import Record
+from underlay.pool import on_threads
 from underlay.tables.layout import Layout
 
 Hashes = NDArray[np.uint64]
@@ -194,8 +194,7 @@ def findings_of(files: Sequence[tuple[FileSplit, Path, Tally]]) -> Findings:
         again: Hashes = hashes[1:][hashes[1:] == hashes[:-1]]
         return again
 
-    with ThreadPoolExecutor(_THREADS) as threads:  # reading and sorting release the interpreter's lock
-        has_surplus = list(threads.map(lambda at: len(surplus(0, at)) > 0, range(ranges)))
+    has_surplus = on_threads(lambda at: len(surplus(0, at)) > 0, range(ranges), _THREADS)
     for at in compress(range(ranges), has_surplus):
         instants = surplus(0, at)
         readings = surplus(1, at)

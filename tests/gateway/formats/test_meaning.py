@@ -75,6 +75,25 @@ def test_what_describes_the_device_is_not_its_reading():
     assert record.value == 41
 
 
+@pytest.mark.parametrize(
+    ("kind", "message"),
+    [
+        ("temperature", {"hum": 40, "temp": None}),
+        ("temperature", {"h": 40, "t": "nan"}),
+        ("level", {"temp": 21.5, "distance": None}),
+        ("tilt", {"x": None, "y": 2}),
+    ],
+)
+def test_no_other_field_takes_the_place_of_a_failed_reading(kind, message):
+    (record,) = map(Record.of, decode(f"birdhouse/a/{kind}", message))
+    assert record.value is None
+
+
+def test_a_list_of_timed_objects_is_a_batch():
+    found = map(Record.of, decode(TEMPERATURE, [{"ts": NOON + n, "value": n} for n in (1, 2)]))
+    assert [(each.t_event - NOON, each.value) for each in found] == [(1, 1), (2, 2)]
+
+
 SENSORS = {
     "AM2301": {"Temperature": 1},
     "DS18B20_1": {"Id": "01", "Temperature": 2},

@@ -226,3 +226,10 @@ def test_a_plain_payload_is_the_value():
     ]
     for text in ("\n".join(map(json.dumps, lines)), csv(",".join(lines[0]), [row.values() for row in lines])):
         assert {(row[0], row[3]) for row in read(text)} == {("x", 5), ("y", 6)}
+
+
+def test_names_that_take_turns_are_noticed_even_if_the_values_are_alike(tmp_path):
+    rows = [("hp", ("flow", "return")[n % 2], T + n, 20) for n in range(12)]
+    assert "'device=device+was'" in notes(tmp_path, csv("device,was,time,temperature", rows))
+    rows = [("hp", "NWWSNESSWNEN"[n], T + n, 20) for n in range(12)]
+    assert not notes(tmp_path, csv("device,wind,time,temperature", rows))

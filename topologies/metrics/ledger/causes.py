@@ -17,6 +17,8 @@ CAUSES: dict[str, str] = {
     **{kind: f"{phrase} was at its limit" for kind, phrase in PHRASES.items()},
     "air": "frames were lost on the link {}",
     "air-route": "frames were lost on the way {}",
+    "air-anywhere": "frames were lost somewhere on its route",
+    "not-arrived": "{} sent it, and the trace does not tell why it did not arrive",
     "air-perhaps": "frames were lost on the link {} at about that time, perhaps with it",
     "collisions": "frames of {} collided",
     "class-a": "{} slept, and could receive only one frame after each of its own",

@@ -101,7 +101,7 @@ class ProtocolJourneys(Journeys):
             was_retrying = crash and resend_s
             if again_s < self.trace.manifest.duration_s and not (was_retrying or self.trace.schedule.streams):
                 why = next(filter(None, self._losses(case._replace(made_s=sent_s), self.legs(case))), None)
-                return Place(holder, min(usual.lost_s, sent_s), why)
+                return Place(holder, min(usual.lost_s, sent_s), why or Finding("not-arrived", holder))
             usual = usual._replace(lost_s=inf)  # It may yet be sent again, although later ones have arrived.
         if crash and holder in track.on_disk:
             erased = suspects.disk_losses.during(track.reached_s[holder], inf)
@@ -198,7 +198,8 @@ class ProtocolJourneys(Journeys):
                 tuple(leg._replace(answered=True) for leg in super().legs(case)), case.made_s
             )
             loss = self.obstacles.loss(both_ways.hops, case.made_s, until_s)
-            yield Finding("held", max(waits_s, key=waits_s.__getitem__), behind=loss)
+            behind = Finding("air-anywhere", keys=loss.keys) if loss else None
+            yield Finding("held", max(waits_s, key=waits_s.__getitem__), behind=behind)
 
     def _repaired(self, case: Case) -> Finding | None:
         """The loss that cost a late pair the most time, if it would have been on time without repeats."""
