@@ -10,7 +10,7 @@ import msgspec
 
 from edge.datasets import Measurement, Motion
 from edge.observation import Observation
-from underlay.meaning import value_fields
+from underlay.meaning import looks_like_a_time, value_fields
 
 JPEG_START = b"\xff\xd8"
 
@@ -49,7 +49,8 @@ def decode_reading(kind: str, payload: bytes) -> Any:
         pass  # a custom payload under a built-in kind
     value = json_value(payload)
     if isinstance(value, dict) and len(value) > 1 and "value" not in value:
-        numbers = (name for name, each in value.items() if isinstance(each, int | float | None))
+        numbers = [name for name, each in value.items() if isinstance(each, int | float | None)]
+        numbers.sort(key=lambda name: looks_like_a_time(value[name]))
         return {
             name: value[name] for name in value_fields(kind, map(str, numbers))[:1] if name in value
         } | value

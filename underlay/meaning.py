@@ -98,6 +98,11 @@ def value_fields(kind: str, names: Iterable[str]) -> list[str]:
     return unnamed or readings
 
 
+def looks_like_a_time(value: object) -> bool:
+    """Whether a number is Unix seconds or milliseconds of the years 2001 to 2100."""
+    return isinstance(value, int | float) and (1e9 <= value <= 4.1e9 or 1e12 <= value <= 4.1e12)
+
+
 def _is_quantity(name: str) -> bool:
     """Whether a name is that of a quantity, or short for one, like `hum`."""
     return len(name) > 2 and any(quantity.startswith(name) for quantity in QUANTITIES.split())

@@ -25,7 +25,7 @@ from gateway.readings import JPEG_START
 from gateway.times import UNIX_S_MIN
 from gateway.validation import UNNUMBERED
 from underlay.bounded import BoundedMap
-from underlay.meaning import QUANTITIES, is_one_of, key_of, temperature_unit, value_fields
+from underlay.meaning import QUANTITIES, is_one_of, key_of, looks_like_a_time, temperature_unit, value_fields
 
 JSON, MSGPACK = "application/json", "application/msgpack"
 SENML_JSON, SENML_CBOR = "application/senml+json", "application/senml+cbor"
@@ -148,6 +148,8 @@ def _of_object(device: str, kind: str, fields: dict[str, Any]) -> Reading:
     named = [name for name in fields if key_of(name) == key_of(kind)]
     # A failed reading is null, and no other field may take its place.
     possible = [name for name in fields if name in numbers or name == "value" or scalar(fields[name]) is None]
+    if kind != "energy":  # only a meter's count grows that large
+        possible = [name for name in possible if name == "value" or not looks_like_a_time(fields[name])]
     chosen = named[:1] or value_fields(kind, possible)
     if len(chosen) != 1 and numbers and is_one_of(kind, QUANTITIES):
         raise Malformed(f"no field is clearly the {kind}: name it {kind!r}; got {', '.join(numbers)[:200]}")

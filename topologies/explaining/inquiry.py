@@ -158,12 +158,10 @@ def _notes(books: Books) -> Iterator[str]:
                 f"Up to {unnamed:,} of the run's pairs under way were dropped at a full queue; "
                 "a longer cooldown_s tells which."
             )
-    if trace.schedule.architecture == "protocol" and (
-        books.ledger.fates.under_way or books.ledger.fates.lost
-    ):
+    if trace.schedule.architecture == "protocol" and books.ledger.reasons:
         yield (
-            "Whether your protocol would still send an observation is a guess. So is whether an "
-            "observation is lost or under way, and whether a crash or the network lost it."
+            "For your own protocol, each reason is a guess from its messages, and so is lost or under way. "
+            "Where a fault and lost frames meet, it can name the wrong one; --test checks the faults."
         )
     if any(each.cause == "held" for each in books.ledger.reasons):
         yield "Birdhouse cannot see what your protocol waited for. It may have been a message that was lost."
@@ -212,7 +210,7 @@ def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
         hops = ((device, each.sender) for device, each in track.came.items() if device not in arrived)
         steps += [(track.reached_s[device], f"came to {device} from {sender}") for device, sender in hops]
         steps += [
-            (t_s, f"{sender} sent it to {device}, where it never arrived")
+            (t_s, f"{sender} sent it to {device}{' for the last time' * (t_s > first_s)}, in vain")
             for device, senders in track.unanswered.items()
             for sender, first_s, last_s in senders.values()
             for t_s in dict.fromkeys((first_s, last_s))

@@ -8,6 +8,7 @@ import threading
 import traceback
 from contextvars import ContextVar
 from functools import lru_cache
+from io import StringIO
 from types import CodeType, ModuleType
 from typing import Any, NamedTuple, TypeVar
 
@@ -97,7 +98,9 @@ def execute(source: ProtocolSource, code: CodeType, device: str = "") -> Classes
 
 def _log(*values: object, file: Any = None, **options: Any) -> None:
     """A protocol's `print`. Standard output belongs to the command, which may be writing JSON."""
-    print(*values, file=file or sys.stderr, **options)
+    text = StringIO()
+    print(*values, file=text, **options)
+    (file or sys.stderr).write(text.getvalue())  # at once, so that lines of parallel runs stay whole
 
 
 def user_line(error: BaseException, source: ProtocolSource) -> int:

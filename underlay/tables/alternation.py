@@ -64,7 +64,7 @@ def _takes_turns(rows: Rows, known: Sequence[int], at: int) -> bool:
         if key in last:
             pairs[key, last[key], row[at]] += 1
         last[key] = row[at]
-    names = {row[at] for row in rows}
+    names = dict.fromkeys(row[at] for row in rows)
     regular = sum(count for (_, before, after), count in pairs.items() if before != after and count > 2)
     fixed = len(pairs) <= 1.5 * len({pair[:2] for pair in pairs})
     return fixed and regular > 0.8 * pairs.total() and not all(map(QUANTITY.fullmatch, names))

@@ -267,7 +267,7 @@ def _has_dates(cells: Sequence[str]) -> bool:
 
 def _has_units(cells: Sequence[str]) -> bool:
     """Whether the cells are several units of one quantity, such as Wh and kWh, whatever their heading."""
-    units = {meaning.unit_name(cell) for cell in set(cells) if cell.strip()}
+    units = dict.fromkeys(meaning.unit_name(cell) for cell in dict.fromkeys(cells) if cell.strip())
     return any(len(unit) > 1 for unit in units) and len(units) > 1 == len(set(map(meaning.base_unit, units)))
 
 

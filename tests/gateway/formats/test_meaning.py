@@ -56,6 +56,7 @@ def test_a_job_sees_the_temperature(topic, message, device, t_event):
     ("topic", "message", "problem"),
     [
         (TEMPERATURE, {"battery": 97}, "no field is clearly"),
+        (TEMPERATURE, {"dt": NOON, "main": {"temp": 20}}, "got dt"),
         (TEMPERATURE, {"error": 2}, "no field is clearly"),
         (TEMPERATURE, {"status": "boot", "heap": 23000}, "got heap"),
         (TEMPERATURE, {"inside": 20, "outside": 5}, "inside, outside"),
@@ -71,7 +72,7 @@ def test_doubt_is_refused(topic, message, problem):
 
 
 def test_what_describes_the_device_is_not_its_reading():
-    (record,) = map(Record.of, decode("birdhouse/a/soil", {"battery": 3.7, "moisture": 41}))
+    (record,) = map(Record.of, decode("birdhouse/a/soil", {"dt": NOON, "battery": 3.7, "level": 41}))
     assert record.value == 41
 
 

@@ -425,3 +425,8 @@ def test_a_discard_does_no_harm_if_a_copy_got_further():
         "        if ctx.role != 'hub' and message.hops <",
     )
     assert reasons(run(text)) == {"the protocol discarded it as 'done' on hub": 30}
+
+
+def test_the_reasons_for_a_users_protocol_are_called_guesses():
+    assert "each reason is a guess" in str(run(links=LOSSY).why())
+    assert "guess" not in str(run().why())

@@ -208,9 +208,18 @@ class ProtocolJourneys(Journeys):
         if not steps or case.arrived_s - case.made_s - sum(repeats_s.values()) > self.deadline_s:
             return None
         device = max(repeats_s, key=repeats_s.__getitem__)
-        sender, first_s, _ = steps[device]
+        sender, first_s, last_s = steps[device]
+        reached_s = self.trace.sightings.tracks[case.id].reached_s
+        if 2 * repeats_s[device] < max(reached_s[to] - reached_s[each.sender] for to, each in steps.items()):
+            return None  # It spent far longer elsewhere.
         leg = Leg(Host(sender), Host(device), answered=False)
-        return next(filter(None, self._losses(case._replace(made_s=first_s), (leg,))), None)
+        first, midway = (
+            next(filter(None, self._losses(case._replace(made_s=t_s), (leg,))), None)
+            for t_s in (first_s, (first_s + last_s) / 2)
+        )
+        # A fault that began after the first loss may have stopped most of the repeats.
+        in_time = midway and all(each.start_s < case.made_s + self.deadline_s for each in midway.faults)
+        return midway if midway and midway.faults and in_time else first
 
     def _losses(self, sent: Case, legs: tuple[Leg, ...]) -> Iterator[Finding | None]:
         """What can have destroyed a message that left at `sent.made_s`."""
