@@ -15,7 +15,8 @@ DEVICE_NAMES = (
 )
 UNIT_NAMES = "unit units uom unit_of_measurement einheit"
 QUANTITIES = (
-    "temperature humidity pressure illuminance moisture co2 battery power energy voltage current rssi snr"
+    "temperature humidity pressure illuminance moisture co2 battery power energy voltage current rssi snr "
+    "pm25 pm10"
 )
 """Names that say what is measured. A field with such a name is never the value of another kind."""
 UNIX_S_MAX = 9_999_999_999.0
@@ -23,7 +24,7 @@ UNIX_S_MAX = 9_999_999_999.0
 
 _UNIT_FIELDS = {"temperature": "celsius", "humidity": "percent", "battery": "percent"}
 _HOUSEKEEPING = "id device sequence seq uptime linkquality t_gen"
-_HEALTH = "battery bat batt voltage vcc rssi snr heap free_heap error err errno code status"
+_HEALTH = "battery bat batt voltage vcc rssi snr wifi signal heap free_heap error err errno code status"
 """They describe the device, not what it measures."""
 _ANY_VALUE = "val v reading state data measurement percent"
 _SPELLINGS = {

@@ -57,6 +57,7 @@ def test_a_job_sees_the_temperature(topic, message, device, t_event):
     [
         (TEMPERATURE, {"battery": 97}, "no field is clearly"),
         (TEMPERATURE, {"dt": NOON, "main": {"temp": 20}}, "got dt"),
+        ("birdhouse/a/pm25", {"wifi": -52, "pm01": 3, "pm02": 7}, "no field is clearly"),
         (TEMPERATURE, {"error": 2}, "no field is clearly"),
         (TEMPERATURE, {"status": "boot", "heap": 23000}, "got heap"),
         (TEMPERATURE, {"inside": 20, "outside": 5}, "inside, outside"),

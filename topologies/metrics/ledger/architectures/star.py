@@ -306,7 +306,9 @@ class StarJourneys(Journeys):
     def _no_connection(self, case: Case, way: Way) -> Iterator[Finding]:
         for device in (case.source, case.receiver):
             if self._offline_s(device, case) >= self.least_s and len(self.targets(device)) == 1:
-                keys = (*self._fired(device, case), *self.delay_keys(way), "warmup_s", "star.keepalive_s")
+                loss = self.obstacles.loss(way.hops, 0.0, case.made_s + self.deadline_s)
+                causes = (*self._fired(device, case), *(loss.keys if loss else ()), *self.delay_keys(way))
+                keys = (*causes, "warmup_s", "star.keepalive_s")
                 yield Finding("no-connection", device, keys=keys)
 
     def _offline_s(self, device: str, case: Case) -> float:
