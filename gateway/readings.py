@@ -57,6 +57,15 @@ def decode_reading(kind: str, payload: bytes) -> Any:
     return value
 
 
+def is_unclear(kind: str, fields: dict[str, Any]) -> bool:
+    """Whether no single field of a decoded object is clearly the kind's value."""
+    if "value" in fields or (kind, *fields) == ("motion", "seconds", "percent"):
+        return False
+    numbers = [name for name, each in fields.items() if isinstance(each, int | float | None)]
+    names = (str(name) for name in numbers if not looks_like_a_time(fields[name]))
+    return len(value_fields(kind, names)) != 1
+
+
 def document(observation: Observation) -> dict[str, Any]:
     """Return the JSON form that file and MQTT destinations receive."""
     return {

@@ -96,7 +96,7 @@ def value_fields(kind: str, names: Iterable[str]) -> list[str]:
     unnamed = [name for name in readings if not _is_quantity(key_of(name))]
     if is_one_of(kind, QUANTITIES):
         return [name for name in names if _can_mean(key_of(name), key_of(kind))] or unnamed
-    return unnamed or readings
+    return [name for name in readings if key_of(kind) in key_of(name)] or unnamed or readings
 
 
 def looks_like_a_time(value: object) -> bool:

@@ -9,7 +9,7 @@ from typing import IO
 
 from gateway.mapreduce.model.counters import count
 from gateway.mapreduce.model.inputs import as_bad_file
-from gateway.mapreduce.model.records import Line
+from gateway.mapreduce.model.line import Line
 from underlay.tables.blocks import BLOCK_BYTES
 from underlay.tables.containers import packing_of, unpacked
 from underlay.tables.encodings import encoding_of, unicode_form

@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from functools import cached_property
-from math import inf
 from typing import Any
 
 from edge.observation import Observation
-from gateway.readings import decode_reading
+from gateway.mapreduce.model.counters import count
+from gateway.mapreduce.model.line import Line as Line  # noqa: PLC0414 (released under this module)
+from gateway.readings import decode_reading, is_unclear
+
+GUESSED = "values guessed as the first of several fields (name one like the kind, or choose it in the job)"
+"""The counter that reports it."""
 
 
 class Record:
@@ -57,6 +61,8 @@ class Record:
     @cached_property
     def value(self) -> Any:
         """The field `value`, or else the first field (such as `celsius`). None without fields."""
+        if len(self.fields) > 1 and is_unclear(self.kind, self.fields):
+            count(GUESSED)
         return self.fields.get("value", next(iter(self.fields.values()), None))
 
     def __str__(self) -> str:
@@ -92,32 +98,6 @@ class UnnumberedRow(Row):
 
     def __str__(self) -> str:
         return f"{self.device} in line {self.sequence + 1}"
-
-
-class Line:
-    """One line of a text file.
-
-    Attributes:
-        text: the line without its terminator.
-        file: the file name, with folders only if another input has the same name.
-        offset: the position of the line's first byte.
-        number: the line number, starting at 1.
-    """
-
-    __slots__ = ("file", "number", "offset", "text")
-    t_event = -inf
-
-    def __init__(self, text: str, file: str, offset: int, number: int = 0) -> None:
-        self.text = text
-        self.file = file
-        self.offset = offset
-        self.number = number
-
-    def __str__(self) -> str:
-        return f"{self.file} line {self.number}"
-
-    def __repr__(self) -> str:
-        return f"<Line {self}: {self.text[:40]!r}>"
 
 
 AnyRecord = Record | Line

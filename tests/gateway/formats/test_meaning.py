@@ -13,7 +13,8 @@ from edge.star import SubscribeConfig, Subscriber
 from gateway.formats.decoder import Decoder
 from gateway.formats.documents import Malformed
 from gateway.formats.source import READY_MADE
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.model.counters import Counters
+from gateway.mapreduce.model.records import GUESSED, Record
 from tests.gateway.formats.test_decoder import NOON, NOW, OWN, TASMOTA, ZIGBEE, decode, values
 
 TEMPERATURE, ISO = "birdhouse/a/temperature", "2024-07-01T12:00:00.000000001Z"
@@ -89,6 +90,21 @@ def test_what_describes_the_device_is_not_its_reading():
 def test_no_other_field_takes_the_place_of_a_failed_reading(kind, message):
     (record,) = map(Record.of, decode(f"birdhouse/a/{kind}", message))
     assert record.value is None
+
+
+@pytest.mark.parametrize(
+    ("message", "value", "counters"),
+    [
+        ({"distance_cm": 40, "level_pct": 75}, 75, {}),
+        ({"dateTime": f"{NOON}.0", "usUnits": "16", "level_cm": "0.2"}, 0.2, {}),
+        ({"near": 40, "far": 75}, 40, {GUESSED: 1}),
+    ],
+)
+def test_a_job_says_when_the_value_is_a_guess(message, value, counters):
+    (record,) = map(Record.of, decode("birdhouse/a/level", message))
+    with Counters() as counted:
+        assert record.value == value
+    assert counted.now == counters
 
 
 def test_a_list_of_timed_objects_is_a_batch():
