@@ -123,17 +123,20 @@ def doctor(as_json: JsonOption = False) -> None:
     raise typer.Exit(0 if possible else 1)
 
 
+_NEW_SPEC = Path("experiment.toml")
+
+
 @app.command()
 def new(
     path: Annotated[
-        Path | None, typer.Argument(metavar="FILE", help="Default: experiment.toml, or mine.py.")
-    ] = None,
+        Path, typer.Argument(metavar="FILE", help="For a protocol, the default is mine.py.")
+    ] = _NEW_SPEC,
     protocol: Annotated[
         bool, typer.Option("--protocol", help="Write a working protocol in Python instead.")
     ] = False,
 ) -> None:
     """Write a commented spec, or a protocol, to start from."""
-    written = topologies.new(path or ("mine" if protocol else "experiment"), protocol=protocol)
+    written = topologies.new("mine" if protocol and path == _NEW_SPEC else path, protocol=protocol)
     give_to_caller(written)
     print(f"wrote {written}")
     if written.suffix == ".py":
