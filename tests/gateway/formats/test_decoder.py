@@ -1,6 +1,5 @@
 """What each message format becomes, and why a bad message or source is refused."""
 
-import json
 from contextlib import suppress
 from decimal import Decimal
 from itertools import product
@@ -16,38 +15,13 @@ from gateway.formats.decoder import JSON, Decoder
 from gateway.formats.documents import Malformed
 from gateway.formats.filters import disjoint
 from gateway.formats.reading import device_name, kind_name
-from gateway.formats.source import READY_MADE, Source
-from gateway.readings import decode_reading
 from gateway.validation import KIND, NAME
+from tests.gateway.formats.decoding import NOON, NOW, OWN, SOURCES, TASMOTA, ZIGBEE, decode, values
 from topologies.planning.gateways import sources_of
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 
-NOW, NOON = 1_800_000_000.0, 1_719_835_200.0
-OWN, TASMOTA, ZIGBEE = "birdhouse/shed/level", "tele/shed/SENSOR", "zigbee2mqtt/shed"
-SOURCES = (
-    Source("tele/pool/SENSOR", "tasmota", device="pool", fields={"water": "DS18B20.Temperature"}),
-    Source("berlin/+", "tasmota", timezone="Europe/Berlin"),
-    Source("air/+", fields={"temperature": "bme.t.0"}, units={"temperature": "°F"}),
-    Source("uplink", device="lora-{ids.name}", time="at"),
-    Source("esp/+/+/state", kind="{2}"),
-    Source("home/+/+"),
-    Source("packs/+", "senml"),
-    *READY_MADE,
-)
 CELSIUS = {"celsius": 21.5}
-
-
-def decode(topic, message):
-    body = message if isinstance(message, bytes) else json.dumps(message).encode()
-    return Decoder(SOURCES).by_topic(topic, body, 5.0, NOW)
-
-
-def values(topic, message):
-    return {
-        f"{each.id.device} {each.kind}": decode_reading(each.kind, each.payload)
-        for each in decode(topic, message)
-    }
 
 
 @pytest.mark.parametrize(

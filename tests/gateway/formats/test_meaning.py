@@ -15,7 +15,7 @@ from gateway.formats.documents import Malformed
 from gateway.formats.source import READY_MADE
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.records import GUESSED, Record
-from tests.gateway.formats.test_decoder import NOON, NOW, OWN, TASMOTA, ZIGBEE, decode, values
+from tests.gateway.formats.decoding import NOON, NOW, OWN, TASMOTA, ZIGBEE, decode, values
 
 TEMPERATURE, ISO = "birdhouse/a/temperature", "2024-07-01T12:00:00.000000001Z"
 TTN, CHIRPSTACK = "v3/app@ttn/devices/bed/up", "application/1/device/0a0b/event/up"

@@ -6,7 +6,7 @@ from html import unescape
 import pytest
 
 from tests.topologies.made_up_runs import arrived, broke, made, manifest, write_run
-from tests.topologies.reporting.test_report import page
+from tests.topologies.reporting.pages import page
 from topologies.manifest import DeviceInfo
 from topologies.metrics import summarize
 from topologies.reporting import time_charts

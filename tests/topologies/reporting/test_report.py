@@ -8,6 +8,7 @@ import pytest
 
 from edge.events import Served
 from tests.topologies.made_up_runs import arrived, broke, comparison, made, manifest, write_run
+from tests.topologies.reporting.pages import page
 from topologies import reporting
 from topologies.manifest import DeviceInfo, EmulationValidity, FabricChoice
 from topologies.metrics import read_summary, summarize
@@ -18,11 +19,6 @@ from underlay.energy import Radio
 from underlay.errors import InputError
 from underlay.faults import Crash, Restart
 from underlay.trace import FaultApplied, ProcessEnded
-
-
-def page(folders: list[Path], target: Path) -> str:
-    reporting.write(folders, target)
-    return target.read_text(encoding="utf-8")
 
 
 def headline(text: str) -> str:
