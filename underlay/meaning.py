@@ -26,7 +26,28 @@ _UNIT_FIELDS = {"temperature": "celsius", "humidity": "percent", "battery": "per
 _HOUSEKEEPING = "id device sequence seq uptime linkquality t_gen"
 _HEALTH = "battery bat batt voltage vcc rssi snr wifi signal heap free_heap error err errno code status"
 """They describe the device, not what it measures."""
-_ANY_VALUE = "val v reading state data measurement percent"
+_ANY_VALUE = "val v reading state data measurement"
+_SHORT = {
+    "temperature": "temp",
+    "humidity": "hum",
+    "pressure": "pres",
+    "illuminance": "illum",
+    "moisture": "moist",
+    "battery": "bat",
+    "voltage": "volt",
+}
+_QUANTITIES_OF_UNIT = {
+    "°C": "temperature",
+    "%": "humidity moisture battery",
+    "rh": "humidity",
+    "hPa": "pressure",
+    "lx": "illuminance",
+    "ppm": "co2",
+    "W": "power",
+    "kWh": "energy",
+    "V": "voltage battery",
+    "A": "current",
+}
 _SPELLINGS = {
     **dict.fromkeys(("cel", "c", "°c", "ºc", "℃", "degc", "celsius"), "°C"),
     **dict.fromkeys(("f", "°f", "ºf", "℉", "degf", "fahrenheit"), "°F"),
@@ -95,7 +116,8 @@ def value_fields(kind: str, names: Iterable[str]) -> list[str]:
     readings = [name for name in names if not is_one_of(name, _HEALTH)]
     unnamed = [name for name in readings if not _is_quantity(key_of(name))]
     if is_one_of(kind, QUANTITIES):
-        return [name for name in names if _can_mean(key_of(name), key_of(kind))] or unnamed
+        meant = [name for name in names if _can_mean(key_of(name), key_of(kind))]
+        return meant or [name for name in unnamed if not _measured_in(key_of(name))]
     return [name for name in readings if key_of(kind) in key_of(name)] or unnamed or readings
 
 
@@ -110,10 +132,16 @@ def _is_quantity(name: str) -> bool:
 
 
 def _can_mean(name: str, quantity: str) -> bool:
-    """Whether a field is named by an abbreviation of the quantity, by a unit, or by a word for any value."""
-    abbreviates = name == quantity[0] or quantity[:3] in name or (name, quantity) == ("rh", "humidity")
-    is_unit = unit_name(name) in _SIZES or unit_name(name) == "lx" or name in map(str.lower, _SIZES)
-    return abbreviates or is_unit or is_one_of(name, _ANY_VALUE)
+    """Whether a name is short for the quantity, is its unit, or is a word for any value."""
+    stem = _SHORT.get(quantity, quantity)
+    abbreviates = name == quantity[0] or name.startswith(stem) or name.endswith((stem, quantity))
+    return abbreviates or quantity in _measured_in(name) or is_one_of(name, _ANY_VALUE)
+
+
+def _measured_in(name: str) -> list[str]:
+    """The quantities whose unit a field is named after."""
+    unit = next((each for each in _SIZES if each.lower() == name), unit_name(name))
+    return _QUANTITIES_OF_UNIT.get(base_unit(unit), "").split()
 
 
 def temperature_unit(name: str) -> str:

@@ -14,7 +14,7 @@ from underlay.meaning import DEVICE_NAMES, base_unit, convert, is_one_of, unit_n
 _SEPARATORS = str.maketrans(" /:", "_.-")
 _INVALID = re.compile(r"[^A-Za-z0-9._-]")
 _DIGITS = 6
-"""Converted temperatures are rounded, because ninths have no end."""
+"""Converted temperatures are rounded, because most Fahrenheit values have no finite decimal in Celsius."""
 
 
 class Reading(NamedTuple):
