@@ -35,6 +35,9 @@ from underlay.errors import RunFailed, Unavailable
 if TYPE_CHECKING:
     from distributed import Client
 
+LOCAL_SCHEDULER = {"dashboard_address": "127.0.0.1:0"}
+"""Even without a dashboard, Dask's scheduler serves HTTP: by default on port 8787 of all interfaces."""
+
 Item = TypeVar("Item")
 Result = TypeVar("Result")
 
@@ -139,6 +142,7 @@ def dask_client(scheduler: str, workers: int = 1) -> Iterator[Client]:
                 n_workers=workers,
                 threads_per_worker=1,
                 dashboard_address=None,
+                scheduler_kwargs=LOCAL_SCHEDULER,
                 local_directory=folder,
                 host="127.0.0.1",
             )

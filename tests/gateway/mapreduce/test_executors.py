@@ -17,6 +17,7 @@ from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import about, names, ready_made
 from gateway.mapreduce.model import keys
 from tests.gateway.mapreduce.scene import BY_KIND, HOURLY, IMPORT
+from underlay.pool import dask_client
 
 
 @pytest.fixture(scope="module")
@@ -238,3 +239,9 @@ def test_a_value_that_is_a_record_gives_columns(tmp_path: Path) -> None:
     assert table.columns == ("device", "v.min", "v.max", "n")
     assert table.rows == (("a", 1, 2, 2),)
     assert table.csv().splitlines()[1] == "a,1,2,2"
+
+
+@pytest.mark.timeout(120)
+def test_two_local_clusters_need_no_common_port() -> None:
+    with dask_client("") as one, dask_client("") as other:
+        assert one.scheduler.address != other.scheduler.address

@@ -13,13 +13,19 @@ from gateway.mapreduce.executors import on_dask
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.inputs import FileSplit
 from tests.gateway.mapreduce.scene import HOURLY, IMPORT
+from underlay.pool import LOCAL_SCHEDULER
 
 
 @pytest.fixture(scope="module")
 def dask(tmp_path_factory):
     folder = str(tmp_path_factory.mktemp("dask"))
     with LocalCluster(
-        n_workers=1, threads_per_worker=1, dashboard_address=None, host="127.0.0.1", local_directory=folder
+        n_workers=1,
+        threads_per_worker=1,
+        dashboard_address=None,
+        scheduler_kwargs=LOCAL_SCHEDULER,
+        host="127.0.0.1",
+        local_directory=folder,
     ) as cluster:
         yield partial(on_dask.run_on_dask, scheduler=cluster.scheduler_address)
 

@@ -13,6 +13,7 @@ from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, split_files
+from underlay.pool import LOCAL_SCHEDULER
 
 READINGS = ["a,temperature,10:00,20", "a,motion,10:15,3", "a,temperature,10:20,22", "a,humidity,10:21,50"]
 EMPTY = [
@@ -87,7 +88,9 @@ def test_a_scheduler_without_workers_is_an_error(tmp_path):
 
     (tmp_path / "words.txt").write_text("wren\n")
     with (
-        LocalCluster(n_workers=0, dashboard_address=None, host="127.0.0.1") as cluster,
+        LocalCluster(
+            n_workers=0, dashboard_address=None, scheduler_kwargs=LOCAL_SCHEDULER, host="127.0.0.1"
+        ) as cluster,
         pytest.raises(JobFailed, match="the Dask scheduler has no workers"),
     ):
         run_on_dask(ready_made("wordcount"), [tmp_path / "words.txt"], scheduler=cluster.scheduler_address)
