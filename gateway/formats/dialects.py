@@ -83,10 +83,10 @@ class Dialect:
 
     def labels(self, fields: Fields) -> dict[str, Any]:
         """The fields that may say which sensor has measured, or in which unit."""
-        plain = (path for path, value in fields.items() if path and type(value) in (str, int))
         return {
-            "_".join(path): fields[path]
-            for path in plain
+            "_".join(path): label
+            for path, value in fields.items()
+            if path and (label := _label(path[-1], value)) is not None
             if not any(map(str.isdecimal, path))
             if names_a_source(path[-1]) or any(map(names_a_unit, path))
         }
@@ -198,19 +198,23 @@ class LoRaWan(Dialect):
 
     def readings(self, device: str, topic: str, fields: Fields) -> Iterator[Reading]:
         decoded = self._decoded(fields)
-        if not decoded and (("data",) in fields or ("uplink_message", "frm_payload") in fields):
+        payload = fields.get(("data",)) or fields.get(("uplink_message", "frm_payload"))
+        if payload and not decoded and self._port(fields) != 0:  # port 0 carries only MAC commands
             raise Malformed(
                 f"the uplink has no {'.'.join(self._inside)}: give the device a payload formatter"
             )
         yield from super().readings(device, topic, {path: value for path, value in decoded.items() if path})
 
     def labels(self, fields: Fields) -> dict[str, Any]:
-        port = fields.get(("uplink_message", "f_port"), fields.get(("fPort",)))
-        return super().labels({("port",): port} | self._decoded(fields))
+        return super().labels({("port",): self._port(fields)} | self._decoded(fields))
+
+    def _port(self, fields: Fields) -> Any:
+        return fields.get(("uplink_message", "f_port"), fields.get(("fPort",)))
 
     def _decoded(self, fields: Fields) -> Fields:
+        """A formatter's numbers are all doubles. The Things Network writes 2 where ChirpStack writes 2.0."""
         depth = len(self._inside)
-        return {path[depth:]: value for path, value in fields.items() if path[:depth] == self._inside}
+        return {path[depth:]: _whole(value) for path, value in fields.items() if path[:depth] == self._inside}
 
 
 DIALECTS = {
@@ -243,14 +247,26 @@ def _item_labels(place: Path, values: dict[str, Any]) -> dict[str, str]:
     if len(place) < 2 or not place[-1].isdecimal():
         return {}
     labels = {
-        name: str(values[name])
+        name: str(label)
         for name in sorted(values)
-        if type(values[name]) in (str, int) and names_a_source(name)
+        if (label := _label(name, values[name])) is not None and names_a_source(name)
     }
     if "measurementId" in values:  # SenseCAP's older decoders give only a number, and the newer also a name
         is_named = not labels.get("type", "report_").startswith(("report_", "upload_"))
-        labels["measurementId"] = "" if is_named else str(values["measurementId"])
+        labels["measurementId"] = "" if is_named else str(_whole(values["measurementId"]))
     return labels
+
+
+def _label(name: str, value: Any) -> str | int | None:
+    """The value if it can identify a sensor. Channel 2.0 is channel 2, but depth 2.0 is a reading."""
+    if isinstance(value, float) and _IDENTIFIER.search(name):
+        value = _whole(value)
+    return value if type(value) in (str, int) else None
+
+
+def _whole(value: Any) -> Any:
+    """Convert a float to an integer if it stands for exactly one."""
+    return int(value) if isinstance(value, float) and value.is_integer() and abs(value) <= 2**53 else value
 
 
 def _require_object(fields: Fields, sender: str) -> None:
@@ -258,6 +274,7 @@ def _require_object(fields: Fields, sender: str) -> None:
         raise Malformed(f"expected a JSON object from {sender}, got a single value")
 
 
+_IDENTIFIER = re.compile(r"(id|idx|no|number|ch|channel|port|pin|addr|address|serial)$", re.IGNORECASE)
 _TASMOTA_LABELS = ("Id", "Endpoint", "Device", "Node", "Epoch")
 _ZIGBEE2MQTT_IGNORED = re.compile(
     r"^[^/]+/bridge/|/(set|get)(/|$)|/availability$|/bridge/(state|info|devices|groups|definitions|converters"
