@@ -149,12 +149,12 @@ def dask_client(scheduler: str, workers: int = 1) -> Iterator[Client]:
             )
             scheduler = stack.enter_context(cluster).scheduler_address
         try:
-            client = Client(scheduler, timeout=10, set_as_default=False)
+            client = stack.enter_context(Client(scheduler, timeout=10, set_as_default=False))
+            threads = client.nthreads(callback_timeout=30)
         except (OSError, ValueError) as error:
             problem = f"no Dask scheduler answers at {scheduler}"
             raise Unavailable(problem, key="--scheduler", hint="start one with `dask scheduler`") from error
-        stack.enter_context(client)
-        if not client.nthreads():  # tasks would wait for ever
+        if not threads:  # tasks would wait for ever
             hint = f"start some with `dask worker {scheduler} --nworkers auto --nthreads 1`"
             raise Unavailable("the Dask scheduler has no workers", key="--scheduler", hint=hint)
         yield client

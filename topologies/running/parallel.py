@@ -8,15 +8,14 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import CancelledError
 from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from functools import partial
 from importlib import import_module
 from typing import Any
 
-from underlay.errors import InputError, RunFailed, Unavailable
+from underlay.errors import InputError, Unavailable
 from underlay.kernel.system import LINUX, cores
-from underlay.pool import Item, Result, Workers, dask_client, process_pool
+from underlay.pool import Item, Result, Workers, process_pool
 from underlay.simulation.collector import rare_collections
 
 WORKERS_MAX = 1024
@@ -77,20 +76,17 @@ def _prepare_fork(parent: int) -> None:
 
 @contextmanager
 def dask_workers(scheduler: str, *, one_each: bool = False) -> Iterator[Workers]:
-    """The workers of the Dask scheduler at an address. Raises Unavailable.
+    """The workers of the Dask scheduler at an address. Raises Unavailable, or RunFailed if they are lost.
 
     With `one_each`, no worker may take two tasks at once.
     """
-    with dask_client(scheduler) as client:
-        from distributed import KilledWorker
+    from underlay.dask_cluster import dask_cluster  # imports asyncio
 
-        count = sum(client.nthreads().values())
-        if one_each and count > len(client.nthreads()):
+    with dask_cluster(scheduler) as cluster:
+        threads = cluster.threads()
+        if one_each and sum(threads) > len(threads):
             hint = f"start one on each machine, as root, with `dask worker {scheduler} --nthreads 1`"
             raise Unavailable(
                 "a Dask worker can make only one emulation at a time", key="--scheduler", hint=hint
             )
-        try:
-            yield Workers(count, client.get_executor(pure=False).submit)
-        except (KilledWorker, CancelledError) as error:
-            raise RunFailed(f"the Dask cluster at {scheduler} lost a run: {error!r}") from error
+        yield Workers(max(1, sum(threads)), cluster.submit)

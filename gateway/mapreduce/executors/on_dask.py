@@ -10,7 +10,6 @@ import tempfile
 from collections.abc import Sequence
 from math import inf
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import (
@@ -26,11 +25,8 @@ from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import SPLIT_BYTES, FileSplit, split_files
 from gateway.mapreduce.model.job import JobSource, expected_input, load
 from gateway.mapreduce.output.results import Result
+from underlay.dask_cluster import ClusterFailed, DaskCluster, dask_cluster
 from underlay.errors import Unavailable
-from underlay.pool import dask_client
-
-if TYPE_CHECKING:
-    from distributed import Client
 
 Runs = tuple[Mapped, tuple[bytes, ...]]
 
@@ -50,34 +46,26 @@ def run_on_dask(
         workers: the number of single-threaded workers in the local cluster.
     """
     try:
-        with dask_client(scheduler, workers) as client:
-            return run_with(client, source, paths, split_bytes)
-    except Unavailable as error:
+        with dask_cluster(scheduler, workers) as cluster:
+            return run_with(cluster, source, paths, split_bytes)
+    except (Unavailable, ClusterFailed) as error:
         raise JobFailed(str(error)) from error
 
 
-def run_with(client: Client, source: JobSource, paths: Sequence[Path], split_bytes: int) -> Result:
+def run_with(cluster: DaskCluster, source: JobSource, paths: Sequence[Path], split_bytes: int) -> Result:
     """Run a job on an existing cluster."""
     job = load(source)
     splits = split_files(paths, split_bytes, expected_input(source))
-    mapped = [
-        client.submit(_map, source, split, number == 0, pure=False) for number, split in enumerate(splits)
-    ]
-    heads: list[Mapped] = client.gather([client.submit(_head, each, pure=False) for each in mapped])
+    mapped = [cluster.start(_map, source, split, number == 0) for number, split in enumerate(splits)]
+    heads: list[Mapped] = cluster.gather([cluster.start(_head, each) for each in mapped])
     _raise_first_failure(heads)
     check_bad_records(source, heads)
     watermark_s = max((head.watermark_s for head in heads), default=-inf)
     reduced = [
-        client.submit(
-            _reduce,
-            source,
-            watermark_s,
-            [client.submit(_part, each, part, pure=False) for each in mapped],
-            pure=False,
-        )
+        cluster.start(_reduce, source, watermark_s, [cluster.start(_part, each, part) for each in mapped])
         for part in range(job.reduces)
     ]
-    done: list[tuple[Reduced, bytes]] = client.gather(reduced)
+    done: list[tuple[Reduced, bytes]] = cluster.gather(reduced)
     reduces = [each for each, _ in done]
     _raise_first_failure(reduces)
     return Result.of(job, [data for _, data in done], heads, reduces)
