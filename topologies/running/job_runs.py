@@ -6,11 +6,11 @@
 
 from __future__ import annotations
 
-import re
+import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import UTC
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -42,6 +42,9 @@ from underlay.node import device_of
 from underlay.tables import times
 from underlay.tables.options import TableOptions
 from underlay.times import zone_of
+
+if TYPE_CHECKING:
+    from gateway.mapreduce.sql.usage import QueryUsage
 
 PLOTS = (".svg", ".png")
 OnProgress = Callable[[JobState], None]
@@ -150,9 +153,10 @@ def run_sql(
 ) -> Outcome:
     """Query files, or without `paths` a snapshot of the store. Raises InputError or JobFailed.
 
-    No snapshot is taken unless the query mentions `readings` outside of a file name.
+    No snapshot is taken unless the query needs the table `readings`.
     """
     from gateway.mapreduce.sql.database import check_query, run_query
+    from gateway.mapreduce.sql.usage import QueryUsage
 
     try:
         zone_of(table.timezone)
@@ -160,7 +164,8 @@ def run_sql(
     except ValueError as error:
         raise InputError(str(error)) from error
     check_query(query)
-    if not paths and not re.search(r"(?i)\breadings\b", re.sub(r"'[^'\s]*\.[^'\s]*'", "", query)):
+    usage = QueryUsage(query)
+    if not paths and not usage.needs_table("readings"):
         return Outcome("sql", run_query(query, Result((), 0.0, ()), table.timezone), from_files=True)
     source = with_table(
         export_source(selection), table if paths else msgspec.structs.replace(table, timezone="")
@@ -169,27 +174,36 @@ def run_sql(
     result = run_query(query, exported.result, table.timezone)
     warnings = (
         *exported.warnings,
-        *_about_buckets(query, table.timezone),
-        *_about_kinds(query, exported.result),
+        *_about_buckets(usage, table.timezone),
+        *_about_kinds(usage, exported.result),
     )
     return msgspec.structs.replace(exported, result=result, warnings=warnings)
 
 
-def _about_kinds(query: str, exported: Result) -> list[str]:
+def files_of_query(query: str) -> list[Path]:
+    """The existing files that a query's string constants name. Raises InputError for an invalid query."""
+    from gateway.mapreduce.sql.database import check_query
+    from gateway.mapreduce.sql.usage import QueryUsage
+
+    check_query(query)
+    return [Path(name) for name in sorted(QueryUsage(query).strings) if os.path.isfile(name)]
+
+
+def _about_kinds(usage: QueryUsage, exported: Result) -> list[str]:
     tallies = exported.findings.tallies if exported.findings else ()
     kinds = sorted({kind for _, tally in tallies for kind in tally.kinds})
-    if len(kinds) < 2 or re.search(r"(?i)\bkind\b", query) or not re.search(r"(?i)\w\(\s*value\b", query):
+    if len(kinds) < 2 or "kind" in usage.names or not usage.computes_with("value"):
         return []
     return [
         f"`value` has several kinds, such as {kinds[0]!r} and {kinds[1]!r}, and the query never names `kind`"
     ]
 
 
-def _about_buckets(query: str, zone: str) -> list[str]:
+def _about_buckets(usage: QueryUsage, zone: str) -> list[str]:
     from gateway.mapreduce.sql.database import sql_zone
 
     zone = sql_zone(zone)
-    if zone == "UTC" or "time_bucket" not in query.lower() or zone in query:
+    if zone == "UTC" or not usage.calls("time_bucket") or zone in usage.strings:
         return []
     return [f"time_bucket follows UTC; for local days and hours, give it {zone!r} as a third argument"]
 

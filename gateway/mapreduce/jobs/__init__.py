@@ -44,8 +44,8 @@ def parameters_of(name: str) -> dict[str, Plain]:
 
 def about(name: str) -> str:
     """Return a job's one-line description."""
-    first = ready_made(name).text.splitlines()[0]
-    return first.strip().strip('"').rstrip(".")
+    docstring = ast.get_docstring(ast.parse(ready_made(name).text)) or ""
+    return docstring.partition("\n")[0].rstrip(".")
 
 
 def descriptions() -> dict[str, str]:

@@ -23,6 +23,7 @@ from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
+from gateway.mapreduce.model.usage import Usage, find_usage
 from underlay.bounded import BoundedMap
 from underlay.errors import suggestion
 from underlay.tables.options import MissedKeys, TableOptions
@@ -35,6 +36,9 @@ TABLE_PARAMETER = "input.table"
 """The parameter that overrides `Job.table`, as JSON. No function can have a parameter of this name."""
 SAME_INSTANT_PARAMETER = "input.same_instant"
 """With the value `keep`, a series in the input files may have several values at one instant."""
+
+_LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
+_RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))
 
 Plain = str | int | float | bool | None
 Partition = Callable[[Any, int], Any]
@@ -157,15 +161,28 @@ def with_table(source: JobSource, table: TableOptions) -> JobSource:
     return msgspec.structs.replace(source, parameters=given)
 
 
+def usage_of(source: JobSource) -> Usage:
+    """What a job reads of its records or lines."""
+    return find_usage(load(source).does, source.text)
+
+
+def takes_parameter(source: JobSource, name: str) -> bool:
+    """Whether the file's `job` is a function with this parameter."""
+    load(source)
+    make = sys.modules[module_name(source)].job
+    return callable(make) and name in inspect.signature(make).parameters
+
+
 def expected_input(source: JobSource) -> ExpectedInput:
     """What a job expects of its files. A job that uses attributes of `Line` parses a .tsv file itself."""
-    job = load(source)
+    job, usage = load(source), usage_of(source)
+    read = usage.declared | usage.attributes
     records = None
-    if job.table != TableOptions():
+    if job.table != TableOptions() or usage.declared & _RECORD_ATTRIBUTES:
         records = True
-    elif re.search(r"\.(text|file|offset|number)\b", source.text):
+    elif read & _LINE_ATTRIBUTES:
         records = False
-    elif job.source != Selection() or re.search(r"[.\"'](device|kind|t_event|fields)\b", source.text):
+    elif job.source != Selection() or (read | usage.strings) & _RECORD_ATTRIBUTES:
         records = True
     kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
     missed = _missed_keys(source, job)
@@ -174,10 +191,11 @@ def expected_input(source: JobSource) -> ExpectedInput:
 
 def _missed_keys(source: JobSource, job: Job) -> MissedKeys:
     """A job that groups by a field or reads `record.fields` gets its devices as the file names them."""
-    if not isinstance(job.does, Grouping) and job.operator is not None and ".fields" in source.text:
+    reads_fields = "fields" in usage_of(source).attributes
+    if not isinstance(job.does, Grouping) and job.operator is not None and reads_fields:
         return "add"  # SQL, whose query may tell the other rows apart
     by_field = isinstance(job.does, Grouping) and any(isinstance(each, Field) for each in job.does.key_parts)
-    own = by_field or ".fields" in source.text or SAME_INSTANT_PARAMETER in source.parameters
+    own = by_field or reads_fields or SAME_INSTANT_PARAMETER in source.parameters
     return "leave" if own else "add-or-stop"
 
 

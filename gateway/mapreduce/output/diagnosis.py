@@ -18,7 +18,7 @@ from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.model.counters import UNIT
 from gateway.mapreduce.model.errors import NO_OUTPUT, JobFailed
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, Selection
-from gateway.mapreduce.model.job import JobSource, expected_input, load
+from gateway.mapreduce.model.job import JobSource, expected_input, load, takes_parameter, usage_of
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE
@@ -34,6 +34,7 @@ from underlay.wording import abridged_list
 SAMPLE_RECORDS = 10_000
 """Records sampled per file to find its kinds, devices and fields."""
 _SHOWN_MAX = 8
+_FLAGS = ("true", "false", "yes", "no")
 _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
 
 
@@ -197,7 +198,7 @@ def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result)
 
 def _about_asked_fields(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[str]:
     """`record.fields.get("status")` gives None without a word, and so a filter on it does nothing."""
-    asked = dict.fromkeys(re.findall(r"""\.fields\.get\(\s*["']([^"']+)["']""", source.text))
+    asked = usage_of(source).optional_fields
     known = _names(tables) if asked and tables else asked
     for name in (name for name in asked if name not in known):
         yield f"the job asks for the field {name!r}, which was not found ({_field_hint(name, tables, known)})"
@@ -205,19 +206,21 @@ def _about_asked_fields(source: JobSource, tables: Sequence[FileSplit]) -> Itera
 
 def _about_flags(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[str]:
     """A table's cells are numbers or text, and to Python the text "false" is true."""
-    asked = re.findall(r"""\.fields(?:\.get\(|\[)\s*["']([^"']+)["']""", source.text)
+    usage = usage_of(source)
+    if any(string.lower() in _FLAGS for string in usage.strings):
+        return  # the job compares the text
+    asked = (*usage.required_fields, *usage.optional_fields)
     flags: dict[str, str] = {}
     for record in _sample(tables) if asked else ():
         for name in asked:
             cell = record.fields.get(name)
-            if isinstance(cell, str) and cell.lower() in ("true", "false", "yes", "no"):
+            if isinstance(cell, str) and cell.lower() in _FLAGS:
                 flags.setdefault(name, cell)
     for name, cell in flags.items():
-        if not re.search(r"""["'](true|false|yes|no)["']""", source.text, re.IGNORECASE):
-            yield (
-                f"the field {name!r} is text such as {cell!r}, which Python always takes for true; "
-                f"write record.fields[{name!r}].lower() == {cell.lower()!r}"
-            )
+        yield (
+            f"the field {name!r} is text such as {cell!r}, which Python always takes for true; "
+            f"write record.fields[{name!r}].lower() == {cell.lower()!r}"
+        )
 
 
 def _missing_fields(grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> Iterator[str]:
@@ -284,7 +287,7 @@ def _unnumbered(grouping: Grouping, tables: Sequence[FileSplit]) -> tuple[str, .
 
 def _kind_parameter(source: JobSource) -> str:
     """Empty if `--set` cannot choose the job's kind."""
-    return "kind" if re.search(r"def job\([^)]*\bkind\b", source.text) else ""
+    return "kind" if takes_parameter(source, "kind") else ""
 
 
 def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str) -> str:

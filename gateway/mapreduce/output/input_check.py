@@ -18,10 +18,11 @@ from gateway.mapreduce.compute.fingerprints import Findings, Fingerprints, start
 from gateway.mapreduce.compute.mixed_series import about_kinds, aggregates_across_kinds
 from gateway.mapreduce.jobs import OF_EVENTS, ready_made
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
-from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, load
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, load, usage_of
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.model.usage import Usage, is_same_code
 from gateway.mapreduce.output.results import iso_time
 from underlay.meaning import QUANTITIES, is_one_of
 from underlay.tables.cells import name_of
@@ -70,7 +71,7 @@ def check_input(source: JobSource, findings: Findings, said: str = "") -> Iterat
             )
             if not candidates:
                 yield f"{problem}Nothing tells the rows apart, so all count; the times may be too coarse."
-            elif ".fields" in source.text:
+            elif "fields" in usage_of(source).attributes:
                 yield problem + candidates
             else:
                 keep = f"If all values should count, give --set {SAME_INSTANT_PARAMETER}=keep."
@@ -86,7 +87,7 @@ def check_input(source: JobSource, findings: Findings, said: str = "") -> Iterat
     if (unselected := sum(tally.unselected for tally in tallies)) and selected:
         yield f"{_counted(unselected, 'row')} of other kinds, devices or times not used"
     kinds = sorted({kind for tally in tallies for kind in tally.kinds})
-    if len(kinds) > 1 and _ignores_kinds(job, source.text):
+    if len(kinds) > 1 and _ignores_kinds(job, usage_of(source)):
         yield about_kinds(kinds)
     if (texts := sum(tally.texts for tally in tallies)) and source.name == "sql":
         yield f"{texts:,} of {selected:,} values are text: they are in the column `text`, and `value` is NULL"
@@ -96,18 +97,20 @@ def check_input(source: JobSource, findings: Findings, said: str = "") -> Iterat
     yield from _odd_times(findings)
     yield from _restarted_counters(findings)
     zeros = sum(tally.zeros for tally in tallies)
-    if zeros and source.name in OF_EVENTS and source.text == ready_made(source.name, {}).text:
+    if zeros and source.name in OF_EVENTS and is_same_code(source.text, ready_made(source.name).text):
         yield (
             f"{source.name} takes each row as one event, also the {zeros:,} with the value 0; "
             "if 0 means that nothing happened, give --missing=0"
         )
 
 
-def _ignores_kinds(job: Job, text: str) -> bool:
+def _ignores_kinds(job: Job, usage: Usage) -> bool:
     """Whether a job computes with values and never looks at their kind."""
+    if "kind" in usage.attributes:
+        return False
     if isinstance(job.operator, Grouping):
-        return aggregates_across_kinds(job.operator) and ".kind" not in text
-    return ".value" in text and ".kind" not in text and not isinstance(job.mapper, NearestJoin)
+        return aggregates_across_kinds(job.operator)
+    return "value" in usage.attributes and not isinstance(job.mapper, NearestJoin)
 
 
 def _unused_files(findings: Findings) -> Iterator[str]:

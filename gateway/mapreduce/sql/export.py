@@ -24,6 +24,7 @@ from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, Collector, pack_value
 from gateway.mapreduce.model.query import SEQUENCE, VALUE, Getter
 from gateway.mapreduce.model.sorted_runs import Pair
+from gateway.mapreduce.model.usage import Usage
 from gateway.mapreduce.output.results import Result
 from gateway.validation import SEQUENCE_MAX
 from underlay.tables.layout import Layout
@@ -60,9 +61,7 @@ def export_source(selection: Selection) -> JobSource:
     """The job file that exports the records in the time span of `selection`."""
     # As text, because JSON has no infinity.
     span = {"since": str(selection.since_s), "until": str(selection.until_s)}
-    # The comment matters: `expected_input` takes files for tables if a job's text names these attributes.
-    text = f"from {__name__} import job  # reads record.device and record.fields\n"
-    return JobSource("sql", "sql.py", text, dict(span))
+    return JobSource("sql", "sql.py", f"from {__name__} import job\n", dict(span))
 
 
 def job(since: str, until: str) -> Job:
@@ -89,6 +88,7 @@ class _Export:
     """A key is (hash of the batch, piece, pieces). Equal batches share it, so rows count their copies."""
 
     combines = False
+    usage = Usage(attributes=frozenset((*_COLUMNS.values(), "fields")))
 
     def collector(self) -> Collector:
         return _Batches()

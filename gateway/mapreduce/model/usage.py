@@ -1,0 +1,163 @@
+"""Finds out what a job reads of its input.
+
+A job that names its keys and values declares this, and its file is not examined. A mapper or another function
+declares nothing, so for such a job the answer comes from the file's syntax tree. Comments, docstrings, layout
+and unused functions have no effect on it. Functions that the file imports are not examined.
+"""
+
+from __future__ import annotations
+
+import ast
+import warnings
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from operator import attrgetter
+from string import Formatter
+from types import FunctionType
+from typing import Protocol, runtime_checkable
+
+from gateway.mapreduce.model.operators import Field, Grouping, Operator
+
+
+@dataclass(frozen=True)
+class Usage:
+    """What a job reads of a record or a line."""
+
+    declared: frozenset[str] = frozenset()
+    """The attributes that are keys or values by name, as in `.key("device")`."""
+    attributes: frozenset[str] = frozenset()
+    """The attributes that the job's own code reads."""
+    required_fields: tuple[str, ...] = ()
+    """The names in `record.fields[name]`."""
+    optional_fields: tuple[str, ...] = ()
+    """The names in `record.fields.get(name)`."""
+    strings: frozenset[str] = frozenset()
+    """The string constants of the job's own code."""
+
+
+@runtime_checkable
+class DeclaresUsage(Protocol):
+    """An operator that states what it reads."""
+
+    usage: Usage
+
+
+def find_usage(operator: Operator, text: str) -> Usage:
+    """The usage of the job that runs `operator` and was loaded from `text`."""
+    if isinstance(operator, DeclaresUsage):
+        return operator.usage
+    if not isinstance(operator, Grouping):
+        return _usage_of_code(text)
+    getters = [*operator.key_parts, *(column.value for column in operator.columns), operator.where]
+    declared = {name for each in getters if isinstance(each, attrgetter) for name in each.__reduce__()[1]}
+    if any(isinstance(each, Field) for each in getters):
+        declared.add("fields")
+    own = Usage() if all(map(_is_built_in, getters)) else _usage_of_code(text)
+    return replace(own, declared=frozenset(declared))
+
+
+def is_same_code(one: str, other: str) -> bool:
+    """Whether two job files differ only in comments, docstrings and layout."""
+    return ast.dump(_parse(one)) == ast.dump(_parse(other))
+
+
+def _is_built_in(getter: object) -> bool:
+    """Whether a getter or filter runs no user code. The query builder wraps user functions in closures."""
+    if isinstance(getter, FunctionType) and getter.__module__ == f"{__package__}.query":
+        return all(_is_built_in(cell.cell_contents) for cell in getter.__closure__ or ())
+    return getter is None or type(getter) in (Field, attrgetter)
+
+
+@lru_cache(maxsize=32)
+def _usage_of_code(text: str) -> Usage:
+    nodes = _reachable_nodes(_parse(text))
+    variables = _local_names(nodes) - {"self", "cls"}
+    methods = {node.func for node in nodes if isinstance(node, ast.Call)}
+    attributes: set[str] = set()
+    strings, required, optional = set(), set(), set()
+    for node in nodes:
+        match node:
+            case ast.Attribute(value=ast.Name(id=owner)) if owner not in variables:
+                pass  # a module or a setting, as in `numpy.number` and `self.offset`
+            case ast.Attribute(value=ast.Constant(value=str(template)), attr="format"):
+                attributes.update(_formatted_attributes(template))
+            case ast.Attribute(attr=name, ctx=ast.Load()) if node not in methods:
+                attributes.add(name)
+            case ast.Subscript(value=ast.Attribute(attr="fields"), slice=ast.Constant(value=str(name))):
+                required.add(name)
+            case ast.Call(
+                func=ast.Attribute(value=ast.Attribute(attr="fields"), attr="get"),
+                args=[ast.Constant(value=str(name)), *_],
+            ):
+                optional.add(name)
+            case ast.Constant(value=str(string)):
+                strings.add(string)
+    return Usage(
+        attributes=frozenset(attributes),
+        required_fields=tuple(sorted(required)),
+        optional_fields=tuple(sorted(optional)),
+        strings=frozenset(strings),
+    )
+
+
+def _parse(text: str) -> ast.Module:
+    """The syntax tree, without docstrings and other statements that are only a constant."""
+    with warnings.catch_warnings(action="ignore"):  # loading the job has shown them
+        tree = ast.parse(text)
+    for node in ast.walk(tree):
+        for _, children in ast.iter_fields(node):
+            if isinstance(children, list):
+                children[:] = [
+                    each
+                    for each in children
+                    if not (isinstance(each, ast.Expr) and isinstance(each.value, ast.Constant))
+                ]
+    return tree
+
+
+def _reachable_nodes(tree: ast.Module) -> list[ast.AST]:
+    """All nodes, except those of top-level functions that nothing refers to."""
+    unused: dict[str, list[ast.AST]] = {}
+    pending: list[ast.AST] = []
+    for statement in tree.body:
+        if (
+            isinstance(statement, ast.FunctionDef)
+            and statement.name != "job"
+            and not statement.decorator_list
+        ):
+            unused.setdefault(statement.name, []).append(statement)
+        else:
+            pending.append(statement)
+    nodes = []
+    while pending:
+        nodes.append(node := pending.pop())
+        pending += ast.iter_child_nodes(node)
+        if isinstance(node, ast.Name):
+            if node.id in ("globals", "locals", "vars", "eval", "exec", "getattr"):  # may reach any function
+                return list(ast.walk(tree))
+            pending += unused.pop(node.id, ())
+    return nodes
+
+
+def _local_names(nodes: list[ast.AST]) -> set[str]:
+    """The parameters and variables of functions. No other name can hold a record."""
+    names = set()
+    for function in (node for node in nodes if isinstance(node, ast.FunctionDef | ast.Lambda)):
+        for node in ast.walk(function):
+            match node:
+                case ast.arg(arg=name) | ast.Name(id=name, ctx=ast.Store()) | ast.MatchAs(name=str(name)):
+                    names.add(name)
+    return names
+
+
+def _formatted_attributes(template: str) -> Iterator[str]:
+    """The attributes that `str.format` reads.
+
+    >>> list(_formatted_attributes("see .text: {0.device} {r.fields[depth]}"))
+    ['device', 'fields']
+    """
+    with suppress(ValueError):  # the job reports an invalid template when it runs
+        for _, field, _, _ in Formatter().parse(template):
+            yield from (field or "").partition("[")[0].split(".")[1:]

@@ -1,0 +1,91 @@
+"""Finds out what a query refers to, from DuckDB's tokens. Comments have no effect.
+
+DuckDB gives a syntax tree only for a plain SELECT, but a query may also be a PIVOT or several statements.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise
+from typing import Literal, NamedTuple
+
+import duckdb
+
+
+class _Token(NamedTuple):
+    kind: Literal["name", "string", "other"]
+    text: str
+    """Without quotes. Names are in lower case."""
+
+
+_OPEN = _Token("other", "(")
+_BEFORE_EXPRESSIONS = ("select", "where", "and", "or", "not", "by", "on", "when", "then", "else", "having")
+"""A parenthesis after these keywords is not a call."""
+
+
+class QueryUsage:
+    """The names, string constants and function calls of a query."""
+
+    def __init__(self, query: str) -> None:
+        self._query = query
+        self._tokens = list(_tokens(query))
+        self.names = {token.text for token in self._tokens if token.kind == "name"}
+        self.strings = {token.text for token in self._tokens if token.kind == "string"}
+
+    def needs_table(self, table: str) -> bool:
+        """Whether the query may read a table, as opposed to having a column or an alias of that name."""
+        if table in map(str.lower, self.strings):  # as in a query of the catalog
+            return True
+        names = set(self.names)
+        if names & {"query", "query_table"}:  # these functions take SQL as a string
+            names.update(*(QueryUsage(string).names for string in self.strings))
+        return table in names and not self._binds_without_tables()
+
+    def computes_with(self, column: str) -> bool:
+        """Whether the arguments of some function start with this column."""
+        return any(first == _Token("name", column) for _, first in self._calls())
+
+    def calls(self, function: str) -> bool:
+        return any(name == function for name, _ in self._calls())
+
+    def _calls(self) -> Iterator[tuple[str, _Token]]:
+        """Each function's name and the first token after its parenthesis."""
+        for at, (token, following) in enumerate(pairwise(self._tokens[:-1])):
+            if token.kind == "name" and following == _OPEN and token.text not in _BEFORE_EXPRESSIONS:
+                yield token.text, self._tokens[at + 2]
+
+    def _binds_without_tables(self) -> bool:
+        with duckdb.connect(config={"autoinstall_known_extensions": False}) as connection:
+            try:
+                statements = connection.extract_statements(self._query)
+                if [each.type for each in statements] != [duckdb.StatementType.SELECT]:
+                    return False  # binding the last statement would execute the others
+                connection.sql(self._query)
+            except duckdb.Error:
+                return False
+        return True
+
+
+def _tokens(query: str) -> Iterator[_Token]:
+    data, found = query.encode(), duckdb.tokenize(query)  # the offsets count bytes
+    spans = pairwise([*(start for start, _ in found), len(data)])
+    for (start, end), (_, kind) in zip(spans, found, strict=True):
+        text = data[start:end].decode().strip()
+        if kind.name in ("identifier", "keyword"):
+            yield _Token("name", text.strip('"').lower())
+        elif kind.name == "string_const":
+            yield _Token("string", _unquoted(text))
+        elif kind.name != "comment":
+            yield _Token("other", text)
+
+
+def _unquoted(literal: str) -> str:
+    """The content of a string constant.
+
+    >>> [_unquoted(each) for each in ("'it''s'", "E'a'", "$x$a'b$x$")]
+    ["it's", 'a', "a'b"]
+    """
+    if literal.startswith("$"):
+        tag_length = literal.find("$", 1) + 1
+        return literal[tag_length:-tag_length]
+    return literal.partition("'")[2][:-1].replace("''", "'")
