@@ -21,7 +21,7 @@ def doctor(as_json: JsonOption = False) -> None:
     else:
         from underlay.emulation.run.doctor import examine
 
-        findings = examine()
+        findings = examine(start_broker=True)
         possible = all(finding.good or finding.need == "extra" for finding in findings)
         conclusion = (
             "Runs on Mininet are possible here."

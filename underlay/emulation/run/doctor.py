@@ -14,6 +14,7 @@ from typing import Literal
 
 import msgspec
 
+from underlay.emulation.run.broker_check import apparmor_remedy, broker_problem
 from underlay.errors import BirdhouseError, Unavailable
 from underlay.kernel.cgroups import ROOT as CGROUPS
 from underlay.kernel.namespace import Namespace
@@ -38,9 +39,12 @@ class Finding(msgspec.Struct, frozen=True):
     """What to do if the check failed."""
 
 
-def examine() -> list[Finding]:
-    """Run all checks. They are ordered so that the first failure explains the later ones."""
-    return [probe() for probe in _PROBES]
+def examine(*, start_broker: bool = False) -> list[Finding]:
+    """Run all checks. They are ordered so that the first failure explains the later ones.
+
+    A run does not need `start_broker`, because it starts a broker itself, in the folder that matters.
+    """
+    return [_mosquitto(start=start_broker) if probe is _mosquitto else probe() for probe in _PROBES]
 
 
 def choose_enforcer(asked: str, *, shared: bool) -> tuple[Literal["ether", "netem"], str]:
@@ -161,7 +165,7 @@ def _has_discipline(name: str, options: bytes) -> bool:
     return False
 
 
-def _mosquitto() -> Finding:
+def _mosquitto(*, start: bool = False) -> Finding:
     path = shutil.which("mosquitto", path=f"{os.environ.get('PATH', '')}:/usr/sbin:/usr/local/sbin")
     install = "make setup, or: apt-get install mosquitto"
     if path is None:
@@ -176,6 +180,8 @@ def _mosquitto() -> Finding:
     if version == "2.0.19":
         detail += ", answers every MQTT 5 publish with 'no matching subscribers', which stalls the star"
         return Finding("mosquitto", False, detail, "star", "install 2.0.20 or later, or 2.0.11 to 2.0.18")
+    if start and (problem := broker_problem(path)):
+        return Finding("mosquitto", False, f"{detail}, {problem}", "star", apparmor_remedy() or install)
     return Finding("mosquitto", True, detail, "star", install)
 
 
