@@ -1,13 +1,15 @@
 """Runs mosquitto behind a proxy that passes an acknowledgement on only after mosquitto has saved its state.
 
-mosquitto alone loses acknowledged messages in two ways, whatever its settings:
+mosquitto alone loses acknowledged messages in four ways, whatever its settings:
 
 - It acknowledges a message before it saves it. So the proxy holds back PUBACK, PUBREC and PUBCOMP until a
   save that began after them has ended. One save serves all clients that wait (group commit).
 - It acknowledges a message that has no subscriber, and MQTT 3.1.1 cannot tell the publisher. So the sinks'
   persistent sessions are created before the proxy accepts its first client.
+- It counts its own downtime towards the expiry of sessions. See `edge.mqtt.saved_sessions`.
+- It does not save a session that began with Clean Start. See `edge.mqtt.clean_start`.
 
-The proxy changes no bytes. It ends when mosquitto ends, and mosquitto is killed when the proxy is.
+The proxy changes only that flag. It ends when mosquitto ends, and mosquitto is killed when the proxy is.
 
 Sources: mosquitto(8) for SIGUSR1, and MQTT 5 sections 2 and 3.
 """
@@ -21,13 +23,17 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
+from edge.mqtt.clean_start import CLEAN_START, MQTT_5_HEADER, new_persistent_session
+from edge.mqtt.frames import packet_size
 from edge.mqtt.mosquitto import LOOPBACK, ProxyConfig
+from edge.mqtt.saved_sessions import restart_expiry
 from underlay.kernel.processes import die_with_parent
 
 DATABASE_FILE = "mosquitto.db"
@@ -38,6 +44,11 @@ _POLL_S = 0.01
 _CHUNK_BYTES = 1 << 16
 _CONNECT, _PUBACK, _PUBREC, _PUBCOMP, _SUBSCRIBE, _PINGREQ, _DISCONNECT = 1, 4, 5, 7, 8, 12, 14
 _NEVER_EXPIRES = b"\x11\xff\xff\xff\xff"
+_RECEIVE_ONE = b"\x21\0\1"
+"""A Receive Maximum of 1. Without it, the broker would send a sink's whole queue to the proxy."""
+_HEADER_BYTES_MAX = 5
+_CONNECT_BYTES_MAX = 100_000
+"""The proxy does not buffer a larger CONNECT."""
 _NO_LOCAL, _RETAINED_IF_NEW = 0x04, 0x10
 
 
@@ -76,16 +87,20 @@ class _Client:
         self._reader, self._writer = reader, writer
 
     @classmethod
-    async def connect(cls, port: int, client_id: str = "") -> _Client:
-        """Wait for the broker to start. Without a `client_id`, the session ends with the connection."""
+    async def connect(cls, port: int, client_id: str = "", *, persistent: bool = False) -> _Client:
+        """Wait for the broker to start. Unless `persistent`, any session of this client is discarded."""
         while True:
             with suppress(ConnectionRefusedError):
                 client = cls(*await asyncio.open_connection(LOOPBACK, port))
                 break
             await asyncio.sleep(_POLL_S)
-        flags, properties = (0, _NEVER_EXPIRES) if client_id else (2, b"")
-        header = _string("MQTT") + bytes((5, flags, 0, 0, len(properties))) + properties
-        await client._exchange(_CONNECT << 4, header + _string(client_id))
+        flags, properties = (0, _NEVER_EXPIRES + _RECEIVE_ONE) if persistent else (CLEAN_START, b"")
+        header = MQTT_5_HEADER + bytes((flags, 0, 0, len(properties))) + properties
+        try:
+            await client._exchange(_CONNECT << 4, header + _string(client_id))
+        except BaseException:
+            client._writer.close()
+            raise
         return client
 
     async def subscribe(self, filters: tuple[str, ...], qos: int) -> None:
@@ -109,14 +124,33 @@ class _Client:
             rest >>= 7
         self._writer.write(bytes((*header, rest)) + body)
         while True:
-            (received,) = await self._reader.readexactly(1)
-            length, shift, byte = 0, 0, 0x80
-            while byte & 0x80:
-                (byte,) = await self._reader.readexactly(1)
-                length, shift = length | (byte & 0x7F) << shift, shift + 7
+            received, length = await _read_header(self._reader)
             await self._reader.readexactly(length)
-            if received >> 4 == (first_byte >> 4) + 1:
+            if received[0] >> 4 == (first_byte >> 4) + 1:
                 return
+
+
+async def _read_header(reader: asyncio.StreamReader) -> tuple[bytes, int]:
+    """Return the next packet's fixed header and the length of its body."""
+    header = await reader.readexactly(2)
+    while (size := packet_size(header)) is None:
+        if len(header) == _HEADER_BYTES_MAX:
+            raise ConnectionAbortedError("malformed Remaining Length")
+        header += await reader.readexactly(1)
+    return header, size - len(header)
+
+
+async def _read_connect(reader: asyncio.StreamReader, broker_port: int) -> bytes:
+    """Return a client's first bytes as mosquitto should get them, after carrying out a Clean Start."""
+    header, length = await _read_header(reader)
+    if header[0] != _CONNECT << 4 or length > _CONNECT_BYTES_MAX:
+        return header
+    body = await reader.readexactly(length)
+    if session := new_persistent_session(body):
+        discarding = await _Client.connect(broker_port, session.client_id)
+        await discarding.disconnect()
+        body = session.body
+    return header + body
 
 
 def _string(text: str) -> bytes:
@@ -181,16 +215,19 @@ class _Saver:
 
 async def _serve(config: ProxyConfig, ip: str, folder: Path, broker: subprocess.Popen[bytes]) -> None:
     for session in config.sessions:
-        client = await _Client.connect(config.broker_port, session.client_id)
+        client = await _Client.connect(config.broker_port, session.client_id, persistent=True)
         await client.subscribe(session.filters, session.qos)
         await client.disconnect()
     control = await _Client.connect(config.broker_port)
     saver = _Saver(lambda: broker.send_signal(signal.SIGUSR1), control, folder / DATABASE_FILE)
 
-    async def copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, to_client: bool) -> None:
+    async def copy(
+        reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, to_client: bool, first: bytes = b""
+    ) -> None:
         scanner = AcknowledgementScanner()
         with suppress(OSError):
-            while chunk := await reader.read(_CHUNK_BYTES):
+            while chunk := first or await reader.read(_CHUNK_BYTES):
+                first = b""
                 if scanner.finds_one_in(chunk):
                     if to_client:
                         await saver.saved()
@@ -207,7 +244,9 @@ async def _serve(config: ProxyConfig, ip: str, folder: Path, broker: subprocess.
             return
 
         async def upstream() -> None:
-            await copy(reader, to_broker, to_client=False)
+            with suppress(OSError, EOFError):
+                first = await _read_connect(reader, config.broker_port)
+                await copy(reader, to_broker, to_client=False, first=first)
             with suppress(OSError):
                 to_broker.write_eof()  # mosquitto reads the rest, and then closes
 
@@ -232,6 +271,7 @@ async def _run(config: ProxyConfig, ip: str, configuration: Path) -> int:
         if os.getppid() != proxy:
             os._exit(1)
 
+    restart_expiry(configuration.parent / DATABASE_FILE, int(time.time()))
     loop, changed = asyncio.get_running_loop(), asyncio.Event()
     loop.add_signal_handler(signal.SIGCHLD, changed.set)
     broker = subprocess.Popen(["mosquitto", "-c", configuration], preexec_fn=prepare)  # noqa: PLW1509 - no threads

@@ -24,8 +24,13 @@ from underlay.plan import ProgramPlan
 
 CONFIGURATION_FILE = "mosquitto.conf"
 MESSAGE_BYTES_MAX = 4 * 1024 * 1024
-"""Payload limit, above anything a birdhouse sends. By default, mosquitto accepts 256 MB from any client."""
-_PROTOCOL_PACKET_BYTES_MAX = 268_435_455
+"""A payload of this size fits, which is more than any birdhouse sends."""
+ACCEPTED_PACKET_BYTES_MAX = MESSAGE_BYTES_MAX + 4096
+"""The broker disconnects a client that announces a larger packet. The rest is for topic and properties."""
+NEVER_EXPIRES = 0xFFFF_FFFF
+"""The session expiry interval that means no expiry (MQTT 5, 3.1.2.11.2)."""
+_WINDOW_MAX = 0xFFFF
+"""No client can exceed this window, because there are no more packet identifiers."""
 LOOPBACK = "127.0.0.1"
 BEHIND_PROXY_PORT = 11_883
 """Where mosquitto listens on the device's loopback interface, if a proxy has its usual port."""
@@ -68,7 +73,10 @@ def durable_mosquitto(
 ) -> ProgramPlan:
     """Return the plan of a broker that loses nothing that it acknowledged (`edge.mqtt.durable_broker`)."""
     proxy = msgspec.json.encode(ProxyConfig(port, broker_port, sessions)).decode()
-    text = configuration(replace(config, autosave_on_changes=False), broker_port)
+    # mosquitto refuses a message beyond its window with a PUBREC, which means success in MQTT 3.1.1.
+    # Its limit on the life of sessions would also apply to the sink's.
+    unlimited = replace(config, max_in_flight=_WINDOW_MAX, session_expiry_s=NEVER_EXPIRES)
+    text = configuration(replace(unlimited, autosave_on_changes=False), broker_port)
     return ProgramPlan(
         name=BROKER,
         argv=(
@@ -81,7 +89,7 @@ def durable_mosquitto(
         ),
         files={CONFIGURATION_FILE: text.replace("{ip}", LOOPBACK)},
         ready_port=port,
-        model=partial(ModelBroker, replace(config, autosave_on_changes=True)),
+        model=partial(ModelBroker, replace(unlimited, autosave_on_changes=True)),
         dilated=partial(
             _dilated,
             partial(durable_mosquitto, sessions=sessions, port=port, broker_port=broker_port),
@@ -114,14 +122,13 @@ def configuration(config: BrokerConfig, port: int = PORT) -> str:
         "max_queued_messages": config.max_queued,
         "max_queued_bytes": config.max_queued_bytes,
         "queue_qos0_messages": "false",
-        "message_size_limit": MESSAGE_BYTES_MAX,
-        # mosquitto 2.1 disconnects above 2,000,000 bytes by default, and the client would send the same
-        # packet after every reconnect. The limit above refuses the message instead.
-        "max_packet_size": _PROTOCOL_PACKET_BYTES_MAX,
-        "persistent_client_expiration": f"{config.session_expiry_h}h",
+        # Not message_size_limit: with that, mosquitto acknowledges an MQTT 3.1.1 message and drops it.
+        "max_packet_size": ACCEPTED_PACKET_BYTES_MAX,
         # Nagle's algorithm would hold a small message back until the one before it was acknowledged.
         "set_tcp_nodelay": "true",
         "log_dest": "stderr",
         "log_type": "error\nlog_type warning\nlog_type notice",
     }
+    if config.session_expiry_s != NEVER_EXPIRES:
+        settings["persistent_client_expiration"] = f"{config.session_expiry_h}h"
     return "".join(f"{key} {value}\n" for key, value in settings.items())

@@ -42,7 +42,7 @@ from edge.mqtt.messages import (
     Subscribed,
 )
 from edge.mqtt.model_client import RECEIVE_MAXIMUM_DEFAULT, SILENCE_KEEPALIVES, TOKEN_SHIFT
-from edge.mqtt.mosquitto import MESSAGE_BYTES_MAX
+from edge.mqtt.mosquitto import MESSAGE_BYTES_MAX, NEVER_EXPIRES
 from edge.mqtt.packets import MQTT, MQTT_5, PORT
 from edge.mqtt.paho_client import PahoClient
 from underlay.kernel.dilation import real_s
@@ -56,9 +56,9 @@ if TYPE_CHECKING:
 _PARSE_ERRORS = (ValueError, IndexError, KeyError, TypeError, struct.error, MQTTException)
 """Exceptions that paho's parser raises on malformed packets."""
 _CHECKS_PER_KEEPALIVE = 10
-_KEEPALIVE_S_MAX, _NEVER_EXPIRES = 0xFFFF, 0xFFFF_FFFF
+_KEEPALIVE_S_MAX = 0xFFFF
 PACKET_BYTES_MAX = MESSAGE_BYTES_MAX + 70_000
-"""Limit on incoming packets: the payload, a topic of up to 65,535 bytes, and properties."""
+"""Limit on incoming packets: the largest that the broker accepts, with a topic alias expanded to 64 KiB."""
 UNACKNOWLEDGED_MAX = 1000
 """Limit on unacknowledged incoming messages if the node sets no Receive Maximum."""
 UNACKNOWLEDGED_BYTES_MAX = 32 * 1024 * 1024
@@ -200,7 +200,7 @@ class _Connection:
         keepalive_s = min(ceil(real_s(request.keepalive_s)), _KEEPALIVE_S_MAX)
         if self._paho.protocol == MQTTProtocolVersion.MQTTv5:
             properties = Properties(PacketTypes.CONNECT)  # type: ignore[no-untyped-call] # paho's
-            properties.SessionExpiryInterval = min(ceil(real_s(request.session_expiry_s)), _NEVER_EXPIRES)
+            properties.SessionExpiryInterval = min(ceil(real_s(request.session_expiry_s)), NEVER_EXPIRES)
             if request.receive_maximum:
                 properties.ReceiveMaximum = request.receive_maximum
             self._paho.connect_async(

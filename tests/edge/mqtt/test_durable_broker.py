@@ -2,8 +2,11 @@
 
 import os
 import signal
+import socket
+import struct
 import subprocess
 import threading
+import time
 from contextlib import ExitStack, contextmanager
 from itertools import count
 
@@ -138,6 +141,133 @@ def test_a_broker_that_cannot_save_acknowledges_nothing_until_it_can(broker):
         assert not sent.is_published()
         obstacle.rmdir()
         until(sent.is_published)
+
+
+DAY = b"\x11" + struct.pack("!I", 86_400)
+
+
+def packet(first_byte, body):
+    return bytes((first_byte, len(body))) + body
+
+
+def qos_2(number, properties=b""):
+    return packet(0x34, b"\0\6data/a" + struct.pack("!H", number) + properties + b"%d" % number)
+
+
+def release(number):
+    return packet(0x62, struct.pack("!H", number))
+
+
+@contextmanager
+def dialled(broker):
+    """Yields a function that sends bytes and returns the next packet, or nothing after a disconnection."""
+
+    def listens():
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", broker.port)) == 0
+
+    def exchange(data):
+        connection.sendall(data)
+        header = stream.read(2)
+        return header and header + stream.read(header[1])
+
+    until(listens)
+    with (
+        socket.create_connection(("127.0.0.1", broker.port), 20) as connection,
+        connection.makefile("rb") as stream,
+    ):
+        yield exchange
+
+
+def connect(name, version, *, clean=False):
+    properties = b"\5" + DAY if version == 5 else b""
+    header = b"\0\4MQTT" + bytes((version, 2 * clean, 0, 0)) + properties
+    return packet(0x10, header + bytes((0, len(name))) + name)
+
+
+def queued(broker):
+    got = []
+    with (
+        connected(broker, "sink", clean=False, on_message=lambda _c, _d, each: got.append(each.payload)),
+        connected(broker, "last") as last,
+    ):
+        last.publish("data/last", "end", 1)
+        until(lambda: b"end" in got)
+    return got[:-1]
+
+
+@needs_mosquitto
+def test_a_publisher_may_have_any_number_of_messages_in_flight(broker):
+    numbers = range(1, 101)
+    with dialled(broker) as exchange:
+        exchange(connect(b"a", 4))
+        assert {exchange(qos_2(number))[:1] for number in numbers} == {b"\x50"}
+        assert {exchange(release(number))[:1] for number in numbers} == {b"\x70"}
+    assert queued(broker) == [b"%d" % number for number in numbers]
+
+
+@needs_mosquitto
+def test_clean_start_discards_the_old_session_and_the_new_one_survives_a_kill(broker):
+    for number in (1, 2):
+        with dialled(broker) as exchange:
+            assert exchange(connect(b"a", 5, clean=True))[2:4] == b"\0\0"
+            assert exchange(qos_2(number, b"\0"))[0] == 0x50
+    broker.kill("mosquitto")
+    broker.start()
+    with dialled(broker) as exchange:
+        exchange(connect(b"a", 5))
+        exchange(release(2))
+        exchange(release(1))
+    assert queued(broker) == [b"2"]
+
+
+@needs_mosquitto
+def test_downtime_does_not_count_towards_the_expiry_of_a_session(broker):
+    """mosquitto 2.0.11 ignores the saved date, so the date itself is checked too."""
+    with dialled(broker) as exchange:
+        exchange(connect(b"sink", 5))
+        exchange(b"\xe0\0")
+    with connected(broker, "a") as client:
+        until(client.publish("data/a", "kept", 1).is_published)
+    broker.kill("mosquitto")
+    database, now_s = broker.folder / "mosquitto.db", int(time.time())
+    saved = bytearray(database.read_bytes())
+    date_at = saved.index(DAY[1:]) - 8
+    assert struct.unpack_from("=q", saved, date_at)[0] > now_s
+    struct.pack_into("=q", saved, date_at, now_s - 36 * 3600)
+    database.write_bytes(saved)
+    broker.start()
+    with dialled(broker):
+        (date_s,) = struct.unpack_from("=q", database.read_bytes(), date_at)
+    assert queued(broker) == [b"kept"]
+    assert now_s + 86_400 <= date_s <= time.time() + 86_400
+
+
+@needs_mosquitto
+@pytest.mark.parametrize("version", [4, 5])
+def test_an_oversized_message_is_refused_on_its_declared_length(broker, version):
+    with dialled(broker) as exchange:
+        exchange(connect(b"a", version))
+        assert exchange(b"\x32\x80\x80\x80\x64")[:1] in (b"", b"\xe0")  # 200 MiB
+
+
+@needs_mosquitto
+def test_a_message_just_below_the_limit_is_kept(broker):
+    size = 4 * 2**20 + 4000
+    with connected(broker, "a") as client:
+        until(client.publish("data/a", bytes(size), 1).is_published)
+    assert [len(payload) for payload in queued(broker)] == [size]
+
+
+@needs_mosquitto
+def test_a_malformed_connect_only_ends_its_connection(broker):
+    body = connect(b"a", 5, clean=True)[2:]
+    cut = [packet(0x10, body[:size]) for size in range(len(body))]
+    for data in (*cut, b"\x10\xff\xff\xff\xff", packet(0x10, body.replace(b"\x11", b"\x7f"))):
+        with dialled(broker) as exchange:
+            assert exchange(data)[3:4] != b"\0"
+    assert queued(broker) == []
+    assert "Traceback" not in broker.log.read_text()
 
 
 @given(st.lists(st.tuples(st.integers(1, 14), st.sampled_from([0, 2, 127, 128, 20_000]))), st.data())

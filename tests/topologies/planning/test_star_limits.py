@@ -7,6 +7,9 @@ from edge.mqtt.model_client import Connection
 from edge.mqtt.packets import ConnectPacket, PingreqPacket
 from tests.topologies.laws.random_specs import simulate
 from tests.topologies.planning.plans import SMALL, plan_of
+from topologies.planning.architectures.star import deploy
+from topologies.planning.deployment import unending
+from topologies.planning.experiment import build_experiment
 from topologies.planning.pace import Pace, paces
 from topologies.spec.architectures.star import StarOptions
 from underlay.link import LinkSpec
@@ -111,6 +114,14 @@ def test_a_broker_that_saves_keeps_its_queue_through_a_reboot(run, keys, loses):
     faults = [away("cam1", 11, 4), *BROKER_REBOOTS["fault"]]
     fates = run(spec(birdhouses=1, **BROKER_REBOOTS | keys | {"fault": faults})).summary.ledger.fates
     assert (fates.on_time + fates.late < fates.scheduled) == loses
+
+
+def test_the_sink_of_a_live_network_never_expires_and_sets_its_own_window():
+    experiment = unending(build_experiment(SMALL, "star"))
+    devices = deploy(experiment).devices
+    assert "persistent_client_expiration" not in devices["hub"].programs[0].files["mosquitto.conf"]
+    session = devices[experiment.topology.sink].nodes[0].make.args[0].session
+    assert (session.session_expiry_s, session.receive_maximum) == (0xFFFF_FFFF, 20)
 
 
 def test_the_keys_reach_mosquitto():

@@ -15,7 +15,7 @@ from edge.mqtt.frames import carries_publish
 from edge.mqtt.messages import CLIENT
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import ModelClient
-from edge.mqtt.mosquitto import SinkSession, durable_mosquitto, mosquitto
+from edge.mqtt.mosquitto import NEVER_EXPIRES, SinkSession, durable_mosquitto, mosquitto
 from edge.mqtt.packets import PORT
 from edge.mqtt.session import SessionConfig
 from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
@@ -56,8 +56,7 @@ def deploy(experiment: Experiment) -> Deployment:
     client = BindingPlan(CLIENT, ModelClient, paho_client, PORT)
     clients = _Clients(experiment, options, brokers)
     sources = sources_of(experiment.spec, live=experiment.unending)
-    durable = experiment.unending and options.persistent and options.qos > 0
-    broker = _durable_broker(experiment, clients, sources) if durable else mosquitto(clients.broker)
+    broker = _durable_broker(experiment, clients, sources) if clients.durable else mosquitto(clients.broker)
     devices = {}
     for device in experiment.topology.roles:
         has_gateway = experiment.tier is not None and device in experiment.topology.sinks
@@ -97,6 +96,7 @@ class _Clients:
         self._experiment = experiment
         self._options = options
         self._brokers = brokers
+        self.durable = experiment.unending and options.persistent and options.qos > 0
         clients = dict.fromkeys((*experiment.sources, *experiment.subscribers))
         self._paces = paces(experiment.topology.network, clients, brokers, _largest_bytes(experiment))
         rates = {
@@ -139,14 +139,17 @@ class _Clients:
         options, patience_s = self._options, _patience_s(self._paces[device])
         backoff_s = options.backoff_s or BACKOFF_PATIENCE_RATIO * patience_s
         window = self._receive_windows.get(device, 0)
+        # A durable broker has no window of its own, and keeps a sink's queue however long the sink is away.
+        implied = not self.durable and window == self.broker.max_in_flight == _BROKER.max_in_flight
+        permanent = self.durable and device in self._experiment.topology.sinks
         return SessionConfig(
             clean_start=not options.persistent,
-            session_expiry_s=self._expiry_s,
+            session_expiry_s=NEVER_EXPIRES if permanent else self._expiry_s,
             keepalive_s=options.keepalive_s or min(ceil(patience_s), _KEEPALIVE_S_MAX),
             connect_timeout_s=options.connect_timeout_s or patience_s,
             backoff_base_s=backoff_s,
             backoff_max_s=options.backoff_max_s or max(_SESSION.backoff_max_s, patience_s, backoff_s),
-            receive_maximum=0 if window == self.broker.max_in_flight == _BROKER.max_in_flight else window,
+            receive_maximum=0 if implied else window,
             start_spread_s=self._start_spread_s(device),
             spread_pings=options.start_spread_s != 0,
         )
