@@ -7,6 +7,12 @@ import pytest
 from tests.compat.interface import RELEASED
 
 
+@pytest.fixture(params=["ba9c77e", "f252d00"])
+def release(request):
+    """Each release that has its own folder in `released/`."""
+    return request.param
+
+
 @pytest.fixture
 def stored(tmp_path):
     """A function that unpacks an archive of `released/`, such as `ba9c77e/paxos`, and returns its copy."""

@@ -19,6 +19,7 @@ import typer.main
 from gateway.api.app import make_app
 from typer.testing import CliRunner
 
+import birdhouse as api
 from topologies.cli.app import app
 
 INPUTS = Path(__file__).with_name("inputs")
@@ -86,9 +87,8 @@ def python_names():
 
 
 def public_names():
-    package = importlib.import_module("birdhouse")
-    yield from _names_in("birdhouse", package)
-    yield from _names_in("birdhouse.kv", package.kv)
+    yield from _names_in("birdhouse", api)
+    yield from _names_in("birdhouse.kv", api.kv)
 
 
 def _names_in(path, module):
@@ -215,6 +215,18 @@ def study_outputs():
     return facts
 
 
+def protocol_outputs():
+    """The keys and columns of a comparison with a user's protocol and with clients, and the keys of `why`."""
+    with tempfile.TemporaryDirectory() as folder, chdir(shutil.copytree(INPUTS, Path(folder, "inputs"))):
+        rows = api.compare("meadow.toml", fabric="simulation", out="meadow", report=False).table()
+        facts = [f"table: {column}" for row in rows for column in row]
+        for run in (Path("meadow", row["architecture"]) for row in rows):
+            facts += keys("why: ", json.loads(birdhouse("why", run, "--json")))
+            for file in run.glob("*.json"):
+                facts += keys(f"{file.name}: ", json.loads(file.read_text()))
+    return facts
+
+
 def keys(name, value):
     """The paths of a JSON document, with the kind of each value that is not null."""
     if isinstance(value, dict):
@@ -240,5 +252,14 @@ def _public(names):
 
 PARTS = {
     part.__name__: part
-    for part in (python_names, public_names, commands, spec_keys, http_routes, outputs, study_outputs)
+    for part in (
+        python_names,
+        public_names,
+        commands,
+        spec_keys,
+        http_routes,
+        outputs,
+        study_outputs,
+        protocol_outputs,
+    )
 }

@@ -45,8 +45,12 @@ def main(release):
         for kind in STORES:
             record_store(Path(kind), target)
         record_studies()
+        record_protocol()
+        birdhouse("question", "propagation", "--copy")
+        shutil.copy("propagation.toml", target)
         record_kept(Path("kept").absolute())
-        for name in (*STORES, "backup", "campaign", "interrupted", "lifetime", "walk", "kept"):
+        for name in (*STORES, "backup", "campaign", "interrupted", "lifetime", "walk", "meadow", "kept"):
+            make_paths_relative(Path(name))
             with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
                 archive.add(name, filter=only_data)
 
@@ -86,13 +90,22 @@ def record_studies():
     Path("campaign/read.json").write_text(json.dumps(campaign_as_read("campaign")))
     birdhouse("lifetime", "years.toml", "--workers", 1, "--out", "lifetime")
     birdhouse("run", "walk.toml", "-a", "star", "--fabric", "simulation", "--out", "walk")
-    for file in ("campaign/campaign.json", "interrupted/campaign.json", "lifetime/lifetime.json"):
-        Path(file).write_text(Path(file).read_text().replace(f"{Path.cwd()}/", ""))
+
+
+def record_protocol():
+    birdhouse("compare", "meadow.toml", "--fabric", "simulation", "--out", "meadow")
+    for run in (Path("meadow/polled"), Path("meadow/star")):
+        (run / "why.json").write_text(birdhouse("why", run, "--json"))
+
+
+def make_paths_relative(folder):
+    for file in (*folder.rglob("*.json"), *folder.rglob("*.toml")):
+        file.write_text(file.read_text().replace(f"{Path.cwd()}/", ""))
 
 
 def record_kept(folder):
     folder.mkdir()
-    with up(folder, "--keep", "data", spec=(INPUTS / "live.toml").read_text()) as system:
+    with up(folder, "--keep", "data", spec=(INPUTS / "live-sharded.toml").read_text()) as system:
         await_(lambda: len(observations(system)) >= 5)
         with RedisCluster("127.0.0.1", system.port("redis-store1")) as kv:
             kv.set("expiring", "later", exat=YEAR_2100_S)

@@ -1,4 +1,4 @@
-"""`birdhouse up --keep` goes on in a folder of ba9c77e."""
+"""`birdhouse up --keep` goes on in a folder of a release."""
 
 import json
 import time
@@ -14,12 +14,13 @@ from tests.topologies.running.live_system import await_, up
 pytestmark = [pytest.mark.emulation, pytest.mark.patient]
 
 
-def test_observations_keys_numbers_and_the_clock_go_on(stored, tmp_path):
-    folder = stored("ba9c77e/kept")
+@pytest.mark.parametrize(("release", "spec"), [("ba9c77e", "live.toml"), ("f252d00", "live-sharded.toml")])
+def test_observations_keys_numbers_and_the_clock_go_on(stored, release, spec, tmp_path):
+    folder = stored(f"{release}/kept")
     then = json.loads((folder / "observations.json").read_text())
     stopped = json.loads((folder / "data/network.json").read_text())["checkpoint"]
     clock_s = stopped["clock_s"] + max(0, time.time() - stopped["unix_s"])
-    with up(tmp_path, "--keep", str(folder / "data"), spec=(INPUTS / "live.toml").read_text()) as system:
+    with up(tmp_path, "--keep", str(folder / "data"), spec=(INPUTS / spec).read_text()) as system:
         now = []
 
         def has_new_observations():

@@ -40,8 +40,8 @@ def test_a_store_has_every_key_and_takes_writes(stored, kind):
 
 
 @pytest.mark.parametrize("kind", STORES)
-def test_a_killed_store_on_rocksdb_has_its_keys_revisions_and_slots(stored, kind):
-    folder, port = stored(f"ba9c77e/{kind}"), free_ports(8)
+def test_a_killed_store_on_rocksdb_has_its_keys_revisions_and_slots(stored, release, kind):
+    folder, port = stored(f"{release}/{kind}"), free_ports(8)
     with serving(folder, "--port", str(port)), RedisCluster("127.0.0.1", port) as kv:
         check_keys(kv, LAST_TRANSACTION)
         node = kv.get_node_from_key("counter")
@@ -57,9 +57,9 @@ def test_a_killed_store_on_rocksdb_has_its_keys_revisions_and_slots(stored, kind
             assert broken(released("kv_status"), status_keys(folder)) == []
 
 
-def test_a_backup_is_restored(stored, tmp_path):
+def test_a_backup_is_restored(stored, release, tmp_path):
     folder, port = tmp_path / "restored", free_ports(8)
-    done("restore", stored("ba9c77e/backup"), "--dir", folder)
+    done("restore", stored(f"{release}/backup"), "--dir", folder)
     with serving(folder, "--port", str(port)), RedisCluster("127.0.0.1", port) as kv:
         check_keys(kv, LAST_TRANSACTION)
 

@@ -1,4 +1,4 @@
-"""The studies that ba9c77e stored can be read, reported and continued: campaigns, a lifetime and a run."""
+"""The studies of the releases can be read, reported and continued: campaigns, a lifetime and a run."""
 
 import json
 
@@ -11,19 +11,19 @@ from tests.compat.record import RUNS_BEFORE_INTERRUPT, campaign_as_read, plain
 from topologies.metrics import read_summary, summarize
 
 
-def test_a_finished_campaign_reads_as_it_did(stored):
-    folder = stored("ba9c77e/campaign")
+def test_a_finished_campaign_reads_as_it_did(stored, release):
+    folder = stored(f"{release}/campaign")
     assert changed(json.loads((folder / "read.json").read_text()), campaign_as_read(folder)) == []
 
 
 @pytest.mark.parametrize("spec", ["worst-1.toml", "shrunk-1.toml"])
-def test_a_campaigns_failure_runs_again(stored, spec, tmp_path):
-    run = api.run(stored("ba9c77e/campaign") / spec, fabric="simulation", out=tmp_path / "again")
+def test_a_campaigns_failure_runs_again(stored, release, spec, tmp_path):
+    run = api.run(stored(f"{release}/campaign") / spec, fabric="simulation", out=tmp_path / "again")
     assert run.table()[0]["observations"] > 0
 
 
-def test_an_interrupted_campaign_makes_only_the_missing_runs(stored):
-    folder, finished = stored("ba9c77e/interrupted"), stored("ba9c77e/campaign")
+def test_an_interrupted_campaign_makes_only_the_missing_runs(stored, release):
+    folder, finished = stored(f"{release}/interrupted"), stored(f"{release}/campaign")
     before = (folder / "runs.jsonl").read_bytes()
     assert len(api.Campaign(folder).table()) == RUNS_BEFORE_INTERRUPT
     birdhouse("campaign", folder, "--workers", 1, "--shrink", 0, "--no-report", codes=(0, 3))
@@ -33,23 +33,23 @@ def test_an_interrupted_campaign_makes_only_the_missing_runs(stored):
     assert cases(folder) == cases(finished)
 
 
-def test_a_lifetime_study_reads_as_it_did(stored):
-    folder = stored("ba9c77e/lifetime")
+def test_a_lifetime_study_reads_as_it_did(stored, release):
+    folder = stored(f"{release}/lifetime")
     then = json.loads((folder / "lifetime.json").read_text()) | {"folder": str(folder)}
     assert changed(then, plain(api.LifetimeStudy.read(folder))) == []
     assert api.load_spec(folder / "spec.toml").lifetime.histories == then["settings"]["histories"]
 
 
 @pytest.mark.parametrize("read", [read_summary, summarize])
-def test_a_run_gives_its_stored_summary(stored, read):
-    folder = stored("ba9c77e/walk")
+def test_a_run_gives_its_stored_summary(stored, release, read):
+    folder = stored(f"{release}/walk")
     then = json.loads((folder / "summary.json").read_text())
-    assert then.pop("revision") == 2
+    assert then.pop("revision") == {"ba9c77e": 2, "f252d00": 6}[release]
     assert changed(then, plain(read(folder))) == []
 
 
-def test_a_run_has_a_verdict_and_a_timeline(stored, tmp_path):
-    folder = stored("ba9c77e/walk")
+def test_a_run_has_a_verdict_and_a_timeline(stored, release, tmp_path):
+    folder = stored(f"{release}/walk")
     verdict = api.load(folder).verdict
     assert verdict.promises_kept
     assert verdict.state != "broken"
@@ -61,8 +61,8 @@ def test_a_run_has_a_verdict_and_a_timeline(stored, tmp_path):
 @pytest.mark.parametrize(
     ("name", "word"), [("campaign", "flaky"), ("lifetime", "orchard"), ("walk", "andover")]
 )
-def test_a_report_is_written(stored, name, word, tmp_path):
-    birdhouse("report", stored(f"ba9c77e/{name}"), "--out", tmp_path / "page.html")
+def test_a_report_is_written(stored, release, name, word, tmp_path):
+    birdhouse("report", stored(f"{release}/{name}"), "--out", tmp_path / "page.html")
     assert word in (tmp_path / "page.html").read_text(encoding="utf-8")
 
 
