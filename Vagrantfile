@@ -1,21 +1,31 @@
 # A machine with Mininet, for whoever has none: `vagrant up`, then `vagrant ssh -c 'cd /vagrant && make demo'`.
 # The reports are then at http://127.0.0.1:8000/. See docs/install.md#a-virtual-machine.
 
+require "digest"
+
 # On Apple silicon, Ruby may be an Intel program that does not know the real processor.
 arm = RbConfig::CONFIG["host_cpu"].match?(/arm64|aarch64/) ||
       (RUBY_PLATFORM.include?("darwin") && `sysctl -in hw.optional.arm64`.strip == "1")
 cpus = 2
 memory_mb = 4096
 
-# The ports of `birdhouse up`: HTTP, MQTT, CoAP and its ingest, DNS, and Redis on up to five storage hosts.
+# The ports of the reports and of `birdhouse up`: HTTP, MQTT, CoAP and its ingest, DNS, and Redis on up to five storage hosts.
 redis = (6379..6383).to_a
-ports = { "tcp" => [8080, 1883, 5353, *redis], "udp" => [5683, 5684, 5353] }
+ports = { "tcp" => [8000, 8080, 1883, 5353, *redis], "udp" => [5683, 5684, 5353] }
 other_host_port = { 5353 => 8053 } # multicast DNS has 5353 on most desktops
+host_port = ->(port) { other_host_port.fetch(port, port) }
+
+# Canonical hosts this box itself. The boxes of Debian and Bento come from HCP Vagrant, which closes on 2026-12-31.
+ubuntu_box_url = "https://cloud-images.ubuntu.com/jammy/current/jammy-server-cloudimg-amd64-vagrant.box"
+own_box, own_box_url = %w[BIRDHOUSE_BOX BIRDHOUSE_BOX_URL].map { |name| ENV[name] unless ENV[name].to_s.empty? }
+# Vagrant caches boxes by name, so each URL needs its own.
+own_box ||= "birdhouse-#{Digest::SHA256.hexdigest(own_box_url)[0, 8]}" if own_box_url
 
 Vagrant.configure("2") do |config|
   Vagrant.require_version ">= 2.4" if arm # earlier versions cannot choose among a box's architectures
-  config.vm.box = arm ? "bento/debian-12" : "debian/bookworm64"
-  config.vm.box_architecture = "arm64" if arm
+  config.vm.box = own_box || (arm ? "bento/debian-12" : "debian/bookworm64")
+  config.vm.box_url = own_box_url if own_box_url
+  config.vm.box_architecture = "arm64" if arm && !own_box
   config.vm.hostname = "birdhouse"
 
   # Copied in, not shared: .venv holds paths of the machine that made it. `vagrant rsync` brings changes.
@@ -35,32 +45,36 @@ Vagrant.configure("2") do |config|
     machine.vmx["memsize"] = memory_mb.to_s
   end
 
-  # `birdhouse up` listens on the machine's 127.0.0.1, which a forwarded port cannot reach. So each forward goes
-  # to a relay, whose port has a 1 in front. Redis redirects clients by port number, so its ports must not move.
-  ports.each do |protocol, numbers|
-    numbers.each do |port|
-      config.vm.network "forwarded_port", id: "#{protocol}#{port}", protocol: protocol, guest: "1#{port}".to_i,
-        host: other_host_port.fetch(port, port), host_ip: "127.0.0.1", auto_correct: !redis.include?(port)
+  provision = "bash /vagrant/tools/vm/provision.sh vagrant"
+  config.vm.provision "birdhouse", type: "shell", inline: provision
+
+  # A forwarded connection acts as the owner of `birdhouse up`, so only the host's 127.0.0.1 may lead there.
+  # Redis redirects clients by port number, so its ports must not move.
+  forward = lambda do |vm, protocol, port, **guest|
+    vm.network "forwarded_port", id: "#{protocol}#{port}", protocol: protocol, host: host_port.(port),
+      host_ip: "127.0.0.1", auto_correct: !redis.include?(port), **guest
+  end
+
+  config.vm.provider "virtualbox" do |_, override|
+    unless own_box || arm
+      override.vm.box = "birdhouse-ubuntu-22.04"
+      override.vm.box_url = ubuntu_box_url
+    end
+    # VirtualBox cannot forward to the machine's 127.0.0.1. It forwards to a relay, whose port has a 1 in front.
+    relays = ports.flat_map { |protocol, numbers| [protocol].product(numbers) }
+    relays.each { |protocol, port| forward.(override.vm, protocol, port, guest: "1#{port}".to_i) }
+    override.vm.provision "birdhouse", type: "shell", inline: [provision, *relays.map { |r| r.join("@") }].join(" ")
+  end
+
+  # libvirt forwards through SSH.
+  config.vm.provider "libvirt" do |_, override|
+    ports["tcp"].each { |port| forward.(override.vm, "tcp", port, guest: port, guest_ip: "127.0.0.1") }
+  end
+
+  # These providers may open a forwarded port on every address of the host. `vagrant ssh` forwards instead.
+  %w[vmware_desktop parallels].each do |name|
+    config.vm.provider name do |_, override|
+      override.ssh.extra_args = ports["tcp"].map { |port| "-L127.0.0.1:#{host_port.(port)}:127.0.0.1:#{port}" }
     end
   end
-  # Reports are served, because shared folders work differently, or not at all, with each provider.
-  config.vm.network "forwarded_port", id: "reports", guest: 18000, host: 8000, host_ip: "127.0.0.1", auto_correct: true
-
-  relays = ports.flat_map { |protocol, numbers| numbers.map { |port| "birdhouse-#{protocol}@#{port}" } }
-  config.vm.provision "shell", inline: <<~SHELL
-    set -e
-    bash /vagrant/tools/system_packages.sh git make python3 socat
-    service() {
-      printf '[Service]\\nUser=vagrant\\nRestart=always\\nExecStart=%s\\n[Install]\\nWantedBy=multi-user.target\\n' \\
-        "$2" >"/etc/systemd/system/birdhouse-$1.service"
-    }
-    service tcp@ '/usr/bin/socat -t 60 TCP4-LISTEN:1%i,fork,reuseaddr,backlog=128,nodelay TCP4:127.0.0.1:%i,nodelay'
-    service udp@ '/usr/bin/socat -T 300 -b 65536 UDP4-LISTEN:1%i,fork,reuseaddr UDP4:127.0.0.1:%i'
-    service reports '/usr/bin/python3 -m http.server 18000 --directory /vagrant/runs'
-    install -d -o vagrant -g vagrant /vagrant/runs
-    units="birdhouse-reports #{relays.join(" ")}"
-    systemctl --quiet enable $units
-    systemctl restart $units
-  SHELL
-  config.vm.provision "shell", privileged: false, inline: "cd /vagrant && make setup"
 end

@@ -1,0 +1,46 @@
+"""Where the virtual machines come from, and who can reach their ports.
+
+These tests read the files, because set-up installs neither Vagrant nor Lima.
+"""
+
+import re
+import subprocess
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+import yaml
+
+ROOT = Path(__file__).parents[2]
+VAGRANTFILE = re.sub(r"(?m)^\s*#.*", "", (ROOT / "Vagrantfile").read_text())
+
+
+@pytest.fixture
+def lima():
+    return yaml.safe_load((ROOT / "tools/vm/lima.yaml").read_text())
+
+
+def test_vagrant_gets_a_box_from_its_publisher_or_from_the_user():
+    variables = re.findall(r"\.box_url = (\w+)", VAGRANTFILE)
+    sources = "\n".join(re.search(rf"\b{name} = .*", VAGRANTFILE)[0] for name in variables)
+    assert re.findall(r'"https://([^/]+)/\S+\.box"', sources) == ["cloud-images.ubuntu.com"]
+    assert "BIRDHOUSE_BOX_URL" in sources
+
+
+def test_lima_gets_an_image_from_debian_for_each_processor(lima):
+    urls = {image["arch"]: urlsplit(image["location"]) for image in lima["images"]}
+    assert {(url.scheme, url.netloc) for url in urls.values()} == {("https", "cloud.debian.org")}
+    assert urls["x86_64"].path.endswith("amd64.qcow2")
+    assert urls["aarch64"].path.endswith("arm64.qcow2")
+
+
+def test_both_machines_run_one_provisioning_script(lima):
+    (step,) = lima["provision"]
+    (script,) = re.findall(r"bash /birdhouse/(\S+)", step["script"])
+    assert re.findall(r"bash /vagrant/(\S+)", VAGRANTFILE) == [script]
+    subprocess.run(["bash", "-n", ROOT / script], check=True)
+
+
+def test_ports_open_only_on_the_hosts_loopback(lima):
+    assert re.findall(r'host_ip: "(.*?)"', VAGRANTFILE) == ["127.0.0.1"] * VAGRANTFILE.count("forwarded_port")
+    assert {rule.get("hostIP", "127.0.0.1") for rule in lima["portForwards"]} == {"127.0.0.1"}
