@@ -37,7 +37,7 @@ from topologies.metrics.roaming import Roaming
 from topologies.metrics.survivors import Survivors, survivors
 from topologies.metrics.tier import Tier, storage_outages, tier
 from topologies.metrics.tier_cost import TierCost, tier_cost
-from topologies.metrics.trace_data import TraceData
+from topologies.metrics.trace_data import TraceData, has_end_record
 from topologies.metrics.traffic import LinkTraffic, Load, Traffic, link_traffic, load, traffic
 from topologies.metrics.verdict import Expectation, RunVerdict
 from underlay.errors import InputError
@@ -195,8 +195,9 @@ def read_summary(folder: Path) -> Summary:
         summary = msgspec.json.decode(path.read_bytes(), type=Summary)
         if summary.schema == SCHEMA_VERSION:
             stored, is_fresh = summary, path.stat().st_mtime_ns >= newer
-    if stored and is_fresh and stored.revision >= figures.REVISION:
-        return stored
+    current = stored if stored and is_fresh and stored.revision >= figures.REVISION else None
+    if current and has_end_record(folder):
+        return current
     trace = TraceData.of(folder)
     if not trace.complete:  # as after an interrupted copy; the saved figures may be all that is left
         found = stored or summary_of(trace)
@@ -204,6 +205,8 @@ def read_summary(folder: Path) -> Summary:
         warnings = (f"the trace ends before the run did; the figures are {which}", *found.health.warnings)
         logging.getLogger("birdhouse").warning("%s: %s", folder, warnings[0])
         return msgspec.structs.replace(found, health=msgspec.structs.replace(found.health, warnings=warnings))
+    if current:
+        return current
     # An earlier revision's files stay as they are: the folder may be a read-only archive.
     return summary_of(trace) if is_fresh else _saved(summary_of(trace), folder)
 

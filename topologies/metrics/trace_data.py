@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
 
+import msgspec
+
 from topologies.manifest import Manifest
 from topologies.metrics.custody import Custody
 from topologies.metrics.job_traffic import JobTraffic, job_traffic
@@ -28,6 +30,20 @@ from underlay.faults import Pause, SkewClock
 from underlay.faults.state import NetworkState
 from underlay.simulation.collector import rare_collections
 from underlay.trace import Record, read_written
+
+_TAIL_BYTES = 4096
+
+
+def has_end_record(folder: Path) -> bool:
+    """Whether the last line of a run's trace records the end of the run. Reads only the file's tail."""
+    path = folder / "trace.jsonl"
+    with path.open("rb") as file:
+        file.seek(max(0, path.stat().st_size - _TAIL_BYTES))
+        last = file.read().rstrip().rpartition(b"\n")[2]
+    try:
+        return msgspec.json.decode(last, type=Record).get("event") == "run-ended"
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return False
 
 
 @dataclass(repr=False)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Collection
 from pathlib import Path
 
@@ -13,7 +14,13 @@ from underlay import message_log
 from underlay.errors import InputError
 
 _READ_IF_PRESENT = (message_log.FILE, "verdict.json", "schedule.json", "summary.json", Comparison.FILE)
-_EXPORT_SUFFIXES = (".html", ".htm", ".txt", ".md", ".mmd")
+_EXPORT_STARTS = (
+    r"\s*<!doctype html>(?s:.*)<title>.* \u2013 Birdhouse( campaign)?</title>",
+    r"# .* · (simulation|mininet) · seed -?\d+",
+    r"sequenceDiagram\r?\n  participant d0 as ",
+    r'\{"traceEvents":\[',
+)
+"""How a page and a replay as text, Mermaid and Perfetto begin. The user's files have the same suffixes."""
 
 
 def check_target(target: Path, also: Collection[str] = ()) -> None:
@@ -39,8 +46,6 @@ def _has_results(folder: Path) -> bool:
 
 
 def _is_export(path: Path) -> bool:
-    if path.suffix in _EXPORT_SUFFIXES:
-        return True
     with path.open("rb") as file:
-        start = file.read(4096)
-    return not start or start.startswith((b"<!doctype html", b"sequenceDiagram")) or b'"traceEvents"' in start
+        start = file.read(4096).decode(errors="replace")
+    return not start or any(re.match(pattern, start) for pattern in _EXPORT_STARTS)

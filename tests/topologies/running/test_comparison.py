@@ -380,13 +380,31 @@ def test_a_report_replaces_no_other_file(tmp_path):
     assert spec.read_text() == SPEC
 
 
-def test_a_cut_trace_is_said_and_costs_no_saved_figure(tmp_path, caplog):
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("notes.txt", "years of work"),
+        ("notes.md", 'Perfetto reads "traceEvents".'),
+        ("index.html", "<!doctype html>\n<title>My birdhouse</title>"),
+        ("design.mmd", "sequenceDiagram\n  a->>b: hello"),
+    ],
+)
+def test_a_report_replaces_no_text_of_the_user(tmp_path, name, text):
+    (tmp_path / "s.toml").write_text(SPEC)
+    (target := tmp_path / name).write_text(text)
+    with pytest.raises(InputError, match="is no earlier report"):
+        topologies.report(run_of(tmp_path, "run", 1), target)
+    assert target.read_text() == text
+
+
+@pytest.mark.parametrize("older", ["summary.json", "trace.jsonl"])
+def test_a_cut_trace_is_said_and_costs_no_saved_figure(tmp_path, caplog, older):
     (tmp_path / "s.toml").write_text(SPEC)
     folder = run_of(tmp_path, "run", 1)
     saved, row = (folder / "summary.csv").read_bytes(), topologies.load(folder).summary.row
     trace = (folder / "trace.jsonl").read_bytes()
     (folder / "trace.jsonl").write_bytes(trace[: len(trace) // 2])
-    os.utime(folder / "summary.json", ns=(0, 0))
+    os.utime(folder / older, ns=(0, 0))
     assert "the trace ends before the run did" in topologies.report(folder, tmp_path / "p.html").read_text()
     assert (topologies.load(folder).summary.row, (folder / "summary.csv").read_bytes()) == (row, saved)
     export_timeline(folder)
