@@ -59,12 +59,17 @@ def check(
     settings: Mapping[str, Any] | None = None,
     plot: Path | str | None = None,
     architectures: Architectures = (),
+    execute: bool = True,
+    say: OnMessage = log_remarks,
 ) -> Checked:
-    """Read a spec and everything it refers to, and build its plans; nothing is run. Raises InputError.
+    """Read a spec and everything it refers to, and build its plans. Raises InputError.
 
     `plot` is an SVG, PNG or PDF file to draw the network in. `architectures` replace the spec's list.
+
+    This executes the spec's protocols, job files and Mininet script. Each is first named to `say`, which logs
+    it by default. With `execute=False` none is executed, and `unchecked` lists what that leaves open.
     """
-    checked, _ = check_spec(spec, settings, plot, architectures)
+    checked, _ = check_spec(spec, settings, plot, architectures, execute=execute, say=say)
     return checked
 
 
@@ -239,7 +244,7 @@ def fault(kind: str, *, run: str | None = None, **keys: Any) -> Injected:
 def report(folders: Iterable[Result] | Result, target: Path | str) -> Path:
     """Write a self-contained HTML report from one or more results or their folders, and return its path.
 
-    Raises InputError if a folder holds no results, or the file belongs to results or cannot be written.
+    Raises InputError if a folder holds no results, or the file is no earlier export or cannot be written.
     """
     results = [folders] if isinstance(folders, str | Path) or hasattr(folders, "folder") else folders
     paths = [_folder(each) for each in results]

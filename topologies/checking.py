@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -17,9 +17,13 @@ from topologies.planning.experiment import build_experiment
 from topologies.planning.factors import allowed_factors
 from topologies.planning.feasibility import expected_observations, warnings_of
 from topologies.planning.plan import build_plan
+from topologies.running.messages import Remark
+from topologies.spec.code import Code, code_of
 from topologies.spec.graph import hops_from
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file
+from topologies.static_checks import unchecked_without, without_code
+from underlay.errors import InputError
 from underlay.faults import TimedFault
 
 
@@ -60,6 +64,14 @@ class Checked(Displayed, msgspec.Struct, frozen=True):
     """The range of channels and the ways of devices. Hops count every pair that is ever in range."""
     assumed: tuple[str, ...] = ()
     """What the spec leaves open, and what was taken for it."""
+    code: tuple[Code, ...] = ()
+    """The user's Python that these architectures need, each with `kind`, `key`, `origin` and `name`."""
+    executed: bool = False
+    """Whether the check executed that code."""
+    unchecked: tuple[str, ...] = ()
+    """What could not be checked without executing it."""
+    network_known: bool = True
+    """False if a Mininet script was not executed. All counts are then 0, and say nothing."""
 
 
 def check_spec(
@@ -67,16 +79,59 @@ def check_spec(
     settings: Mapping[str, Any] | None,
     plot: Path | str | None,
     architectures: Architectures = (),
-) -> tuple[Checked, Topology]:
-    """Like `topologies.check`, and also return the network."""
-    source = given(spec, architectures)
+    *,
+    execute: bool,
+    say: Callable[[str], None],
+) -> tuple[Checked, Topology | None]:
+    """Like `topologies.check`, and also return the network if it is known."""
+    classes = set()
+
+    def on_class(protocol: type) -> None:
+        if not execute:
+            problem = f"the class {protocol.__name__} cannot be read without executing its source"
+            raise InputError(problem, key="architectures", hint="name the protocol's file instead")
+        classes.add(protocol.__name__)
+        say(Remark(f"executing the source of the Python class {protocol.__name__}"))
+
+    source = given(spec, architectures, on_class)
     path, loaded = source.file, source.read(single(settings))
     loaded = msgspec.structs.replace(loaded, architectures=source.architectures or loaded.architectures)
+    code = code_of(loaded)
+    topology: Topology | None
+    if execute:
+        for each in code:
+            if each.origin != "inline" or each.name not in classes:
+                say(Remark(f"executing {each}"))
+        checked, topology = _check_plans(loaded, path, plot)
+    else:
+        checked, topology = _check_without_code(loaded, path, plot)
+    return msgspec.structs.replace(checked, code=code, executed=execute and bool(code)), topology
+
+
+def _check_without_code(spec: Spec, path: Path, plot: Path | str | None) -> tuple[Checked, Topology | None]:
+    code = code_of(spec)
+    with errors_in_file(path):
+        rest = without_code(spec, path.parent)
+    topology = None
+    if not any(each.kind == "mininet-script" for each in code):
+        checked, topology = _check_plans(rest, path, plot)
+    elif plot is None:
+        checked = Checked(spec.name, (), 0, 0, 0, 0, 0, {}, (), {}, (), network_known=False)
+    else:
+        problem = "the network cannot be drawn without executing its script"
+        raise InputError(problem, file=path, key="network.file", hint="leave out --plot or --no-exec")
+    unchecked = tuple(map(unchecked_without, code))
+    return msgspec.structs.replace(checked, architectures=spec.architectures, unchecked=unchecked), topology
+
+
+def _check_plans(loaded: Spec, path: Path, plot: Path | str | None) -> tuple[Checked, Topology]:
     with errors_in_file(path):
         topology = build_topology(loaded, path.parent)
         experiments = [build_experiment(loaded, name, path.parent, topology) for name in loaded.architectures]
         for experiment in experiments:
             allowed_factors(loaded, build_plan(experiment))
+        # All architectures have the same workload and faults, and no spec can redefine the star.
+        first = experiments[0] if experiments else build_experiment(loaded, "star", path.parent, topology)
     warnings = [warning for experiment in experiments for warning in warnings_of(experiment)]
     hops = hops_from(topology.network.edges(), topology.sink)
     if plot is not None:
@@ -92,8 +147,8 @@ def check_spec(
         links=len(topology.network.links),
         channels=len(topology.network.channels),
         hops_max=max(hops[name] for name in topology.birdhouses),
-        observations=expected_observations(experiments[0]),
-        faults=tuple(_fault_row(timed) for timed in experiments[0].faults),
+        observations=expected_observations(first),
+        faults=tuple(_fault_row(timed) for timed in first.faults),
         single_points_of_failure=topology.single_points_of_failure(),
         warnings=tuple(dict.fromkeys(warnings)),
         hub=topology.hub,

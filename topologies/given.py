@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import operator
 import os
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar, cast
 
@@ -32,6 +32,7 @@ AnySpec = Path | str | Mapping[str, Any] | Spec
 Architecture = str | Path | type
 """A name, a protocol's file, or a subclass of `Dissemination`."""
 Architectures = Sequence[Architecture] | Architecture
+_OnClass = Callable[[type], None]
 _Count = TypeVar("_Count", bound=int | None)
 _NO_FILE = Path("<spec>")
 """Stands for a dict or a `Spec` in messages. The names of their files start from the working directory."""
@@ -50,18 +51,23 @@ class Given(NamedTuple):
         return parse_spec(self.text, overrides, self.file, unending=unending)
 
 
-def given(spec: AnySpec | None, architectures: Architectures | None = ()) -> Given:
-    """None is the bundled quickstart. Raises InputError."""
+def given(
+    spec: AnySpec | None, architectures: Architectures | None = (), on_class: _OnClass = lambda _: None
+) -> Given:
+    """None is the bundled quickstart. Raises InputError.
+
+    `on_class` is called before the source of a protocol's class is collected, which executes that source.
+    """
     if isinstance(spec, Spec):
         text, file = to_toml(spec), _NO_FILE
     elif isinstance(spec, Mapping):
-        text, file = _from_dict(spec), _NO_FILE
+        text, file = _from_dict(spec, on_class), _NO_FILE
     elif spec is None or isinstance(spec, str | os.PathLike):
         file = quickstart() if spec is None else Path(spec)
         text = read_text(file)
     else:
         raise InputError(f"a {type(spec).__name__} is no spec", hint="give a file's name, a dict or a Spec")
-    names, tables = _named(_listed(architectures))
+    names, tables = _named(_listed(architectures), on_class)
     if tables or any(name not in VARIANTS for name in names):
         with errors_in_file(file):
             text = _declaring(text, names, tables)
@@ -116,12 +122,12 @@ def plain(value: Any, key: str) -> Any:
     return value
 
 
-def _from_dict(spec: Mapping[str, Any]) -> str:
+def _from_dict(spec: Mapping[str, Any], on_class: _OnClass) -> str:
     raw, tables = dict(spec), dict[str, dict[str, str]]()
 
     def name(architecture: Any) -> Any:
         if isinstance(architecture, type):
-            tables.update(_named([architecture])[1])
+            tables.update(_named([architecture], on_class)[1])
             return architecture.__name__
         return architecture
 
@@ -148,7 +154,9 @@ def _listed(architectures: Architectures | None) -> list[Architecture]:
         raise _no_architecture(architectures) from None
 
 
-def _named(architectures: Iterable[Architecture]) -> tuple[tuple[str, ...], dict[str, dict[str, str]]]:
+def _named(
+    architectures: Iterable[Architecture], on_class: _OnClass
+) -> tuple[tuple[str, ...], dict[str, dict[str, str]]]:
     """The names, and a `[protocol.NAME]` for each file and class. Files start from the working directory."""
     names: list[str] = []
     tables: dict[str, dict[str, str]] = {}
@@ -157,6 +165,7 @@ def _named(architectures: Iterable[Architecture]) -> tuple[tuple[str, ...], dict
         if isinstance(each, type):
             from topologies.protocols.collecting import source_of
 
+            on_class(each)
             name, table = each.__name__, {"source": source_of(each), "class_name": each.__name__}
         elif not isinstance(each, str):
             raise _no_architecture(each)

@@ -105,7 +105,8 @@ def _checked(checked: Checked) -> View:
 
     columns = (map(str, column.cells) for column in check_table(checked).columns)
     number = len(checked.warnings)
-    words = f"The spec is valid, with {number or 'no'} warning{'s' * (number != 1)}."
+    extent = " as far as it was checked" if checked.unchecked else ""
+    words = f"The spec is valid{extent}, with {number or 'no'} warning{'s' * (number != 1)}."
     return View(checked.name, [words], checked.warnings, rows=list(zip(*columns, strict=True)))
 
 

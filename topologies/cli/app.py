@@ -134,6 +134,10 @@ def check(
         Path | None, typer.Option(metavar="FILE", help="Draw the network in an .svg, .png or .pdf file.")
     ] = None,
     architectures: ArchitecturesOption = None,
+    no_exec: Annotated[
+        bool,
+        typer.Option("--no-exec", help="Execute none of the spec's Python, and list what stays unchecked."),
+    ] = False,
 ) -> None:
     """Validate a spec, describe and draw its network, and warn about overloaded links."""
     with loading():
@@ -142,7 +146,9 @@ def check(
         from topologies.reporting.network_text import network_text
 
     with owned_by_caller(plot) if plot else nullcontext():
-        checked, topology = check_spec(spec, single_settings(settings or []), plot, architectures or ())
+        checked, topology = check_spec(
+            spec, single_settings(settings or []), plot, architectures or (), execute=not no_exec, say=log
+        )
     if as_json:
         print_json(checked)
         return
@@ -150,7 +156,7 @@ def check(
     screen.print(check_table(checked))
     if plot:
         print(f"plot: {plot}")
-    else:
+    elif topology is not None:
         drawing = network_text(topology, screen.width, ascii_only=screen.options.ascii_only)
         screen.print(drawing or "The network is too large to draw here: use --plot net.svg.")
     for warning in checked.warnings:

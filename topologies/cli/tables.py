@@ -44,6 +44,13 @@ def check_table(checked: Checked) -> Table:
     table = empty_table(checked.name)
     table.show_header = False
     table.add_row("architectures", ", ".join(checked.architectures))
+    if checked.code:
+        heading = "executed" if checked.executed else "not executed"
+        table.add_row(heading, _literal([str(each) for each in checked.code]))
+    if checked.unchecked:
+        table.add_row("not checked", _literal(checked.unchecked))
+    if not checked.network_known:
+        return table
     table.add_row(
         "network",
         f"{checked.birdhouses} birdhouses, {checked.relays} relays, hub, sink; {checked.links} links, "

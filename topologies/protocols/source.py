@@ -1,4 +1,4 @@
-"""Finds the text of a user's protocol. Nothing here executes it."""
+"""Finds the text of a user's protocol. Nothing here executes it, but finding a module imports its package."""
 
 from __future__ import annotations
 
@@ -81,6 +81,9 @@ def _module_file(module: str, key: str) -> tuple[Path, str]:
         found = find_spec(module)
     except (ImportError, ValueError):
         found = None
+    except (Exception, SystemExit) as error:
+        problem = f"importing the package of {module!r} failed: {type(error).__name__}: {error}"
+        raise InputError(problem, key=f"{key}.module") from error
     if found is None or not (found.origin or "").endswith(".py"):
         problem = f"there is no Python source of the module {module!r}"
         raise InputError(problem, key=f"{key}.module", hint="install the package that offers it")

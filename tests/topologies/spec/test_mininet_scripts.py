@@ -1,5 +1,6 @@
 """Scripts for Mininet give the links that Mininet would configure, and have no effect on the machine."""
 
+import mmap
 import os
 import re
 import subprocess
@@ -8,6 +9,8 @@ from math import inf
 import pytest
 
 from topologies.network.topology import build_topology
+from topologies.spec.files import scripts
+from topologies.spec.files.formats import read_file
 from topologies.spec.reader import parse_spec
 from underlay.emulation.mininet import upstream
 from underlay.errors import InputError
@@ -40,9 +43,13 @@ class Row(Topo):
 @pytest.fixture
 def load(tmp_path, monkeypatch):
     """Mocks lie below the code under test, so that a fault in it cannot start a process."""
-    started = []
-    monkeypatch.setattr(os, "system", started.append)
-    monkeypatch.setattr(subprocess.Popen, "__init__", lambda _, args, **__: started.append(args))
+    started = mmap.mmap(-1, 1)  # shared with the fork that executes the script
+
+    def start(*_, **__):
+        started[0] = 1
+
+    monkeypatch.setattr(os, "system", start)
+    monkeypatch.setattr(subprocess.Popen, "__init__", start)
     monkeypatch.chdir(tmp_path)
 
     def load(script, call=""):
@@ -50,7 +57,7 @@ def load(tmp_path, monkeypatch):
         return build_topology(parse_spec(f'[network]\nshape = "file"\nfile = "t.py{call}"'), tmp_path)
 
     yield load
-    assert not started
+    assert not started[0]
 
 
 def sent(topology, a, b):
@@ -100,7 +107,7 @@ STYLES = {
 
 
 @pytest.mark.parametrize("style", STYLES)
-def test_each_direction_has_what_mininets_tcintf_gives_to_tc(load, monkeypatch, style):
+def test_each_direction_has_what_mininets_tcintf_gives_to_tc(load, tmp_path, monkeypatch, style):
     commands, links = {}, []
     tc, make_pair = upstream.TCIntf.tc, upstream.Link.makeIntfPair
 
@@ -114,12 +121,24 @@ def test_each_direction_has_what_mininets_tcintf_gives_to_tc(load, monkeypatch, 
 
     monkeypatch.setattr(upstream.TCIntf, "tc", note_command)
     monkeypatch.setattr(upstream.Link, "makeIntfPair", note_link)
+    add_recorded = scripts.add_recorded
+
+    def add_expected(graph, recorder):
+        """The mocks are called in the child process, so their notes return with the graph."""
+        add_recorded(graph, recorder)
+        pairs = [(link.intf1, link.intf2) for link in links if link.intf1]
+        assert commands
+        graph.expected = [
+            (start.node.name, end.node.name, commands.get(start, []))
+            for start, end in (*pairs, *(pair[::-1] for pair in pairs))
+        ]
+
+    monkeypatch.setattr(scripts, "add_recorded", add_expected)
     topology = load(STYLES[style])
-    pairs = [(link.intf1, link.intf2) for link in links if link.intf1]
-    assert commands
-    assert len(pairs) == sum("sink" not in (link.a, link.b) for link in topology.network.links)
-    for start, end in (*pairs, *(pair[::-1] for pair in pairs)):
-        assert sent(topology, start.node.name, end.node.name) == shaped_by(commands.get(start, []))
+    expected = read_file("t.py", tmp_path, seed=1).expected
+    assert len(expected) == 2 * sum("sink" not in (link.a, link.b) for link in topology.network.links)
+    for start, end, given in expected:
+        assert sent(topology, start, end) == shaped_by(given)
 
 
 def test_tbfs_latency_is_its_queue(load):
@@ -173,6 +192,23 @@ def test_what_has_no_effect_is_a_warning(load, script, warning):
     assert sent(topology, "h1", "s1")[:2] == (3000, 2)
     warnings = [each for each in topology.provenance.warnings if "single point" not in each]
     assert [warning in each for each in warnings] == [True] * bool(warning)
+
+
+def test_an_endless_script_is_stopped(load, monkeypatch):
+    monkeypatch.setattr("topologies.spec.files.child.TIME_LIMIT_S", 0.2)
+    with pytest.raises(InputError, match=r"t\.py did not finish within 0\.2 s"):
+        load("while True:\n try: time.sleep(1)\n except: pass")
+
+
+def test_a_script_cannot_change_its_callers_modules(load, monkeypatch):
+    monkeypatch.setattr(os, "changed_by_script", False, raising=False)
+    load(PAIR + "os.changed_by_script = True")
+    assert not os.changed_by_script
+
+
+def test_a_script_that_ends_its_process_is_an_input_error(load):
+    with pytest.raises(InputError, match="ended its process with status 3"):
+        load("import posix; posix._exit(3)")
 
 
 def test_a_script_has_no_effect_on_the_machine(load, tmp_path, monkeypatch, capfd):

@@ -52,13 +52,13 @@ _OTHER_SUFFIXES = {
 
 def read_file(file: str, folder: Path, seed: int) -> FileGraph:
     """Read the value of `network.file`. Raises InputError."""
-    if python := re.fullmatch(r"(.*?\.py)(?::(.*))?", file):
+    if python := split_script(file):
         from topologies.spec.files.scripts import read_script  # imports Mininet
 
-        path = folder / python[1]
-        return read_script(path, _content(path), python[2] or "", seed)
+        path = folder / python[0]
+        return read_script(path, read_content(path), python[1], seed)
     path = folder / file
-    data = _content(path)
+    data = read_content(path)
     suffix = (Path(path.stem) if path.suffix.lower() in _OPENERS else path).suffix.lower()
     start = data[:4096].decode(unicode_form(data[:4096]) or "utf-8", "replace").lstrip("\ufeff\0 \t\r\n")
     others = (name for name, pattern in _OTHER_FORMATS.items() if re.search(pattern, start, re.MULTILINE))
@@ -76,7 +76,14 @@ def read_file(file: str, folder: Path, seed: int) -> FileGraph:
     return read_edge_list(path, data)
 
 
-def _content(path: Path) -> bytes:
+def split_script(file: str) -> tuple[str, str] | None:
+    """The script and the call in a value of `network.file`. None if it names no script."""
+    match = re.fullmatch(r"(.*?\.py)(?::(.*))?", file)
+    return (match[1], match[2] or "") if match else None
+
+
+def read_content(path: Path) -> bytes:
+    """A file's bytes, decompressed. Raises InputError."""
     try:
         with _OPENERS.get(path.suffix.lower(), open)(path, "rb") as file:
             data: bytes = file.read(FILE_BYTES_MAX + 1)

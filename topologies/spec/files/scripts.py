@@ -10,13 +10,14 @@ import re
 import sys
 import traceback
 import warnings
-from collections.abc import Callable, Iterator
-from contextlib import chdir, contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from types import FrameType, ModuleType
 from typing import Any
-from unittest.mock import patch
 
+from topologies.spec.files.child import read_in_child
 from topologies.spec.files.dry_run import dry_run
 from topologies.spec.files.graph import KEY, FileGraph, file_error, listed
 from topologies.spec.files.mininet import add_recorded
@@ -41,17 +42,25 @@ _ADVICE = {
 
 def read_script(path: Path, source: bytes, call: str, seed: int) -> FileGraph:
     """`call` is what follows the file's name, as in `mn --custom PATH --topo CALL`. Raises InputError."""
+
+    def read(entry: str) -> FileGraph:
+        return read_in_child(partial(_record, path, source, entry, seed), path)
+
     call = call.replace(", ", ",")
     if call or not _MAIN_BLOCK.search(source):
-        return _Script(path, source, call).read(seed)
+        return read(call)
     try:
-        return _Script(path, source, _MAIN).read(seed)
+        return read(_MAIN)
     except InputError as error:
         with suppress(InputError):
-            graph = _Script(path, source, "").read(seed)
+            graph = read("")
             graph.warnings.append(f"used the file's only topology and not its main block: {error.problem}")
             return graph
         raise
+
+
+def _record(path: Path, source: bytes, call: str, seed: int) -> FileGraph:
+    return _Script(path, source, call).read(seed)
 
 
 class _Script:
@@ -66,7 +75,8 @@ class _Script:
 
     def read(self, seed: int) -> FileGraph:
         argv = [str(self._path), *(self._words if self._name == _MAIN else ())]
-        with _environment(self._path, argv, seed, self._output), self._recorder.recording():
+        _set_environment(self._path, argv, seed, self._output)
+        with self._recorder.recording():
             dry_run(self._run, self._recorder)
         if self._error:
             raise self._error
@@ -169,29 +179,15 @@ def _factory(namespace: dict[str, Any], name: str, path: Path) -> Any:
     raise file_error(f"name the class or function of {path} that describes the network", f"write {options}")
 
 
-@contextmanager
-def _environment(path: Path, argv: list[str], seed: int, output: io.StringIO) -> Iterator[None]:
-    """The script can import its neighbours, has seeded randomness, and prints to `output`."""
-    folder, loaded = path.resolve().parent, set(sys.modules)
-    state, level = random.getstate(), upstream.lg.level
+def _set_environment(path: Path, argv: list[str], seed: int, output: io.StringIO) -> None:
+    """In the child: the script can import its neighbours, has seeded randomness, and prints to `output`."""
+    folder = path.resolve().parent
     sys.modules[_MODULE] = ModuleType(_MODULE)
     sys.modules[_MODULE].__file__ = str(folder / path.name)
     random.seed(seed)
-    try:
-        with (
-            patch.multiple(sys, path=[str(folder), *sys.path], argv=argv, dont_write_bytecode=True),
-            patch.multiple(sys, stdin=io.StringIO(), stdout=output, stderr=output),
-            patch.object(upstream.lg, "handlers", [logging.StreamHandler(output)]),
-            patch.multiple(logging.root, handlers=[], level=logging.root.level),
-            patch.dict(os.environ),
-            chdir("."),
-            warnings.catch_warnings(action="ignore"),
-        ):
-            yield
-    finally:
-        random.setstate(state)
-        upstream.lg.setLevel(level)
-        for name, imported in list(sys.modules.items()):
-            if name not in loaded and Path(getattr(imported, "__file__", None) or "").parent == folder:
-                del sys.modules[name]
-        sys.modules.pop(_MODULE, None)
+    sys.path.insert(0, str(folder))
+    sys.argv, sys.dont_write_bytecode = argv, True
+    sys.stdin, sys.stdout, sys.stderr = io.StringIO(), output, output
+    upstream.lg.handlers = [logging.StreamHandler(output)]
+    logging.root.handlers = []
+    warnings.simplefilter("ignore")

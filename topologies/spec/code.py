@@ -1,0 +1,56 @@
+"""Lists the user's Python that a spec names. Nothing here reads or executes it."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from topologies.spec.files.formats import split_script
+from topologies.spec.model import Spec
+from topologies.spec.shapes import NetworkFile
+
+
+class Code(msgspec.Struct, frozen=True):
+    """Python that is executed when a spec is planned, together with whatever it imports."""
+
+    kind: Literal["mininet-script", "protocol", "job"]
+    key: str
+    """The key that names or holds it, such as `job[0].job`."""
+    origin: Literal["file", "module", "inline"]
+    name: str
+    """The file or module as the spec writes it. For inline code, the protocol's name."""
+
+    def __str__(self) -> str:
+        where = "inline Python" if self.origin == "inline" else f"the Python {self.origin} {self.name!r}"
+        return f"{where} ({self.key})"
+
+
+def code_of(spec: Spec) -> tuple[Code, ...]:
+    """The code that the spec's architectures need. Ready-made jobs are part of Birdhouse, and not listed."""
+    found = []
+    if isinstance(spec.network, NetworkFile) and split_script(spec.network.file):
+        found.append(Code("mininet-script", "network.file", "file", spec.network.file))
+    for name in used_protocols(spec):
+        settings, key = spec.protocol[name], f"protocol.{name}"
+        if settings.module:
+            found.append(Code("protocol", f"{key}.module", "module", settings.module))
+        elif settings.file:
+            found.append(Code("protocol", f"{key}.file", "file", settings.file))
+        else:
+            found.append(Code("protocol", f"{key}.source", "inline", name))
+    for n, job in enumerate(spec.job):
+        if job.job.endswith(".py"):
+            found.append(Code("job", f"job[{n}].job", "file", job.job))
+    return tuple(found)
+
+
+def used_protocols(spec: Spec) -> list[str]:
+    """The names of the user's protocols behind the spec's architectures."""
+    return list(dict.fromkeys(filter(None, (protocol_of(spec, each) for each in spec.architectures))))
+
+
+def protocol_of(spec: Spec, architecture: str) -> str | None:
+    """The name of the user's protocol behind an architecture or variant, if there is one."""
+    name = spec.variant[architecture].of if architecture in spec.variant else architecture
+    return name if name in spec.protocol else None
