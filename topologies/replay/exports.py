@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
@@ -84,6 +85,7 @@ def perfetto(story: Story) -> str:
 def _trace_events(story: Story) -> Iterator[dict[str, Any]]:
     pids = {device.name: n for n, device in enumerate(story.manifest.devices, 1)}
     tids: dict[tuple[str, str], int] = {}
+    slices: Counter[tuple[str, str, int]] = Counter()
 
     def event(phase: str, device: str, track: str, t_s: float, name: str, **more: Any) -> dict[str, Any]:
         pid = pids.setdefault(device, len(pids) + 1)
@@ -92,6 +94,12 @@ def _trace_events(story: Story) -> Iterator[dict[str, Any]]:
 
     def lasting(device: str, track: str, start_s: float, end_s: float, name: str) -> dict[str, Any]:
         return event("X", device, track, start_s, name, dur=round(end_s * 1e6) - round(start_s * 1e6))
+
+    def free_track(device: str, direction: str, t_s: float) -> str:
+        """A flow finds its slice by track and time, so simultaneous messages need different tracks."""
+        key = device, direction, round(t_s * 1e6)
+        slices[key] += 1
+        return direction if slices[key] == 1 else f"{direction} ({slices[key]})"
 
     flows = 0
     for note in story.notes:
@@ -103,12 +111,14 @@ def _trace_events(story: Story) -> Iterator[dict[str, Any]]:
             name = each.message + " (never arrived)" * (each.arrivals == [])
             about = {"to": each.to, "bytes": each.size_bytes, "observations": each.observations}
             arguments = about | {"fields": each.fields}
-            yield event("X", each.source, "sent", each.t_s, name, dur=1, args=arguments)
+            sent = free_track(each.source, "sent", each.t_s)
+            yield event("X", each.source, sent, each.t_s, name, dur=1, args=arguments)
             for device, t_s in each.arrivals or ():
                 flows += 1
-                yield event("s", each.source, "sent", each.t_s, name, cat="message", id=flows)
-                yield event("X", device, "received", t_s, name, dur=1, args={"from": each.sender})
-                yield event("f", device, "received", t_s, name, cat="message", id=flows, bp="e")
+                received = free_track(device, "received", t_s)
+                yield event("s", each.source, sent, each.t_s, name, cat="message", id=flows)
+                yield event("X", device, received, t_s, name, dur=1, args={"from": each.sender})
+                yield event("f", device, received, t_s, name, cat="message", id=flows, bp="e")
         elif each.kind == "fault":
             # Slices of a track must nest, so different faults have different tracks.
             for device in each.devices:

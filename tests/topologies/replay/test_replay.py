@@ -4,7 +4,7 @@ import json
 import re
 import shlex
 import shutil
-from collections import Counter
+from collections import Counter, defaultdict
 from functools import partial
 
 import pytest
@@ -181,15 +181,27 @@ def test_why_says_that_a_replay_needs_trust_and_never_adds_it_unasked(spec, tier
     assert "--trust" not in f"{tier.why()}{tier.why(trust=True)}"
 
 
-def test_each_flow_for_perfetto_joins_two_slices(whole):
-    slices, ends = set(), Counter()
-    for event in json.loads(whole.export("perfetto"))["traceEvents"]:
+def test_each_flow_for_perfetto_joins_the_two_slices_of_its_message(whole):
+    assert len({(each.source, each.t_s) for each in whole.messages}) < len(whole.messages)
+    exported = json.loads(whole.export("perfetto"))["traceEvents"]
+    devices = {each["pid"]: each["args"]["name"] for each in exported if each["name"] == "process_name"}
+    slices, flows = defaultdict(list), defaultdict(list)
+    for event in exported:
         if event["ph"] == "X":
-            slices.add((event["pid"], event["tid"], event["ts"]))
-        elif event["ph"] in "sf":
-            assert (event["pid"], event["tid"], event["ts"]) in slices
-            ends[event["id"]] += 1
-    assert list(ends.values()) == [2] * sum(len(each.arrivals) for each in whole.messages)
+            slices[event["tid"], event["ts"]].append(event)
+    for event in exported:
+        if event["ph"] in "sf":
+            candidates = slices[event["tid"], event["ts"]]
+            assert len(candidates) == 1, "Perfetto finds a flow's slice by track and time alone"
+            flows[event["id"]] += candidates
+    assert Counter(
+        (start["name"], start["args"]["to"], end["args"]["from"], devices[end["pid"]], end["ts"])
+        for start, end in flows.values()
+    ) == Counter(
+        (each.message, each.to, each.sender, device, round(t_s * 1e6))
+        for each in whole.messages
+        for device, t_s in each.arrivals
+    )
 
 
 def test_mermaid_says_what_it_leaves_out(whole):
