@@ -48,7 +48,7 @@ test: dev ## run all tests: side by side in the simulation, then on Mininet, whe
 
 netem: dev ## run the tests of the netem enforcer under a kernel that has netem, in QEMU (docs/emulation.md)
 	tools/in_qemu.py --install -- env CI=true $(BIN)/python -m pytest -m netem -p no:cacheprovider -rA \
-		tests/underlay/emulation/netem/test_netem_kernel.py
+		tests/underlay/emulation/netem/test_netem_kernel.py tests/underlay/test_syn_timeout.py
 
 check: dev docs ## format, lint, types, the import rule, no iteration over unordered sets, and the site
 	$(BIN)/ruff format --check .

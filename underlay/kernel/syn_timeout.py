@@ -1,7 +1,7 @@
 """Sets TCP's first timeout, which is one second and has no sysctl, for the processes of a control group.
 
 Before the kernel sends a SYN or a SYN-ACK, it asks the group's `sock_ops` program for that timeout. The
-program here is five BPF instructions that give a constant answer. It ends with the group.
+program here is six BPF instructions that give a constant answer. It ends with the group.
 
 Source: bpf(2), and `BPF_SOCK_OPS_TIMEOUT_INIT` in Linux's include/uapi/linux/bpf.h.
 """
@@ -32,8 +32,10 @@ def set_syn_timeout(cgroup: Path, timeout_s: float) -> None:
     ticks = round(min(timeout_s, TIMEOUT_S_MAX) / time.clock_getres(_CLOCK_MONOTONIC_COARSE))
     instructions = (
         (0x61, 2 | 1 << 4, 0, 0),  # r2 = context.op
-        (0x55, 2, 1, _TIMEOUT_INIT),  # if r2 != TIMEOUT_INIT, skip the next
-        (0x62, 1, 4, ticks),  # context.reply = ticks
+        (0x55, 2, 2, _TIMEOUT_INIT),  # if r2 != TIMEOUT_INIT, skip the next two
+        # Linux 6.1 rejects storing an immediate in the context, so the value goes through a register.
+        (0xB7, 2, 0, ticks),  # r2 = ticks
+        (0x63, 1 | 2 << 4, 4, 0),  # context.reply = r2
         (0xB7, 0, 0, 1),  # r0 = 1
         (0x95, 0, 0, 0),  # return r0
     )
