@@ -26,6 +26,9 @@ FIRST_PORT = 7000
 SYSTEM_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 """Where programs are sought after the user's PATH."""
 
+DOMAIN = "birdhouse.test"
+"""The devices' domain. `test` is reserved (RFC 6761), so it cannot collide with a public name."""
+
 
 class NodePlan(msgspec.Struct, frozen=True):
     """A node on a device."""
@@ -150,13 +153,13 @@ class Plan(msgspec.Struct, frozen=True):
     disk_sync_ms: float = 1.0
     """Duration of one group commit in the simulation."""
     name_servers: tuple[str, ...] = ()
-    """Devices that serve DNS; libc uses at most three. If empty, programs use only a hosts file."""
+    """Devices that serve DNS; libc uses at most three. Device names resolve without them."""
     search_domain: str = ""
     """Suffix for names without a dot, such as `birdhouse.test`."""
     frame_class: Callable[[memoryview], bool] | None = None
     """Whether a real IP packet carries observations. The simulation uses `Message.carries_payload`."""
     aliases: Mapping[str, str] = {}
-    """Devices by role (`hub`, `cache`), for faults that are injected while the network is up."""
+    """Devices by role (`hub`, `cache`), as host names and for faults injected while the network is up."""
     watcher: Watcher | None = None
     """Adds faults that depend on what happens in the run."""
     stations: Mapping[str, str] = {}

@@ -31,9 +31,8 @@ from dns.rrset import from_rdata_list
 
 from gateway.dns.messages import labels_of
 from gateway.dns.registry import Entry, Labels, Registry
+from underlay.plan import DOMAIN
 
-DOMAIN = "birdhouse.test"
-"""`test` is reserved (RFC 6761), so it cannot collide with a public name."""
 QUERY_BYTES_MAX = 4096
 """Longer queries get FORMERR without being parsed."""
 

@@ -14,7 +14,6 @@ from edge.coap.messages import PORT as COAP_PORT
 from gateway.dns.plan import Served, names_plan
 from gateway.dns.server import NAME as DNS
 from gateway.dns.server import PORT as DNS_PORT
-from gateway.dns.zone import DOMAIN
 from gateway.formats.source import Source
 from gateway.http.server import PORT as HTTP_PORT
 from gateway.http.server import HttpConfig, http_binding
@@ -30,7 +29,7 @@ from topologies.planning.gateways import sources_of
 from topologies.planning.plan import build_plan
 from topologies.spec.model import Spec
 from underlay.errors import InputError, unknown
-from underlay.plan import BindingPlan, DevicePlan, Plan, merge_plans
+from underlay.plan import DOMAIN, BindingPlan, DevicePlan, Plan, merge_plans
 
 if TYPE_CHECKING:
     from underlay.emulation.run.forwarding import PortForward, PortRequest, Transport

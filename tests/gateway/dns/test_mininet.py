@@ -14,7 +14,6 @@ import pytest
 
 from gateway.dns.node import Settings
 from gateway.dns.plan import Served, names_plan
-from gateway.dns.zone import DOMAIN
 from tests.underlay.emulation.run.live import kept_up
 from tests.waiting import until
 from underlay.emulation.run import control
@@ -22,7 +21,7 @@ from underlay.emulation.run.network_builder import addresses
 from underlay.faults import Crash, Restart
 from underlay.link import LinkSpec
 from underlay.network import Device, Link, Network
-from underlay.plan import Plan, ProgramPlan
+from underlay.plan import DOMAIN, Plan, ProgramPlan
 
 pytestmark = [pytest.mark.emulation, pytest.mark.patient, pytest.mark.needs("dig")]
 
@@ -36,7 +35,10 @@ while true; do
         echo $over SRV $(dig +short +$over @{ip_of_server} _http._tcp.birdhouse.test SRV)
     done
     dig @{ip_of_server} example.com A | grep -o 'status: [A-Z]*'
-    {python} -c 'import socket; print(socket.getaddrinfo("cam3", 80)[0][4][0])' 2>&1 | tail -n 1
+    dig @{ip_of_server} cam3.birdhouse.test A | grep -o 'status: [A-Z]*'
+    for name in cam3 gateway; do
+        {python} -c "import socket; print(socket.getaddrinfo('$name', 80)[0][4][0])" 2>&1 | tail -n 1
+    done
     sleep 0.2
 done >{dir}/answers
 """
@@ -50,7 +52,7 @@ def wait_for_new_lines(path: Path, *expected: str) -> None:
     until(lambda: set(expected) <= set(lines()[start:]), pause_s=0.1)
 
 
-def test_programs_find_devices_by_name_and_see_them_go(tmp_path: Path) -> None:
+def test_a_crashed_device_leaves_the_zone_but_keeps_its_host_name(tmp_path: Path) -> None:
     network = Network(
         tuple(Device(name) for name in ("hub", "ns", "cam3", "user")),
         tuple(Link("hub", name, WIRE, WIRE) for name in ("ns", "cam3", "user")),
@@ -73,8 +75,9 @@ def test_programs_find_devices_by_name_and_see_them_go(tmp_path: Path) -> None:
     records = f"A {ips['cam3']}", "PTR cam3.birdhouse.test.", "SRV 0 2 8080 hub.birdhouse.test."
     from_dig = [f"{over} {record}" for over in ("notcp", "tcp") for record in records]
     with kept_up(plan, tmp_path) as run:
-        wait_for_new_lines(answers, *from_dig, "status: REFUSED", ips["cam3"])
+        wait_for_new_lines(answers, *from_dig, "status: REFUSED", ips["cam3"], ips["hub"])
         control.inject(Crash("cam3"), run)
-        wait_for_new_lines(answers, "socket.gaierror: [Errno -2] Name or service not known")
-        control.inject(Restart("cam3"), run)
+        wait_for_new_lines(answers, "status: NXDOMAIN")
         wait_for_new_lines(answers, ips["cam3"])
+        control.inject(Restart("cam3"), run)
+        wait_for_new_lines(answers, *from_dig)

@@ -1,20 +1,19 @@
-"""Creates a `Machine` for each device of a plan, and sets up name resolution for the run."""
+"""Creates a `Machine` for each device of a plan."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from functools import partial
-from pathlib import Path
 
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.run.cleanup import Journal
 from underlay.emulation.run.layout import Layout
 from underlay.emulation.run.machine import Machine, Watcher
+from underlay.emulation.run.names import configure_names
 from underlay.emulation.run.processor import Processor
 from underlay.emulation.run.programs import Program
 from underlay.hosting.incarnation import Incarnation
 from underlay.kernel.cgroups import limit
-from underlay.kernel.processes import bind_mount
 from underlay.kernel.reactor import Reactor
 from underlay.network import Device
 from underlay.plan import DevicePlan, Plan
@@ -22,9 +21,6 @@ from underlay.plan import DevicePlan, Plan
 Hops = Mapping[str, Mapping[str, int]]
 """`hops[source][destination]`."""
 
-RESOLVER, NSSWITCH = Path("/etc/resolv.conf"), Path("/etc/nsswitch.conf")
-SERVERS_MAX = 3
-"""The C library reads at most this many `nameserver` lines (resolv.conf(5), MAXNS)."""
 _TOO_FAST = "cannot create control groups, so the devices' processors are not slowed down with the clock"
 
 
@@ -51,7 +47,7 @@ class Assembly:
         self, network: Network, reactor: Reactor, watcher: Watcher, findings: list[str]
     ) -> dict[str, Machine]:
         """Return all machines by name, powered off. Missing host features are added to `findings`."""
-        self._configure_names(findings)
+        findings += configure_names(self._plan, self._addresses, self._journal.directory)
         return {
             device.name: Machine(
                 device.name,
@@ -123,47 +119,3 @@ class Assembly:
         elif made.cgroup is None and made.planned and _TOO_FAST not in findings:
             findings.append(_TOO_FAST)
         return made
-
-    def _configure_names(self, findings: list[str]) -> None:
-        """Make device names resolve, through a private /etc/hosts or the plan's DNS servers."""
-        plan = self._plan
-        if not plan.name_servers:
-            names = "".join(f"{ip}\t{device}\n" for device, ip in self._addresses.items())
-            self._mount_file("hosts", f"127.0.0.1\tlocalhost\n{names}", Path("/etc/hosts"))
-            return
-        # Only the plan's servers may answer. The host's resolver would be reachable by a local socket.
-        self._mount_file("hosts", "127.0.0.1\tlocalhost\n", Path("/etc/hosts"))
-        servers = [self._addresses[device] for device in plan.name_servers[:SERVERS_MAX]]
-        if not self._mount_file("resolv.conf", resolver_configuration(servers, plan.search_domain), RESOLVER):
-            findings.append(
-                f"there is no {RESOLVER} on this machine: programs will not ask the run's name servers"
-            )
-        if NSSWITCH.exists():
-            self._mount_file("nsswitch.conf", files_then_dns(NSSWITCH.read_text()), NSSWITCH)
-
-    def _mount_file(self, name: str, text: str, target: Path) -> bool:
-        """Bind-mount a file with `text` over `target`. Return False if `target` does not exist."""
-        if not target.exists():
-            return False
-        own = self._journal.directory / name
-        own.write_text(text)
-        bind_mount(own, target)
-        return True
-
-
-def resolver_configuration(servers: Sequence[str], search_domain: str) -> str:
-    """Return a resolv.conf(5) with short timeouts, because a server may be down."""
-    lines = [f"nameserver {ip}" for ip in servers]
-    if search_domain:
-        lines.append(f"search {search_domain}")
-    return "\n".join((*lines, "options timeout:1 attempts:2", ""))
-
-
-def files_then_dns(nsswitch: str) -> str:
-    r"""Rewrite an nsswitch.conf(5) so that hosts are looked up only in /etc/hosts and DNS.
-
-    >>> files_then_dns("passwd: files\nhosts: files resolve [!UNAVAIL=return] dns\n")
-    'passwd: files\nhosts: files dns\n'
-    """
-    lines = [line for line in nsswitch.splitlines() if not line.lstrip().startswith("hosts:")]
-    return "\n".join((*lines, "hosts: files dns", ""))

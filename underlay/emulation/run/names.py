@@ -1,0 +1,81 @@
+"""Sets up name resolution for the processes of a run.
+
+Device names are in a hosts file, so looking one up needs no server and sends no packet. Other names go to the
+plan's DNS servers. The files are mounted in the run's mount namespace, so the machine's own stay unchanged.
+
+Source: hosts(5), resolv.conf(5), nsswitch.conf(5), nscd(8).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from underlay.kernel.processes import bind_mount, mount_tmpfs
+from underlay.plan import DOMAIN, Plan
+
+HOSTS, RESOLVER, NSSWITCH = Path("/etc/hosts"), Path("/etc/resolv.conf"), Path("/etc/nsswitch.conf")
+NSCD = Path("/var/run/nscd")
+"""glibc first asks the cache daemon whose socket is here, and that daemon knows only the machine's names."""
+SERVERS_MAX = 3
+"""The C library reads at most this many `nameserver` lines (resolv.conf(5), MAXNS)."""
+
+
+def configure_names(plan: Plan, addresses: Mapping[str, str], folder: Path) -> list[str]:
+    """Write the files to `folder` and mount them. Returns a finding for each that has no mount point.
+
+    The caller must be in the run's mount namespace.
+    """
+    files = {HOSTS: _hosts_file(plan, addresses)}
+    if plan.name_servers:
+        servers = [addresses[device] for device in plan.name_servers[:SERVERS_MAX]]
+        files[RESOLVER] = _resolver_configuration(servers, plan.search_domain)
+    if NSSWITCH.exists():
+        # Other sources, such as systemd-resolved, would answer for the machine through a local socket.
+        files[NSSWITCH] = _files_then_dns(NSSWITCH.read_text())
+    if NSCD.is_dir():
+        mount_tmpfs(NSCD, size_bytes=4096)
+    findings = []
+    for target, text in files.items():
+        if not target.exists():
+            findings.append(f"there is no {target} on this machine, so programs cannot resolve all names")
+            continue
+        own = folder / target.name
+        own.write_text(text)
+        own.chmod(0o644)  # Programs that drop root must read it, whatever the umask.
+        bind_mount(own, target)
+    return findings
+
+
+def _hosts_file(plan: Plan, addresses: Mapping[str, str]) -> str:
+    """List each device by its name and its roles, both with and without the domain."""
+    names = {device: [device] for device in addresses}
+    for role, device in plan.aliases.items():
+        if role not in names:
+            names[device].append(role)
+    lines = ["127.0.0.1\tlocalhost"]
+    for device, short in names.items():
+        full = [f"{name}.{plan.search_domain or DOMAIN}" for name in short]
+        # A reverse lookup returns the first name, which must agree with the servers' PTR record.
+        spellings = full + short if plan.name_servers else short + full
+        spellings += [f"{name}." for name in full]  # glibc does not strip the final dot.
+        lines.append(f"{addresses[device]}\t{' '.join(spellings)}")
+    return "\n".join((*lines, ""))
+
+
+def _resolver_configuration(servers: Sequence[str], search_domain: str) -> str:
+    """Return a resolv.conf(5) with short timeouts, because a server may be down."""
+    lines = [f"nameserver {ip}" for ip in servers]
+    if search_domain:
+        lines.append(f"search {search_domain}")
+    return "\n".join((*lines, "options timeout:1 attempts:2", ""))
+
+
+def _files_then_dns(nsswitch: str) -> str:
+    r"""Rewrite an nsswitch.conf(5) so that hosts are looked up only in /etc/hosts and DNS.
+
+    >>> _files_then_dns("passwd: files\nhosts: files resolve [!UNAVAIL=return] dns\n")
+    'passwd: files\nhosts: files dns\n'
+    """
+    lines = [line for line in nsswitch.splitlines() if not line.lstrip().startswith("hosts:")]
+    return "\n".join((*lines, "hosts: files dns", ""))
