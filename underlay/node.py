@@ -60,6 +60,8 @@ class Work(msgspec.Struct, frozen=True):
     args: tuple[object, ...] = ()
     cost_s: float = 0.0
     """Seconds of the device's CPU that the simulation charges."""
+    returns: type[Message] | None = None
+    """The result's type. Give it for untrusted code: the result is then validated instead of unpickled."""
 
 
 class WorkFailed(Message, frozen=True, array_like=True, tag=1):

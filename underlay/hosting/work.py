@@ -10,6 +10,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+import msgspec
+
 from underlay.kernel.processes import (
     close_all_but,
     default_signals,
@@ -38,7 +40,7 @@ class Workers:
         pid = fork(lambda: _work(work, write_end))
         os.close(write_end)
         os.set_blocking(read_end, False)
-        worker = self._running[key] = _Worker(pid, read_end)
+        worker = self._running[key] = _Worker(pid, read_end, work.returns)
         self._loop.add_reader(read_end, self._readable, key, worker)
 
     def cancel(self, key: str) -> None:
@@ -57,7 +59,7 @@ class Workers:
             while chunk := os.read(worker.fd, _CHUNK_BYTES):
                 worker.data += chunk
             del self._running[key]
-            self._on_result(_result(key, bytes(worker.data), self._end(worker)))
+            self._on_result(_result(key, bytes(worker.data), self._end(worker), worker.returns))
 
     def _end(self, worker: _Worker) -> int:
         self._loop.remove_reader(worker.fd)
@@ -69,27 +71,32 @@ class Workers:
 class _Worker:
     pid: int
     fd: int
+    returns: type[Message] | None
     data: bytearray = field(default_factory=bytearray)
 
 
 def _work(work: Work, fd: int) -> None:
-    """Run the work in the child, and write its message or error text to `fd` as a pickle."""
+    """Run the work in the child, and write its message or error text to `fd`."""
     die_with_parent()
     default_signals()
     close_all_but(fd)
+    encode = pickle.dumps if work.returns is None else msgspec.msgpack.encode
     try:
         outcome: Message | str = work.call(*work.args)
-        data = pickle.dumps(outcome)
+        data = encode(outcome)
     except Exception as error:
-        data = pickle.dumps(f"{type(error).__name__}: {error}")
+        data = encode(f"{type(error).__name__}: {error}")
     with open(fd, "wb") as pipe:
         pipe.write(data)
 
 
-def _result(key: str, data: bytes, status: int) -> Message:
+def _result(key: str, data: bytes, status: int, returns: type[Message] | None) -> Message:
     if not data or status != 0:
         return WorkFailed(key, f"killed by signal {-status}" if status < 0 else f"ended with status {status}")
-    outcome = pickle.loads(data)
+    try:
+        outcome = pickle.loads(data) if returns is None else msgspec.msgpack.decode(data, type=returns | str)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        return WorkFailed(key, f"returned an invalid result: {error}")
     if isinstance(outcome, Message):
         return outcome
     return WorkFailed(

@@ -33,6 +33,7 @@ _MS_PRIVATE = 0x4_0000
 _MS_BIND = 0x1000
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
+_PR_SET_NO_NEW_PRIVS = 38
 _SYS_PIDFD_OPEN = 434  # on x86, ARM, RISC-V, PowerPC and s390 alike
 _PARENT_POLL_S = 0.2
 
@@ -154,6 +155,11 @@ def die_with_parent() -> None:
         _check(_libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0), "prctl")
     else:
         threading.Thread(target=_follow_parent, args=(os.getppid(),), daemon=True).start()
+
+
+def forbid_new_privileges() -> None:
+    """Stop set-user-ID programs, such as sudo, from giving privileges to this process or its children."""
+    _check(_libc.prctl(_PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), "prctl")
 
 
 def _follow_parent(parent: int) -> None:

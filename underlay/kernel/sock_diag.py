@@ -1,7 +1,4 @@
-"""Destroys the TCP sockets of a namespace, as a power cut does.
-
-Otherwise the kernel would keep sending FIN for a killed process after the device restarts. A rebooted machine
-answers old connections with a reset instead.
+"""Asks the kernel about TCP sockets: finds the user behind a connection, and destroys sockets.
 
 Source: sock_diag(7), `linux/inet_diag.h`. SOCK_DESTROY needs Linux 4.9 and CONFIG_INET_DIAG_DESTROY.
 """
@@ -26,10 +23,45 @@ _QUERY = struct.Struct("=BBBBI")
 _ANSWER_HEAD_BYTES = 4
 _ID_BYTES = 48
 _ALL_STATES = 0xFFFF_FFFF
+_ID = struct.Struct("!HH16s16sIq")
+_ANY_COOKIE = -1
+_STATE_UID_INODE = struct.Struct("=xB62xII")
+_LISTEN = 10
+
+
+class LocalUsers:
+    """Identifies the users of IPv4 connections within the network namespace in which it was created."""
+
+    def __init__(self) -> None:
+        self._diag = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG)
+
+    def uid(self, client: tuple[str, int], server: tuple[str, int]) -> int | None:
+        """Return the user who has the client's end of a connection open, or None if nobody has."""
+        addresses = socket.inet_aton(client[0]), socket.inet_aton(server[0])
+        identity = _ID.pack(client[1], server[1], *addresses, 0, _ANY_COOKIE)
+        self._diag.send(_message(socket.AF_INET, _SOCK_DIAG_BY_FAMILY, _REQUEST, _ALL_STATES, identity))
+        for kind, _, _, body in messages(self._diag.recv(65_536)):
+            if kind == _SOCK_DIAG_BY_FAMILY:
+                state, uid, inode = _STATE_UID_INODE.unpack_from(body)
+                # The kernel reports a closed socket as root's, without an inode. If there is no such
+                # connection, it falls back to a listener on the client's port.
+                if inode and state != _LISTEN:
+                    return int(uid)
+        return None
+
+    def fileno(self) -> int:
+        return self._diag.fileno()
+
+    def close(self) -> None:
+        self._diag.close()
 
 
 def destroy_sockets(namespace: Namespace) -> int:
-    """Destroy all TCP sockets in the namespace. Return their number, or -1 if the kernel lacks support."""
+    """Destroy all TCP sockets in the namespace. Return their number, or -1 if the kernel lacks support.
+
+    This imitates a power cut. Otherwise the kernel would keep sending FIN for a killed process after the
+    device restarts, whereas a rebooted machine answers old connections with a reset.
+    """
     destroyed = 0
     with namespace.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_SOCK_DIAG) as diag:
         # A dual-stack socket is listed as AF_INET6, also when its peer uses IPv4.

@@ -1,31 +1,24 @@
-"""Restricts a process that runs user code: it gets the sudo caller's privileges.
-
-That is irreversible, so do it only in a forked child.
-"""
+"""Prepares a forked child that runs a job's code."""
 
 from __future__ import annotations
 
 import gc
-import os
 
 from underlay.kernel.system import is_root
+from underlay.kernel.users import NOBODY, User, sudo_caller
 
 
-def sudo_caller() -> tuple[int, int] | None:
-    """Return the uid and gid of the user who ran `sudo`. None unless running as root under sudo."""
-    if not is_root():
-        return None
-    user, group = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_GID", "")
-    return (int(user), int(group)) if user.isdecimal() and group.isdecimal() and int(user) else None
+def job_user(allow_root: bool) -> User | None:
+    """The user that jobs switch to: the sudo caller, or else `nobody` in place of root. None: no switch."""
+    return sudo_caller() or (NOBODY if is_root() and not allow_root else None)
 
 
-def drop_privileges() -> None:
-    """Switch to the user who ran `sudo`, if any."""
-    who = sudo_caller()
-    if who is not None:
-        os.setgroups([])
-        os.setgid(who[1])
-        os.setuid(who[0])
+def drop_privileges(user: User | None) -> None:
+    """Switch to `user`, if any. This is irreversible."""
+    if user is not None:
+        from underlay.kernel.privileges import become  # noqa: PLC0415 - Windows cannot import it
+
+        become(user)
 
 
 def tune_memory() -> None:

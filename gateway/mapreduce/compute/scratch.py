@@ -9,15 +9,19 @@ from __future__ import annotations
 import mmap
 import os
 import shutil
+import stat
 import struct
 from collections.abc import Iterator, MutableSequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from io import BytesIO
 from pathlib import Path
 from typing import BinaryIO, ClassVar, Protocol
 
-from gateway.mapreduce.compute.isolation import drop_privileges, sudo_caller
+from gateway.mapreduce.compute.isolation import drop_privileges, job_user
 from underlay.files import replacing
+from underlay.kernel.system import is_root
+from underlay.kernel.users import User
 from underlay.messages import Message
 from underlay.messages import Protocol as MessageProtocol
 from underlay.node import Address, Context, Node
@@ -110,42 +114,42 @@ class MemoryScratch:
 
 
 class DiskScratch:
-    """Files in a folder, which is emptied first."""
+    """Files in a folder, which is emptied first. Isolated tasks switch to `user`."""
 
-    def __init__(self, folder: Path, *, isolated: bool = True) -> None:
+    def __init__(self, folder: Path, *, isolated: bool = True, user: User | None = None) -> None:
         self.isolated = isolated
         self._folder = folder
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True, exist_ok=True)
-        who = sudo_caller()
-        if who is not None:
-            os.chown(folder, *who)
+        self._user = user
+        if user is not None:
+            os.chown(folder, *user)
 
     def enter(self) -> None:
         if self.isolated:
-            os.chdir(self._folder)  # the sudo caller may lack access to the parent folders
+            os.chdir(self._folder)  # the job's user may lack access to the parent folders
             self._folder = Path()
-            drop_privileges()
+            drop_privileges(self._user)
 
     @contextmanager
     def writing(self, name: str) -> Iterator[BinaryIO]:
         with (
-            replacing(self._folder / name, durable=False, partial=self._folder / f"{name}.part") as partial,
-            open(partial, "wb", buffering=1 << 16) as file,
+            replacing(self._folder / name, durable=False, partial=self._folder / f"{name}.part") as part,
+            open(part, "wb", buffering=1 << 16, opener=_open_plain) as file,
         ):
             yield file
 
     @contextmanager
     def reading(self, name: str) -> Iterator[BinaryIO]:
-        with open(self._folder / name, "rb", buffering=1 << 16) as file:
+        with open(self._folder / name, "rb", buffering=1 << 16, opener=_open_plain) as file:
             yield file
 
     def append(self, name: str, data: bytes) -> None:
-        with open(self._folder / name, "ab") as file:
+        with open(self._folder / name, "ab", opener=_open_plain) as file:
             file.write(data)
 
     def piece(self, name: str, offset: int, limit_bytes: int) -> tuple[bytes, int]:
-        with open(self._folder / name, "rb", buffering=0) as file:
+        with open(self._folder / name, "rb", buffering=0, opener=_open_plain) as file:
             size_bytes = os.fstat(file.fileno()).st_size
             file.seek(offset)
             return file.read(limit_bytes), size_bytes
@@ -158,6 +162,26 @@ class DiskScratch:
 
     def path(self, name: str) -> Path | None:
         return self._folder / name
+
+
+def _open_plain(path: str, flags: int) -> int:
+    """Open a regular file, and refuse links and pipes.
+
+    The worker may be root, while the folder belongs to the job's user. Through a link, a job could make the
+    worker read or write any file of the machine.
+    """
+    if not is_root():
+        return os.open(path, flags, 0o666)
+    fd = os.open(path, flags & ~os.O_TRUNC | os.O_NOFOLLOW | os.O_NONBLOCK, 0o644)
+    found = os.fstat(fd)
+    if not stat.S_ISREG(found.st_mode) or found.st_nlink > 1:
+        os.close(fd)
+        raise PermissionError(f"{path} is not a regular scratch file")
+    if flags & os.O_TRUNC:
+        os.ftruncate(fd, 0)
+    if flags & os.O_CREAT:
+        os.fchmod(fd, 0o644)  # The job must read it, whatever root's umask is.
+    return fd
 
 
 @contextmanager
@@ -183,8 +207,11 @@ def progress_buffer(path: Path | None) -> Iterator[MutableSequence[int]]:
 
 def read_progress(path: Path | None) -> int:
     """Read the last recorded index, or `NO_RECORD`."""
+    if path is None:
+        return NO_RECORD
     try:
-        data = b"" if path is None else path.read_bytes()
+        with open(path, "rb", opener=_open_plain) as file:
+            data = file.read(_NUMBER.size + 1)
     except OSError:
         return NO_RECORD
     return int(_NUMBER.unpack(data)[0]) if len(data) == _NUMBER.size else NO_RECORD
@@ -201,10 +228,12 @@ class ScratchIs(Message, frozen=True, array_like=True, tag=391):
 
     transport = "local"
     folder: str
+    user: User | None = None
+    """The user that a job's processes switch to."""
 
     def open(self) -> Scratch:
         """Create an empty scratch space."""
-        return DiskScratch(Path(self.folder)) if self.folder else MemoryScratch()
+        return DiskScratch(Path(self.folder), user=self.user) if self.folder else MemoryScratch()
 
 
 class ScratchModel(Node):
@@ -219,16 +248,19 @@ class ScratchModel(Node):
 class ScratchBinding:
     """The real binding, which selects a folder next to the device's disk."""
 
+    def __init__(self, allow_root: bool = True) -> None:
+        self._user = job_user(allow_root)
+
     async def start(self, host: BindingHost) -> None:
         self._host = host
 
     def send(self, node: str, message: Message) -> None:
-        self._host.deliver(node, ScratchIs(str(self._host.folder / "scratch" / node)))
+        self._host.deliver(node, ScratchIs(str(self._host.folder / "scratch" / node), self._user))
 
     async def close(self) -> None:
         """Leave the files in place. The next start removes them."""
 
 
-def scratch_binding() -> BindingPlan:
-    """Plan the binding for a device that runs a worker or the coordinator."""
-    return BindingPlan(NAME, ScratchModel, ScratchBinding, PORT)
+def scratch_binding(*, allow_root: bool = True) -> BindingPlan:
+    """Plan the binding for a device that runs a worker or the coordinator. See also `job_user`."""
+    return BindingPlan(NAME, ScratchModel, partial(ScratchBinding, allow_root), PORT)

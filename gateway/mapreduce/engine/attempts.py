@@ -157,7 +157,7 @@ class MapAttempt:
             order.checks,
         )
         cost_s = order.split.size * resources.record_cost_s
-        ctx.run(str(self.id), Work(partial(map_task, wanted, resources.scratch), (), cost_s))
+        ctx.run(str(self.id), Work(partial(map_task, wanted, resources.scratch), (), cost_s, Mapped))
 
     def _nearest(self, ctx: Context, split: StoreSplit) -> list[Address]:
         def hops(replica: Address) -> int:
@@ -232,7 +232,7 @@ class ReduceAttempt:
         self._reducing = True
         order = ReduceRequest(self._source, fetcher.runs, f"{self.id}.out", watermark.watermark_s)
         cost_s = fetcher.fetched_bytes / 50 * self._resources.record_cost_s
-        ctx.run(str(self.id), Work(partial(reduce_task, order, self._resources.scratch), (), cost_s))
+        ctx.run(str(self.id), Work(partial(reduce_task, order, self._resources.scratch), (), cost_s, Reduced))
 
     def _write(self, ctx: Context, client: Client[Context], reduced: Reduced, chunk: int) -> None:
         id_, resources = self.id, self._resources

@@ -108,8 +108,8 @@ class Coordinator(Node):
         self._plans: dict[str, int] = {}
         """Planning attempts by job."""
         self._ticking = False
-        self._isolated = False
-        """Whether `ctx.run` uses a separate process."""
+        self._scratch: ScratchIs | None = None
+        """Decides which user runs a job's code, so submissions wait for it in `_loading`."""
 
     def on_start(self, ctx: Context) -> None:
         self._incarnation = ctx.rng.getrandbits(48) + 1
@@ -139,8 +139,10 @@ class Coordinator(Node):
                 self._on_report(ctx, sender, message)
             case CannotFetch():
                 self._on_cannot_fetch(ctx, message)
-            case ScratchIs(folder):
-                self._isolated = bool(folder)
+            case ScratchIs():
+                self._scratch = message
+                for key in self._loading:
+                    self._inspect(ctx, key, message)
             case Submit():
                 self._on_submit(ctx, sender, message)
             case Loaded():
@@ -187,9 +189,14 @@ class Coordinator(Node):
         """Load the job file outside the handler, because it is user code."""
         key = ctx.rng.getrandbits(48) + 1
         self._loading[key] = (sender, submit)
+        if self._scratch is not None:
+            self._inspect(ctx, key, self._scratch)
+
+    def _inspect(self, ctx: Context, key: int, scratch: ScratchIs) -> None:
+        _, submit = self._loading[key]
         has_store = self._client is not None
-        inspect = partial(inspect_job, key, submit, self._config.split_bytes, self._isolated, has_store)
-        ctx.run(str(key), Work(inspect, (), 0.01))
+        inspect = partial(inspect_job, key, submit, self._config.split_bytes, scratch.user, has_store)
+        ctx.run(str(key), Work(inspect, (), 0.01, Loaded))
 
     def _on_loaded(self, ctx: Context, loaded: Loaded) -> None:
         sender, submit = self._loading.pop(loaded.number, ("", None))

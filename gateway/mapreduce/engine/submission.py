@@ -12,6 +12,7 @@ from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit, split_files
 from gateway.mapreduce.model.job import expected_input, load
+from underlay.kernel.users import User
 from underlay.messages import Message
 
 
@@ -34,15 +35,14 @@ class Loaded(Message, frozen=True, array_like=True, tag=380):
     column_types: dict[str, str] = msgspec.field(default_factory=dict)
 
 
-def inspect_job(number: int, submit: Submit, split_bytes: int, isolated: bool, has_store: bool) -> Loaded:
+def inspect_job(number: int, submit: Submit, split_bytes: int, user: User | None, has_store: bool) -> Loaded:
     """Execute a job file and split its input files. This runs user code, so call it through `ctx.run`.
 
-    If `isolated`, the process is a dedicated one and drops its privileges.
+    With a `user`, the process must be a dedicated one, because it switches to that user.
     """
     if not has_store and not submit.paths:
         return Loaded(number, "there is no storage tier here, so the job needs input files")
-    if isolated:
-        drop_privileges()
+    drop_privileges(user)
     try:
         job = load(submit.source)
         paths = [Path(path) for path in submit.paths]

@@ -233,10 +233,15 @@ def forever() -> Message:
     ("work", "outcome"),
     [
         (Work(double, (21,)), Thought("42")),
+        (Work(double, (21,), returns=Thought), Thought("42")),
+        (
+            Work(dict, returns=Thought),
+            WorkFailed("key", "returned an invalid result: Expected `str | array`, got `object`"),
+        ),
         (Work(fail), WorkFailed("key", "LookupError: nothing there")),
         (Work(die), WorkFailed("key", "ended with status 9")),
     ],
-    ids=["returns", "raises", "dies"],
+    ids=["returns", "typed", "of the wrong type", "raises", "dies"],
 )
 def test_work_comes_back_as_a_message_whatever_happens(
     work: Work, outcome: Message, start: Callable[..., Bench]

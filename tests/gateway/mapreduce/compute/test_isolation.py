@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -11,6 +12,7 @@ import msgspec
 import pytest
 
 from gateway.mapreduce import JobSource
+from gateway.mapreduce.compute.isolation import job_user
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_task, reduce_task
 from gateway.mapreduce.engine.messages import Submit
@@ -78,7 +80,7 @@ def in_a_child(work: Callable[[], Any]) -> Any:
 
 def test_a_job_runs_as_whoever_called_sudo(tmp_path: Path) -> None:
     source = JobSource("who", "who.py", WHO)
-    scratch = DiskScratch(tmp_path / "scratch")
+    scratch = DiskScratch(tmp_path / "scratch", user=job_user(allow_root=True))
     for observation in observations(1, devices=1, each=3):
         data = observation.encode()
         scratch.append("split", len(data).to_bytes(4, "big") + data)
@@ -97,18 +99,45 @@ def test_a_job_is_inspected_as_the_sudo_caller(tmp_path: Path) -> None:
     secret.write_text("of root")
     secret.chmod(0o600)
     submit = Submit(1, JobSource("nosy", "nosy.py", SECRETIVE.format(path=secret)))
-    told = in_a_child(lambda: inspect_job(1, submit, 1 << 20, True, True).problem)
+    told = in_a_child(lambda: inspect_job(1, submit, 1 << 20, job_user(allow_root=True), True).problem)
     assert told.startswith("job nosy: nosy.py:6: PermissionError")
-    assert inspect_job(1, submit, 1 << 20, False, True).problem == ""
+    assert inspect_job(1, submit, 1 << 20, None, True).problem == ""
 
 
-def test_root_itself_has_no_other_rights_to_drop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nobody called `sudo`: jobs run as root, as everything else does."""
+@pytest.mark.parametrize(("allow_root", "uid"), [(True, 0), (False, 65_534)])
+def test_without_sudo_a_job_is_root_only_where_allowed(tmp_path, monkeypatch, allow_root, uid):
     monkeypatch.delenv("SUDO_UID")
-    scratch = DiskScratch(tmp_path / "scratch")
+    scratch = DiskScratch(tmp_path / "scratch", user=job_user(allow_root))
 
     def entered() -> int:
         scratch.enter()
         return os.getuid()
 
-    assert in_a_child(entered) == 0
+    assert in_a_child(entered) == uid
+
+
+def test_of_a_private_folder_a_job_sees_only_the_import_path(tmp_path, monkeypatch):
+    (tmp_path / "library").mkdir()
+    (tmp_path / "library" / "private_module.py").write_text("VALUE = 7")
+    (tmp_path / "notes").write_text("of root")
+    monkeypatch.setattr("sys.path", [*sys.path, str(tmp_path / "library")])
+    scratch = DiskScratch(tmp_path / "scratch", user=job_user(allow_root=False))
+
+    def look():
+        scratch.enter()
+        return __import__("private_module").VALUE, os.listdir(tmp_path)
+
+    assert in_a_child(look) == [7, ["library"]]
+    assert (tmp_path / "notes").exists()
+
+
+@pytest.mark.parametrize("link", [os.symlink, os.link])
+def test_the_worker_follows_no_link_that_a_job_left(tmp_path, link):
+    scratch = DiskScratch(tmp_path / "scratch")
+    (tmp_path / "secret").write_text("of root")
+    link(tmp_path / "secret", scratch.path("out"))
+    with pytest.raises(OSError, match="scratch/out"):
+        scratch.piece("out", 0, 100)
+    with pytest.raises(OSError, match="scratch/out"):
+        scratch.append("out", b"more")
+    assert (tmp_path / "secret").read_text() == "of root"

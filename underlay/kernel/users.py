@@ -1,0 +1,33 @@
+"""The Unix users that Birdhouse tells apart: the owner of a network, guests, and the user that runs jobs."""
+
+from __future__ import annotations
+
+import os
+from typing import NamedTuple
+
+from underlay.kernel.system import is_root
+
+GUEST_IP = "127.0.0.254"
+"""The source address, inside a device, of forwarded connections that a user other than the owner made."""
+
+
+class User(NamedTuple):
+    uid: int
+    gid: int
+
+
+NOBODY = User(65_534, 65_534)
+
+
+def sudo_caller() -> User | None:
+    """Return the ordinary user who ran `sudo`. None unless running as root under sudo."""
+    if not is_root():
+        return None
+    uid, gid = os.environ.get("SUDO_UID", ""), os.environ.get("SUDO_GID", "")
+    return User(int(uid), int(gid)) if uid.isdecimal() and gid.isdecimal() and int(uid) else None
+
+
+def is_owner(uid: int | None) -> bool:
+    """Whether `uid` is root, this process's user, or the user who ran `sudo`. An unknown user is not."""
+    caller = sudo_caller()
+    return uid in (0, os.geteuid()) or (caller is not None and uid == caller.uid)
