@@ -45,7 +45,7 @@ def ensure_store(
     """
     fresh = not folder.exists()
     try:
-        folder.mkdir(parents=True, exist_ok=True)
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         if has_foreign_files(folder):
             raise InputError(
                 "is not empty and does not contain a store",

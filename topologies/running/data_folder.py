@@ -141,7 +141,7 @@ def _opened(path: Path) -> Iterator[DataFolder]:
     """Create and lock the folder. An InputError before the first start removes what was created."""
     try:
         made = [each for each in (path, *path.parents) if not each.exists()]
-        path.mkdir(parents=True, exist_ok=True)
+        path.mkdir(mode=0o700, parents=True, exist_ok=True)
         fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     except OSError as error:
         raise InputError(f"cannot be used as a folder: {error.strerror}", file=path) from error

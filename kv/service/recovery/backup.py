@@ -46,6 +46,7 @@ def backup(where: Where, path: Path, *, deadline_s: float = DEADLINE_S) -> Backu
     try:
         _check_target(path)
         partial = path.with_name(f".{path.name}.{os.getpid()}.partial")
+        partial.touch(mode=0o600)
         file = partial.open("wb")
     except OSError as error:
         raise InputError(f"cannot be written: {error.strerror}", file=path) from error

@@ -65,7 +65,7 @@ def _building(folder: Path) -> Iterator[None]:
     """Provide a locked, empty folder, and undo everything if the block fails."""
     try:
         created = [each for each in (folder, *folder.parents) if not each.exists()]
-        folder.mkdir(parents=True, exist_ok=True)
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         _check_empty(folder)
     except OSError as error:
         raise InputError(f"cannot be used: {error.strerror}", file=folder) from error

@@ -39,6 +39,7 @@ def test_a_backup_is_restored_as_another_kind_of_store(tmp_path, kind):
         write_backup(tmp_path / "file", [*ITEMS, (b"expired", b"v", 5)], "sharded"), folder, kind=kind
     )
     assert (restored.keys, restored.expired) == (len(ITEMS) + 1, 1)
+    assert folder.stat().st_mode & 0o077 == 0
     with running(folder):
         assert do(folder, b"PEXPIRETIME", b"large") == FAR_MS + 1
         assert do(folder, b"BH.VERSION", b"key1") > 2**32
@@ -93,6 +94,7 @@ def test_a_backup_is_taken_by_address_and_checked(tmp_path):
         addresses = [f"--at={host}={hosts.site.addresses[host]}" for host in hosts.running]
         while (taken := kv("backup", *addresses)).exit_code:  # a stalled host misses the discovery
             assert "answer" in taken.output, taken.output
+    assert (tmp_path / "taken").stat().st_mode & 0o077 == 0
     assert "is intact: 3 keys" in kv("restore", "--check").output
 
 
