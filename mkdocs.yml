@@ -80,4 +80,5 @@ nav:
       - Dependencies: dependencies.md
       - Stability: stability.md
       - Changelog: repository/CHANGELOG.md
+      - Security: repository/SECURITY.md
       - Contributing: repository/CONTRIBUTING.md

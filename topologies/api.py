@@ -204,7 +204,7 @@ def up(
         spec: defaults to the bundled quickstart.
         cli: open Mininet's command line.
         ports: ports on 127.0.0.1 by endpoint name, such as `{"http": 9000}`. The rest are chosen.
-        token: the token for HTTP clients on other emulated devices. If it is empty, they are refused.
+        token: what everyone but the owner needs for HTTP and Redis. If it is empty, they are refused.
         keep: a folder that saves the devices' data for the next `up`. Without one the data is deleted at the
             end, unless the network fails.
         ready: called with all endpoints once the network is up.

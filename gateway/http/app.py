@@ -42,7 +42,7 @@ def make_app(
         desk: the client of the gateway node.
         running: the client of the run's supervisor.
         jobs: the client of the job coordinator.
-        token: the bearer token that remote clients need. If empty, they are all refused.
+        token: the bearer token that everyone but the owner needs. If empty, they are all refused.
         trusted: addresses other than loopback that need no token.
         limits: the gateway's limits. Larger observations are refused.
         sources: the mappings for messages that are posted under a topic.

@@ -1,5 +1,6 @@
-"""Access control: a request needs the bearer token unless it comes from a local or trusted address.
+"""Access control: a request needs the bearer token unless it comes from the network's owner.
 
+The owner's requests come from the gateway's own device. Those of other local users come from `GUEST_IP`.
 Any website can make a local browser send requests. Cross-origin requests and public host names (DNS
 rebinding) therefore need the token too.
 """
@@ -14,6 +15,7 @@ from urllib.parse import urlsplit
 from fastapi import FastAPI, Request, Response
 
 from gateway.http.errors import json_response
+from underlay.kernel.users import GUEST_IP
 
 Handler = Callable[[Request], Awaitable[Response]]
 
@@ -26,13 +28,8 @@ def add_auth(app: FastAPI, token: str, trusted: frozenset[str]) -> None:
 
     @app.middleware("http")
     async def guard(request: Request, call_next: Handler) -> Response:
-        if not _has_token(request, token) and not _is_page(request.url.path):
-            if not _is_trusted(request, trusted):
-                return json_response({"problem": "a token is needed"}, 401, {"WWW-Authenticate": "Bearer"})
-            if _is_foreign(request):
-                hint = "use an IP address or localhost from the same origin, or send the bearer token"
-                return json_response({"problem": f"untrusted Host or Origin: {hint}"}, 403)
-        return await call_next(request)
+        refusal = None if _is_page(request.url.path) else _refusal(request, token, trusted)
+        return await call_next(request) if refusal is None else refusal
 
 
 def is_private_host(host: str) -> bool:
@@ -59,9 +56,23 @@ def is_private_host(host: str) -> bool:
     return True
 
 
-def _has_token(request: Request, token: str) -> bool:
+def _refusal(request: Request, token: str, trusted: frozenset[str]) -> Response | None:
     scheme, _, shown = request.headers.get("authorization", "").partition(" ")
-    return bool(token) and scheme.lower() == "bearer" and hmac.compare_digest(shown.encode(), token.encode())
+    if scheme.lower() == "bearer" and shown:
+        matches = hmac.compare_digest(shown.encode(), token.encode())
+        return None if matches else _unauthorized("the token is wrong", token)
+    if not _is_trusted(request, trusted):
+        return _unauthorized("a token is needed", token)
+    if _is_foreign(request):
+        hint = "use an IP address or localhost from the same origin, or send the bearer token"
+        return json_response({"problem": f"untrusted Host or Origin: {hint}"}, 403)
+    return None
+
+
+def _unauthorized(problem: str, token: str) -> Response:
+    if not token:
+        problem += ": this network was started without one, so only its owner has access"
+    return json_response({"problem": problem}, 401, {"WWW-Authenticate": "Bearer"})
 
 
 def _is_page(path: str) -> bool:
@@ -71,7 +82,7 @@ def _is_page(path: str) -> bool:
 def _is_trusted(request: Request, trusted: frozenset[str]) -> bool:
     host = request.client.host if request.client else ""
     try:
-        return host in trusted or ip_address(host).is_loopback
+        return host != GUEST_IP and (host in trusted or ip_address(host).is_loopback)
     except ValueError:
         return False
 

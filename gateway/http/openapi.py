@@ -112,7 +112,7 @@ def _completed(document: dict[str, Any]) -> dict[str, Any]:
     # Its default is minus infinity, which JSON cannot hold and answers show as null.
     components["JobState"]["properties"]["watermark_s"] = {"type": ["number", "null"]}
     components["FaultRequest"]["properties"]["kind"]["enum"] = list(KINDS)
-    token = {"type": "http", "scheme": "bearer", "description": "Required for clients on other devices."}
+    token = {"type": "http", "scheme": "bearer", "description": "Required for everyone but the owner."}
     return document | {
         "components": {"schemas": components, "securitySchemes": {"token": token}},
         "security": [{}, {"token": []}],

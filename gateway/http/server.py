@@ -40,7 +40,7 @@ class HttpConfig(msgspec.Struct, frozen=True):
     ip: str = ""
     """Empty: the device's own address."""
     token: str = ""
-    """The bearer token that remote clients need. If empty, they are all refused."""
+    """The bearer token that everyone but the owner needs. If empty, they are all refused."""
     connections_max: int = 200
     """Above this limit, the connection that has been idle longest is closed."""
     request_s: float = 20.0
@@ -94,6 +94,7 @@ class HttpBinding:
                 timeout_graceful_shutdown=1,
                 h11_max_incomplete_event_size=16 * 1024,
                 server_header=False,
+                proxy_headers=False,  # access depends on the client's address, so no header may change it
             )
         )
         self._task = asyncio.get_running_loop().create_task(self._server.serve([listener]))

@@ -12,6 +12,7 @@ import asyncio
 import socket
 from collections import deque
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import cast
 
 import msgspec
@@ -22,6 +23,7 @@ from kv.redis.batches import BYTES_MAX, OPERATIONS_MAX
 from kv.redis.messages import Advertised, Asked, Closed, Drained, LongReply, Opened, Replied
 from kv.redis.resp import Limits, RequestParser
 from underlay.hosting import descriptors
+from underlay.kernel.users import GUEST_IP
 from underlay.messages import Message
 from underlay.node import Node
 from underlay.plan import BindingHost, BindingPlan
@@ -29,6 +31,7 @@ from underlay.plan import BindingHost, BindingPlan
 PORT = 6379
 NAME = "@redis"
 ROUTER = "redis"
+_UNKNOWN_ADDRESS = "?"
 
 READ_BYTES = 64 * 1024
 """Size of one socket read."""
@@ -48,6 +51,8 @@ class Listener(msgspec.Struct, frozen=True):
     port: int = PORT
     advertised: Advertised = {}
     """Host and port of every storage device. Defaults to each device's address with this port."""
+    password: bytes | None = None
+    """What AUTH accepts, and guests (`GUEST_IP`) must send. Empty: nothing. None: no access control."""
 
 
 class Bounds(msgspec.Struct, frozen=True):
@@ -107,7 +112,7 @@ class RedisBinding:
             }
             self._servers.append(
                 await self._loop.create_server(
-                    lambda advertised=advertised: Connection(self, advertised, self._buffer),  # type: ignore[misc]
+                    partial(Connection, self, advertised, self._buffer, listener.password),
                     listener.ip or host.ip,
                     listener.port,
                     backlog=512,
@@ -150,7 +155,10 @@ class RedisBinding:
             return 0
         self._opened += 1
         self._connections[self._opened] = connection
-        self._host.deliver(ROUTER, Opened(self._opened, peer, here, advertised, self.bounds.idle_s))
+        password = connection.password
+        trusted = password is None or peer.partition(":")[0] not in (GUEST_IP, _UNKNOWN_ADDRESS)
+        opened = Opened(self._opened, peer, here, advertised, self.bounds.idle_s, password, trusted)
+        self._host.deliver(ROUTER, opened)
         return self._opened
 
     def closed(self, connection: Connection) -> None:
@@ -215,8 +223,11 @@ class RedisBinding:
 class Connection(asyncio.BufferedProtocol):
     """One client."""
 
-    def __init__(self, binding: RedisBinding, advertised: Advertised, buffer: memoryview) -> None:
+    def __init__(
+        self, binding: RedisBinding, advertised: Advertised, buffer: memoryview, password: bytes | None = None
+    ) -> None:
         self.number = 0
+        self.password = password
         self._binding = binding
         self._bounds = binding.bounds
         self._advertised = advertised
@@ -421,4 +432,4 @@ def redis_port(
 
 
 def _shown(name: object) -> str:
-    return f"{name[0]}:{name[1]}" if isinstance(name, tuple) else "?"
+    return f"{name[0]}:{name[1]}" if isinstance(name, tuple) else _UNKNOWN_ADDRESS

@@ -15,6 +15,8 @@ class Client:
         self.here = opened.here
         self.advertised: Advertised = opened.advertised
         self.idle_s = opened.idle_s
+        self.password = opened.password
+        self._trusted = opened.trusted
         self.opened_s = now_s
         self.library = self.library_version = b""
         self.ending = False
@@ -23,6 +25,7 @@ class Client:
 
     def reset(self) -> None:
         """Restore the options of a new connection."""
+        self.authenticated = self._trusted
         self.version = 2
         self.name = b""
         self.readonly = False

@@ -6,6 +6,7 @@ may take long is a generator (`kv.steps`).
 
 from __future__ import annotations
 
+import hmac
 import re
 from collections.abc import Callable, Mapping
 from math import ceil
@@ -30,6 +31,7 @@ REDIS_VERSION = "7.0.0"
 """The reported version, from which clients infer the available features."""
 
 NAME_BYTES_MAX = 1024
+NO_AUTH = "NOAUTH Authentication required."
 
 
 class Host(msgspec.Struct):
@@ -132,18 +134,22 @@ def select(_host: Host, _client: Client, command: Command) -> Any:
     return "OK"
 
 
-@_handles(b"AUTH", -2, "Accepts any password for the user default.")
-def auth(_host: Host, _client: Client, command: Command) -> Any:
+@_handles(b"AUTH", -2, "Authenticates the user default.")
+def auth(_host: Host, client: Client, command: Command) -> Any:
     if len(command) > 3:
         raise Refused("ERR syntax error")
-    if len(command) == 3:
-        if command[1] != b"default":
-            raise Refused("WRONGPASS invalid username-password pair or user is disabled.")
-        return "OK"
-    raise Refused(
-        "ERR AUTH <password> called without any password configured for the default user. "
-        "Are you sure your configuration is correct?"
-    )
+    if len(command) == 2 and client.password is None:
+        raise Refused(
+            "ERR AUTH <password> called without any password configured for the default user. "
+            "Are you sure your configuration is correct?"
+        )
+    user, password = command[1] if len(command) == 3 else b"default", client.password
+    matches = password is None or (password != b"" and hmac.compare_digest(command[-1], password))
+    accepted = user == b"default" and matches
+    client.authenticated = accepted or password is None  # A wrong token locks out the owner too.
+    if not accepted:
+        raise Refused("WRONGPASS invalid username-password pair or user is disabled.")
+    return "OK"
 
 
 @_handles(b"HELLO", -1, "Chooses the version of the protocol.")
@@ -164,6 +170,8 @@ def hello(host: Host, client: Client, command: Command) -> Any:
             auth(host, client, (b"AUTH", options.pop(0), options.pop(0)))
         else:
             raise Refused(f"ERR Syntax error in HELLO option '{_shown(option)}'")
+    if not client.authenticated:
+        raise Refused(NO_AUTH)
     client.version = version
     if name is not None:
         client.name = name

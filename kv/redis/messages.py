@@ -28,6 +28,10 @@ class Opened(Message, frozen=True, array_like=True, tag=100):
     advertised: Advertised
     idle_s: float = 0.0
     """The connection's idle timeout; 0 for none."""
+    password: bytes | None = None
+    """As in `Listener`."""
+    trusted: bool = True
+    """Whether the client is served without AUTH."""
 
 
 class Closed(Message, frozen=True, array_like=True, tag=101):

@@ -26,6 +26,7 @@ from kv.redis.client import Client
 from kv.redis.commands import common_slot
 from kv.redis.connection import (
     HANDLERS,
+    NO_AUTH,
     Host,
     answer_locally,
     information,
@@ -60,6 +61,7 @@ QUEUED_BYTES_MAX = 64 * 1024 * 1024
 """Limit of all clients' queued commands. Above it, a large transaction fails instead of growing."""
 
 _NEVER_QUEUED = frozenset({b"MULTI", b"EXEC", b"DISCARD", b"WATCH", b"QUIT", b"RESET", b"POST", b"HOST:"})
+_BEFORE_AUTH = frozenset({b"AUTH", b"HELLO", b"QUIT", b"RESET", b"POST", b"HOST:"})
 _MALFORMED_EXEC = "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command"
 _SCRIPTED = (b"EVAL", b"EVALSHA")
 
@@ -162,7 +164,8 @@ class Router(Node):
             if client.transaction.size_bytes > BYTES_MAX:
                 self._limit_queued(client)
             batch = Batch(client, commands, size_bytes)
-            if len(commands) == 1 and not (client.transaction.begun or client.asking or client.ending):
+            special = client.transaction.begun or client.asking or client.ending
+            if len(commands) == 1 and client.authenticated and not special:
                 command = commands[0]
                 route = ROUTES.get(command[0])
                 if route and route.keyed and route.one_key and route.info.accepts(len(command)):
@@ -210,7 +213,8 @@ class Router(Node):
 
     def _take(self, ctx: Context, batch: Batch) -> None:
         """Send the next run of commands on keys to their groups, or else process the next command alone."""
-        run = () if batch.client.transaction.begun else take_keyed_run(batch, self.directory)
+        direct = batch.client.authenticated and not batch.client.transaction.begun
+        run = take_keyed_run(batch, self.directory) if direct else ()
         for group, sub_batch in run:
             self._dispatch.send(ctx, group, sub_batch, ctx.now + self._timeout_s)
         if not run and batch.position < len(batch.commands):
@@ -223,6 +227,8 @@ class Router(Node):
         try:
             if route is None:
                 raise Refused(unknown_command(command))
+            if not batch.client.authenticated and route.name not in _BEFORE_AUTH:
+                raise Refused(NO_AUTH)
             if not route.info.accepts(len(command)):
                 if route.name == b"EXEC":
                     batch.client.transaction = PendingTransaction()

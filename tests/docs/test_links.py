@@ -22,7 +22,7 @@ FOLDERS = (
     "underlay",
 )
 TEXT_SUFFIXES = {".py", ".toml", ".md", ".js", ".json", ".html", ".j2", ".sh"}
-MARKDOWN = [*PAGES, "CHANGELOG.md", "CONTRIBUTING.md"]
+MARKDOWN = [*PAGES, "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"]
 
 
 def resolves(link: str, page: Path) -> bool:

@@ -56,6 +56,7 @@ from topologies.cli.options import (
 from topologies.cli.settings import parse_ports, parse_settings, single_settings
 from topologies.cli.startup import loading
 from topologies.cli.sudo import give_to_caller, owned_by_caller
+from topologies.cli.tokens import TokenFileOption, TokenOption, read_token
 
 ROOT_PANEL = "Commands that need root (sudo)"
 
@@ -314,13 +315,8 @@ def up(
         list[str] | None,
         typer.Option("--port", metavar="NAME=PORT", help="Port on 127.0.0.1, such as http=9000; repeatable."),
     ] = None,
-    token: Annotated[
-        str,
-        typer.Option(
-            envvar="BIRDHOUSE_TOKEN",
-            help="Token that HTTP clients on other devices must send. Default: refuse them.",
-        ),
-    ] = "",
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
     as_json: JsonOption = False,
     keep: Annotated[
         Path | None,
@@ -337,7 +333,7 @@ def up(
         settings=single_settings(with_dilation(settings, dilation)),
         cli=cli,
         ports=parse_ports(port or []),
-        token=token,
+        token=read_token(token, token_file),
         keep=keep,
         ready=lambda endpoints: live.print_endpoints(endpoints, as_json),
         say=log,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from enum import StrEnum
 from pathlib import Path
@@ -13,6 +12,7 @@ import typer
 from topologies.cli.data import with_table_options
 from topologies.cli.group import Commands
 from topologies.cli.sudo import owned_by_caller
+from topologies.cli.tokens import TokenFileOption, TokenOption, read_token
 from underlay.tables.options import TableOptions
 
 if TYPE_CHECKING:
@@ -48,10 +48,6 @@ class Format(StrEnum):
 
 
 AtOption = Annotated[str, typer.Option("--at", metavar="URL", help="The gateway of a running network.")]
-TokenOption = Annotated[
-    str,
-    typer.Option("--token", envvar="BIRDHOUSE_TOKEN", help="The gateway's access token.", show_envvar=True),
-]
 IdArgument = Annotated[str, typer.Argument(metavar="ID")]
 JobArgument = Annotated[
     str,
@@ -102,6 +98,7 @@ def run(
     inputs: InputOption = None,
     at: AtOption = AT,
     token: TokenOption = "",
+    token_file: TokenFileOption = None,
     workers: Annotated[
         int, typer.Option(metavar="N", min=1, help="Number of workers in a local Dask cluster.")
     ] = 2,
@@ -133,7 +130,7 @@ def run(
             kind.value,
             paths,
             at=at,
-            token=token,
+            token=read_token(token, token_file),
             workers=workers,
             scheduler=scheduler,
             told=on_progress,
@@ -156,6 +153,7 @@ def sql(
     ] = None,
     at: AtOption = AT,
     token: TokenOption = "",
+    token_file: TokenFileOption = None,
     form: FormatOption = Format.table,
     out: OutOption = None,
     plot: PlotOption = None,
@@ -175,31 +173,44 @@ def sql(
     from topologies.running import job_runs
 
     inputs = _files(inputs)
-    quoted = [Path(name) for name in re.findall(r"'([^'\0]{1,200})'", query) if Path(name).is_file()]
+    quoted = job_runs.files_of_query(query)
     job_runs.check_output(out, form.value, [*inputs, *quoted])
     _check_plot(plot, plot_column, plot_unit)
-    outcome = job_runs.run_sql(query, inputs or [], table, since=since, until=until, at=at, token=token)
+    outcome = job_runs.run_sql(
+        query, inputs or [], table, since=since, until=until, at=at, token=read_token(token, token_file)
+    )
     _print_columns(inputs or [], table)
     _output(outcome, form, out, rows)
     _plot(outcome, plot, plot_column, plot_unit)
 
 
 @app.command("list")
-def list_(at: AtOption = AT, token: TokenOption = "", as_json: JsonOption = False) -> None:
+def list_(
+    at: AtOption = AT,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    as_json: JsonOption = False,
+) -> None:
     """List a gateway's jobs and the ready-made jobs."""
     from topologies.cli.job_tables import print_jobs
     from topologies.running import job_runs
 
-    print_jobs(job_runs.list_jobs(at, token), as_json=as_json)
+    print_jobs(job_runs.list_jobs(at, read_token(token, token_file)), as_json=as_json)
 
 
 @app.command()
-def status(id_: IdArgument, at: AtOption = AT, token: TokenOption = "", as_json: JsonOption = False) -> None:
+def status(
+    id_: IdArgument,
+    at: AtOption = AT,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    as_json: JsonOption = False,
+) -> None:
     """Show the state of a job and its tasks."""
     from topologies.cli.job_tables import print_state
     from topologies.running import job_runs
 
-    print_state(job_runs.gateway(at, token).job(id_), as_json=as_json)
+    print_state(job_runs.gateway(at, read_token(token, token_file)).job(id_), as_json=as_json)
 
 
 @app.command()
@@ -207,6 +218,7 @@ def result(
     id_: IdArgument,
     at: AtOption = AT,
     token: TokenOption = "",
+    token_file: TokenFileOption = None,
     form: FormatOption = Format.table,
     out: OutOption = None,
     rows: RowsOption = 40,
@@ -215,15 +227,17 @@ def result(
     from topologies.running import job_runs
 
     job_runs.check_output(out, form.value)
-    _output(job_runs.fetch_result(id_, at, token), form, out, rows)
+    _output(job_runs.fetch_result(id_, at, read_token(token, token_file)), form, out, rows)
 
 
 @app.command()
-def cancel(id_: IdArgument, at: AtOption = AT, token: TokenOption = "") -> None:
+def cancel(
+    id_: IdArgument, at: AtOption = AT, token: TokenOption = "", token_file: TokenFileOption = None
+) -> None:
     """Stop a job and discard its partial result."""
     from topologies.running import job_runs
 
-    state = job_runs.gateway(at, token).cancel(id_)
+    state = job_runs.gateway(at, read_token(token, token_file)).cancel(id_)
     print(f"job {state.id} is {state.state}")
 
 
@@ -235,6 +249,7 @@ def explain(
     inputs: InputOption = None,
     at: AtOption = AT,
     token: TokenOption = "",
+    token_file: TokenFileOption = None,
     as_json: JsonOption = False,
     *,
     table: TableOptions,
@@ -244,7 +259,9 @@ def explain(
     from topologies.running import job_runs
 
     source = job_runs.source_of(job, _parameters(settings), table)
-    print_plan(job_runs.explain_job(source, _files(inputs), at, token), as_json=as_json)
+    print_plan(
+        job_runs.explain_job(source, _files(inputs), at, read_token(token, token_file)), as_json=as_json
+    )
 
 
 def _print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:

@@ -20,7 +20,7 @@ from gateway.http.server import HttpConfig, http_binding
 from gateway.http.supervisor_client import NetworkInfo
 from gateway.ingest.coap import NAME as COAP_INGEST
 from gateway.ingest.coap import RESOURCE, coap_ingest_plan
-from kv.redis.binding import NAME as REDIS
+from gateway.mapreduce.compute.scratch import scratch_binding
 from kv.redis.binding import PORT as REDIS_PORT
 from kv.redis.binding import Listener, redis_port
 from topologies.faults.timeline import timeline
@@ -74,6 +74,7 @@ def live_plan(experiment: Experiment, token: str = "", file: str = "") -> Plan:
 
     topology, spec = experiment.topology, experiment.spec
     plan = build_plan(msgspec.structs.replace(experiment, unending=True))
+    plan = _with_binding(plan, scratch_binding(allow_root=False))  # Jobs arrive over HTTP.
     added: dict[str, list[DevicePlan]] = {device: [] for device in topology.roles}
     roles = {name: str(role) for name, role in topology.roles.items()}
     sources = sources_of(spec, live=True)
@@ -155,16 +156,19 @@ def ports_to_forward(experiment: Experiment, plan: Plan, ports: Mapping[str, int
     return [_with_user_port(each, ports) for each in found]
 
 
-def with_redis_listeners(plan: Plan, ways: list[PortForward]) -> Plan:
-    """Add the external Redis listeners, which advertise the local ports that were bound."""
+def with_redis_listeners(plan: Plan, ways: list[PortForward], token: str = "") -> Plan:
+    """Add the external Redis listeners, which advertise the local ports and ask guests for the token."""
     advertised = {way.device: ("127.0.0.1", way.local_port) for way in ways if way.name.startswith("redis-")}
-    listeners = (Listener(), Listener(port=REDIS_EXTERNAL_PORT, advertised=advertised))
+    external = Listener(port=REDIS_EXTERNAL_PORT, advertised=advertised, password=token.encode())
+    return _with_binding(plan, redis_port(tuple(advertised), (Listener(), external)))
 
-    def changed(binding: BindingPlan) -> BindingPlan:
-        return redis_port(tuple(advertised), listeners) if binding.name == REDIS else binding
 
+def _with_binding(plan: Plan, new: BindingPlan) -> Plan:
+    """Replace the binding of the same name on every device that has one."""
     devices = {
-        name: msgspec.structs.replace(device, bindings=tuple(map(changed, device.bindings)))
+        name: msgspec.structs.replace(
+            device, bindings=tuple(new if each.name == new.name else each for each in device.bindings)
+        )
         for name, device in plan.devices.items()
     }
     return msgspec.structs.replace(plan, devices=devices)

@@ -74,7 +74,9 @@ def keep_up(
         plan = resumed_plan(live_plan(experiment, token, file), start)
         factor = allowed_factors(experiment.spec, plan)[0]
         ways = bind_ports(ports_to_forward(experiment, plan, ports or {}))
-        plan = msgspec.structs.replace(with_redis_listeners(plan, ways), trace_bytes_max=TRACE_BYTES_MAX)
+        plan = msgspec.structs.replace(
+            with_redis_listeners(plan, ways, token), trace_bytes_max=TRACE_BYTES_MAX
+        )
 
         def up() -> None:
             folder.on_start()

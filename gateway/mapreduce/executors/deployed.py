@@ -6,6 +6,7 @@ import time
 import urllib.error
 import urllib.request
 from collections.abc import Callable, Sequence
+from http import HTTPStatus
 from http.client import HTTPException
 from ipaddress import ip_address
 from pathlib import Path
@@ -141,6 +142,7 @@ def _state(data: bytes) -> JobState:
 def _problem(error: urllib.error.HTTPError) -> str:
     try:
         document = msgspec.json.decode(error.read(), type=dict[str, Any])
-        return str(document["problem"])
+        hint = " (see --token-file)" if error.code == HTTPStatus.UNAUTHORIZED else ""
+        return f"{document['problem']}{hint}"
     except (msgspec.DecodeError, KeyError):
         return f"the gateway answered {error.code} {error.reason}"

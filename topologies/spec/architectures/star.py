@@ -63,7 +63,8 @@ class StarOptions(Options, frozen=True):
     """The longest random wait before a birdhouse first connects; its first observation ends the wait. By
     default it follows the route. With 0, all clients start at once and ping in step."""
     session_expiry_s: _BrokerInt = 86_400
-    """How long the broker keeps a persistent session, and its queue, for a client that is away."""
+    """How long the broker keeps a persistent session, and its queue, for a client that is away. Under `up`,
+    it applies only to birdhouses."""
     failover_after: PositiveInt = 2
     """With `standby`: lost connections and failed attempts in a row after which a client changes brokers."""
 

@@ -3,6 +3,9 @@
 The listening sockets are created in the host's namespace before the run. The forwarder connects to a device
 from inside that device's namespace, so forwarded traffic crosses no emulated link. This works because a
 socket stays in the namespace in which it was created (network_namespaces(7)).
+
+A server on a device cannot see which local user is behind a connection, so the forwarder tells it by the
+source address. The owner's TCP connections come from the device's own address, all others from `GUEST_IP`.
 """
 
 from __future__ import annotations
@@ -19,6 +22,8 @@ import msgspec
 
 from underlay.errors import InputError
 from underlay.kernel.processes import CLONE_NEWNET, close_all_but, default_signals, join, set_name
+from underlay.kernel.sock_diag import LocalUsers
+from underlay.kernel.users import GUEST_IP, is_owner
 
 LOCALHOST = "127.0.0.1"
 TRIES = 50
@@ -57,8 +62,10 @@ class PortForward(msgspec.Struct, frozen=True):
     port: int
     local_port: int
     sockets: Mapping[Transport, socket.socket]
+    users: LocalUsers
 
     def close(self) -> None:
+        self.users.close()
         for each in self.sockets.values():
             each.close()
 
@@ -82,6 +89,7 @@ def forward(
     default_signals()
     set_name("forwarder")
     sockets = [each.fileno() for port_forward in forwards for each in port_forward.sockets.values()]
+    sockets += [port_forward.users.fileno() for port_forward in forwards]
     close_all_but(*sockets, *(namespaces[port_forward.device] for port_forward in forwards))
     asyncio.run(_serve(forwards, namespaces, addresses))
 
@@ -100,7 +108,7 @@ def _bind_port(wanted: PortRequest) -> PortForward:
             for each in sockets.values():
                 each.close()
             continue
-        return PortForward(wanted.name, wanted.device, wanted.port, port, sockets)
+        return PortForward(wanted.name, wanted.device, wanted.port, port, sockets, LocalUsers())
     problem = (
         f"port {wanted.local_port} of {LOCALHOST} is taken"
         if wanted.exact_port
@@ -153,7 +161,7 @@ async def _serve(
             namespaces[port_forward.device], (addresses[port_forward.device], port_forward.port), own
         )
         if "tcp" in port_forward.sockets:
-            callers = _TcpForwarder(inside)
+            callers = _TcpForwarder(inside, port_forward.users)
             servers.append(await asyncio.start_server(callers.serve, sock=port_forward.sockets["tcp"]))
         if "udp" in port_forward.sockets:
             _UdpForwarder(port_forward.sockets["udp"], inside)
@@ -163,8 +171,9 @@ async def _serve(
 class _TcpForwarder:
     """Forwards the TCP connections of one port."""
 
-    def __init__(self, inside: _SocketFactory) -> None:
+    def __init__(self, inside: _SocketFactory, users: LocalUsers) -> None:
         self._inside = inside
+        self._users = users
         self._count = 0
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -181,7 +190,10 @@ class _TcpForwarder:
 
     async def _join(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         made = self._inside.socket(socket.SOCK_STREAM)
+        client, server = writer.get_extra_info("peername"), writer.get_extra_info("sockname")
         try:
+            if client is None or not is_owner(self._users.uid(client, server)):
+                made.bind((GUEST_IP, 0))
             await asyncio.get_running_loop().sock_connect(made, self._inside.address)
             far_reader, far_writer = await asyncio.open_connection(sock=made)
         except OSError:

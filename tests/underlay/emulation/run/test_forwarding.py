@@ -14,6 +14,7 @@ import pytest
 from underlay.emulation.run.forwarding import LOCALHOST, PortRequest, Transport, bind_ports, forward
 from underlay.errors import InputError
 from underlay.kernel.processes import run_to_end
+from underlay.kernel.sock_diag import LocalUsers
 
 FIRST = 21_000 + os.getpid() % 4000
 
@@ -140,3 +141,18 @@ def _all(connection: socket.socket) -> bytes:
     while data := connection.recv(65_536):
         found += data
     return bytes(found)
+
+
+def test_a_connection_has_a_user_only_while_it_is_open(service):
+    """The kernel reports closed sockets as root's, which would admit whoever sends and hangs up."""
+    with closing(LocalUsers()) as users:
+        with socket.create_connection(service.getsockname()) as client:
+            ends = client.getsockname(), service.getsockname()
+            client.shutdown(socket.SHUT_WR)
+            assert users.uid(*ends) == os.geteuid()
+        assert users.uid(*ends) is None
+
+
+def test_a_listener_is_not_taken_for_a_client(service):
+    with closing(LocalUsers()) as users:
+        assert users.uid(service.getsockname(), (LOCALHOST, 1)) is None

@@ -1,0 +1,23 @@
+"""Token files, as editors save them."""
+
+import pytest
+
+from topologies.cli.tokens import read_token
+from underlay.errors import InputError
+
+
+@pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("text", ["s3cret", "s3cret\n", " s3cret \r\n\r\n"])
+def test_encoding_and_surrounding_space_do_not_change_the_token(tmp_path, text, encoding):
+    (tmp_path / "token").write_bytes(text.encode(encoding))
+    assert read_token("", tmp_path / "token") == "s3cret"
+
+
+@pytest.mark.parametrize(
+    ("flag", "data"), [("", None), ("", b"\n"), ("", b"a\nb"), ("", b"\xe9"), ("", b"a" * 4097), ("a", b"b")]
+)
+def test_missing_malformed_and_conflicting_files_are_refused(tmp_path, flag, data):
+    if data is not None:
+        (tmp_path / "token").write_bytes(data)
+    with pytest.raises(InputError, match="--token-file"):
+        read_token(flag, tmp_path / "token")

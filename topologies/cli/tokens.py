@@ -1,0 +1,51 @@
+"""The options that give a live network's access token."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from underlay.errors import InputError
+
+FILE_BYTES_MAX = 4096
+
+TokenOption = Annotated[
+    str,
+    typer.Option(
+        "--token",
+        envvar="BIRDHOUSE_TOKEN",
+        help="The access token, which everyone but the network's owner needs. Prefer --token-file.",
+    ),
+]
+TokenFileOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--token-file",
+        envvar="BIRDHOUSE_TOKEN_FILE",
+        metavar="FILE",
+        help="Read the token from this file, which keeps it out of the process list.",
+    ),
+]
+
+
+def read_token(token: str, file: Path | None) -> str:
+    """Return the token that the options give, or an empty string. Raises InputError."""
+    if file is None:
+        return token
+    try:
+        with file.open("rb") as stream:
+            data = stream.read(FILE_BYTES_MAX + 1)
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", file=file, key="--token-file") from error
+    encoding = "utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
+    found = data.decode(encoding, "replace").strip()
+    if len(data) > FILE_BYTES_MAX or not re.fullmatch(r"[ -~]+", found):
+        problem = f"must contain only the token: one line of ASCII, at most {FILE_BYTES_MAX} bytes"
+        raise InputError(problem, file=file, key="--token-file")
+    if token and token != found:
+        problem = "differs from the token in --token or BIRDHOUSE_TOKEN"
+        raise InputError(problem, file=file, key="--token-file", hint="give only one of them")
+    return found
