@@ -14,10 +14,12 @@ from typing import NamedTuple
 
 from paho.mqtt import MQTTException
 from paho.mqtt.packettypes import PacketTypes
-from paho.mqtt.properties import Properties
+from paho.mqtt.properties import Properties, VariableByteIntegers
 
 CLEAN_START = 0x02
 MQTT_5_HEADER = b"\0\4MQTT\5"
+_BRIDGE = 0x80
+"""A mosquitto bridge sets this bit of the protocol version."""
 _FLAGS_AT, _PROPERTIES_AT = 7, 10
 
 
@@ -28,18 +30,30 @@ class NewSession(NamedTuple):
     body: bytes
 
 
+def client_id_of(body: bytes) -> str | None:
+    """The client identifier in a CONNECT of any MQTT version, or None if it is malformed."""
+    try:
+        header = body[2 + int.from_bytes(body[:2], "big") :]  # after the protocol's name
+        version, payload = header[0] & ~_BRIDGE, header[4:]
+        if version == 5:
+            length, size = VariableByteIntegers.decode(payload)  # type: ignore[no-untyped-call] # paho's
+            payload = payload[size + length :]
+        return payload[2 : 2 + int.from_bytes(payload[:2], "big")].decode()
+    except (ValueError, LookupError, MQTTException):
+        return None
+
+
 def new_persistent_session(body: bytes) -> NewSession | None:
     """Examine a CONNECT without its fixed header. Returns None for any other, also a malformed one."""
     try:
         if not body.startswith(MQTT_5_HEADER) or not body[_FLAGS_AT] & CLEAN_START:
             return None
         properties = Properties(PacketTypes.CONNECT)  # type: ignore[no-untyped-call] # paho's
-        _, size = properties.unpack(body[_PROPERTIES_AT:])  # type: ignore[no-untyped-call] # paho's
-        payload = body[_PROPERTIES_AT + size :]
-        client_id = payload[2 : 2 + int.from_bytes(payload[:2], "big")].decode()
+        properties.unpack(body[_PROPERTIES_AT:])  # type: ignore[no-untyped-call] # paho's
     except (ValueError, LookupError, TypeError, AttributeError, struct.error, MQTTException):
         return None
-    if not getattr(properties, "SessionExpiryInterval", 0):
+    client_id = client_id_of(body)
+    if client_id is None or not getattr(properties, "SessionExpiryInterval", 0):
         return None
     changed = bytearray(body)
     changed[_FLAGS_AT] ^= CLEAN_START

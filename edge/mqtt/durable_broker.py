@@ -9,7 +9,10 @@ mosquitto alone loses acknowledged messages in four ways, whatever its settings:
 - It counts its own downtime towards the expiry of sessions. See `edge.mqtt.saved_sessions`.
 - It does not save a session that began with Clean Start. See `edge.mqtt.clean_start`.
 
-The proxy changes only that flag. It ends when mosquitto ends, and mosquitto is killed when the proxy is.
+Connecting with a sink's identifier would take over or discard its queue, so the proxy refuses that to local
+users other than the network's owner.
+
+The proxy changes no bytes but that flag. It ends when mosquitto ends, and mosquitto is killed with it.
 
 Sources: mosquitto(8) for SIGUSR1, and MQTT 5 sections 2 and 3.
 """
@@ -24,17 +27,18 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
-from edge.mqtt.clean_start import CLEAN_START, MQTT_5_HEADER, new_persistent_session
+from edge.mqtt.clean_start import CLEAN_START, MQTT_5_HEADER, client_id_of, new_persistent_session
 from edge.mqtt.frames import packet_size
 from edge.mqtt.mosquitto import LOOPBACK, ProxyConfig
 from edge.mqtt.saved_sessions import restart_expiry
 from underlay.kernel.processes import die_with_parent
+from underlay.kernel.users import GUEST_IP
 
 DATABASE_FILE = "mosquitto.db"
 DELIVERED_SAVE_S = 1.0
@@ -140,12 +144,16 @@ async def _read_header(reader: asyncio.StreamReader) -> tuple[bytes, int]:
     return header, size - len(header)
 
 
-async def _read_connect(reader: asyncio.StreamReader, broker_port: int) -> bytes:
-    """Return a client's first bytes as mosquitto should get them, after carrying out a Clean Start."""
+async def _read_connect(reader: asyncio.StreamReader, broker_port: int, reserved: Collection[str]) -> bytes:
+    """Return a client's first bytes as mosquitto should get them, after carrying out a Clean Start.
+
+    Raises ConnectionAbortedError if the client may be using one of the `reserved` identifiers.
+    """
     header, length = await _read_header(reader)
-    if header[0] != _CONNECT << 4 or length > _CONNECT_BYTES_MAX:
-        return header
-    body = await reader.readexactly(length)
+    examined = header[0] == _CONNECT << 4 and length <= _CONNECT_BYTES_MAX
+    body = await reader.readexactly(length) if examined else b""
+    if reserved and client_id_of(body) in (None, *reserved):
+        raise ConnectionAbortedError("the client identifier is reserved")
     if session := new_persistent_session(body):
         discarding = await _Client.connect(broker_port, session.client_id)
         await discarding.disconnect()
@@ -243,9 +251,13 @@ async def _serve(config: ProxyConfig, ip: str, folder: Path, broker: subprocess.
             writer.close()
             return
 
+        peer = writer.get_extra_info("peername")
+        is_guest = peer is None or peer[0] == GUEST_IP
+        reserved = [session.client_id for session in config.sessions] if is_guest else []
+
         async def upstream() -> None:
             with suppress(OSError, EOFError):
-                first = await _read_connect(reader, config.broker_port)
+                first = await _read_connect(reader, config.broker_port, reserved)
                 await copy(reader, to_broker, to_client=False, first=first)
             with suppress(OSError):
                 to_broker.write_eof()  # mosquitto reads the rest, and then closes

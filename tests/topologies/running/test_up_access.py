@@ -86,4 +86,18 @@ def test_without_sudo_or_token_guests_are_refused_and_jobs_run_as_nobody(tmp_pat
         assert status(system, GUEST, "devices") == 401
         assert status(system, GUEST, "devices", "-H", "Authorization: Bearer ") == 401
         assert redis(system, GUEST, 'AUTH default ""', "GET key") == ["WRONGPASS", "NOAUTH"]
+        for version in ("31", "311", "5"):
+            publish = (
+                "mosquitto_pub",
+                "-d",
+                "-h",
+                "127.0.0.1",
+                "-p",
+                str(system.port("mqtt")),
+                "-V",
+                version,
+            )
+            for client_id, accepted in (("sink", False), ("phone", True)):
+                log = run_as(GUEST, *publish, "-i", client_id, "-t", "hello", "-n")
+                assert ("received CONNACK (0)" in log) == accepted
         assert users_of_a_job(system) == {NOBODY}
