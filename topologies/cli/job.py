@@ -5,9 +5,10 @@ from __future__ import annotations
 import sys
 from enum import StrEnum
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
+from typer.core import TyperCommand
 
 from topologies.cli.data import with_table_options
 from topologies.cli.group import Commands
@@ -140,7 +141,15 @@ def run(
     _plot(outcome, plot, plot_column, plot_unit, source)
 
 
-@app.command()
+class _SqlCommand(TyperCommand):
+    """Accepts a query that starts with a `--` comment, which looks like an option but has several lines."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        args = [f" {each}" if each.startswith("--") and "\n" in each else each for each in args]
+        return super().parse_args(ctx, args)
+
+
+@app.command(cls=_SqlCommand)
 @with_table_options
 def sql(
     query: Annotated[str, typer.Argument(metavar="QUERY", help="A SELECT statement in DuckDB's dialect.")],

@@ -156,7 +156,7 @@ def run_sql(
     No snapshot is taken unless the query needs the table `readings`.
     """
     from gateway.mapreduce.sql.database import check_query, run_query
-    from gateway.mapreduce.sql.usage import QueryUsage
+    from gateway.mapreduce.sql.usage import QueryUsage, without_comments
 
     try:
         zone_of(table.timezone)
@@ -164,6 +164,7 @@ def run_sql(
     except ValueError as error:
         raise InputError(str(error)) from error
     check_query(query)
+    query = without_comments(query)
     usage = QueryUsage(query)
     if not paths and not usage.needs_table("readings"):
         return Outcome("sql", run_query(query, Result((), 0.0, ()), table.timezone), from_files=True)

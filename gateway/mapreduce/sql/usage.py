@@ -66,6 +66,16 @@ class QueryUsage:
         return True
 
 
+def without_comments(query: str) -> str:
+    """Replace each comment by a space. DuckDB cannot build on a query that has one after its semicolon."""
+    data, found = query.encode(), duckdb.tokenize(query)
+    spans = pairwise([*(start for start, _ in found), len(data)])
+    return "".join(
+        " " if kind.name == "comment" else data[start:end].decode()
+        for (start, end), (_, kind) in zip(spans, found, strict=True)
+    )
+
+
 def _tokens(query: str) -> Iterator[_Token]:
     data, found = query.encode(), duckdb.tokenize(query)  # the offsets count bytes
     spans = pairwise([*(start for start, _ in found), len(data)])
