@@ -78,8 +78,9 @@ class NumberedGrid(Grid):
             settings=dict(design.settings),
             kill=design.kill,
         )
-        self._walk = list(self.walk())
-        self.conditions = [condition for _, condition in self._walk]
+        indexes = {id(point): n for n, point in enumerate(self.points)}
+        self._point_indexes = [indexes[id(point)] for point, _ in self.walk()]
+        self.conditions = [condition for _, condition in self.walk()]
 
     def __len__(self) -> int:
         return len(self.conditions) * self.seeds
@@ -88,7 +89,10 @@ class NumberedGrid(Grid):
         return self.conditions[number % len(self.conditions)]
 
     def point(self, number: int) -> Point:
-        return self._walk[number % len(self._walk)][0]
+        return self.points[self.point_index(number)]
+
+    def point_index(self, number: int) -> int:
+        return self._point_indexes[number % len(self.conditions)]
 
     def trial(self, number: int) -> Trial:
         point, condition = self.point(number), self.condition(number)

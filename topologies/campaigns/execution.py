@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from topologies.campaigns.coverage import record_coverage
 from topologies.campaigns.design import Design, NumberedGrid
 from topologies.campaigns.extension import extend
 from topologies.campaigns.journal import RUNS, SHRUNK, Journal, folder_for, locked, read_design, write_json
@@ -108,6 +109,7 @@ def campaign(
         folder = folder_for(design, grid.points[0].spec.name, None if out is None else Path(out))
         with locked(folder) as scratch, stack:  # the workers end before their files are removed
             extend(folder, grid)
+            record_coverage(folder, grid)
             for source in grid.protocols.values():
                 source.keep_in(folder)
             run = partial(run_trial, None if scheduler else scratch, timeout_s=timeout_s)

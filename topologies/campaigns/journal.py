@@ -28,6 +28,7 @@ from underlay.files import replacing
 from underlay.kernel.system import folder_lock
 
 DESIGN = "campaign.json"
+COVERAGE = "coverage.json"
 RUNS = "runs.jsonl"
 PROBES = "shrinking.jsonl"
 SHRUNK = "shrunk.json"

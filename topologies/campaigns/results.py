@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from topologies.campaigns.coverage import Coverage, read_coverage
 from topologies.campaigns.design import NumberedGrid
 from topologies.campaigns.journal import RUNS, SHRUNK, Journal, read_design
 from topologies.campaigns.samples import Sample
@@ -21,7 +22,6 @@ from topologies.results import Row
 from topologies.running.grid import Condition
 from topologies.statistics.differences import Difference
 from topologies.statistics.estimates import Estimate
-from underlay.errors import InputError
 
 WORST_MAX = 5
 _REDEFINED = ("availability", "storage_availability")
@@ -157,10 +157,12 @@ class Campaign(Displayed):
 
     def is_exact(self, number: int) -> bool:
         """Whether the runs with this run's condition try every set of victims."""
-        try:
-            return self.grid.point(number).is_exact(self.grid.condition(number).k)
-        except InputError:  # the network's file is gone, but the results can still be read
-            return False
+        k = self.grid.condition(number).k
+        return bool(k) and k in self._coverage[self.grid.point_index(number)].exact
+
+    @cached_property
+    def _coverage(self) -> list[Coverage]:
+        return read_coverage(self.folder, self.grid, self.outcomes())
 
     @cached_property
     def _samples(self) -> list[Sample]:

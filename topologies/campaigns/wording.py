@@ -8,9 +8,9 @@ from collections.abc import Iterator
 from math import comb
 from typing import Any, NamedTuple
 
+from topologies.campaigns.coverage import read_coverage
 from topologies.campaigns.results import Campaign
 from topologies.campaigns.trial import FIGURES, STATES, Outcome
-from topologies.faults.victims import candidates
 from topologies.formats import percent
 from topologies.metrics.failed_machines import NAMES_MAX
 from topologies.reporting.answer import answer as answer_to
@@ -191,18 +191,19 @@ def _shown_figures(campaign: Campaign) -> list[str]:
 
 def _coverage(campaign: Campaign) -> Iterator[str]:
     grid = campaign.grid
-    lists = dict.fromkeys(tuple(candidates(point.topology)) for point in grid.points)
-    for devices in lists:
+    points = read_coverage(campaign.folder, grid, campaign.outcomes())
+    lists = dict.fromkeys((each.machines, each.names) for each in points if each.machines)
+    for machines, _ in lists:
         for k in range(1, (grid.design.kill or 0) + 1):
-            total, seeds = comb(len(devices), k), grid.design.seeds
+            total, seeds = comb(machines, k), grid.design.seeds
             sets = (
                 f"all {total:,} sets"
                 if total <= seeds
                 else f"a weighted sample of {seeds:,} of {total:,} sets"
             )
-            yield f"{k} of {len(devices)} machines failed: {sets}."
+            yield f"{k} of {machines} machines failed: {sets}."
     failed = {device for outcome in campaign.outcomes() for device in outcome.killed}
-    spared = list(dict.fromkeys(device for devices in lists for device in devices if device not in failed))
+    spared = list(dict.fromkeys(device for _, devices in lists for device in devices if device not in failed))
     if spared:
         yield f"Never failed: {abridged_list(spared, NAMES_MAX)}."
     yield "summary.csv names the victims of every run."
