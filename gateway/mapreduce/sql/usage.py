@@ -34,11 +34,11 @@ class QueryUsage:
 
     def needs_table(self, table: str) -> bool:
         """Whether the query may read a table, as opposed to having a column or an alias of that name."""
-        if table in map(str.lower, self.strings):  # as in a query of the catalog
+        if table in {string.lower() for string in self.strings}:  # as in a query of the catalog
             return True
         names = set(self.names)
         if names & {"query", "query_table"}:  # these functions take SQL as a string
-            names.update(*(QueryUsage(string).names for string in self.strings))
+            names.update(*(QueryUsage(string).names for string in sorted(self.strings)))
         return table in names and not self._binds_without_tables()
 
     def computes_with(self, column: str) -> bool:
