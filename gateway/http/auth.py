@@ -76,7 +76,7 @@ def _unauthorized(problem: str, token: str) -> Response:
 
 
 def _is_page(path: str) -> bool:
-    return path == _PAGES or path.startswith(f"{_PAGES}/")
+    return path in ("/", _PAGES) or path.startswith(f"{_PAGES}/")
 
 
 def _is_trusted(request: Request, trusted: frozenset[str]) -> bool:

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import re
+import stat
+import sys
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
 from underlay.errors import InputError
+from underlay.kernel.system import POSIX
 
 FILE_BYTES_MAX = 4096
 
@@ -17,7 +20,7 @@ TokenOption = Annotated[
     typer.Option(
         "--token",
         envvar="BIRDHOUSE_TOKEN",
-        help="The access token, which everyone but the network's owner needs. Prefer --token-file.",
+        help="The token that all but the network's owner need for HTTP and Redis. Prefer --token-file.",
     ),
 ]
 TokenFileOption = Annotated[
@@ -48,4 +51,11 @@ def read_token(token: str, file: Path | None) -> str:
     if token and token != found:
         problem = "differs from the token in --token or BIRDHOUSE_TOKEN"
         raise InputError(problem, file=file, key="--token-file", hint="give only one of them")
+    if POSIX and _is_public(file.resolve()):
+        print(f"birdhouse: warning: every user can read the token in {file}; use chmod 600", file=sys.stderr)
     return found
+
+
+def _is_public(file: Path) -> bool:
+    readable = file.is_file() and bool(file.stat().st_mode & stat.S_IROTH)
+    return readable and all(folder.stat().st_mode & stat.S_IXOTH for folder in file.parents)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 
 import msgspec
@@ -12,7 +13,7 @@ from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit, split_files
 from gateway.mapreduce.model.job import expected_input, load
-from underlay.kernel.users import User
+from underlay.kernel.users import NOBODY, User
 from underlay.messages import Message
 
 
@@ -43,6 +44,9 @@ def inspect_job(number: int, submit: Submit, split_bytes: int, user: User | None
     if not has_store and not submit.paths:
         return Loaded(number, "there is no storage tier here, so the job needs input files")
     drop_privileges(user)
+    if user == NOBODY and (unreadable := [path for path in submit.paths if not os.access(path, os.R_OK)]):
+        problem = f"{unreadable[0]}: this network runs jobs as the user nobody, who cannot read the file"
+        return Loaded(number, f"{problem} (let all users read it and its folders, or use --executor local)")
     try:
         job = load(submit.source)
         paths = [Path(path) for path in submit.paths]

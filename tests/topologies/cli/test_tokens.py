@@ -1,9 +1,22 @@
 """Token files, as editors save them."""
 
+from pathlib import Path
+from tempfile import NamedTemporaryFile
+
 import pytest
 
 from topologies.cli.tokens import read_token
 from underlay.errors import InputError
+
+
+@pytest.mark.parametrize(("mode", "warned"), [(0o644, True), (0o640, False)])
+def test_warns_if_every_user_can_read_the_token(capsys, mode, warned):
+    with NamedTemporaryFile(dir="/tmp") as file:
+        path = Path(file.name)
+        path.write_text("s3cret")
+        path.chmod(mode)
+        assert read_token("", path) == "s3cret"
+    assert ("chmod 600" in capsys.readouterr().err) == warned
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16"])

@@ -101,3 +101,7 @@ def test_without_sudo_or_token_guests_are_refused_and_jobs_run_as_nobody(tmp_pat
                 log = run_as(GUEST, *publish, "-i", client_id, "-t", "hello", "-n")
                 assert ("received CONNACK (0)" in log) == accepted
         assert users_of_a_job(system) == {NOBODY}
+        assert status(system, GUEST, "../..", "--location") == 200  # the dashboard, which asks for the token
+        with system.http() as http:
+            refused = http.post("/api/v1/jobs", json={"name": "devices", "paths": [str(tmp_path / "said")]})
+        assert (refused.status_code, "the user nobody" in refused.text) == (422, True)
