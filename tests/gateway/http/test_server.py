@@ -200,7 +200,8 @@ def test_large_bodies_share_a_bound_and_small_ones_always_have_room() -> None:
         ({"Host": "127.0.0.1:8080", "Origin": "null"}, 403),
         ({"Host": "evil.example:8080", "Origin": "http://evil.example:8080"}, 403),
         ({"Host": "evil.example:8080", "Authorization": "Bearer secret"}, 200),
-        ({"Host": "evil.example:8080", "Authorization": "Bearer guess"}, 403),
+        ({"Host": "evil.example:8080", "Authorization": "Bearer guess"}, 401),
+        ({"Authorization": "Bearer guess"}, 401),
     ],
 )
 def test_foreign_hosts_and_origins_need_the_token(headers: dict[str, str], status: int) -> None:
