@@ -78,8 +78,8 @@ class NumberedGrid(Grid):
             settings=dict(design.settings),
             kill=design.kill,
         )
-        indexes = {id(point): n for n, point in enumerate(self.points)}
-        self._point_indexes = [indexes[id(point)] for point, _ in self.walk()]
+        sizes = [len(point.spec.architectures) * len(self.kills) for point in self.points]
+        self._point_indexes = [n for n, size in enumerate(sizes) for _ in range(size)]
         self.conditions = [condition for _, condition in self.walk()]
 
     def __len__(self) -> int:
