@@ -25,6 +25,7 @@ from topologies.spec.reader import errors_in_file
 from topologies.static_checks import unchecked_without, without_code
 from underlay.errors import InputError
 from underlay.faults import TimedFault
+from underlay.packages import require
 
 
 class Checked(Displayed, msgspec.Struct, frozen=True):
@@ -100,6 +101,8 @@ def check_spec(
     topology: Topology | None
     if execute:
         for each in code:
+            if each.kind == "mininet-script":  # Do not announce a script that cannot run on this machine.
+                require("underlay.emulation.mininet.upstream")
             if each.origin != "inline" or each.name not in classes:
                 say(Remark(f"executing {each}"))
         checked, topology = _check_plans(loaded, path, plot)
