@@ -25,7 +25,7 @@ def measure(runs: int, workers: int) -> float:
     """Print the figures of one campaign and return its runs per second."""
     with tempfile.TemporaryDirectory() as name:
         out = Path(name, "campaign")
-        command = [sys.executable, "-c", "from topologies.cli import main; main()", "campaign", "-a", "star"]
+        command = [sys.executable, "-c", "from birdhouse.cli import main; main()", "campaign", "-a", "star"]
         command += [f"--seeds={runs}", f"--workers={workers}", "--shrink=0", f"--out={out}"]
         memory_mb = []
         start_s = time.perf_counter()

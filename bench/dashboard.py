@@ -74,7 +74,7 @@ new MutationObserver((_, observer) => {{
 def up(folder: Path, devices: int) -> Iterator[tuple[str, int]]:
     """Start a network. Yields the gateway's HTTP address and process id."""
     (folder / "sixty.toml").write_text(SPEC.format(devices=devices, period_s=PERIOD_S))
-    command = [sys.executable, "-c", "from topologies.cli import main; main()", "up", "sixty.toml", "--json"]
+    command = [sys.executable, "-c", "from birdhouse.cli import main; main()", "up", "sixty.toml", "--json"]
     said = folder / "said"
     with said.open("wb") as out:
         process = subprocess.Popen(command, stdout=out, cwd=folder)

@@ -52,7 +52,7 @@ def outcome(run: Run) -> str:
 def command(spec: Path, architecture: str, fabric: str) -> Run:
     out = spec.with_name(f"{architecture}-{fabric}")
     arguments = ["run", str(spec), "-a", architecture, "--fabric", fabric, "--no-report", "--out", str(out)]
-    program = [sys.executable, "-c", "from topologies.cli import main; main()"]
+    program = [sys.executable, "-c", "from birdhouse.cli import main; main()"]
     subprocess.run([*program, *arguments], check=True, stdout=subprocess.DEVNULL)
     return Run(out)
 

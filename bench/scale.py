@@ -35,7 +35,7 @@ PAIRS, ITEMS_PER_S = 200_000, 10
 PAIR_MS_MAX = 0.06
 GROWTH_MAX, PEAK_MB_MAX = 1.25, 2048
 """Up to this growth, the cost counts as linear."""
-_COMMAND = (sys.executable, "-c", "from topologies.cli import main; main()", "run", "--no-report")
+_COMMAND = (sys.executable, "-c", "from birdhouse.cli import main; main()", "run", "--no-report")
 
 
 class Cost(NamedTuple):

@@ -40,7 +40,7 @@ def measure(command: str, checkout: Path, folder: Path) -> tuple[float, float]:
     """Run `birdhouse` from `checkout` in `folder`. Returns the elapsed time and the CPU time, in seconds."""
     environment = os.environ | {"PYTHONPATH": str(checkout), "PYTHONDONTWRITEBYTECODE": ""}
     environment.setdefault("PYTHONPYCACHEPREFIX", str(folder / "bytecode"))
-    program = [sys.executable, "-c", "from topologies.cli import main; main()", *command.split()]
+    program = [sys.executable, "-c", "from birdhouse.cli import main; main()", *command.split()]
     start_s, start_cpu_s = time.perf_counter(), _children_cpu_s()
     done = subprocess.run(program, cwd=folder, env=environment, capture_output=True, text=True, check=False)
     if done.returncode:

@@ -101,7 +101,7 @@ def _lifetime(study: LifetimeStudy) -> View:
 
 @_view.register
 def _checked(checked: Checked) -> View:
-    from topologies.cli.tables import check_table  # imports the whole command line
+    from birdhouse.cli.tables import check_table  # imports the whole command line
 
     columns = (map(str, column.cells) for column in check_table(checked).columns)
     number = len(checked.warnings)

@@ -22,6 +22,7 @@ RENAMED = {
     "kv.client.outside": "kv.client.tcp_client",
     "topologies.kv_service": "kv.service",
     "topologies.profiles": "topologies.spec.profiles",
+    "topologies.cli": "birdhouse.cli",
 }
 
 

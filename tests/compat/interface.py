@@ -20,7 +20,7 @@ from gateway.api.app import make_app
 from typer.testing import CliRunner
 
 import birdhouse as api
-from topologies.cli.app import app
+from birdhouse.cli.app import app
 
 INPUTS = Path(__file__).with_name("inputs")
 RELEASED = Path(__file__).with_name("released")

@@ -9,10 +9,10 @@ import typer
 
 import birdhouse
 from bench.__main__ import BENCHMARKS
+from birdhouse.cli.app import app
 from tests.docs.manual import PAGES, ROOT, Block, Command, blocks, code_spans, prose, read
 from tests.docs.terminal import Terminal
 from tests.kv.command_line import free_ports
-from topologies.cli.app import app
 from underlay.emulation.run import control
 
 pytestmark = pytest.mark.timeout(600)

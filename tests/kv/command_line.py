@@ -13,7 +13,7 @@ from pathlib import Path
 
 from tests.waiting import until
 
-COMMAND = [sys.executable, "-c", "from topologies.cli import main; main()", "kv"]
+COMMAND = [sys.executable, "-c", "from birdhouse.cli import main; main()", "kv"]
 PATIENCE_S = 40.0
 
 

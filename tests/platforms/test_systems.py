@@ -16,7 +16,7 @@ import xlsxwriter
 from tests.platforms.systems import environment
 from underlay.packages import NEEDED_FOR
 
-COMMAND = (sys.executable, "-c", "from topologies.cli import main; main()")
+COMMAND = (sys.executable, "-c", "from birdhouse.cli import main; main()")
 COURSE = Path(__file__).parents[2] / "examples" / "course.toml"
 SPEC = """
 duration_s = 12
@@ -48,7 +48,7 @@ job = Job(lambda record: time.sleep(100), lambda key, values: 0, deadline_s=0.2)
 """
 SESSION = """
 import json, os, shlex, sys, tempfile
-from topologies.cli import main
+from birdhouse.cli import main
 
 results, answer = [], os.fdopen(os.dup(1), "w")
 for line in sys.argv[1:]:

@@ -7,9 +7,9 @@ from typing import Any
 
 import typer
 
+from birdhouse.cli.app import ROOT_PANEL, app
 from tools.make_reference.markdown import either, fence, link, paragraphs, table, text
 from tools.make_reference.source import required
-from topologies.cli.app import ROOT_PANEL, app
 
 _PLACEHOLDERS = {"str": "TEXT", "list[str]": "TEXT", "int": "N", "float": "NUMBER"}
 

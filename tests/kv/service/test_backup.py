@@ -8,6 +8,7 @@ from threading import Event
 import pytest
 from typer.testing import CliRunner
 
+from birdhouse.cli import app
 from kv import service
 from kv.limits import VALUE_BYTES_MAX
 from kv.maintenance.snapshots import Extent
@@ -16,7 +17,6 @@ from kv.service.recovery.backup import sources
 from kv.service.recovery.offline import OfflineReplica
 from tests import waiting
 from tests.kv.service.running import PATIENCE_S, contents, do, running, until, write_backup
-from topologies.cli import app
 from underlay.errors import InputError, RunFailed
 
 pytestmark = pytest.mark.timeout(180)

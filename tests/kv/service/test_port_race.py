@@ -8,7 +8,7 @@ from tests.kv.command_line import free_ports
 SERVE_WHILE_THE_PORT_IS_TAKEN = """
 import socket, sys
 from kv.service.serving import _Supervisor
-from topologies.cli import main
+from birdhouse.cli import main
 
 def run(self, original=_Supervisor.run):
     with socket.create_server(("127.0.0.1", int(sys.argv[-1]))):

@@ -5,10 +5,10 @@ from collections import Counter
 import pytest
 
 import topologies
+from birdhouse.cli.outcome import print_comparison
 from kv.machine import KeyValueMachine
 from kv.operations import Outcome
 from tests.topologies.clients.runs import SHARDED, run, spec_file
-from topologies.cli.outcome import print_comparison
 from underlay.errors import InputError
 
 FAR = "links.storage.delay_ms = 20\n"

@@ -5,8 +5,8 @@ from math import ceil
 import pytest
 
 import topologies
+from birdhouse.cli.timeline import timeline
 from tests.topologies.faults.schedules import spec_of
-from topologies.cli.timeline import timeline
 from topologies.faults.explicit import applied, explicit_faults, tables_of, with_faults
 from topologies.metrics.incidents import incidents
 from topologies.network.topology import build_topology

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
+from birdhouse.cli.app import app
 from tests.topologies.longterm.specs import SPEC
-from topologies.cli.app import app
 from topologies.longterm import wording
 from topologies.longterm.renewal import draw_breakdowns, parts_of
 from topologies.longterm.results import LifetimeStudy

@@ -5,6 +5,7 @@ import pytest
 from typer.testing import CliRunner
 
 import topologies
+from birdhouse.cli.app import app
 from edge.caching.cache import CacheEntry
 from edge.observation import Observed
 from edge.sink import Kept, Sink
@@ -13,7 +14,6 @@ from gateway.node import Gateway
 from kv.client import Client
 from kv.messages import Answered
 from kv.operations import Outcome
-from topologies.cli.app import app
 from topologies.metrics.checks import store_history, stored_data
 from topologies.metrics.checks.blame import Blame
 from topologies.metrics.naming import describe_outage

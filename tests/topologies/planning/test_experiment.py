@@ -9,10 +9,10 @@ from typing import Any
 import msgspec
 import pytest
 
+from birdhouse.cli.catalogue import examples
 from edge.gossip.peer import GossipConfig
 from tests.topologies.planning.plans import SMALL, changed, simulated
 from topologies import quickstart
-from topologies.cli.catalogue import examples
 from topologies.network.topology import build_topology
 from topologies.planning.airtime import typical_bytes
 from topologies.planning.architectures.gossip import channel_turn_s, deploy, intervals, part_sizes

@@ -10,14 +10,14 @@ from pathlib import Path
 import pytest
 
 import topologies
+from birdhouse.cli.routes import explain_routing
 from edge.mqtt.packets import BROKER
-from topologies.cli.routes import explain_routing
 from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.reader import parse_spec, to_toml
 from underlay.errors import InputError
 
-COMMAND = [sys.executable, "-c", "from topologies.cli import main; main()", "routes", "explain"]
+COMMAND = [sys.executable, "-c", "from birdhouse.cli import main; main()", "routes", "explain"]
 SPEC = """
 [storage]
 kind = "sharded"

@@ -5,9 +5,9 @@ import shlex
 import pytest
 
 import birdhouse
+from birdhouse.cli.settings import single_settings
 from tests.docs.manual import code_spans
 from topologies import questions
-from topologies.cli.settings import single_settings
 from topologies.questions.plan import AS_WRITTEN, plan_question
 from underlay.errors import InputError
 

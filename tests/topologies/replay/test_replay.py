@@ -11,8 +11,8 @@ import pytest
 from typer.testing import CliRunner
 
 import birdhouse
+from birdhouse.cli.app import app
 from tests.topologies.replay.hostile import HOSTILE, hostile_copy
-from topologies.cli.app import app
 from topologies.replay import excerpt
 from topologies.reporting.verdicts import worst_runs
 

@@ -3,7 +3,7 @@
 import pytest
 
 import birdhouse
-from topologies.cli.outcome import answer_of
+from birdhouse.cli.outcome import answer_of
 from topologies.reporting.rows import lines
 
 SPEC = {

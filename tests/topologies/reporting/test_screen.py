@@ -9,9 +9,9 @@ from rich.cells import cell_len
 from typer.testing import CliRunner
 
 import topologies
+from birdhouse.cli.app import app
 from tests.topologies.made_up_runs import arrived, made, manifest, write_run
 from tests.topologies.reporting.terminal import row
-from topologies.cli.app import app
 from topologies.formats import percent, size
 from topologies.manifest import EmulationValidity
 from topologies.reporting.answer import answer

@@ -16,7 +16,7 @@ import httpx
 
 from underlay.emulation.run import control
 
-COMMAND = [sys.executable, "-c", "from topologies.cli import main; main()"]
+COMMAND = [sys.executable, "-c", "from birdhouse.cli import main; main()"]
 PATIENCE_S = 120.0
 SPEC = """
 name = "small"

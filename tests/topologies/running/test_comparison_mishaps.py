@@ -6,8 +6,8 @@ import pytest
 from rich.console import Console
 
 import topologies
+from birdhouse.cli.full_tables import comparison_tables, survival_table
 from tests.topologies.running.small_spec import SPEC
-from topologies.cli.full_tables import comparison_tables, survival_table
 from topologies.faults.victims import busiest_first
 from topologies.manifest import EmulationValidity
 from topologies.network.topology import build_topology

@@ -8,8 +8,8 @@ from itertools import count
 import pytest
 
 import topologies
+from birdhouse.cli.options import log_once
 from tests.topologies.running.small_spec import SPEC
-from topologies.cli.options import log_once
 from topologies.running import comparison, progress
 from topologies.running.progress import Progress, Step
 

@@ -7,8 +7,8 @@ import pytest
 from typer.testing import CliRunner
 
 import birdhouse
+from birdhouse.cli.app import app
 from topologies import examples_folder
-from topologies.cli.app import app
 
 FAILS = "raise RuntimeError('was executed')"
 INLINE = {"architectures": ["own"], "protocol": {"own": {"source": FAILS}}}

@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from birdhouse.cli.catalogue import examples
 from topologies import quickstart
-from topologies.cli.catalogue import examples
 from topologies.network.topology import build_topology
 from topologies.schema import field_docs, schema_text
 from topologies.spec.model import LinkSettings, Spec, Variant

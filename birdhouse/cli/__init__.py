@@ -1,0 +1,47 @@
+"""The `birdhouse` command.
+
+Exit codes: 0 success, 1 the run failed, 2 invalid input, 3 an expectation was not met, 130 interrupted.
+"""
+
+from __future__ import annotations
+
+import gc
+import io
+import signal
+import sys
+from typing import NoReturn
+
+from typer.main import get_command
+
+from birdhouse.cli.app import app
+from birdhouse.cli.startup import loading, narrowed
+from birdhouse.cli.sudo import disable_bytecode
+from underlay.kernel.system import POSIX
+
+
+def main() -> NoReturn:
+    """Entry point of the console script."""
+    disable_bytecode()
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.encoding != "utf-8":
+        sys.stdout.reconfigure(encoding="utf-8")  # results hold users' names, which the locale may lack
+    signal.signal(signal.SIGTERM, _interrupt)
+    if POSIX and signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # not under nohup
+        signal.signal(signal.SIGHUP, _hang_up)
+    with loading():
+        command = get_command(narrowed(app, sys.argv[1:]))
+    try:
+        command()
+    finally:
+        gc.freeze()  # spares the collections during the interpreter's exit
+    raise SystemExit(0)
+
+
+def _hang_up(number: int, _frame: object) -> NoReturn:
+    """A closed terminal cleans up like Ctrl-C. Shell and kernel both send SIGHUP; the second is ignored."""
+    signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
+def _interrupt(_number: int, _frame: object) -> NoReturn:
+    """SIGTERM cleans up like Ctrl-C."""
+    raise KeyboardInterrupt

@@ -1,0 +1,161 @@
+"""`birdhouse campaign`."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from birdhouse.cli.options import (
+    ArchitecturesOption,
+    DilationOption,
+    FabricName,
+    JsonOption,
+    OutOption,
+    ReportOption,
+    SeedOption,
+    SweepOption,
+    WorkersOption,
+    log,
+    with_dilation,
+)
+
+if TYPE_CHECKING:
+    from topologies.campaigns.results import Campaign
+
+FAULTS_SHOWN = 3
+"""A longer schedule is left to `--all`."""
+
+
+def campaign(
+    spec: Annotated[
+        Path | None,
+        typer.Argument(
+            metavar="SPEC", help="A spec, or a campaign's folder to resume. Default: the quickstart."
+        ),
+    ] = None,
+    architectures: ArchitecturesOption = None,
+    fabric: Annotated[
+        FabricName | None,
+        typer.Option(
+            help="mininet needs root and makes one run at a time on each machine. auto is the simulation."
+        ),
+    ] = None,
+    seed: SeedOption = None,
+    seeds: Annotated[
+        int | None,
+        typer.Option(
+            metavar="N",
+            min=1,
+            help="Runs per architecture and setting. Default: 100. A larger N extends a campaign's folder.",
+        ),
+    ] = None,
+    settings: SweepOption = None,
+    kill: Annotated[
+        int | None,
+        typer.Option(
+            metavar="K", min=1, help="Replace the spec's faults with 0, 1, ... K crashes, as in compare."
+        ),
+    ] = None,
+    shrink: Annotated[
+        int, typer.Option(metavar="N", min=0, help="How many different failures to shrink.")
+    ] = 3,
+    figure: Annotated[
+        str | None,
+        typer.Option(
+            metavar="NAME",
+            help="What the charts of a sweep show: scheduled, delivery, survivability, reachable, "
+            "availability, storage_availability, safe or passed.",
+        ),
+    ] = None,
+    workers: WorkersOption = None,
+    scheduler: Annotated[
+        str, typer.Option(metavar="ADDRESS", help="Run on this Dask scheduler's workers.")
+    ] = "",
+    timeout: Annotated[
+        float, typer.Option(metavar="SECONDS", help="A simulation that takes longer ends as an error.")
+    ] = 600,
+    out: OutOption = None,
+    as_json: JsonOption = False,
+    with_report: ReportOption = True,
+    show_all: Annotated[bool, typer.Option("--all", help="Print everything, not only one screen.")] = False,
+    dilation: DilationOption = None,
+) -> None:
+    """Run many seeds and fault schedules, find the worst, and shrink those that fail.
+
+    The exit code is 3 if a run is broken, raises an error or misses an expectation.
+    After an interrupt, the same command makes only the missing runs.
+    """
+    import topologies
+    from birdhouse.cli.expectations import EXIT_UNMET
+    from birdhouse.cli.settings import parse_settings
+    from birdhouse.cli.tables import print_json
+    from topologies.campaigns import wording
+
+    result = topologies.campaign(
+        spec,
+        architectures=architectures or (),
+        fabric=fabric,
+        seed=seed,
+        seeds=seeds,
+        settings=parse_settings(with_dilation(settings, dilation)),
+        kill=kill,
+        shrink=shrink,
+        figure=figure,
+        workers=workers,
+        scheduler=scheduler,
+        timeout_s=timeout,
+        out=out,
+        say=log,
+        report=with_report,
+    )
+    if as_json:
+        print_json(
+            {
+                "folder": str(result.folder),
+                "counts": result.counts,
+                "cells": result.cells,
+                "worst": result.worst,
+                "shrunk": result.shrunk,
+                "leads": result.leads,
+                "answer": wording.answer(result),
+                "left_out": list(wording.left_out(result)),
+            }
+        )
+    else:
+        last = f"report: {result.folder / 'report.html'}" if with_report else f"results: {result.folder}"
+        (_print_all if show_all else _print_screen)(result, last)
+    if result.counts["failed"]:
+        raise typer.Exit(EXIT_UNMET)
+
+
+def _print_screen(result: Campaign, last: str) -> None:
+    from birdhouse.cli.one_screen import one_screen
+    from topologies.campaigns import wording
+
+    first, *notes = wording.notes(result)
+    failures = [
+        text
+        for finding in wording.findings(result)
+        for text in (
+            f"{finding.title}. {finding.sentences[0]}",
+            *(finding.faults if len(finding.faults) <= FAULTS_SHOWN else ()),
+            finding.command,
+        )
+        if text
+    ]
+    rows, warnings = wording.cell_rows(result), list(wording.left_out(result))
+    print(one_screen(rows, [first, *failures, *notes], warnings, wording.answer(result), last))
+
+
+def _print_all(result: Campaign, last: str) -> None:
+    from birdhouse.cli.tables import console, rows_table
+    from topologies.campaigns import wording
+
+    console().print(rows_table(wording.cell_rows(result)))
+    print(*wording.notes(result), *wording.leads(result), sep="\n")
+    console().print(rows_table(wording.worst_rows(result)))
+    for finding in wording.findings(result):
+        print(finding.title, *finding.sentences, *finding.faults, finding.command, sep="\n  ", end="\n\n")
+    print(*wording.left_out(result), "", *wording.answer(result), last, sep="\n")

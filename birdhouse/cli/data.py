@@ -1,0 +1,83 @@
+"""`birdhouse data`, and the options of all commands that read tables."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable
+from functools import wraps
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from birdhouse.cli.group import Commands
+from underlay.tables.options import TableOptions
+
+app = typer.Typer(
+    name="data",
+    cls=Commands,
+    help="Inspect your own files of readings: CSV, Excel, JSON or Parquet.",
+    no_args_is_help=True,
+    context_settings={"help_option_names": ["-h", "--help"]},
+)
+
+_FLAGS: dict[str, tuple[Any, str, str]] = {
+    "columns": (
+        list[str],
+        "NAME=COLUMN,...",
+        "Which column is device, kind, t_event, value or sequence: device=entity_id,value=state. "
+        "With one column per kind: temperature=T,humidity=RH. "
+        "Join columns with t_event=Date+Time or device=site+id.",
+    ),
+    "device": (str, "NAME", "The device, if no column gives it. Default: the file's name."),
+    "kind": (str, "NAME", "The kind, if no column gives it."),
+    "missing": (list[str], "VALUE,...", "Values that mean no reading, such as -999,-99.9,ERR."),
+    "timezone": (str, "ZONE", "Zone of times without an offset, such as Europe/Berlin. Default: UTC."),
+    "time_format": (str, "FORMAT", "s, ms, us, ns, excel, iso, dmy, mdy, ymd, or a strptime pattern."),
+    "separator": (str, "SIGN", "The character between cells, or tab."),
+    "decimal": (str, "SIGN", "The decimal point or comma."),
+    "encoding": (str, "NAME", "The text encoding, such as cp1252."),
+    "sheet": (str, "NAME", "The sheet of a workbook."),
+    "header_line": (int, "N", "The line with the column names; 0 if there is none."),
+}
+_PANEL = "Reading tables (detected unless given)"
+
+
+def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
+    """Replace a command's parameter `table` by one flag for each of the `TableOptions`."""
+
+    @wraps(command)
+    def with_flags(**arguments: Any) -> None:
+        given = {name: value for name in _FLAGS if (value := arguments.pop(name, None)) is not None}
+        given["columns"] = ",".join(given.get("columns", ()))
+        given["missing"] = tuple(
+            word.strip() for each in given.get("missing", ()) for word in each.split(",")
+        )
+        command(**arguments, table=TableOptions(**given))
+
+    own = inspect.signature(command, eval_str=True).parameters
+    parameters = [each for each in own.values() if each.name != "table"]
+    for name, (kind, metavar, text) in _FLAGS.items():
+        option = typer.Option(
+            None, f"--{name.replace('_', '-')}", metavar=metavar, help=text, rich_help_panel=_PANEL
+        )
+        parameters.append(
+            inspect.Parameter(name, inspect.Parameter.KEYWORD_ONLY, default=option, annotation=kind | None)
+        )
+    with_flags.__signature__ = inspect.Signature(parameters)  # type: ignore[attr-defined]
+    with_flags.__annotations__ = {each.name: each.annotation for each in parameters}
+    return with_flags
+
+
+@app.command()
+@with_table_options
+def look(
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="A table of readings, packed or not.")],
+    as_json: Annotated[bool, typer.Option("--json", help="Print the result as JSON.")] = False,
+    *,
+    table: TableOptions,
+) -> None:
+    """Show how a file is understood: its columns, time span, gaps, and what would be left out."""
+    from birdhouse.cli.data_tables import print_look
+
+    print_look(file, table, as_json=as_json)

@@ -1,0 +1,92 @@
+"""Error handling and help layout for all commands."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import sys
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+import typer
+from typer.core import TyperCommand, TyperGroup
+
+from birdhouse.cli.pipes import outliving_readers
+from underlay.errors import BirdhouseError
+from underlay.packages import explaining_imports
+
+_PLACEHOLDERS = {"int": "N", "float": "NUMBER", "str": "TEXT"}
+_JUDGING = ("run", "compare", "campaign", "lifetime", "question", "diff")
+"""Their results and exit codes must not depend on whether somebody reads their output."""
+
+
+class Commands(TyperGroup):
+    """Turns a user's error into one line on stderr and an exit code, without a traceback."""
+
+    def get_command(self, ctx: Any, cmd_name: str) -> Any:
+        command = super().get_command(ctx, cmd_name)
+        if isinstance(command, TyperCommand):
+            # At 80 columns, Rich's table of options leaves under 20 for the text and truncates words.
+            command.rich_markup_mode = None
+            command.context_settings["max_content_width"] = shutil.get_terminal_size().columns
+            _hide_types(command.params)
+        return command
+
+    def resolve_command(self, ctx: Any, args: list[str]) -> Any:
+        if ctx.parent is None and args[0] in _JUDGING:
+            ctx.with_resource(outliving_readers())
+        return super().resolve_command(ctx, args)
+
+    def format_help(self, ctx: Any, formatter: Any) -> None:
+        _hide_types(self.get_params(ctx))
+        super().format_help(ctx, formatter)
+
+    def make_context(self, *arguments: Any, **options: Any) -> Any:
+        try:
+            return super().make_context(*arguments, **options)
+        except typer.TyperException as error:
+            raise _usage_error(error) from error
+
+    def invoke(self, ctx: Any) -> Any:
+        try:
+            with explaining_imports(f"`{ctx.command_path}`" if ctx.parent else "this"):
+                return super().invoke(ctx)
+        except typer.TyperException as error:
+            raise _usage_error(error) from error
+        except BirdhouseError as error:
+            print(f"birdhouse: {error}", file=sys.stderr)
+            raise typer.Exit(error.exit_code) from error
+        except BrokenPipeError as error:  # the reader, such as `head`, closed the pipe
+            os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+            raise typer.Exit(0) from error
+        except KeyboardInterrupt as error:
+            with suppress(OSError):  # after SIGHUP the terminal is gone
+                print("birdhouse: interrupted", file=sys.stderr)
+            raise typer.Exit(130) from error
+
+
+def _hide_types(parameters: list[Any]) -> None:
+    """Typer's help shows Python's types, such as `<bool>` and `<list[Path]>`, and has no setting for that."""
+    for parameter in parameters:
+        parameter.display_type = partial(_placeholder, parameter)
+
+
+def _placeholder(parameter: Any, ctx: Any) -> str:
+    """What to write for a parameter without a `metavar`: its choices, or a word such as `PATH`."""
+    shown: str = re.sub(r"^<(list\[)?|( range)?\]?>$", "", type(parameter).display_type(parameter, ctx))
+    if parameter.type_descriptor.is_choice:
+        return shown
+    if parameter.param_type_name == "argument" or parameter.is_flag:
+        return ""
+    return _PLACEHOLDERS.get(shown, shown.upper())
+
+
+def _usage_error(error: Any) -> Exception:
+    """Print Typer's usage error on one line, like other errors."""
+    words = " ".join(error.format_message().split()).rstrip(".").replace("Value error, ", "")
+    if words:  # empty if Typer has printed the help instead
+        hint = f" (see {error.ctx.command_path} --help)" if error.ctx else ""
+        print(f"birdhouse: {words[0].lower()}{words[1:]}{hint}", file=sys.stderr)
+    return typer.Exit(error.exit_code)

@@ -1,0 +1,339 @@
+"""`birdhouse job`: the command line of `topologies.running.job_runs`."""
+
+from __future__ import annotations
+
+import sys
+from enum import StrEnum
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+from typer.core import TyperCommand
+
+from birdhouse.cli.data import with_table_options
+from birdhouse.cli.group import Commands
+from birdhouse.cli.sudo import owned_by_caller
+from birdhouse.cli.tokens import TokenFileOption, TokenOption, read_token
+from underlay.tables.options import TableOptions
+
+if TYPE_CHECKING:
+    from gateway.mapreduce import JobSource
+    from topologies.running.job_runs import Outcome
+
+ROOT_NOTE = (
+    "A gateway comes from `birdhouse up`, which needs root. Without root, run a job on files with --input, "
+    "or add it to a spec and simulate it with `birdhouse compare`."
+)
+
+app = typer.Typer(
+    name="job",
+    cls=Commands,
+    help="Run MapReduce jobs over the birdhouses' data or your own files.",
+    epilog=ROOT_NOTE,
+    no_args_is_help=True,
+    context_settings={"help_option_names": ["-h", "--help"]},
+)
+
+
+class Executor(StrEnum):
+    birdhouse = "birdhouse"
+    local = "local"
+    dask = "dask"
+
+
+class Format(StrEnum):
+    table = "table"
+    csv = "csv"
+    jsonl = "jsonl"
+    parquet = "parquet"
+
+
+AtOption = Annotated[str, typer.Option("--at", metavar="URL", help="The gateway of a running network.")]
+IdArgument = Annotated[str, typer.Argument(metavar="ID")]
+JobArgument = Annotated[
+    str,
+    typer.Argument(metavar="JOB", help="A job file, or the name of a ready-made job (`birdhouse job list`)."),
+]
+SetOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--set",
+        metavar="NAME=VALUE",
+        help="A parameter of the job, such as window=1d or fill=linear; repeatable. "
+        "`birdhouse job list` shows them.",
+    ),
+]
+JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
+InputOption = Annotated[
+    list[Path] | None,
+    typer.Option(
+        "--input",
+        metavar="FILE",
+        help="Read this file (CSV, Excel, JSON, Parquet, text) or folder of Parquet instead of the store; "
+        "repeatable. "
+        "`birdhouse data look FILE` shows how it is understood.",
+    ),
+]
+FormatOption = Annotated[Format, typer.Option("--format", help="Format of the result.")]
+OutOption = Annotated[Path | None, typer.Option(help="Write the result to this file.")]
+RowsOption = Annotated[int, typer.Option(metavar="N", min=1, help="Maximum number of rows in a table.")]
+PlotOption = Annotated[Path | None, typer.Option(help="Also plot the result to this .svg or .png file.")]
+PlotColumnOption = Annotated[
+    list[str] | None, typer.Option(metavar="NAME", help="The column to plot; repeatable. Default: the mean.")
+]
+PlotUnitOption = Annotated[
+    str, typer.Option(metavar="UNIT", help="The plot's unit, if the input names none.")
+]
+AT = "http://127.0.0.1:8080"
+
+
+@app.command(epilog=ROOT_NOTE)
+@with_table_options
+def run(
+    job: JobArgument,
+    settings: SetOption = None,
+    executor: Annotated[
+        Executor | None,
+        typer.Option(help="Default: birdhouse (the running network), or local with --input."),
+    ] = None,
+    inputs: InputOption = None,
+    at: AtOption = AT,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    workers: Annotated[
+        int, typer.Option(metavar="N", min=1, help="Number of workers in a local Dask cluster.")
+    ] = 2,
+    scheduler: Annotated[str, typer.Option(metavar="ADDRESS", help="Use this running Dask scheduler.")] = "",
+    form: FormatOption = Format.table,
+    out: OutOption = None,
+    plot: PlotOption = None,
+    plot_column: PlotColumnOption = None,
+    plot_unit: PlotUnitOption = "",
+    rows: RowsOption = 40,
+    *,
+    table: TableOptions,
+) -> None:
+    """Run a job and print its result.
+
+    For example: birdhouse job run hourly --input garden.csv --plot hourly.png
+    """
+    from birdhouse.cli.job_tables import live_progress
+    from topologies.running import job_runs
+
+    paths = _files(inputs)
+    job_runs.check_output(out, form.value, [*paths, Path(job)])
+    _check_plot(plot, plot_column, plot_unit)
+    source = job_runs.source_of(job, _parameters(settings), table)
+    kind = executor or (Executor.local if paths else Executor.birdhouse)
+    with live_progress(quiet=not sys.stderr.isatty()) as on_progress:
+        outcome = job_runs.run(
+            source,
+            kind.value,
+            paths,
+            at=at,
+            token=read_token(token, token_file),
+            workers=workers,
+            scheduler=scheduler,
+            told=on_progress,
+        )
+    _print_columns(paths, source)
+    _output(outcome, form, out, rows)
+    _plot(outcome, plot, plot_column, plot_unit, source)
+
+
+class _SqlCommand(TyperCommand):
+    """Accepts a query that starts with a `--` comment, which looks like an option but has several lines."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        args = [f" {each}" if each.startswith("--") and "\n" in each else each for each in args]
+        return super().parse_args(ctx, args)
+
+
+@app.command(cls=_SqlCommand)
+@with_table_options
+def sql(
+    query: Annotated[str, typer.Argument(metavar="QUERY", help="A SELECT statement in DuckDB's dialect.")],
+    inputs: InputOption = None,
+    since: Annotated[
+        str | None, typer.Option(metavar="TIME", help="Load only readings from this time on.")
+    ] = None,
+    until: Annotated[
+        str | None, typer.Option(metavar="TIME", help="Load only readings before this time.")
+    ] = None,
+    at: AtOption = AT,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    form: FormatOption = Format.table,
+    out: OutOption = None,
+    plot: PlotOption = None,
+    plot_column: PlotColumnOption = None,
+    plot_unit: PlotUnitOption = "",
+    rows: RowsOption = 40,
+    *,
+    table: TableOptions,
+) -> None:
+    """Query files, or a snapshot of the store, with SQL.
+
+    The table `readings` has device, kind, time, value, and a column for each field; the query
+    "describe readings" lists them. Days and hours follow --timezone.
+
+    For example: birdhouse job sql "select kind, max(value) from readings group by all" --input garden.csv
+    """
+    from topologies.running import job_runs
+
+    inputs = _files(inputs)
+    quoted = job_runs.files_of_query(query)
+    job_runs.check_output(out, form.value, [*inputs, *quoted])
+    _check_plot(plot, plot_column, plot_unit)
+    outcome = job_runs.run_sql(
+        query, inputs or [], table, since=since, until=until, at=at, token=read_token(token, token_file)
+    )
+    _print_columns(inputs or [], table)
+    _output(outcome, form, out, rows)
+    _plot(outcome, plot, plot_column, plot_unit)
+
+
+@app.command("list")
+def list_(
+    at: AtOption = AT,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """List a gateway's jobs and the ready-made jobs."""
+    from birdhouse.cli.job_tables import print_jobs
+    from topologies.running import job_runs
+
+    print_jobs(job_runs.list_jobs(at, read_token(token, token_file)), as_json=as_json)
+
+
+@app.command()
+def status(
+    id_: IdArgument,
+    at: AtOption = AT,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Show the state of a job and its tasks."""
+    from birdhouse.cli.job_tables import print_state
+    from topologies.running import job_runs
+
+    print_state(job_runs.gateway(at, read_token(token, token_file)).job(id_), as_json=as_json)
+
+
+@app.command()
+def result(
+    id_: IdArgument,
+    at: AtOption = AT,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    form: FormatOption = Format.table,
+    out: OutOption = None,
+    rows: RowsOption = 40,
+) -> None:
+    """Fetch the result of a finished job."""
+    from topologies.running import job_runs
+
+    job_runs.check_output(out, form.value)
+    _output(job_runs.fetch_result(id_, at, read_token(token, token_file)), form, out, rows)
+
+
+@app.command()
+def cancel(
+    id_: IdArgument, at: AtOption = AT, token: TokenOption = "", token_file: TokenFileOption = None
+) -> None:
+    """Stop a job and discard its partial result."""
+    from topologies.running import job_runs
+
+    state = job_runs.gateway(at, read_token(token, token_file)).cancel(id_)
+    print(f"job {state.id} is {state.state}")
+
+
+@app.command()
+@with_table_options
+def explain(
+    job: JobArgument,
+    settings: SetOption = None,
+    inputs: InputOption = None,
+    at: AtOption = AT,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    as_json: JsonOption = False,
+    *,
+    table: TableOptions,
+) -> None:
+    """Show a job's plan: its splits, their readers and the data sent over the network."""
+    from birdhouse.cli.job_tables import print_plan
+    from topologies.running import job_runs
+
+    source = job_runs.source_of(job, _parameters(settings), table)
+    print_plan(
+        job_runs.explain_job(source, _files(inputs), at, read_token(token, token_file)), as_json=as_json
+    )
+
+
+def _print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:
+    from gateway.mapreduce.model.inputs import ExpectedInput
+    from gateway.mapreduce.model.job import expected_input
+    from underlay.tables.series import summary
+
+    expected = (
+        ExpectedInput(job, records=True, missed_keys="add")
+        if isinstance(job, TableOptions)
+        else expected_input(job)
+    )
+    if line := summary(filter(None, expected.layouts_of(paths))):
+        print(f"columns: {line}", file=sys.stderr)
+
+
+def _output(outcome: Outcome, form: Format, out: Path | None, rows: int) -> None:
+    from birdhouse.cli.job_tables import print_outcome, print_summary, summary_lines
+    from topologies.running import job_runs
+
+    if out is None:
+        print_outcome(outcome, form.value, rows)
+    else:
+        print_summary(outcome)
+        with owned_by_caller(out):
+            written = job_runs.write(outcome.result, out, form.value, summary_lines(outcome))
+        print(f"result: {written}", file=sys.stderr)
+
+
+def _files(inputs: list[Path] | None) -> list[Path]:
+    from underlay.tables.containers import table_files
+
+    return table_files(inputs or [])
+
+
+def _check_plot(plot: Path | None, columns: list[str] | None, unit: str) -> None:
+    from topologies.running import job_runs
+
+    if plot is not None:
+        job_runs.check_plot(plot)
+    elif columns or unit:
+        raise typer.BadParameter("--plot-column and --plot-unit need --plot FILE")
+
+
+def _plot(
+    outcome: Outcome, plot: Path | None, columns: list[str] | None, unit: str, source: JobSource | None = None
+) -> None:
+    from topologies.running import job_runs
+
+    if plot is None:
+        return
+    with owned_by_caller(plot):
+        warning = job_runs.draw(outcome, plot, columns or (), unit, source)
+    if warning:
+        print(f"warning: {warning}", file=sys.stderr)
+    print(f"plot: {plot}", file=sys.stderr)
+
+
+def _parameters(settings: list[str] | None) -> dict[str, str]:
+    found = {}
+    for setting in settings or []:
+        name, equals, value = setting.partition("=")
+        if not equals or not name:
+            raise typer.BadParameter(f"--set expects NAME=VALUE, got {setting!r}")
+        found[name] = value
+    return found

@@ -1,0 +1,367 @@
+"""`birdhouse kv`: the command line of `kv.service`."""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+from collections.abc import Iterable
+from enum import StrEnum
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from birdhouse.cli.group import Commands
+from birdhouse.cli.sudo import owned_by_caller
+
+if TYPE_CHECKING:
+    from kv.service import Backup, Where
+
+app = typer.Typer(
+    name="kv",
+    cls=Commands,
+    help="Serve and use a replicated key-value store on this machine, without root.",
+    no_args_is_help=True,
+)
+
+DEFAULT_FOLDER = Path("birdhouse-kv")
+WATCH_S = 0.5
+
+
+class KindName(StrEnum):
+    primary_backup = "primary-backup"
+    paxos = "paxos"
+    sharded = "sharded"
+
+
+DirOption = Annotated[Path, typer.Option("--dir", metavar="DIR", help="The store's folder.")]
+AtOption = Annotated[
+    list[str] | None,
+    typer.Option(
+        "--at", metavar="HOST=IP", help="A storage host of a running network, instead of --dir; repeatable."
+    ),
+]
+DeadlineOption = Annotated[
+    float,
+    typer.Option("--deadline", metavar="S", min=0.1, max=3600.0, help="Seconds to wait for completion."),
+]
+KeyArgument = Annotated[str, typer.Argument(metavar="KEY")]
+GroupArgument = Annotated[str, typer.Argument(metavar="GROUP", help="Such as g2.")]
+
+
+@app.command()
+def serve(
+    kind: Annotated[KindName | None, typer.Option(help="Kind of a new store. Default: sharded.")] = None,
+    hosts: Annotated[
+        int | None,
+        typer.Option(metavar="N", min=1, help="Number of host processes. Default: 5, or 3 with one group."),
+    ] = None,
+    groups: Annotated[
+        int | None, typer.Option(metavar="N", min=1, help="Groups in a sharded store. Default: 3.")
+    ] = None,
+    replicas: Annotated[
+        int | None,
+        typer.Option(metavar="N", min=1, help="Replicas per group. Default: 3, or 2 for primary-backup."),
+    ] = None,
+    folder: DirOption = DEFAULT_FOLDER,
+    port: Annotated[
+        int | None, typer.Option(help="First of the hosts' consecutive Redis ports. Default: 7001.")
+    ] = None,
+    host: Annotated[str, typer.Option(metavar="HOST", help="Serve only this host.")] = "",
+    respawn: Annotated[bool, typer.Option("--respawn", help="Restart hosts that exit.")] = False,
+) -> None:
+    """Serve a store until Ctrl-C, with one process per host. The data stays in --dir."""
+    from kv import service
+
+    with owned_by_caller(folder):
+        service.serve(
+            folder,
+            kind=kind.value if kind else None,
+            hosts=hosts,
+            groups=groups,
+            replicas=replicas,
+            port=port,
+            only=host,
+            respawn=respawn,
+            say=_log,
+        )
+
+
+@app.command()
+def status(
+    watch: Annotated[bool, typer.Option("--watch", help="Refresh until Ctrl-C.")] = False,
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    as_json: Annotated[
+        bool, typer.Option("--json", help="Print JSON; with --watch, one document per line.")
+    ] = False,
+) -> None:
+    """Show leaders, log positions and slots. Exit code 1 if some slots are not served."""
+    from birdhouse.cli.kv_tables import show, watch_lines, watch_live
+
+    where = _where(folder, at)
+    if watch:
+        (watch_lines if as_json else watch_live)(where, WATCH_S)
+    elif not show(where, as_json=as_json):
+        raise typer.Exit(1)
+
+
+@app.command()
+def get(
+    key: KeyArgument,
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    stale: Annotated[bool, typer.Option("--stale", help="Read from any replica; may be outdated.")] = False,
+    deadline_s: DeadlineOption = 10.0,
+) -> None:
+    """Print a value. Exit code 1 if the key does not exist."""
+    from kv import service
+    from underlay.errors import RunFailed
+
+    value = service.get(_where(folder, at), _bytes(key), stale=stale, deadline_s=deadline_s)
+    if value is None:
+        raise RunFailed(f"key {key!r} does not exist")
+    sys.stdout.flush()
+    sys.stdout.buffer.write(value + b"\n" if sys.stdout.isatty() else value)
+    sys.stdout.buffer.flush()
+
+
+@app.command()
+def put(
+    key: KeyArgument,
+    value: Annotated[str, typer.Argument(metavar="VALUE|@FILE", help="@- is standard input.")],
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    deadline_s: DeadlineOption = 10.0,
+) -> None:
+    """Write a value and wait until it is replicated and durable."""
+    from kv import service
+
+    service.put(_where(folder, at), _bytes(key), _value(value), deadline_s=deadline_s)
+
+
+@app.command()
+def delete(
+    keys: Annotated[list[str], typer.Argument(metavar="KEY")],
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    deadline_s: DeadlineOption = 10.0,
+) -> None:
+    """Delete keys and print how many existed."""
+    from kv import service
+
+    print(service.delete(_where(folder, at), *map(_bytes, keys), deadline_s=deadline_s))
+
+
+@app.command()
+def scan(
+    prefix: Annotated[str, typer.Argument(metavar="PREFIX", show_default=False)] = "",
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+) -> None:
+    """Print all keys with a prefix, one per line."""
+    from kv import service
+
+    _print_lines((key,) for key in service.scan(_where(folder, at), _bytes(prefix)))
+
+
+@app.command("range")
+def range_(
+    start: Annotated[str, typer.Argument(metavar="START")],
+    end: Annotated[str, typer.Argument(metavar="END", help="Not included.")],
+    limit: Annotated[int | None, typer.Option(metavar="N", min=1, help="Maximum number of keys.")] = None,
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+) -> None:
+    """Print a consistent, sorted snapshot of one slot's keys and values from START to END.
+
+    Keys with the same text in braces share a slot: obs:{cam3}:17.
+    """
+    from kv import service
+
+    _print_lines(service.range_(_where(folder, at), _bytes(start), _bytes(end), limit=limit))
+
+
+@app.command()
+def move(
+    slots: Annotated[str, typer.Argument(metavar="SLOTS", help="Such as 0-99,512.")],
+    group: GroupArgument,
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    deadline_s: DeadlineOption = 60.0,
+) -> None:
+    """Move slots to a group and wait until it serves them."""
+    from kv import service
+
+    print(f"configuration {service.move(_where(folder, at), slots, group, deadline_s=deadline_s)}")
+
+
+@app.command()
+def join(
+    group: GroupArgument,
+    hosts: Annotated[list[str], typer.Argument(metavar="HOST", help="Such as store6; created if new.")],
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    deadline_s: DeadlineOption = 60.0,
+) -> None:
+    """Add a group and wait until it serves its share of the slots."""
+    from kv import service
+
+    with owned_by_caller(folder):
+        print(f"configuration {service.join(_where(folder, at), group, hosts, deadline_s=deadline_s)}")
+
+
+@app.command()
+def leave(
+    group: GroupArgument,
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    deadline_s: DeadlineOption = 60.0,
+) -> None:
+    """Remove a group and wait until the other groups serve its slots."""
+    from kv import service
+
+    with owned_by_caller(folder):
+        print(f"configuration {service.leave(_where(folder, at), group, deadline_s=deadline_s)}")
+
+
+@app.command()
+def replace(
+    old: Annotated[str, typer.Argument(metavar="HOST", help="The host to remove, running or not.")],
+    new: Annotated[str | None, typer.Argument(metavar="NEW", show_default=False)] = None,
+    folder: DirOption = DEFAULT_FOLDER,
+    deadline_s: DeadlineOption = 60.0,
+) -> None:
+    """Replace a host and wait until the new one has caught up and votes."""
+    from kv import service
+
+    with owned_by_caller(folder):
+        print(service.replace(folder, old, new, deadline_s=deadline_s))
+
+
+@app.command()
+def backup(
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="Replaced if it is an older backup.")],
+    folder: DirOption = DEFAULT_FOLDER,
+    at: AtOption = None,
+    deadline_s: Annotated[
+        float,
+        typer.Option(
+            "--deadline", metavar="S", min=0.1, max=3600.0, help="Seconds to retry after a failure."
+        ),
+    ] = 30.0,
+) -> None:
+    """Write all keys, as of one instant, to a file while the store serves."""
+    from kv import service
+
+    with owned_by_caller(file):
+        print(f"{file}: {_contents(service.backup(_where(folder, at), file, deadline_s=deadline_s))}")
+
+
+@app.command()
+def restore(
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="A file from `birdhouse kv backup`.")],
+    folder: Annotated[
+        Path, typer.Option("--dir", metavar="DIR", help="A new or empty folder.")
+    ] = DEFAULT_FOLDER,
+    kind: Annotated[KindName | None, typer.Option(help="Kind of the new store.")] = None,
+    hosts: Annotated[int | None, typer.Option(metavar="N", min=1, help="Number of hosts.")] = None,
+    groups: Annotated[int | None, typer.Option(metavar="N", min=1, help="Groups in a sharded store.")] = None,
+    replicas: Annotated[int | None, typer.Option(metavar="N", min=1, help="Replicas per group.")] = None,
+    check: Annotated[bool, typer.Option("--check", help="Only verify the file.")] = False,
+) -> None:
+    """Create a store from a backup, by default of the same kind and size as the original."""
+    from kv import service
+
+    if check:
+        print(f"{file} is intact: {_contents(service.verify_backup(file))}")
+        return
+    with owned_by_caller(folder):
+        restored = service.restore(
+            file, folder, kind=kind.value if kind else None, hosts=hosts, groups=groups, replicas=replicas
+        )
+    expired = f"; {restored.expired:,} of them had expired and are left out" * bool(restored.expired)
+    print(f"restored {_contents(restored)}{expired}")
+    _log(f"birdhouse kv serve --dir {folder} starts the store")
+
+
+@app.command()
+def refound(
+    group: Annotated[str, typer.Argument(metavar="GROUP", help="Such as g1, or ctl for the controller.")],
+    source: Annotated[
+        str | None,
+        typer.Option("--from", metavar="HOST", help="The disk to keep. Default: the most recent intact one."),
+    ] = None,
+    folder: DirOption = DEFAULT_FOLDER,
+    yes: Annotated[bool, typer.Option("--yes", help="Accept the loss and proceed.")] = False,
+) -> None:
+    """Found a group of a stopped store again from one good disk, after too many disks were lost.
+
+    Prints what may be lost. Without --yes it changes nothing, and the exit code is 1.
+    """
+    from kv import service
+
+    def confirm(plan: service.Refounding) -> bool:
+        print("\n".join(plan.describe()), flush=True)
+        return yes
+
+    with owned_by_caller(folder):
+        service.refound(folder, group, source=source, confirm=confirm)
+    if not yes:
+        _log("nothing was changed; add --yes to proceed")
+        raise typer.Exit(1)
+    _log(f"{group} is founded again; birdhouse kv serve --dir {folder} starts the store")
+
+
+def _contents(backup: Backup) -> str:
+    from kv.service.diagnosis import utc
+
+    keys = "1 key" if backup.keys == 1 else f"{backup.keys:,} keys"
+    return f"{keys} as of {utc(backup.header.unix_s)}, {backup.size_bytes:,} bytes"
+
+
+def _where(folder: Path, at: list[str] | None) -> Where:
+    """The folder, or the addresses of `--at`: each is `store1=10.0.0.7` or a resolvable name."""
+    from underlay.errors import InputError
+
+    if not at:
+        return folder
+    hosts = {}
+    for text in at:
+        host, _, ip = text.partition("=")
+        if not host.strip("0123456789."):
+            raise InputError(f"{text!r} lacks the host's name", key="--at", hint="use HOST=IP")
+        try:
+            hosts[host] = socket.gethostbyname(ip or host)
+        except (OSError, UnicodeError) as error:
+            raise InputError(f"cannot resolve {text!r}", key="--at", hint="use HOST=IP") from error
+    return hosts
+
+
+def _bytes(text: str) -> bytes:
+    """The argument's original bytes, in any locale."""
+    return os.fsencode(text)
+
+
+def _value(text: str) -> bytes:
+    from underlay.errors import InputError
+
+    if text == "@-":
+        return sys.stdin.buffer.read()
+    if not text.startswith("@"):
+        return _bytes(text)
+    try:
+        return Path(text[1:]).read_bytes()
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", file=text[1:]) from error
+
+
+def _print_lines(rows: Iterable[Iterable[bytes]]) -> None:
+    """Print tab-separated fields, escaping bytes that are not UTF-8."""
+    for row in rows:
+        print("\t".join(field.decode(errors="backslashreplace") for field in row))
+
+
+def _log(text: str) -> None:
+    print(f"birdhouse: {text}", file=sys.stderr, flush=True)

@@ -1,0 +1,144 @@
+"""The commands `fault` and `clean`, and the output of `up`."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Annotated, Any
+
+import typer
+
+from underlay.errors import InputError, unknown
+from underlay.faults.catalogue import KINDS, PARAMETERS, describe
+from underlay.kernel.system import LINUX
+
+if TYPE_CHECKING:
+    from topologies.planning.deployment import Endpoint
+
+RunOption = Annotated[str | None, typer.Option("--run", help="Name of the network, if several are running.")]
+
+
+def fault(
+    verb: Annotated[
+        str,
+        typer.Argument(metavar="VERB", help="crash, restart, link-down, ...: see `birdhouse list faults`."),
+    ],
+    targets: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="DEVICE",
+            help="One device, the two ends of a link, or a partition's groups (cam1,cam2 cam3).",
+        ),
+    ] = None,
+    for_s: Annotated[
+        float | None, typer.Option("--for", metavar="SECONDS", help="End the fault after this time.")
+    ] = None,
+    changes: Annotated[
+        list[str] | None,
+        typer.Option("--set", metavar="KEY=VALUE", help="For degrade, such as loss_ratio=0.3; repeatable."),
+    ] = None,
+    in_run: RunOption = None,
+    as_json: Annotated[bool, typer.Option("--json", help="Print the result as JSON.")] = False,
+    **parameters: Any,
+) -> None:
+    """Inject or end a fault in the running network."""
+    import topologies
+    from birdhouse.cli.settings import single_settings
+    from birdhouse.cli.tables import print_json
+
+    options = {"for_s": for_s, "changes": single_settings(changes) if changes else None, **parameters}
+    given = {key: value for key, value in options.items() if value is not None}
+    done = topologies.fault(verb, run=in_run, **_target_keys(verb, targets or []), **given)
+    if done.warning:
+        print(f"birdhouse: warning: {done.warning}", file=sys.stderr)
+    if as_json:
+        print_json(done)
+    else:
+        print(f"{done.t_s:.1f} s: {describe(done.fault)}" + (f", for {done.for_s:g} s" if done.for_s else ""))
+
+
+def _add_fault_options() -> None:
+    """Typer reads a command's options from its signature, so put one there for each parameter of a fault."""
+    signature = inspect.signature(fault, eval_str=True)
+    *written, _ = signature.parameters.values()
+    derived = [
+        inspect.Parameter(
+            name,
+            inspect.Parameter.KEYWORD_ONLY,
+            default=None,
+            annotation=Annotated[each.type | None, typer.Option(help=each.description)],
+        )
+        for name, each in PARAMETERS.items()
+        if name not in signature.parameters
+    ]
+    vars(fault)["__signature__"] = signature.replace(parameters=[*written, *derived])
+
+
+_add_fault_options()
+
+
+def clean(
+    everything: Annotated[
+        bool, typer.Option("--all", help="Include other directories and, as root, other users.")
+    ] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would be removed.")] = False,
+    yes: Annotated[bool, typer.Option("--yes", help="With --all on a terminal: do not ask.")] = False,
+) -> None:
+    """Remove the leftovers of your killed runs in or below this directory.
+
+    Runs in progress are not touched. Use sudo if the killed run was started with sudo.
+    """
+    if not LINUX:
+        return
+    from underlay.emulation.run.cleanup import leftovers, remove
+
+    found = leftovers()
+    chosen = [each for each in found if everything or each.own or not each.paths]
+    paths = [path for each in chosen for path in each.paths]
+    for path in paths:
+        print(f"to remove: {path}")
+    if len(chosen) < len(found):
+        print("killed runs of other users or directories are left alone; --all --dry-run lists them")
+    if dry_run:
+        return
+    if everything and paths and not yes and sys.stdin.isatty() and not typer.confirm("Remove these?"):
+        return
+    for each in chosen:
+        for path in remove(each.directory):
+            print(f"removed {path}")
+
+
+def print_endpoints(endpoints: Sequence[Endpoint], as_json: bool) -> None:
+    """Print each command unwrapped on a line of its own, so that it can be copied from any terminal."""
+    from birdhouse.cli.tables import print_json
+
+    if as_json:
+        print_json(endpoints)
+    else:
+        for endpoint in endpoints:
+            print(f"{endpoint.name} (on {endpoint.device})\n  {endpoint.command}")
+    sys.stdout.flush()
+
+
+def _target_keys(verb: str, targets: list[str]) -> dict[str, Any]:
+    """Map the positional arguments to the key that a spec's fault uses for them."""
+    if verb not in KINDS:
+        raise unknown("fault", verb, KINDS, "VERB")
+    key = KINDS[verb].takes
+    match key, targets:
+        case "", []:
+            return {}
+        case "device", [device]:
+            return {key: device}
+        case "between", [_, _]:
+            return {key: targets}
+        case "groups", [_, *_]:
+            return {key: [group.split(",") for group in targets]}
+    wanted, example = {
+        "": ("no device", ""),
+        "device": ("one device", " cam3"),
+        "between": ("two devices", " cam3 hub"),
+        "groups": ("one or more groups", " cam1,cam2"),
+    }[key]
+    raise InputError(f"{verb} takes {wanted}, got {len(targets)}", hint=f"birdhouse fault {verb}{example}")

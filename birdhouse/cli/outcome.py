@@ -1,0 +1,63 @@
+"""Prints the outcome of `run` and `compare`: one screen, or with `--all` every table."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+from rich.table import Table
+from rich.text import Text
+
+from birdhouse.cli.full_tables import comparison_tables, survival_table
+from birdhouse.cli.tables import console
+from topologies.captures import read_analysis
+from topologies.job_results import read_jobs
+from topologies.reporting import table, without_sensors
+from topologies.reporting.screen import answer_lines, answer_to, footer, screen
+from topologies.reporting.shown_runs import ShownRun, shown_runs
+from topologies.results import Comparison, Run
+
+
+def print_run(run: Run, *, show_all: bool) -> None:
+    group = run.with_baseline()
+    runs = shown_runs([each.folder for each in group.runs], group.names)
+    if show_all or without_sensors.only_traffic(group.summaries):
+        _print_all([table.comparison(group.summaries)], runs, run.folder)
+    else:
+        _print_lines(screen(runs, run.folder))
+
+
+def print_comparison(comparison: Comparison, *, show_all: bool) -> None:
+    runs = shown_runs([run.folder for run in comparison.runs], comparison.names())
+    if without_sensors.only_traffic([run.summary for run in runs]):
+        _print_all(comparison_tables(comparison), runs, comparison.folder)
+    elif not show_all:
+        _print_lines(screen(runs, comparison.folder))
+    elif any(run.row.killed for run in runs):
+        _print_all([survival_table(comparison)], runs, comparison.folder)
+    else:
+        _print_all(comparison_tables(comparison), runs, comparison.folder)
+
+
+def answer_of(comparison: Comparison) -> list[str]:
+    return answer_to(shown_runs([run.folder for run in comparison.runs], comparison.names()))
+
+
+def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) -> None:
+    from birdhouse.cli.job_tables import print_run_jobs  # imports the job engine
+
+    for each in tables:
+        console().print(each)
+    analyses = {run.folder.name: found for run in runs if (found := read_analysis(run.folder)) is not None}
+    if analyses:
+        console().print(table.protocols(analyses))
+    print_run_jobs([(run.folder, run.manifest.architecture, read_jobs(run.folder)) for run in runs])
+    _print_lines([Text(), *answer_lines(runs), Text(), *footer(runs, folder, folded=False)])
+
+
+def _print_lines(lines: Iterable[Text]) -> None:
+    """Characters that the terminal cannot show are replaced one for one, which keeps the styles in place."""
+    out = console()
+    for line in lines:
+        line.plain = line.plain.encode(out.encoding, "replace").decode(out.encoding)
+        out.print(line, soft_wrap=True)

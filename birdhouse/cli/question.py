@@ -1,0 +1,98 @@
+"""`birdhouse question`: the command line of `topologies.questions`."""
+
+from __future__ import annotations
+
+import shutil
+import sys
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from birdhouse.cli.options import FabricName, JsonOption, SetOption, WorkersOption, command_line, log_once
+from birdhouse.cli.settings import single_settings
+from birdhouse.cli.startup import loading
+from birdhouse.cli.sudo import give_to_caller
+
+_WIDTH_MAX = 110
+
+
+def question(
+    name: Annotated[
+        str | None,
+        typer.Argument(
+            metavar="NAME", help="A bundled question, or a spec with [question]. Default: list them."
+        ),
+    ] = None,
+    copy: Annotated[
+        bool, typer.Option("--copy", help="Write the question to NAME.toml for editing.")
+    ] = False,
+    spec: Annotated[Path | None, typer.Option(metavar="FILE", help="Ask it of your own network.")] = None,
+    settings: SetOption = None,
+    seeds: Annotated[
+        int | None,
+        typer.Option(metavar="N", min=1, help="Runs of each choice. Default: the question's; 1 on Mininet."),
+    ] = None,
+    cases: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--case",
+            metavar="NAME",
+            help="Run only this further case; repeatable. Default: all; none on Mininet.",
+        ),
+    ] = None,
+    fabric: Annotated[FabricName, typer.Option(help="mininet needs root.")] = FabricName.simulation,
+    out: Annotated[
+        Path | None, typer.Option(help="New folder for the results, or with --copy the new file.")
+    ] = None,
+    workers: WorkersOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Answer a question of a distributed-systems lecture, with numbers and a picture."""
+    from topologies import questions
+
+    if name is None:
+        if copy or spec or settings:
+            raise typer.BadParameter("name a question; `birdhouse question` lists them")
+        _print_list(questions.listed(), as_json=as_json)
+        return
+    if copy:
+        if spec or settings:
+            raise typer.BadParameter(
+                "--copy writes the question as it is, and takes neither --spec nor --set"
+            )
+        give_to_caller(written := questions.copy(name, out))
+        print(f"wrote {written}\ntry: birdhouse question {written}")
+        return
+    with loading():
+        from birdhouse.cli.tables import print_json
+        from topologies.questions import asking
+
+    answer = asking.question(
+        name,
+        spec=spec,
+        settings=single_settings(settings or []),
+        seeds=seeds,
+        cases=cases,
+        fabric=fabric.value,
+        out=out,
+        workers=workers,
+        command=command_line(),
+        say=log_once(),
+    )
+    if as_json:
+        print_json(answer)
+        return
+    text = answer.text(min(shutil.get_terminal_size((100, 24)).columns, _WIDTH_MAX))
+    text += f"\n\npicture: {answer.picture}\nruns: {answer.folder}; `birdhouse why` explains each"
+    print(text.encode(sys.stdout.encoding, "replace").decode(sys.stdout.encoding))
+
+
+def _print_list(rows: list[dict[str, str]], *, as_json: bool) -> None:
+    from birdhouse.cli.tables import console, print_json, rows_table
+
+    if as_json:
+        print_json(rows)
+    else:
+        console().print(rows_table(rows))
+        print("try: birdhouse question connect")

@@ -1,0 +1,82 @@
+"""A user's table on the command line."""
+
+import json
+import shlex
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+from birdhouse.cli.app import app
+from topologies.running import job_runs
+from underlay.errors import InputError
+
+EXPORT = (
+    "Garten\r\n\r\nZeit;Außen (°C)\r\n15.06.2024 12:00;12,5\r\n15.06.2024 12:10;13,5\r\n"
+    "15.06.2024 12:20;-999\r\n15.06.2024 15:00;20\r\nSumme;46\r\n"
+)
+
+
+@pytest.fixture(autouse=True)
+def in_a_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("garden.csv").write_bytes(EXPORT.encode("cp1252"))
+
+
+def birdhouse(command):
+    result = CliRunner().invoke(app, shlex.split(command), catch_exceptions=False)
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
+def test_look_says_what_was_understood():
+    found = json.loads(birdhouse("data look garden.csv --json"))
+    assert found["columns"][1] == {"name": "Außen (°C)", "meaning": "kind außen", "type": "number, °C"}
+    assert [(each["step_s"], each["gaps"], each["longest_gap_s"]) for each in found["series"]] == [
+        (600, 1, 9600)
+    ]
+    assert found["examples"][0].startswith("garden.csv line 8: the time 'Summe'")
+    for option in ("--encoding", "--timezone", "--missing=-999"):
+        assert option in " ".join(found["warnings"])
+
+
+def test_the_command_that_look_suggests_gives_hourly_means_and_a_plot():
+    command = birdhouse("data look garden.csv --missing -999 --timezone +02:00").split("birdhouse ")[-1]
+    first = json.loads(birdhouse(f"{command} --format jsonl").splitlines()[0])
+    assert (first["window"], first["n"], first["mean"]) == ("2024-06-15T12:00:00+02:00", 2, 13)
+    assert Path("hourly.png").read_bytes().startswith(b"\x89PNG")
+
+
+def test_look_decodes_the_payloads_of_a_gateway_export():
+    row = {
+        "device": "a",
+        "sequence": 0,
+        "kind": "temperature",
+        "t_event": 1,
+        "payload": {"h": 390, "u": "Cel"},
+    }
+    Path("a.ndjson").write_text(json.dumps(row))
+    assert json.loads(birdhouse("data look a.ndjson --timezone UTC --json"))["series"][0]["most"] == 3.9
+
+
+def test_flags_override_the_options_of_a_job_file():
+    Path("low.py").write_text(
+        "from underlay.tables.options import TableOptions\nfrom gateway.mapreduce import Job\n"
+        "table = TableOptions(columns={'air': 'Außen'}, missing=[-999], device='a')\n"
+        "job = Job(lambda r: [(r.device + r.kind, r.value)], lambda _, values: min(values), table=table)\n"
+    )
+    assert "bair,12.5" in birdhouse("job run low.py --input garden.csv --device b --format csv")
+
+
+def test_a_file_that_fails_in_a_task_is_invalid_input():
+    Path("a.csv").write_text("time,temperature\n" + "1,1\n" * 200 + "x,1\n" * 101)
+    with pytest.raises(InputError, match=r"a\.csv line 202"):
+        job_runs.run(job_runs.source_of("hourly"), "local", [Path("a.csv")])
+
+
+def test_a_job_warns_of_doubtful_cells_far_into_a_file():
+    rows = f"{'a' * 200},temperature,45000,1\n" * 10_000 + "a,Temperature,45001,-999\n"
+    Path("a.csv").write_text("device,kind,t_event,value\n" + rows)
+    warnings = " ".join(job_runs.run(job_runs.source_of("hourly"), "local", [Path("a.csv")]).warnings)
+    for hint in ("--missing=-999", "'Temperature' and 'temperature'", "--time-format excel"):
+        assert hint in warnings

@@ -1,0 +1,43 @@
+"""The help of every command, and the width of redirected output."""
+
+import re
+
+import pytest
+from typer.main import get_command
+from typer.testing import CliRunner
+
+from birdhouse.cli.app import app
+
+ROOT = get_command(app)
+
+
+def paths(command, path=()):
+    yield path
+    for name, below in getattr(command, "commands", {}).items():
+        yield from paths(below, (*path, name))
+
+
+def test_no_help_shows_a_python_type(capsys):
+    shown = {}
+    for path in paths(ROOT):
+        assert ROOT.main([*path, "--help"], "birdhouse", standalone_mode=False) == 0
+        shown[" ".join(path)] = capsys.readouterr().out
+    types = re.compile(r"<(?:bool|int|float|str|[Pp]ath|file|dir|list|\w+\|)[^>]*>|list\[")
+    assert {name: found for name, text in shown.items() if (found := types.findall(text))} == {}
+    for words in ("--fabric auto|simulation|mininet", "--out PATH", "--seed N"):
+        assert words in shown["run"]
+    assert "Usage: birdhouse kv put" in shown["kv put"]
+
+
+@pytest.mark.parametrize(("columns", "least", "most"), [("60", 50, 60), ("110", 90, 110)])
+@pytest.mark.parametrize("command", ["list faults", "compare --help", "kv --help"])
+def test_redirected_output_is_as_wide_as_columns_says(command, columns, least, most, monkeypatch, capsys):
+    monkeypatch.setenv("COLUMNS", columns)
+    ROOT.main(command.split(), "birdhouse", standalone_mode=False)
+    assert least <= max(map(len, capsys.readouterr().out.splitlines())) <= most
+
+
+@pytest.mark.parametrize("columns", ["", "0", "-5", "wide"])
+def test_a_senseless_columns_is_ignored(columns):
+    listed = [CliRunner().invoke(app, ["list", "faults"], env={"COLUMNS": each}) for each in (columns, "160")]
+    assert listed[0].stdout == listed[1].stdout != ""

@@ -1,0 +1,145 @@
+"""Version, completion, narrow terminals, notes about root, the wheel, and file ownership under sudo."""
+
+import json
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import tomllib
+import zipfile
+from pathlib import Path
+
+import pytest
+from rich.console import Console
+from typer.testing import CliRunner
+
+from birdhouse.cli import tables
+from birdhouse.cli.app import app
+from birdhouse.cli.catalogue import TOPICS
+from birdhouse.cli.sudo import owned_by_caller
+
+ROOT = Path(__file__).parents[3]
+PACKAGES = ("birdhouse", "edge", "gateway", "kv", "topologies", "underlay")
+CALLER = 54321
+
+
+def birdhouse(*arguments, env=None):
+    result = CliRunner().invoke(app, arguments, env=env)
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
+def birdhouse_in(folder, *arguments):
+    """Run the copy of the packages that is in `folder`."""
+    command = [sys.executable, "-c", "from birdhouse.cli import main; main()", *arguments]
+    return subprocess.check_output(command, cwd=folder, text=True)
+
+
+def files(folder, *below):
+    return {str(p.relative_to(folder)) for each in below for p in (folder / each).rglob("*") if p.is_file()}
+
+
+@pytest.fixture
+def checkout(tmp_path):
+    folder = tmp_path / "checkout"
+    for name in (*PACKAGES, "examples"):
+        shutil.copytree(ROOT / name, folder / name, ignore=shutil.ignore_patterns("__pycache__", ".*"))
+    for name in ("pyproject.toml", "README.md", "LICENSE"):
+        shutil.copy(ROOT / name, folder)
+    return folder
+
+
+@pytest.fixture
+def sudo(monkeypatch):
+    """Tests that use this need root, so they are marked as emulation tests."""
+    monkeypatch.setenv("SUDO_UID", str(CALLER))
+    monkeypatch.setenv("SUDO_GID", str(CALLER))
+    monkeypatch.delenv("PYTHONDONTWRITEBYTECODE", raising=False)
+
+
+def test_version_is_that_of_the_project():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    assert birdhouse("--version") == f"birdhouse {project['version']}\n"
+
+
+@pytest.mark.parametrize(
+    ("typed", "expected"), [("com", "compare"), ("kv se", "serve"), ("compare --fabric s", "simulation")]
+)
+def test_the_shell_completes_commands_and_values(typed, expected):
+    words = {"COMP_WORDS": f"birdhouse {typed}", "COMP_CWORD": str(len(typed.split()))}
+    assert birdhouse(env={"_BIRDHOUSE_COMPLETE": "complete_bash", **words}).split() == [expected]
+
+
+@pytest.mark.parametrize("topic", TOPICS)
+def test_no_word_of_a_list_is_cut_at_80_columns(topic, monkeypatch):
+    monkeypatch.setattr(tables, "console", lambda: Console(width=80))
+    shown = birdhouse("list", topic)
+    rows = json.loads(birdhouse("list", topic, "--json"))
+    words = [word for row in rows for text in row.values() if isinstance(text, str) for word in text.split()]
+    assert [word for word in words if word not in shown] == []
+    assert "…" not in shown
+
+
+def test_help_keeps_long_words_whole():
+    assert "links.radio.loss_ratio=0.05" in birdhouse("run", "--help", env={"COLUMNS": "80"})
+
+
+@pytest.mark.parametrize("command", ["up", "fault", "exec", "logs", "job run"])
+def test_help_names_the_need_for_root_and_an_alternative(command):
+    assert "needs root. without root," in " ".join(birdhouse(*command.split(), "--help").lower().split())
+
+
+@pytest.mark.timeout(180)
+def test_the_wheel_has_every_file_and_its_examples_work(checkout, tmp_path):
+    expected = files(checkout, *PACKAGES) | {f"topologies/{name}" for name in files(checkout, "examples")}
+    build = "from setuptools.build_meta import build_wheel; build_wheel('dist')"
+    subprocess.run([sys.executable, "-c", build], cwd=checkout, check=True)
+    site = tmp_path / "site packages"
+    with zipfile.ZipFile(next(checkout.glob("dist/*.whl"))) as wheel:
+        wheel.extractall(site)
+    assert files(site, *PACKAGES) == expected
+    commands = [shlex.split(line) for line in birdhouse_in(site, "list", "examples").splitlines()[1::2]]
+    valley = str(site / "topologies/examples/valley.toml")
+    assert ["birdhouse", "compare", valley] in commands
+    assert {("campaign", "chaos"), ("lifetime", "decade")} == {
+        (verb, Path(file).stem) for _, verb, file in commands if verb != "compare"
+    }
+    assert json.loads(birdhouse_in(site, "check", valley, "--json"))["name"] == "valley"
+
+
+@pytest.mark.emulation
+@pytest.mark.timeout(180)
+def test_sudo_leaves_no_file_of_root_in_a_checkout(checkout, sudo):
+    shutil.copy(ROOT / "tests/compat/inputs/readings.csv", checkout)
+    for path in (checkout, *checkout.rglob("*")):
+        os.chown(path, CALLER, CALLER)
+    for command in (
+        "new garden",
+        "run garden.toml --fabric simulation --no-report",
+        "report runs/garden-1",
+        "timeline runs/garden-1 --out again.toml",
+        "job run hourly --input readings.csv --out hourly.csv --plot hourly.svg",
+    ):
+        birdhouse_in(checkout, *command.split())
+    assert [path for path in checkout.rglob("*") if path.stat().st_uid != CALLER] == []
+
+
+@pytest.mark.emulation
+def test_sudo_gives_away_only_new_files(tmp_path, sudo):
+    old, new = tmp_path / "old", tmp_path / "new"
+    old.touch()
+    os.chown(tmp_path, CALLER, CALLER)
+    with owned_by_caller(tmp_path), owned_by_caller(old):
+        new.symlink_to(old)
+    assert (old.stat().st_uid, new.lstat().st_uid) == (0, CALLER)
+
+
+def test_names_are_printed_whole_in_an_ascii_locale(tmp_path):
+    file = tmp_path / "a.csv"
+    file.write_text("device,kind,t_event,value\nKöln,temperature,0,3\n", encoding="utf-8")
+    command = [sys.executable, "-c", "from birdhouse.cli import main; main()", "job", "run", "hourly"]
+    printed = subprocess.check_output(
+        [*command, "--input", file, "--format", "csv"], env={**os.environ, "PYTHONIOENCODING": "ascii"}
+    )
+    assert "Köln,temperature" in printed.decode()
