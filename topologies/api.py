@@ -43,7 +43,7 @@ from topologies.spec.model import Spec
 from topologies.spec.protocols import check_name, name_of
 from topologies.spec.reader import errors_in_file
 from topologies.spec.reader import load_spec as load_spec
-from topologies.studies import is_campaign, is_study
+from topologies.study_folders import is_campaign, is_study
 from underlay.errors import InputError
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from topologies.formats import csv_text
 from topologies.manifest import Manifest
 from topologies.metrics import Summary, SurvivalCurve, read_summary, survivability
 from topologies.metrics.verdict import RunVerdict
-from topologies.studies import refuse_study
+from topologies.study_folders import refuse_study
 from underlay.errors import InputError
 from underlay.trace import Record, read_trace
 

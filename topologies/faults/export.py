@@ -18,7 +18,7 @@ from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_copy_found
 from topologies.spec.reader import load_spec, to_toml
 from topologies.spec.shapes import NetworkFile
-from topologies.studies import refuse_study
+from topologies.study_folders import refuse_study
 from underlay.errors import InputError
 from underlay.trace import read_trace
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from topologies.results import Comparison
 from topologies.running.folders import writing
-from topologies.studies import is_study
+from topologies.study_folders import is_study
 from underlay import message_log
 from underlay.errors import InputError
 
