@@ -17,8 +17,6 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from topologies import examples_folder, quickstart
-from topologies.campaigns.execution import campaign as campaign
-from topologies.campaigns.results import Campaign as Campaign
 from topologies.checking import Checked as Checked
 from topologies.checking import check_spec
 from topologies.given import AnySpec, Architecture, Architectures, Given, given, single, swept, whole
@@ -43,6 +41,8 @@ from topologies.spec.model import Spec
 from topologies.spec.protocols import check_name, name_of
 from topologies.spec.reader import errors_in_file
 from topologies.spec.reader import load_spec as load_spec
+from topologies.studies.campaigns.execution import campaign as campaign
+from topologies.studies.campaigns.results import Campaign as Campaign
 from topologies.study_folders import is_campaign, is_study
 from underlay.errors import InputError
 
@@ -284,9 +284,9 @@ def new(path: Path | str, *, protocol: bool = False) -> Path:
 
 
 def _write_study_report(folder: Path, target: Path) -> Path:
-    from topologies.campaigns import report as campaign_report  # imports matplotlib
     from topologies.longterm import report as lifetime_report
     from topologies.longterm.results import LifetimeStudy
+    from topologies.studies.campaigns import report as campaign_report  # imports matplotlib
 
     if is_campaign(folder):
         campaign = Campaign(folder)

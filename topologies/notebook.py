@@ -7,8 +7,6 @@ from functools import singledispatch
 from pathlib import Path
 from typing import Any
 
-from topologies.campaigns import wording as campaign_wording
-from topologies.campaigns.results import Campaign
 from topologies.checking import Checked
 from topologies.explaining.why import Why
 from topologies.job_results import JobResult
@@ -27,6 +25,8 @@ from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.reporting.table import remarks
 from topologies.reporting.verdicts import worst_runs
 from topologies.results import Comparison, Run
+from topologies.studies.campaigns import wording as campaign_wording
+from topologies.studies.campaigns.results import Campaign
 from underlay.errors import InputError
 
 WARNINGS_MAX = 8

@@ -23,6 +23,7 @@ RENAMED = {
     "topologies.kv_service": "kv.service",
     "topologies.profiles": "topologies.spec.profiles",
     "topologies.cli": "birdhouse.cli",
+    "topologies.campaigns": "topologies.studies.campaigns",
 }
 
 

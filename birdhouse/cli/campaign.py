@@ -22,7 +22,7 @@ from birdhouse.cli.options import (
 )
 
 if TYPE_CHECKING:
-    from topologies.campaigns.results import Campaign
+    from topologies.studies.campaigns.results import Campaign
 
 FAULTS_SHOWN = 3
 """A longer schedule is left to `--all`."""
@@ -91,7 +91,7 @@ def campaign(
     from birdhouse.cli.expectations import EXIT_UNMET
     from birdhouse.cli.settings import parse_settings
     from birdhouse.cli.tables import print_json
-    from topologies.campaigns import wording
+    from topologies.studies.campaigns import wording
 
     result = topologies.campaign(
         spec,
@@ -132,7 +132,7 @@ def campaign(
 
 def _print_screen(result: Campaign, last: str) -> None:
     from birdhouse.cli.one_screen import one_screen
-    from topologies.campaigns import wording
+    from topologies.studies.campaigns import wording
 
     first, *notes = wording.notes(result)
     failures = [
@@ -151,7 +151,7 @@ def _print_screen(result: Campaign, last: str) -> None:
 
 def _print_all(result: Campaign, last: str) -> None:
     from birdhouse.cli.tables import console, rows_table
-    from topologies.campaigns import wording
+    from topologies.studies.campaigns import wording
 
     console().print(rows_table(wording.cell_rows(result)))
     print(*wording.notes(result), *wording.leads(result), sep="\n")

@@ -7,12 +7,12 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from topologies.campaigns import charts, wording
-from topologies.campaigns.results import Campaign
-from topologies.campaigns.trial import FIGURES
 from topologies.reporting.palette import Palette
 from topologies.reporting.templates import render_page
 from topologies.statistics.estimates import Estimate
+from topologies.studies.campaigns import charts, wording
+from topologies.studies.campaigns.results import Campaign
+from topologies.studies.campaigns.trial import FIGURES
 
 CHARTS_MAX = 24
 _BANDS = "Bands are 95 % intervals. A point has none if its runs are equal, or try every set of victims."
@@ -34,7 +34,7 @@ def render(campaign: Campaign, figure: str | None = None) -> str:
     """The page. `figure` is the share that the charts of a sweep show."""
     found = list(_charts(campaign, figure))
     return render_page(
-        "campaigns/campaign.html.j2",
+        "studies/campaigns/campaign.html.j2",
         campaign.grid.points[0].spec.name,
         design=campaign.grid.design,
         palette=_palette(campaign),

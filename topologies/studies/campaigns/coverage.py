@@ -17,13 +17,13 @@ from typing import NamedTuple
 
 import msgspec
 
-from topologies.campaigns.design import NumberedGrid
-from topologies.campaigns.journal import COVERAGE, write_json
-from topologies.campaigns.trial import Outcome
 from topologies.faults.victims import candidates
 from topologies.running.grid import Point
 from topologies.spec.files.formats import read_content, split_script
 from topologies.spec.shapes import NetworkFile
+from topologies.studies.campaigns.design import NumberedGrid
+from topologies.studies.campaigns.journal import COVERAGE, write_json
+from topologies.studies.campaigns.trial import Outcome
 from underlay.errors import InputError
 
 

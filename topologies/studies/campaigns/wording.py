@@ -8,9 +8,6 @@ from collections.abc import Iterator
 from math import comb
 from typing import Any, NamedTuple
 
-from topologies.campaigns.coverage import read_coverage
-from topologies.campaigns.results import Campaign
-from topologies.campaigns.trial import FIGURES, STATES, Outcome
 from topologies.formats import percent
 from topologies.metrics.failed_machines import NAMES_MAX
 from topologies.reporting.answer import answer as answer_to
@@ -18,6 +15,9 @@ from topologies.reporting.contenders import RunRow
 from topologies.results import Row
 from topologies.statistics.differences import in_words
 from topologies.statistics.estimates import unseen_share
+from topologies.studies.campaigns.coverage import read_coverage
+from topologies.studies.campaigns.results import Campaign
+from topologies.studies.campaigns.trial import FIGURES, STATES, Outcome
 from underlay.wording import abridged_list
 
 FAULTS_SHOWN = 20

@@ -21,8 +21,8 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from topologies.campaigns.design import Design
 from topologies.running.folders import DEFAULT_PARENT, atomic_folder, hand_over, new_folder
+from topologies.studies.campaigns.design import Design
 from underlay.errors import InputError, RunFailed
 from underlay.files import replacing
 from underlay.kernel.system import folder_lock

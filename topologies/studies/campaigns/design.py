@@ -19,7 +19,6 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from topologies.campaigns.trial import Trial
 from topologies.faults.victims import crashing
 from topologies.planning.commands import with_spec_dir
 from topologies.planning.feasibility import remarks_on
@@ -30,6 +29,7 @@ from topologies.running.grid import Condition, Grid, Point
 from topologies.spec.inputs import digests, located, with_files
 from topologies.spec.model import Spec
 from topologies.spec.reader import Override, errors_in_file, parse_spec
+from topologies.studies.campaigns.trial import Trial
 from underlay.errors import InputError
 
 

@@ -16,13 +16,13 @@ from typer.testing import CliRunner
 import topologies
 from birdhouse.cli.app import app
 from edge.sink import Sink
-from tests.topologies.campaigns.specs import CALM, PLANTED, SPEC
+from tests.topologies.studies.campaigns.specs import CALM, PLANTED, SPEC
 from tests.waiting import until
-from topologies.campaigns import execution, extension, probing, trial, wording
-from topologies.campaigns.journal import locked
-from topologies.campaigns.time_limit import TimedOut, call_within
 from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
+from topologies.studies.campaigns import execution, extension, probing, trial, wording
+from topologies.studies.campaigns.journal import locked
+from topologies.studies.campaigns.time_limit import TimedOut, call_within
 from underlay.errors import InputError
 from underlay.simulation import Simulation
 

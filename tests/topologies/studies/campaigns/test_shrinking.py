@@ -2,7 +2,7 @@
 
 import pytest
 
-from topologies.campaigns.shrinking import shrink
+from topologies.studies.campaigns.shrinking import shrink
 from underlay.network import seeded
 
 

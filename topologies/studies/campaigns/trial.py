@@ -12,8 +12,6 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from topologies.campaigns.shrinking import Schedule
-from topologies.campaigns.time_limit import TimedOut, call_within
 from topologies.faults.explicit import explicit_faults, recorded_faults
 from topologies.metrics.summary import Summary, summary_of
 from topologies.metrics.trace_data import TraceData
@@ -25,6 +23,8 @@ from topologies.running.fabrics import choose_fabric
 from topologies.running.runner import record_run
 from topologies.spec.faults import FaultSettings
 from topologies.spec.model import Spec
+from topologies.studies.campaigns.shrinking import Schedule
+from topologies.studies.campaigns.time_limit import TimedOut, call_within
 from underlay.errors import InputError, RunFailed
 
 State = Literal["safe", "degraded", "broken", "error", "not judged"]

@@ -19,10 +19,6 @@ from pathlib import Path
 
 import msgspec
 
-from topologies.campaigns.journal import PROBES, Journal
-from topologies.campaigns.results import Shrunk
-from topologies.campaigns.shrinking import Schedule, shrink
-from topologies.campaigns.trial import Outcome, Trial, planned_schedule
 from topologies.faults.explicit import with_faults
 from topologies.faults.export import timeline_toml
 from topologies.running.runner import OnMessage
@@ -30,6 +26,10 @@ from topologies.spec.faults import FaultSettings
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_network_copy
 from topologies.spec.reader import parse_spec, to_toml
+from topologies.studies.campaigns.journal import PROBES, Journal
+from topologies.studies.campaigns.results import Shrunk
+from topologies.studies.campaigns.shrinking import Schedule, shrink
+from topologies.studies.campaigns.trial import Outcome, Trial, planned_schedule
 from underlay.errors import InputError
 from underlay.pool import Workers
 

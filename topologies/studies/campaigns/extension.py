@@ -11,9 +11,17 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from topologies.campaigns.design import NumberedGrid
-from topologies.campaigns.journal import COVERAGE, DESIGN, RUNS, SHRUNK, Journal, read_design, write_json
-from topologies.campaigns.trial import Outcome
+from topologies.studies.campaigns.design import NumberedGrid
+from topologies.studies.campaigns.journal import (
+    COVERAGE,
+    DESIGN,
+    RUNS,
+    SHRUNK,
+    Journal,
+    read_design,
+    write_json,
+)
+from topologies.studies.campaigns.trial import Outcome
 from underlay.errors import InputError
 
 _CONCLUSIONS = (COVERAGE, SHRUNK, "report.html", "summary.csv", "worst-[0-9].toml", "shrunk-[0-9]*.toml")

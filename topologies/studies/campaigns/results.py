@@ -11,17 +11,17 @@ from pathlib import Path
 
 import msgspec
 
-from topologies.campaigns.coverage import Coverage, read_coverage
-from topologies.campaigns.design import NumberedGrid
-from topologies.campaigns.journal import RUNS, SHRUNK, Journal, read_design
-from topologies.campaigns.samples import Sample
-from topologies.campaigns.shrinking import Schedule
-from topologies.campaigns.trial import Outcome
 from topologies.displayed import Displayed
 from topologies.results import Row
 from topologies.running.grid import Condition
 from topologies.statistics.differences import Difference
 from topologies.statistics.estimates import Estimate
+from topologies.studies.campaigns.coverage import Coverage, read_coverage
+from topologies.studies.campaigns.design import NumberedGrid
+from topologies.studies.campaigns.journal import RUNS, SHRUNK, Journal, read_design
+from topologies.studies.campaigns.samples import Sample
+from topologies.studies.campaigns.shrinking import Schedule
+from topologies.studies.campaigns.trial import Outcome
 
 WORST_MAX = 5
 _REDEFINED = ("availability", "storage_availability")

@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 
 import birdhouse
-from topologies.campaigns import wording
-from topologies.campaigns.results import Campaign
 from topologies.protocols import loading
 from topologies.spec.files import scripts
+from topologies.studies.campaigns import wording
+from topologies.studies.campaigns.results import Campaign
 from underlay.errors import InputError
 
 SCRIPT = """

@@ -14,13 +14,6 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from topologies.campaigns.coverage import record_coverage
-from topologies.campaigns.design import Design, NumberedGrid
-from topologies.campaigns.extension import extend
-from topologies.campaigns.journal import RUNS, SHRUNK, Journal, folder_for, locked, read_design, write_json
-from topologies.campaigns.probing import PROBES_MAX, Prober
-from topologies.campaigns.results import Campaign
-from topologies.campaigns.trial import FIGURES, TIMEOUT_S, Outcome, Trial, run_trial
 from topologies.formats import seconds
 from topologies.given import AnySpec, Architectures, Given, given, swept, whole
 from topologies.results import write_csv
@@ -30,6 +23,21 @@ from topologies.running.parallel import dask_workers, local_workers, worker_coun
 from topologies.running.runner import OnMessage
 from topologies.spec.network_copy import with_network_copy
 from topologies.spec.reader import to_toml
+from topologies.studies.campaigns.coverage import record_coverage
+from topologies.studies.campaigns.design import Design, NumberedGrid
+from topologies.studies.campaigns.extension import extend
+from topologies.studies.campaigns.journal import (
+    RUNS,
+    SHRUNK,
+    Journal,
+    folder_for,
+    locked,
+    read_design,
+    write_json,
+)
+from topologies.studies.campaigns.probing import PROBES_MAX, Prober
+from topologies.studies.campaigns.results import Campaign
+from topologies.studies.campaigns.trial import FIGURES, TIMEOUT_S, Outcome, Trial, run_trial
 from underlay.errors import InputError, unknown
 from underlay.pool import Workers
 
@@ -126,7 +134,7 @@ def campaign(
                     say(f"finished runs are kept; `birdhouse campaign {shlex.quote(str(folder))}` goes on")
                 raise
             if report:
-                from topologies.campaigns.report import render  # imports matplotlib
+                from topologies.studies.campaigns.report import render  # imports matplotlib
 
                 (folder / "report.html").write_text(render(result, figure), encoding="utf-8")
     return result

@@ -1,0 +1,1 @@
+"""Studies that combine many runs: fault campaigns, lifetime projections and questions."""
