@@ -6,11 +6,11 @@ import time
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from topologies.longterm.histories import HOURS_PER_YEAR
-from topologies.longterm.states import measure
-from topologies.longterm.study import lifetime
 from topologies.planning.experiment import build_experiment
 from topologies.spec.reader import load_spec
+from topologies.studies.lifetime.histories import HOURS_PER_YEAR
+from topologies.studies.lifetime.states import measure
+from topologies.studies.lifetime.study import lifetime
 
 SPEC = Path(__file__).parents[1] / "examples" / "decade.toml"
 

@@ -53,13 +53,13 @@ from topologies import report as report
 from topologies import run as run
 from topologies import up as up
 from topologies.faults.export import export_timeline as export_timeline
-from topologies.longterm.results import LifetimeStudy as LifetimeStudy
-from topologies.longterm.study import lifetime as lifetime
 from topologies.metrics.verdict import RunVerdict as RunVerdict
 from topologies.replay.api import Replay as Replay
 from topologies.replay.api import replay as replay
 from topologies.spec.architectures import Options as Options
 from topologies.spec.model import Spec as Spec
+from topologies.studies.lifetime.results import LifetimeStudy as LifetimeStudy
+from topologies.studies.lifetime.study import lifetime as lifetime
 from underlay.errors import BirdhouseError as BirdhouseError
 from underlay.errors import InputError as InputError
 from underlay.errors import RunFailed as RunFailed

@@ -284,9 +284,9 @@ def new(path: Path | str, *, protocol: bool = False) -> Path:
 
 
 def _write_study_report(folder: Path, target: Path) -> Path:
-    from topologies.longterm import report as lifetime_report
-    from topologies.longterm.results import LifetimeStudy
     from topologies.studies.campaigns import report as campaign_report  # imports matplotlib
+    from topologies.studies.lifetime import report as lifetime_report
+    from topologies.studies.lifetime.results import LifetimeStudy
 
     if is_campaign(folder):
         campaign = Campaign(folder)

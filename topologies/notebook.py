@@ -10,9 +10,6 @@ from typing import Any
 from topologies.checking import Checked
 from topologies.explaining.why import Why
 from topologies.job_results import JobResult
-from topologies.longterm import table as lifetime_table
-from topologies.longterm import wording as lifetime_wording
-from topologies.longterm.results import LifetimeStudy
 from topologies.metrics.difference import Diff
 from topologies.notebook_view import ROWS_MAX, View
 from topologies.reporting.answer import answer
@@ -27,6 +24,9 @@ from topologies.reporting.verdicts import worst_runs
 from topologies.results import Comparison, Run
 from topologies.studies.campaigns import wording as campaign_wording
 from topologies.studies.campaigns.results import Campaign
+from topologies.studies.lifetime import table as lifetime_table
+from topologies.studies.lifetime import wording as lifetime_wording
+from topologies.studies.lifetime.results import LifetimeStudy
 from underlay.errors import InputError
 
 WARNINGS_MAX = 8

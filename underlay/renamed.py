@@ -24,6 +24,7 @@ RENAMED = {
     "topologies.profiles": "topologies.spec.profiles",
     "topologies.cli": "birdhouse.cli",
     "topologies.campaigns": "topologies.studies.campaigns",
+    "topologies.longterm": "topologies.studies.lifetime",
 }
 
 

@@ -35,7 +35,7 @@ def lifetime(
     from birdhouse.cli.one_screen import one_screen
     from birdhouse.cli.settings import parse_settings
     from birdhouse.cli.tables import console, rows_table
-    from topologies.longterm import study, table, wording
+    from topologies.studies.lifetime import study, table, wording
 
     result = study.lifetime(
         spec,

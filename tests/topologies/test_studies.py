@@ -4,7 +4,7 @@ import pytest
 
 import birdhouse
 import topologies
-from tests.topologies.longterm.specs import SPEC
+from tests.topologies.studies.lifetime.specs import SPEC
 from topologies.faults.export import export_timeline
 from underlay.errors import InputError
 

@@ -14,8 +14,8 @@ from collections.abc import Mapping
 
 import numpy as np
 
-from topologies.longterm.weather import Floats
 from topologies.network.topology import Topology
+from topologies.studies.lifetime.weather import Floats
 
 
 class Predictor:

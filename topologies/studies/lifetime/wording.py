@@ -7,10 +7,10 @@ from itertools import groupby
 from math import hypot
 
 from topologies.formats import percent
-from topologies.longterm.results import Lead, LifetimeStudy, Outlook
-from topologies.longterm.table import MISS_RATIO, label, missed
 from topologies.running.grid import Condition
 from topologies.statistics.differences import in_words, points
+from topologies.studies.lifetime.results import Lead, LifetimeStudy, Outlook
+from topologies.studies.lifetime.table import MISS_RATIO, label, missed
 
 POOR_RATIO = 0.25
 """Predictions are poor if this share of them is missed."""

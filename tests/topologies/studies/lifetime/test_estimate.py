@@ -3,8 +3,8 @@
 import numpy as np
 import pytest
 
-from topologies.longterm.estimate import corrected, corrections, draw_states
 from topologies.statistics.differences import difference
+from topologies.studies.lifetime.estimate import corrected, corrections, draw_states
 
 
 def test_a_wrong_rule_gives_the_right_mean_and_an_interval_that_holds():

@@ -7,9 +7,6 @@ from pathlib import Path
 from typing import Any
 
 from topologies.given import AnySpec, Architectures, given, single, swept, whole
-from topologies.longterm.histories import HOURS_PER_YEAR
-from topologies.longterm.outlook import leads_of, outlook_of
-from topologies.longterm.results import Lead, LifetimeStudy, Outlook
 from topologies.planning.experiment import Experiment
 from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.grid import Condition, Grid, check_sweep
@@ -18,6 +15,9 @@ from topologies.running.parallel import local_workers
 from topologies.running.runner import OnMessage
 from topologies.spec.profiles import device_profiles, disk_profiles
 from topologies.spec.reader import errors_in_file, to_toml
+from topologies.studies.lifetime.histories import HOURS_PER_YEAR
+from topologies.studies.lifetime.outlook import leads_of, outlook_of
+from topologies.studies.lifetime.results import Lead, LifetimeStudy, Outlook
 from underlay.errors import InputError, unknown
 
 DEVICE_HISTORIES_MAX = 25_000
@@ -86,7 +86,7 @@ def lifetime(
         (unfinished / "spec.toml").write_text(to_toml(loaded), encoding="utf-8")
         (unfinished / "lifetime.json").write_bytes(study.json())
         if report:
-            from topologies.longterm.report import render  # imports matplotlib
+            from topologies.studies.lifetime.report import render  # imports matplotlib
 
             (unfinished / "report.html").write_text(render(study), encoding="utf-8")
     return study

@@ -7,15 +7,15 @@ from msgspec.structs import replace
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
-from tests.topologies.longterm.specs import SPEC
-from topologies.longterm import wording
-from topologies.longterm.renewal import draw_breakdowns, parts_of
-from topologies.longterm.results import LifetimeStudy
-from topologies.longterm.states import measure
-from topologies.longterm.study import lifetime
+from tests.topologies.studies.lifetime.specs import SPEC
 from topologies.planning.experiment import build_experiment
 from topologies.spec.model import FaultSettings
 from topologies.spec.reader import load_spec
+from topologies.studies.lifetime import wording
+from topologies.studies.lifetime.renewal import draw_breakdowns, parts_of
+from topologies.studies.lifetime.results import LifetimeStudy
+from topologies.studies.lifetime.states import measure
+from topologies.studies.lifetime.study import lifetime
 from underlay.errors import InputError
 
 

@@ -5,10 +5,10 @@ from math import exp, inf
 import numpy as np
 import pytest
 
-from topologies.longterm.batteries import run_batteries
-from topologies.longterm.renewal import Part, draw_breakdowns, most_broken
-from topologies.longterm.weather import Weather, draw_weather
 from topologies.spec.lifetime import LifetimeSettings
+from topologies.studies.lifetime.batteries import run_batteries
+from topologies.studies.lifetime.renewal import Part, draw_breakdowns, most_broken
+from topologies.studies.lifetime.weather import Weather, draw_weather
 from underlay.faults.lifetimes import Lifetime, Weibull
 
 

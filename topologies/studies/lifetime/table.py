@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from itertools import islice
 
 from topologies.formats import percent
-from topologies.longterm.results import Outlook
 from topologies.running.grid import Condition
 from topologies.statistics.estimates import Estimate, share_of_runs
+from topologies.studies.lifetime.results import Outlook
 
 MISS_RATIO = 0.05
 """A prediction that is further off counts as missed."""

@@ -6,18 +6,18 @@ from collections.abc import Sequence
 
 import msgspec
 
-from topologies.longterm import wording
-from topologies.longterm.results import LifetimeStudy, Outlook
-from topologies.longterm.table import main_rows, trust_rows, upkeep_rows, without_dashes
 from topologies.reporting.canvas import label_margin_px, share_chart
 from topologies.reporting.palette import MUTED, Palette
 from topologies.reporting.templates import render_page
+from topologies.studies.lifetime import wording
+from topologies.studies.lifetime.results import LifetimeStudy, Outlook
+from topologies.studies.lifetime.table import main_rows, trust_rows, upkeep_rows, without_dashes
 
 
 def render(study: LifetimeStudy) -> str:
     palette = Palette(outlook.architecture for outlook in study.outlooks)
     return render_page(
-        "longterm/lifetime.html.j2",
+        "studies/lifetime/lifetime.html.j2",
         study.name,
         study=study,
         palette=palette,

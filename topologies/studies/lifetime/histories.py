@@ -9,10 +9,10 @@ from math import ceil, gcd
 
 import numpy as np
 
-from topologies.longterm.batteries import run_batteries
-from topologies.longterm.renewal import Part, draw_breakdowns
-from topologies.longterm.weather import Floats, draw_weather
 from topologies.planning.experiment import Experiment
+from topologies.studies.lifetime.batteries import run_batteries
+from topologies.studies.lifetime.renewal import Part, draw_breakdowns
+from topologies.studies.lifetime.weather import Floats, draw_weather
 
 HOURS_PER_YEAR = 365 * 24
 SAMPLES_MAX = 4000

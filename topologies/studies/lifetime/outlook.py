@@ -11,9 +11,14 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from topologies.longterm.estimate import Predictor, corrected, corrections, draw_states
-from topologies.longterm.histories import HOURS_PER_YEAR, Histories
-from topologies.longterm.renewal import (
+from topologies.planning.experiment import Experiment
+from topologies.reporting.contenders import SHARE_TIE
+from topologies.spec.model import Spec
+from topologies.statistics.differences import Difference, difference, difference_of_sums
+from topologies.statistics.estimates import Estimate, mean_of, share_of_runs, sum_of
+from topologies.studies.lifetime.estimate import Predictor, corrected, corrections, draw_states
+from topologies.studies.lifetime.histories import HOURS_PER_YEAR, Histories
+from topologies.studies.lifetime.renewal import (
     Part,
     draw_breakdowns,
     majority_of,
@@ -21,13 +26,8 @@ from topologies.longterm.renewal import (
     parts_of,
     replica_sets,
 )
-from topologies.longterm.results import Lead, Outlook, StateCheck
-from topologies.longterm.states import Measurement, measure_state
-from topologies.planning.experiment import Experiment
-from topologies.reporting.contenders import SHARE_TIE
-from topologies.spec.model import Spec
-from topologies.statistics.differences import Difference, difference, difference_of_sums
-from topologies.statistics.estimates import Estimate, mean_of, share_of_runs, sum_of
+from topologies.studies.lifetime.results import Lead, Outlook, StateCheck
+from topologies.studies.lifetime.states import Measurement, measure_state
 from underlay.pool import Workers
 
 PERIODS = 120

@@ -11,8 +11,8 @@ from typing import NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from topologies.longterm.weather import Floats, Weather
 from topologies.spec.lifetime import LifetimeSettings
+from topologies.studies.lifetime.weather import Floats, Weather
 
 USABLE_BY_CELSIUS = {-30.0: 0.1, -10.0: 0.5, 0.0: 0.8, 20.0: 1.0}
 """The cold locks a part of the capacity until it gets warmer. The figure at -30 °C is an assumption."""
