@@ -9,7 +9,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import birdhouse
-from topologies.questions import bundled
+from topologies.studies.questions import bundled
 
 DOCS = Path(__file__).parents[1] / "docs"
 PAGE = DOCS / "course.md"

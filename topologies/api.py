@@ -24,8 +24,6 @@ from topologies.metrics.difference import Diff
 from topologies.metrics.difference import diff as compare_runs
 from topologies.planning.experiment import Experiment, build_experiment
 from topologies.planning.roaming import baseline_of
-from topologies.questions.asking import Answer as Answer
-from topologies.questions.asking import question as question
 from topologies.reporting.combining import combined
 from topologies.results import Comparison as Comparison
 from topologies.results import Run as Run
@@ -43,6 +41,8 @@ from topologies.spec.reader import errors_in_file
 from topologies.spec.reader import load_spec as load_spec
 from topologies.studies.campaigns.execution import campaign as campaign
 from topologies.studies.campaigns.results import Campaign as Campaign
+from topologies.studies.questions.asking import Answer as Answer
+from topologies.studies.questions.asking import question as question
 from topologies.study_folders import is_campaign, is_study
 from underlay.errors import InputError
 

@@ -25,6 +25,7 @@ RENAMED = {
     "topologies.cli": "birdhouse.cli",
     "topologies.campaigns": "topologies.studies.campaigns",
     "topologies.longterm": "topologies.studies.lifetime",
+    "topologies.questions": "topologies.studies.questions",
 }
 
 

@@ -1,4 +1,4 @@
-"""`birdhouse question`: the command line of `topologies.questions`."""
+"""`birdhouse question`: the command line of `topologies.studies.questions`."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def question(
     as_json: JsonOption = False,
 ) -> None:
     """Answer a question of a distributed-systems lecture, with numbers and a picture."""
-    from topologies import questions
+    from topologies.studies import questions
 
     if name is None:
         if copy or spec or settings:
@@ -66,7 +66,7 @@ def question(
         return
     with loading():
         from birdhouse.cli.tables import print_json
-        from topologies.questions import asking
+        from topologies.studies.questions import asking
 
     answer = asking.question(
         name,

@@ -14,13 +14,13 @@ import tomli_w
 
 from topologies.given import AnySpec, Given, given, plain
 from topologies.network.topology import build_topology
-from topologies.questions.changed_keys import changed_keys
-from topologies.questions.own_network import Raw, Stretch, brought_keys, transplanted
 from topologies.running.comparison import Case
 from topologies.running.grid import RUNS_MAX, Point
 from topologies.spec.model import Spec
 from topologies.spec.question import QuestionSettings
 from topologies.spec.reader import Override, errors_in_file, parse_spec, parse_toml, put
+from topologies.studies.questions.changed_keys import changed_keys
+from topologies.studies.questions.own_network import Raw, Stretch, brought_keys, transplanted
 from underlay.errors import InputError, unknown
 
 AS_WRITTEN = "as written"

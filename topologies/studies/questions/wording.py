@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from topologies.formats import percent
-from topologies.questions.findings import Ranking, Step, Tally, criteria, ranking, tally
-from topologies.questions.plan import AS_WRITTEN
 from topologies.reporting.answer import BROKEN_PROMISES
 from topologies.reporting.contenders import (
     SCHEDULED,
@@ -22,6 +20,8 @@ from topologies.reporting.contest import listed, span
 from topologies.spec.question import CASES_MAX, QuestionSettings
 from topologies.statistics.differences import in_words, points
 from topologies.statistics.estimates import unseen_share
+from topologies.studies.questions.findings import Ranking, Step, Tally, criteria, ranking, tally
+from topologies.studies.questions.plan import AS_WRITTEN
 
 Cases = Mapping[str, Sequence[Contender]]
 """The choices with their runs, by case."""

@@ -13,10 +13,10 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 
-from topologies.questions.wording import Cases
 from topologies.reporting.contenders import Criterion
 from topologies.reporting.images import save
 from topologies.reporting.palette import GRID, MUTED, SERIES_COLOURS
+from topologies.studies.questions.wording import Cases
 
 PANELS_MAX = 3
 _STYLE: Any = {"font.size": 10, "text.parse_math": False, "font.family": "sans-serif"}

@@ -12,16 +12,16 @@ from typing import Any
 import msgspec
 
 from topologies.given import AnySpec, single, whole
-from topologies.questions import file_of, wording
-from topologies.questions.cautions import cautions
-from topologies.questions.findings import criteria, tally
-from topologies.questions.plan import AS_WRITTEN, QuestionPlan, plan_question
 from topologies.reporting.contenders import Contender, RunRow
 from topologies.results import Comparison, Run
 from topologies.running.comparison import run_comparison
 from topologies.running.folders import hand_over, writing
 from topologies.running.messages import Remark, log_remarks
 from topologies.running.runner import OnMessage
+from topologies.studies.questions import file_of, wording
+from topologies.studies.questions.cautions import cautions
+from topologies.studies.questions.findings import criteria, tally
+from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan, plan_question
 from underlay.errors import RunFailed
 
 TEXT, PICTURE = "answer.txt", "answer.svg"
@@ -179,7 +179,7 @@ def _unpropagated(plan: QuestionPlan, comparison: Comparison) -> Iterator[str]:
 
 
 def _draw(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) -> None:
-    from topologies.questions import picture  # imports matplotlib
+    from topologies.studies.questions import picture  # imports matplotlib
 
     settings, target = plan.settings, comparison.folder / PICTURE
     curves = {

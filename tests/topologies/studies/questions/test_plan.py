@@ -7,8 +7,8 @@ import pytest
 import birdhouse
 from birdhouse.cli.settings import single_settings
 from tests.docs.manual import code_spans
-from topologies import questions
-from topologies.questions.plan import AS_WRITTEN, plan_question
+from topologies.studies import questions
+from topologies.studies.questions.plan import AS_WRITTEN, plan_question
 from underlay.errors import InputError
 
 SMALL = """

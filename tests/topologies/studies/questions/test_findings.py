@@ -1,9 +1,9 @@
 """What made-up runs show, and how it is worded."""
 
-from topologies.questions import wording
-from topologies.questions.plan import AS_WRITTEN
 from topologies.reporting.contenders import Contender, RunRow
 from topologies.spec.question import QuestionSettings
+from topologies.studies.questions import wording
+from topologies.studies.questions.plan import AS_WRITTEN
 
 RANKS = QuestionSettings(asks="?", figures={"scheduled_ratio": "delivery", "bytes_on_air": "bytes"})
 ORDER = QuestionSettings(asks="?", yes_if={"In order?": {"reordered": 0}})

@@ -8,8 +8,8 @@ from pytest import approx  # noqa: PT013
 
 import birdhouse
 from tools.make_course import PAGE, picture_of, with_answer
-from topologies.questions import bundled
-from topologies.questions.plan import AS_WRITTEN
+from topologies.studies.questions import bundled
+from topologies.studies.questions.plan import AS_WRITTEN
 
 
 def column(means, figure, case=AS_WRITTEN):

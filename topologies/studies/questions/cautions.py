@@ -7,10 +7,10 @@ from math import inf
 
 from topologies import figures
 from topologies.metrics.summary import NEVER_STARTED
-from topologies.questions.plan import QuestionPlan
-from topologies.questions.wording import Cases, rankings
 from topologies.reporting.contenders import SCHEDULED, Contender, Criterion, compared
 from topologies.results import Comparison
+from topologies.studies.questions.plan import QuestionPlan
+from topologies.studies.questions.wording import Cases, rankings
 
 _AVAILABLE = compared(figures.Clients.client_availability, "share of the time available")
 _SHOWING_DELIVERY = {"scheduled_ratio", "survivors_delivery_ratio"}
