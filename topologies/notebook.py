@@ -12,8 +12,8 @@ from topologies.explaining.why import Why
 from topologies.job_results import JobResult
 from topologies.metrics.difference import Diff
 from topologies.notebook_view import ROWS_MAX, View
-from topologies.reporting.answer import answer
-from topologies.reporting.contenders import contenders_of, naming
+from topologies.reporting.answer.contenders import contenders_of, naming
+from topologies.reporting.answer.sentences import answer
 from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.jobs import plain
 from topologies.reporting.rows import PARTIAL

@@ -26,6 +26,9 @@ RENAMED = {
     "topologies.campaigns": "topologies.studies.campaigns",
     "topologies.longterm": "topologies.studies.lifetime",
     "topologies.questions": "topologies.studies.questions",
+    "topologies.reporting.client_answer": "topologies.reporting.answer.clients",
+    "topologies.reporting.contenders": "topologies.reporting.answer.contenders",
+    "topologies.reporting.contest": "topologies.reporting.answer.contest",
 }
 
 

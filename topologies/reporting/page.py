@@ -13,9 +13,9 @@ from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
 from topologies.reporting import charts, drawing, page_tables, time_charts
-from topologies.reporting.answer import answer
+from topologies.reporting.answer.contenders import swept_keys
+from topologies.reporting.answer.sentences import answer
 from topologies.reporting.cards import cards, is_about_storage
-from topologies.reporting.contenders import swept_keys
 from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.grouping import architectures, counted, uncounted, unshared_outages
 from topologies.reporting.jobs import Jobs, job_sections

@@ -22,9 +22,8 @@ from topologies.job_results import read_jobs
 from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
 from topologies.reporting import without_sensors
-from topologies.reporting.answer import answer
-from topologies.reporting.client_answer import THROUGHPUT, only_clients
-from topologies.reporting.contenders import (
+from topologies.reporting.answer.clients import THROUGHPUT, only_clients
+from topologies.reporting.answer.contenders import (
     Contender,
     contenders_of,
     delivery_figure,
@@ -33,7 +32,8 @@ from topologies.reporting.contenders import (
     naming,
     ranked,
 )
-from topologies.reporting.contest import listed
+from topologies.reporting.answer.contest import listed
+from topologies.reporting.answer.sentences import answer
 from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.network_sketch import printable
 from topologies.reporting.rows import PARTIAL

@@ -13,9 +13,16 @@ from rich.text import Text
 
 from topologies.figures import Age, Changes, Clients, Cost, Delivery, Figure, StorageCost
 from topologies.metrics.verdict import STATES
-from topologies.reporting import contenders as figures
-from topologies.reporting.client_answer import only_clients
-from topologies.reporting.contenders import Contender, Criterion, compared, differing_kinds, ranked, tied
+from topologies.reporting.answer import contenders as figures
+from topologies.reporting.answer.clients import only_clients
+from topologies.reporting.answer.contenders import (
+    Contender,
+    Criterion,
+    compared,
+    differing_kinds,
+    ranked,
+    tied,
+)
 from topologies.reporting.rows import PARTIAL, estimate_range
 
 KINDS_MAX = 4

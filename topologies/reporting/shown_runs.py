@@ -12,7 +12,7 @@ import msgspec
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary, read_summary
 from topologies.metrics.survivability import tries_every_set
-from topologies.reporting.contenders import RunRow
+from topologies.reporting.answer.contenders import RunRow
 from topologies.results import CaseRecord, Comparison
 
 _REASONS = ("reason", "survivors_reason")

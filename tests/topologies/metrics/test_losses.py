@@ -7,8 +7,8 @@ from gateway.events import DeadLettered
 from tests.topologies.made_up_runs import arrived, made, manifest, write_run
 from topologies.metrics import summarize
 from topologies.metrics.incidents import incidents
-from topologies.reporting.answer import answer
-from topologies.reporting.contenders import RunRow
+from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.answer.sentences import answer
 from topologies.reporting.rows import lines
 
 SPEC = """

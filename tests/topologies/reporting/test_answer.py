@@ -9,8 +9,8 @@ from random import Random
 import pytest
 
 from topologies.metrics.verdict import PROMISES
-from topologies.reporting.answer import BROKEN_PROMISES, answer
-from topologies.reporting.contenders import STORAGE_LOST, Contender, RunRow
+from topologies.reporting.answer.contenders import STORAGE_LOST, Contender, RunRow
+from topologies.reporting.answer.sentences import BROKEN_PROMISES, answer
 
 NAMES = ("alpha", "bravo", "charlie")
 
@@ -270,7 +270,7 @@ def test_rows_of_old_journals_have_an_answer():
 
 
 def test_the_answer_needs_no_matplotlib():
-    code = "import sys, topologies.reporting.answer; sys.exit('matplotlib' in sys.modules)"
+    code = "import sys, topologies.reporting.answer.sentences; sys.exit('matplotlib' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)
 
 

@@ -14,7 +14,7 @@ from tests.topologies.made_up_runs import arrived, made, manifest, write_run
 from tests.topologies.reporting.terminal import row
 from topologies.formats import percent, size
 from topologies.manifest import EmulationValidity
-from topologies.reporting.answer import answer
+from topologies.reporting.answer.sentences import answer
 from topologies.reporting.screen import screen
 from topologies.reporting.shown_runs import shown_runs
 

@@ -10,8 +10,8 @@ from typing import Any, NamedTuple
 
 from topologies.formats import percent
 from topologies.metrics.failed_machines import NAMES_MAX
-from topologies.reporting.answer import answer as answer_to
-from topologies.reporting.contenders import RunRow
+from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.answer.sentences import answer as answer_to
 from topologies.results import Row
 from topologies.statistics.differences import in_words
 from topologies.statistics.estimates import unseen_share

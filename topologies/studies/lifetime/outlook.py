@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from topologies.planning.experiment import Experiment
-from topologies.reporting.contenders import SHARE_TIE
+from topologies.reporting.answer.contenders import SHARE_TIE
 from topologies.spec.model import Spec
 from topologies.statistics.differences import Difference, difference, difference_of_sums
 from topologies.statistics.estimates import Estimate, mean_of, share_of_runs, sum_of

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from topologies.given import AnySpec, single, whole
-from topologies.reporting.contenders import Contender, RunRow
+from topologies.reporting.answer.contenders import Contender, RunRow
 from topologies.results import Comparison, Run
 from topologies.running.comparison import run_comparison
 from topologies.running.folders import hand_over, writing

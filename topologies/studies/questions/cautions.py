@@ -7,7 +7,7 @@ from math import inf
 
 from topologies import figures
 from topologies.metrics.summary import NEVER_STARTED
-from topologies.reporting.contenders import SCHEDULED, Contender, Criterion, compared
+from topologies.reporting.answer.contenders import SCHEDULED, Contender, Criterion, compared
 from topologies.results import Comparison
 from topologies.studies.questions.plan import QuestionPlan
 from topologies.studies.questions.wording import Cases, rankings

@@ -12,7 +12,16 @@ from math import inf, isinf
 from typing import NamedTuple
 
 from topologies import figures
-from topologies.reporting.contenders import Contender, Criterion, Rank, Row, compared, paired, ranked, tied
+from topologies.reporting.answer.contenders import (
+    Contender,
+    Criterion,
+    Rank,
+    Row,
+    compared,
+    paired,
+    ranked,
+    tied,
+)
 from topologies.spec.expectations import parse_expectations
 from topologies.spec.question import QuestionSettings
 from topologies.statistics.differences import Difference

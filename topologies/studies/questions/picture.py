@@ -13,7 +13,7 @@ from matplotlib.axes import Axes
 from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 
-from topologies.reporting.contenders import Criterion
+from topologies.reporting.answer.contenders import Criterion
 from topologies.reporting.images import save
 from topologies.reporting.palette import GRID, MUTED, SERIES_COLOURS
 from topologies.studies.questions.wording import Cases

@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 
 from topologies.formats import percent
-from topologies.reporting.answer import BROKEN_PROMISES
-from topologies.reporting.contenders import (
+from topologies.reporting.answer.contenders import (
     SCHEDULED,
     SURVIVORS,
     Contender,
@@ -16,7 +15,8 @@ from topologies.reporting.contenders import (
     main_reason,
     main_storage_reason,
 )
-from topologies.reporting.contest import listed, span
+from topologies.reporting.answer.contest import listed, span
+from topologies.reporting.answer.sentences import BROKEN_PROMISES
 from topologies.spec.question import CASES_MAX, QuestionSettings
 from topologies.statistics.differences import in_words, points
 from topologies.statistics.estimates import unseen_share

@@ -1,6 +1,6 @@
 """What made-up runs show, and how it is worded."""
 
-from topologies.reporting.contenders import Contender, RunRow
+from topologies.reporting.answer.contenders import Contender, RunRow
 from topologies.spec.question import QuestionSettings
 from topologies.studies.questions import wording
 from topologies.studies.questions.plan import AS_WRITTEN

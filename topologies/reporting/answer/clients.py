@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from topologies.figures import Changes, Clients
-from topologies.reporting.contenders import (
+from topologies.reporting.answer.contenders import (
     Contender,
     Criterion,
     RunRow,
@@ -18,7 +18,7 @@ from topologies.reporting.contenders import (
     tied,
     undecided,
 )
-from topologies.reporting.contest import listed, ranking, span
+from topologies.reporting.answer.contest import listed, ranking, span
 
 SUCCESS = compared(Clients.client_success_ratio, "share of answered calls")
 AVAILABILITY = compared(Clients.client_availability, "availability")

@@ -10,8 +10,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping, Sequence
 
-from topologies.reporting.client_answer import AVAILABILITY, client_clauses, limit_clauses, only_clients
-from topologies.reporting.contenders import (
+from topologies.reporting.answer.clients import AVAILABILITY, client_clauses, limit_clauses, only_clients
+from topologies.reporting.answer.contenders import (
     MADE,
     NEVER_MADE,
     REACHABLE,
@@ -39,7 +39,7 @@ from topologies.reporting.contenders import (
     tied,
     undecided,
 )
-from topologies.reporting.contest import contest, listed, of_what, ranking, span
+from topologies.reporting.answer.contest import contest, listed, of_what, ranking, span
 from topologies.spec.model import Spec
 from topologies.spec.options import VARIANTS
 

@@ -11,8 +11,8 @@ from math import inf, isinf
 from typing import NamedTuple
 
 from topologies.formats import exact_seconds, percent
-from topologies.reporting import contenders as figures
-from topologies.reporting.contenders import (
+from topologies.reporting.answer import contenders as figures
+from topologies.reporting.answer.contenders import (
     RELATIVE_TIE,
     SCHEDULED,
     SURVIVORS,
