@@ -138,7 +138,7 @@ def _check_plans(loaded: Spec, path: Path, plot: Path | str | None) -> tuple[Che
     warnings = [warning for experiment in experiments for warning in warnings_of(experiment)]
     hops = hops_from(topology.network.edges(), topology.sink)
     if plot is not None:
-        from topologies.reporting.network_plot import plot_network  # matplotlib is slow to import
+        from topologies.reporting.charts.network_plot import plot_network  # matplotlib is slow to import
 
         plot_network(topology, loaded.name, Path(plot))
     behind = {*topology.sinks, *topology.storage}

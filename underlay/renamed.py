@@ -29,6 +29,18 @@ RENAMED = {
     "topologies.reporting.client_answer": "topologies.reporting.answer.clients",
     "topologies.reporting.contenders": "topologies.reporting.answer.contenders",
     "topologies.reporting.contest": "topologies.reporting.answer.contest",
+    "topologies.reporting.canvas": "topologies.reporting.charts.canvas",
+    "topologies.reporting.drawing": "topologies.reporting.charts.network_traffic",
+    "topologies.reporting.images": "topologies.reporting.charts.images",
+    "topologies.reporting.job_chart": "topologies.reporting.charts.job_chart",
+    "topologies.reporting.job_layout": "topologies.reporting.charts.job_layout",
+    "topologies.reporting.motion": "topologies.reporting.charts.motion",
+    "topologies.reporting.network_plot": "topologies.reporting.charts.network_plot",
+    "topologies.reporting.outage_labels": "topologies.reporting.charts.outage_labels",
+    "topologies.reporting.palette": "topologies.reporting.charts.palette",
+    "topologies.reporting.roaming": "topologies.reporting.charts.roaming",
+    "topologies.reporting.ticks": "topologies.reporting.charts.ticks",
+    "topologies.reporting.time_charts": "topologies.reporting.charts.time_charts",
 }
 
 

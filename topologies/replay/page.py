@@ -81,7 +81,9 @@ def _outage(outage: Outage, links: Sequence[LinkInfo]) -> dict[str, Any]:
 
 def _devices(manifest: Manifest) -> list[dict[str, Any]]:
     """Each has a way of (time, x, y), where y grows downwards."""
-    from topologies.reporting.drawing import places  # imports matplotlib, which the exports do not need
+    from topologies.reporting.charts.network_traffic import (
+        places,  # imports matplotlib, which the exports do not need
+    )
 
     ways = {way.device: [(t_s, x, -y) for t_s, x, y in way.points] for way in manifest.ways}
     if not ways:

@@ -12,9 +12,9 @@ import msgspec
 from gateway.mapreduce.output.results import Table, iso_time
 from topologies.formats import percent, seconds, size
 from topologies.job_results import InNetworkResult, JobResult
-from topologies.reporting.images import svg_element
-from topologies.reporting.job_chart import figure_of
-from topologies.reporting.palette import Palette
+from topologies.reporting.charts.images import svg_element
+from topologies.reporting.charts.job_chart import figure_of
+from topologies.reporting.charts.palette import Palette
 
 Jobs = Sequence[tuple[str, Sequence[JobResult]]]
 """The architecture and the jobs of each run."""

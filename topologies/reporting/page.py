@@ -12,18 +12,21 @@ from topologies.manifest import Manifest
 from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
-from topologies.reporting import charts, drawing, page_tables, time_charts
+from topologies.reporting import page_tables
 from topologies.reporting.answer.contenders import swept_keys
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.cards import cards, is_about_storage
+from topologies.reporting.charts import distributions as charts
+from topologies.reporting.charts import network_traffic as drawing
+from topologies.reporting.charts import time_charts
+from topologies.reporting.charts.motion import motion_charts
+from topologies.reporting.charts.palette import Palette
+from topologies.reporting.charts.roaming import roaming_charts
 from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.grouping import architectures, counted, uncounted, unshared_outages
 from topologies.reporting.jobs import Jobs, job_sections
-from topologies.reporting.motion import motion_charts
 from topologies.reporting.page_ledger import accounts
 from topologies.reporting.page_store import store_section
-from topologies.reporting.palette import Palette
-from topologies.reporting.roaming import roaming_charts
 from topologies.reporting.rows import left_out, lines
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.templates import render_page

@@ -7,9 +7,9 @@ from typing import Any
 
 from topologies.formats import dollars, percent, size
 from topologies.metrics.summary import Summary
-from topologies.reporting import time_charts
+from topologies.reporting.charts import time_charts
+from topologies.reporting.charts.palette import Palette
 from topologies.reporting.grouping import architectures
-from topologies.reporting.palette import Palette
 
 
 def store_section(summaries: Sequence[Summary], palette: Palette) -> dict[str, Any] | None:

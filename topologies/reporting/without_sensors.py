@@ -60,8 +60,8 @@ def counted_time(summary: Summary) -> str:
 def render(shown: Sequence[ShownRun], warnings: Sequence[str]) -> str:
     """The report as HTML."""
     from topologies.reporting.answer.sentences import answer
+    from topologies.reporting.charts.palette import Palette
     from topologies.reporting.page_store import store_section
-    from topologies.reporting.palette import Palette
     from topologies.reporting.templates import render_page
     from topologies.reporting.verdicts import tally, worst_runs
 

@@ -285,7 +285,7 @@ def draw(
     """
     check_plot(path)
     from edge.datasets import SENSOR_UNITS
-    from topologies.reporting.job_chart import job_figure, save_figure
+    from topologies.reporting.charts.job_chart import job_figure, save_figure
 
     units = outcome.units if outcome.from_files else SENSOR_UNITS
     job, result = load(source) if source else None, outcome.result

@@ -74,7 +74,7 @@ def run_experiment(
     )
     if experiment.jobs:
         from topologies.planning.jobs import aggregation_tree  # imports the job engine
-        from topologies.reporting.job_chart import draw_results
+        from topologies.reporting.charts.job_chart import draw_results
 
         combined = aggregation_tree(experiment.spec, experiment.topology, experiment.jobs)
         jobs = collect(folder, combined, experiment.jobs, _replayed_units(experiment))

@@ -9,8 +9,8 @@ from tests.topologies.made_up_runs import arrived, broke, made, manifest, write_
 from tests.topologies.reporting.pages import page
 from topologies.manifest import DeviceInfo
 from topologies.metrics import summarize
-from topologies.reporting import time_charts
-from topologies.reporting.palette import Palette
+from topologies.reporting.charts import time_charts
+from topologies.reporting.charts.palette import Palette
 from underlay.faults import Crash, Restart
 
 ON_TIME = [record for n in range(10, 90) for record in (made(n, f"cam1:{n}"), arrived(n + 0.2, f"cam1:{n}"))]

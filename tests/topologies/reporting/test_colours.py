@@ -8,7 +8,7 @@ import pytest
 
 from tests.topologies.reporting.colour_vision import VISIONS, contrast, difference, lab
 from topologies import reporting
-from topologies.reporting.palette import COLOURS, SERIES_COLOURS, Palette
+from topologies.reporting.charts.palette import COLOURS, SERIES_COLOURS, Palette
 
 STYLE = Path(reporting.__file__).with_name("report.css").read_text(encoding="utf-8")
 THEMES = dict(zip(("light", "dark"), re.findall(r":root \{(.*?)\}", STYLE, flags=re.DOTALL), strict=True))

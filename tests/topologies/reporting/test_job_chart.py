@@ -5,7 +5,7 @@ from math import isnan
 import pytest
 
 from gateway.mapreduce.output.results import Table
-from topologies.reporting.job_chart import job_figure, save_figure
+from topologies.reporting.charts.job_chart import job_figure, save_figure
 
 
 def heights(line):

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from topologies.formats import percent
-from topologies.reporting.canvas import (
+from topologies.reporting.charts.canvas import (
     LETTER_PX,
     SMALL_PX,
     TEXT_PX,
@@ -15,7 +15,7 @@ from topologies.reporting.canvas import (
     label_margin_px,
     share_chart,
 )
-from topologies.reporting.palette import INK, PAPER, Palette
+from topologies.reporting.charts.palette import INK, PAPER, Palette
 from topologies.statistics.estimates import Estimate
 
 Axis = tuple[str, Sequence[Any]]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import NamedTuple
 
-from topologies.reporting.palette import Palette
+from topologies.reporting.charts.palette import Palette
 from topologies.reporting.templates import render_page
 from topologies.statistics.estimates import Estimate
 from topologies.studies.campaigns import charts, wording

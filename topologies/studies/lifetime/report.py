@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 import msgspec
 
-from topologies.reporting.canvas import label_margin_px, share_chart
-from topologies.reporting.palette import MUTED, Palette
+from topologies.reporting.charts.canvas import label_margin_px, share_chart
+from topologies.reporting.charts.palette import MUTED, Palette
 from topologies.reporting.templates import render_page
 from topologies.studies.lifetime import wording
 from topologies.studies.lifetime.results import LifetimeStudy, Outlook

@@ -14,8 +14,8 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 
 from topologies.reporting.answer.contenders import Criterion
-from topologies.reporting.images import save
-from topologies.reporting.palette import GRID, MUTED, SERIES_COLOURS
+from topologies.reporting.charts.images import save
+from topologies.reporting.charts.palette import GRID, MUTED, SERIES_COLOURS
 from topologies.studies.questions.wording import Cases
 
 PANELS_MAX = 3

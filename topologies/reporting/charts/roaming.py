@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from topologies.formats import seconds
 from topologies.metrics.roaming import Journey
 from topologies.metrics.summary import Summary
-from topologies.reporting.canvas import LETTER_PX, SMALL_PX, TEXT_PX, Canvas
+from topologies.reporting.charts.canvas import LETTER_PX, SMALL_PX, TEXT_PX, Canvas
+from topologies.reporting.charts.palette import ALERT, GRID, INK, Palette
 from topologies.reporting.grouping import architectures
-from topologies.reporting.palette import ALERT, GRID, INK, Palette
 
 ROWS_MAX = 12
 _ROW_PX = 92

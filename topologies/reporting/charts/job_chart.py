@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING
 from edge.datasets import SENSOR_UNITS
 from gateway.mapreduce.output.results import Table
 from topologies.job_results import JobResult, file_name
-from topologies.reporting.canvas import spread_out
-from topologies.reporting.images import fallback_fonts, save
-from topologies.reporting.job_layout import Layout, Row, is_number, time_s
-from topologies.reporting.palette import GRID, INK, MUTED, SERIES_COLOURS
+from topologies.reporting.charts.canvas import spread_out
+from topologies.reporting.charts.images import fallback_fonts, save
+from topologies.reporting.charts.job_layout import Layout, Row, is_number, time_s
+from topologies.reporting.charts.palette import GRID, INK, MUTED, SERIES_COLOURS
 from underlay.times import zone_of
 
 if TYPE_CHECKING:

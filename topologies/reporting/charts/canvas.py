@@ -10,9 +10,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from html import escape
 from typing import TYPE_CHECKING, Any
 
-from topologies.reporting.images import svg_element
-from topologies.reporting.palette import GRID, MUTED, PAPER, Palette
-from topologies.reporting.ticks import Units, log_ticks, tick_text
+from topologies.reporting.charts.images import svg_element
+from topologies.reporting.charts.palette import GRID, MUTED, PAPER, Palette
+from topologies.reporting.charts.ticks import Units, log_ticks, tick_text
 from topologies.statistics.estimates import Estimate
 
 if TYPE_CHECKING:

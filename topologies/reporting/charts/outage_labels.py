@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from topologies.metrics.naming import describe_outage
 from topologies.metrics.outages import Outage
-from topologies.reporting.canvas import abridged
+from topologies.reporting.charts.canvas import abridged
 from underlay.wording import abridged_list
 
 LINE_PX = 14.0

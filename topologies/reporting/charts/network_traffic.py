@@ -12,8 +12,8 @@ from math import sqrt
 
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary
-from topologies.reporting.canvas import SMALL_PX, abridged
-from topologies.reporting.palette import Palette
+from topologies.reporting.charts.canvas import SMALL_PX, abridged
+from topologies.reporting.charts.palette import Palette
 
 DRAWN_MAX = 400
 """Larger networks are not drawn, because the picture would be unreadable."""

@@ -17,7 +17,7 @@ from matplotlib.font_manager import findfont, get_font
 from matplotlib.transforms import Bbox
 
 from topologies.network.topology import Topology
-from topologies.reporting.images import save, without_glyph_warnings
+from topologies.reporting.charts.images import save, without_glyph_warnings
 from topologies.reporting.network_sketch import Positions, labels_by_rank, link_path, positions
 from topologies.spec.layout import Role
 from underlay.errors import InputError

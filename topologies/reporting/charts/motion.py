@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from topologies.formats import seconds
 from topologies.manifest import Manifest, Way
-from topologies.reporting.canvas import LETTER_PX, SMALL_PX, TEXT_PX, Canvas
-from topologies.reporting.palette import GRID, INK, MUTED, PAPER, Palette
+from topologies.reporting.charts.canvas import LETTER_PX, SMALL_PX, TEXT_PX, Canvas
+from topologies.reporting.charts.palette import GRID, INK, MUTED, PAPER, Palette
 from underlay.radio.motion import Point, Track
 
 if TYPE_CHECKING:

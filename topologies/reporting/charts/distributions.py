@@ -13,10 +13,10 @@ from topologies.formats import percent
 from topologies.metrics.delivery import QUANTILES
 from topologies.metrics.summary import Summary
 from topologies.metrics.survivability import shared_reachability, survivability
-from topologies.reporting.canvas import SMALL_PX, Canvas, abridged, label_margin_px, share_chart
+from topologies.reporting.charts.canvas import SMALL_PX, Canvas, abridged, label_margin_px, share_chart
+from topologies.reporting.charts.palette import ALERT, GRID, INK, MUTED, PAPER, Palette
+from topologies.reporting.charts.ticks import BYTES, JOULES, SECONDS, Units, tick_text
 from topologies.reporting.grouping import architectures
-from topologies.reporting.palette import ALERT, GRID, INK, MUTED, PAPER, Palette
-from topologies.reporting.ticks import BYTES, JOULES, SECONDS, Units, tick_text
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

@@ -1,0 +1,1 @@
+"""Draws charts with matplotlib, as inline SVG for reports or as image files."""
