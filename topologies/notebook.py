@@ -17,9 +17,9 @@ from topologies.reporting.answer.sentences import answer
 from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.jobs import plain
 from topologies.reporting.rows import PARTIAL
-from topologies.reporting.screen_table import entries
 from topologies.reporting.shown_runs import ShownRun, shown_runs
-from topologies.reporting.table import remarks
+from topologies.reporting.terminal.screen_table import entries
+from topologies.reporting.terminal.table import remarks
 from topologies.reporting.verdicts import worst_runs
 from topologies.results import Comparison, Run
 from topologies.studies.campaigns import wording as campaign_wording

@@ -41,6 +41,10 @@ RENAMED = {
     "topologies.reporting.roaming": "topologies.reporting.charts.roaming",
     "topologies.reporting.ticks": "topologies.reporting.charts.ticks",
     "topologies.reporting.time_charts": "topologies.reporting.charts.time_charts",
+    "topologies.reporting.network_text": "topologies.reporting.terminal.network_text",
+    "topologies.reporting.screen": "topologies.reporting.terminal.screen",
+    "topologies.reporting.screen_table": "topologies.reporting.terminal.screen_table",
+    "topologies.reporting.table": "topologies.reporting.terminal.table",
 }
 
 

@@ -144,7 +144,7 @@ def check(
     with loading():
         from birdhouse.cli.tables import check_table, console, print_json
         from topologies.checking import check_spec
-        from topologies.reporting.network_text import network_text
+        from topologies.reporting.terminal.network_text import network_text
 
     with owned_by_caller(plot) if plot else nullcontext():
         checked, topology = check_spec(
@@ -402,7 +402,7 @@ def diff(
 ) -> None:
     """Compare two runs, metric by metric."""
     from birdhouse.cli.tables import console, fitted, print_json
-    from topologies.reporting.table import difference as table_of
+    from topologies.reporting.terminal.table import difference as table_of
 
     found = topologies.diff(a, b)
     if as_json:

@@ -11,8 +11,8 @@ from birdhouse.cli.tables import cell_text, empty_table
 from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.survivability import shared_reachability, survivability
 from topologies.reporting.grouping import counted, uncounted
-from topologies.reporting.table import comparison as table_of
-from topologies.reporting.table import remarks
+from topologies.reporting.terminal.table import comparison as table_of
+from topologies.reporting.terminal.table import remarks
 from topologies.results import Comparison
 
 

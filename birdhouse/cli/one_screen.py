@@ -6,7 +6,7 @@ import re
 import textwrap
 from collections.abc import Iterable, Sequence
 
-from topologies.reporting.screen import HEIGHT, WIDTH
+from topologies.reporting.terminal.screen import HEIGHT, WIDTH
 from topologies.results import Row
 
 ANSWER_LINES_MAX = 16

@@ -12,9 +12,10 @@ from birdhouse.cli.full_tables import comparison_tables, survival_table
 from birdhouse.cli.tables import console
 from topologies.captures import read_analysis
 from topologies.job_results import read_jobs
-from topologies.reporting import table, without_sensors
-from topologies.reporting.screen import answer_lines, answer_to, footer, screen
+from topologies.reporting import without_sensors
 from topologies.reporting.shown_runs import ShownRun, shown_runs
+from topologies.reporting.terminal import table
+from topologies.reporting.terminal.screen import answer_lines, answer_to, footer, screen
 from topologies.results import Comparison, Run
 
 

@@ -1,4 +1,4 @@
-"""Table and JSON output of the commands. Tables of metrics are in `topologies.reporting.table`."""
+"""Table and JSON output of the commands. Tables of metrics are in `topologies.reporting.terminal.table`."""
 
 from __future__ import annotations
 

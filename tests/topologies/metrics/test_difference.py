@@ -10,7 +10,7 @@ from rich.console import Console
 from tests.topologies.made_up_runs import arrived, made, manifest, write_run
 from topologies.manifest import FabricChoice
 from topologies.metrics.difference import Setting, diff, within_band
-from topologies.reporting import table
+from topologies.reporting.terminal import table
 
 
 def run(folder: Path, latency_s: float, fabric: str = "simulation", **changes: object) -> Path:

@@ -15,8 +15,8 @@ from tests.topologies.reporting.terminal import row
 from topologies.formats import percent, size
 from topologies.manifest import EmulationValidity
 from topologies.reporting.answer.sentences import answer
-from topologies.reporting.screen import screen
 from topologies.reporting.shown_runs import shown_runs
+from topologies.reporting.terminal.screen import screen
 
 SPEC = """
 duration_s = 14

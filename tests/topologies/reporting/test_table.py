@@ -11,7 +11,7 @@ from topologies.formats import seconds
 from topologies.manifest import EmulationValidity, FabricChoice
 from topologies.metrics import summarize
 from topologies.reporting.rows import estimate_range
-from topologies.reporting.table import comparison as comparison_table
+from topologies.reporting.terminal.table import comparison as comparison_table
 from topologies.statistics.estimates import mean_of
 from underlay.faults import Crash, Partition, Restart
 from underlay.trace import ProcessEnded

@@ -37,8 +37,13 @@ from topologies.reporting.answer.sentences import answer
 from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.network_sketch import printable
 from topologies.reporting.rows import PARTIAL
-from topologies.reporting.screen_table import entries, least_important, one_below_another, side_by_side
 from topologies.reporting.shown_runs import ShownRun
+from topologies.reporting.terminal.screen_table import (
+    entries,
+    least_important,
+    one_below_another,
+    side_by_side,
+)
 from topologies.reporting.verdicts import worst_runs
 
 WIDTH = 80

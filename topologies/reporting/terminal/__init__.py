@@ -1,0 +1,1 @@
+"""Shows runs, comparisons and networks in the terminal."""
