@@ -15,7 +15,7 @@ from topologies.notebook_view import ROWS_MAX, View
 from topologies.reporting.answer.contenders import contenders_of, naming
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.fabric_words import dilation_words
-from topologies.reporting.jobs import plain
+from topologies.reporting.html.jobs import plain
 from topologies.reporting.rows import PARTIAL
 from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.reporting.terminal.screen_table import entries

@@ -45,6 +45,15 @@ RENAMED = {
     "topologies.reporting.screen": "topologies.reporting.terminal.screen",
     "topologies.reporting.screen_table": "topologies.reporting.terminal.screen_table",
     "topologies.reporting.table": "topologies.reporting.terminal.table",
+    "topologies.reporting.cards": "topologies.reporting.html.cards",
+    "topologies.reporting.contents": "topologies.reporting.html.contents",
+    "topologies.reporting.jobs": "topologies.reporting.html.jobs",
+    "topologies.reporting.page": "topologies.reporting.html.page",
+    "topologies.reporting.page_ledger": "topologies.reporting.html.ledger",
+    "topologies.reporting.page_store": "topologies.reporting.html.store",
+    "topologies.reporting.page_tables": "topologies.reporting.html.tables",
+    "topologies.reporting.templates": "topologies.reporting.html.templates",
+    "topologies.reporting.verification": "topologies.reporting.html.verification",
 }
 
 

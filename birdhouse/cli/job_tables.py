@@ -53,7 +53,7 @@ def print_outcome(outcome: Outcome, form: str, rows_max: int) -> None:
     else:
         from rich.markup import escape
 
-        from topologies.reporting.jobs import plain
+        from topologies.reporting.html.jobs import plain
 
         shown = [
             dict(zip(map(escape, table.columns), map(plain, row), strict=True))
@@ -179,7 +179,7 @@ def print_run_jobs(runs: Sequence[tuple[Path, str, Sequence[JobResult]]]) -> Non
     """Print each job's figures in every run, and the first rows of its first non-empty result."""
     from birdhouse.cli.tables import console, rows_table
     from topologies.job_results import file_name
-    from topologies.reporting.jobs import job_cells, plain
+    from topologies.reporting.html.jobs import job_cells, plain
 
     names = dict.fromkeys(job.name for _, _, found in runs for job in found)
     heads = (

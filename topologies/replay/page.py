@@ -13,7 +13,7 @@ from topologies.manifest import LinkInfo, Manifest
 from topologies.metrics.outages import Outage
 from topologies.replay.history import fault_name
 from topologies.replay.model import Step, Story, Transmission
-from topologies.reporting.templates import render_page
+from topologies.reporting.html.templates import render_page
 from topologies.reporting.verdicts import CHECK_TITLES
 
 LINKS_MAX = 4000

@@ -26,7 +26,7 @@ def write(
     from topologies.captures import read_analysis
     from topologies.job_results import read_jobs
     from topologies.reporting import without_sensors
-    from topologies.reporting.page import render
+    from topologies.reporting.html.page import render
     from topologies.reporting.shown_runs import shown_runs
     from topologies.results import Comparison
     from underlay.simulation.collector import rare_collections

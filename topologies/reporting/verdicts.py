@@ -10,7 +10,7 @@ from topologies.explaining.moments import of_evidence, replay_command
 from topologies.metrics.summary import Summary
 from topologies.metrics.verdict import STATES, Evidence, RunVerdict
 from topologies.reporting.grouping import architectures
-from topologies.reporting.page_ledger import limit_text
+from topologies.reporting.html.ledger import limit_text
 
 CHECK_TITLES = {
     "lost": "Nothing lost",

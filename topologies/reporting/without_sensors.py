@@ -61,15 +61,15 @@ def render(shown: Sequence[ShownRun], warnings: Sequence[str]) -> str:
     """The report as HTML."""
     from topologies.reporting.answer.sentences import answer
     from topologies.reporting.charts.palette import Palette
-    from topologies.reporting.page_store import store_section
-    from topologies.reporting.templates import render_page
+    from topologies.reporting.html.store import store_section
+    from topologies.reporting.html.templates import render_page
     from topologies.reporting.verdicts import tally, worst_runs
 
     summaries = [run.summary for run in shown]
     groups = architectures(counted(summaries))
     palette = Palette(architectures(summaries))
     return render_page(
-        "reporting/without_sensors.html.j2",
+        "reporting/html/without_sensors.html.j2",
         summaries[0].run.name,
         answer=[ANSWER] if only_traffic(summaries) else answer([run.row for run in shown]),
         palette=palette,

@@ -10,7 +10,7 @@ from tests.topologies.reporting.colour_vision import VISIONS, contrast, differen
 from topologies import reporting
 from topologies.reporting.charts.palette import COLOURS, SERIES_COLOURS, Palette
 
-STYLE = Path(reporting.__file__).with_name("report.css").read_text(encoding="utf-8")
+STYLE = (Path(reporting.__file__).parent / "html/report.css").read_text(encoding="utf-8")
 THEMES = dict(zip(("light", "dark"), re.findall(r":root \{(.*?)\}", STYLE, flags=re.DOTALL), strict=True))
 
 

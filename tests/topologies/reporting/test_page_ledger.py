@@ -1,7 +1,7 @@
 """The reasons of several runs, as the report merges them."""
 
 from topologies.metrics.ledger.totals import Reason
-from topologies.reporting.page_ledger import _reason_rows
+from topologies.reporting.html.ledger import _reason_rows
 
 
 def test_two_groups_with_the_same_words_keep_all_their_pairs():

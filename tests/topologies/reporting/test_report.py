@@ -12,9 +12,9 @@ from tests.topologies.reporting.pages import page
 from topologies import reporting
 from topologies.manifest import DeviceInfo, EmulationValidity, FabricChoice
 from topologies.metrics import read_summary, summarize
-from topologies.reporting.cards import most_decisive_outage
 from topologies.reporting.charts import palette
 from topologies.reporting.charts.canvas import Canvas
+from topologies.reporting.html.cards import most_decisive_outage
 from underlay.energy import Radio
 from underlay.errors import InputError
 from underlay.faults import Crash, Restart

@@ -8,7 +8,7 @@ from functools import partial
 from typing import NamedTuple
 
 from topologies.reporting.charts.palette import Palette
-from topologies.reporting.templates import render_page
+from topologies.reporting.html.templates import render_page
 from topologies.statistics.estimates import Estimate
 from topologies.studies.campaigns import charts, wording
 from topologies.studies.campaigns.results import Campaign

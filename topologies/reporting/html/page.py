@@ -12,10 +12,8 @@ from topologies.manifest import Manifest
 from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
-from topologies.reporting import page_tables
 from topologies.reporting.answer.contenders import swept_keys
 from topologies.reporting.answer.sentences import answer
-from topologies.reporting.cards import cards, is_about_storage
 from topologies.reporting.charts import distributions as charts
 from topologies.reporting.charts import network_traffic as drawing
 from topologies.reporting.charts import time_charts
@@ -24,14 +22,16 @@ from topologies.reporting.charts.palette import Palette
 from topologies.reporting.charts.roaming import roaming_charts
 from topologies.reporting.fabric_words import dilation_words
 from topologies.reporting.grouping import architectures, counted, uncounted, unshared_outages
-from topologies.reporting.jobs import Jobs, job_sections
-from topologies.reporting.page_ledger import accounts
-from topologies.reporting.page_store import store_section
+from topologies.reporting.html import tables as page_tables
+from topologies.reporting.html.cards import cards, is_about_storage
+from topologies.reporting.html.jobs import Jobs, job_sections
+from topologies.reporting.html.ledger import accounts
+from topologies.reporting.html.store import store_section
+from topologies.reporting.html.templates import render_page
+from topologies.reporting.html.verification import verification
 from topologies.reporting.rows import left_out, lines
 from topologies.reporting.shown_runs import ShownRun
-from topologies.reporting.templates import render_page
 from topologies.reporting.verdicts import CHECK_TITLES, tally, worst_runs
-from topologies.reporting.verification import verification
 
 Runs = Sequence[tuple[Manifest, Summary]]
 Captures = Mapping[str, CaptureAnalysis]
@@ -66,7 +66,7 @@ def render(shown: Sequence[ShownRun], captures: Captures, jobs: Jobs, warnings: 
     observed = any(summary.delivery.expected or summary.ledger.fates.scheduled for summary in everything)
     opening = _opening_chart(compared, killed) if observed else "load"
     return render_page(
-        "reporting/report.html.j2",
+        "reporting/html/report.html.j2",
         everything[0].run.name,
         warnings=warnings,
         run=everything[0].run,

@@ -7,7 +7,7 @@ from statistics import median
 from typing import Any, NamedTuple
 
 from topologies.manifest import Manifest
-from topologies.reporting.page_tables import CellGroups, total
+from topologies.reporting.html.tables import CellGroups, total
 
 DOUBTS_MAX = 12
 

@@ -12,13 +12,13 @@ from typing import Any
 
 import jinja2
 
-from topologies.reporting.contents import with_contents
+from topologies.reporting.html.contents import with_contents
 
 
 def render_page(template: str, spec_name: str, **values: Any) -> str:
     """The page as HTML. `template` is a path below `topologies/`, and `spec_name` goes into the title."""
     environment = jinja2.Environment(
-        loader=jinja2.FileSystemLoader(Path(__file__).parents[1]),
+        loader=jinja2.FileSystemLoader(Path(__file__).parents[2]),
         autoescape=True,
         trim_blocks=True,
         lstrip_blocks=True,

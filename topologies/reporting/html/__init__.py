@@ -1,0 +1,1 @@
+"""Builds the HTML report: one page without scripts or external resources."""
