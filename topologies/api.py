@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from topologies import examples_folder, quickstart
-from topologies.checking import Checked as Checked
-from topologies.checking import check_spec
+from topologies.checks.checking import Checked as Checked
+from topologies.checks.checking import check_spec
 from topologies.given import AnySpec, Architecture, Architectures, Given, given, single, swept, whole
 from topologies.metrics.difference import Diff
 from topologies.metrics.difference import diff as compare_runs

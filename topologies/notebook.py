@@ -7,7 +7,7 @@ from functools import singledispatch
 from pathlib import Path
 from typing import Any
 
-from topologies.checking import Checked
+from topologies.checks.checking import Checked
 from topologies.explaining.why import Why
 from topologies.job_results import JobResult
 from topologies.metrics.difference import Diff

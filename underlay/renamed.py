@@ -54,6 +54,12 @@ RENAMED = {
     "topologies.reporting.page_tables": "topologies.reporting.html.tables",
     "topologies.reporting.templates": "topologies.reporting.html.templates",
     "topologies.reporting.verification": "topologies.reporting.html.verification",
+    "topologies.checking": "topologies.checks.checking",
+    "topologies.static_checks": "topologies.checks.static",
+    "topologies.planning.feasibility": "topologies.checks.feasibility",
+    "topologies.planning.default_warnings": "topologies.checks.defaults",
+    "topologies.planning.gossip_load": "topologies.checks.gossip_load",
+    "topologies.planning.radio_warnings": "topologies.checks.radio",
 }
 
 

@@ -143,7 +143,7 @@ def check(
     """Validate a spec, describe and draw its network, and warn about overloaded links."""
     with loading():
         from birdhouse.cli.tables import check_table, console, print_json
-        from topologies.checking import check_spec
+        from topologies.checks.checking import check_spec
         from topologies.reporting.terminal.network_text import network_text
 
     with owned_by_caller(plot) if plot else nullcontext():

@@ -19,7 +19,7 @@ from topologies.reporting.network_sketch import printable
 from underlay.faults import AnyFault, describe
 
 if TYPE_CHECKING:
-    from topologies.checking import Checked
+    from topologies.checks.checking import Checked
     from topologies.results import Row
 
 _PLAIN_WIDTH = 160

@@ -13,12 +13,12 @@ from typing import Any
 
 import msgspec
 
+from topologies.checks.feasibility import remarks_on, unwritten_files
 from topologies.job_results import collect
 from topologies.manifest import EmulationValidity, FabricChoice, Manifest, device_infos, link_infos
 from topologies.metrics import summarize
 from topologies.network.motion.ways import ways_of
 from topologies.planning.experiment import Experiment
-from topologies.planning.feasibility import remarks_on, unwritten_files
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.running.dilation import Attempts, emulate

@@ -13,11 +13,11 @@ from birdhouse.cli.catalogue import examples
 from edge.gossip.peer import GossipConfig
 from tests.topologies.planning.plans import SMALL, changed, simulated
 from topologies import quickstart
+from topologies.checks.feasibility import expected_observations, warnings_of
 from topologies.network.topology import build_topology
 from topologies.planning.airtime import typical_bytes
 from topologies.planning.architectures.gossip import channel_turn_s, deploy, intervals, part_sizes
 from topologies.planning.experiment import Experiment, build_experiment, options_of
-from topologies.planning.feasibility import expected_observations, warnings_of
 from topologies.planning.plan import build_plan
 from topologies.spec.architectures.gossip import GossipOptions
 from topologies.spec.architectures.star import StarOptions

@@ -4,8 +4,8 @@ import pytest
 import tomli_w
 
 from tests.topologies.laws.random_specs import simulate
+from topologies.checks.feasibility import warnings_of
 from topologies.planning.experiment import build_experiment
-from topologies.planning.feasibility import warnings_of
 from topologies.running.runner import build_plan
 from topologies.spec.reader import parse_spec
 from underlay.simulation import World

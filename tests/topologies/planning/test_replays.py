@@ -4,8 +4,8 @@ import msgspec
 import pytest
 
 import birdhouse
+from topologies.checks.feasibility import warnings_of
 from topologies.planning.experiment import build_experiment
-from topologies.planning.feasibility import warnings_of
 from topologies.spec.reader import parse_spec, to_toml
 from underlay.errors import InputError
 

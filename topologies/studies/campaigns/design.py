@@ -19,9 +19,9 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
+from topologies.checks.feasibility import remarks_on
 from topologies.faults.victims import crashing
 from topologies.planning.commands import with_spec_dir
-from topologies.planning.feasibility import remarks_on
 from topologies.planning.plan import build_plan
 from topologies.protocols.source import ProtocolSource
 from topologies.running.fabrics import choose_fabric

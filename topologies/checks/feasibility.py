@@ -14,6 +14,9 @@ import msgspec
 from edge.sensor import SensorConfig
 from edge.unconfirmed import OBSERVATION_BYTES_MAX
 from gateway.delivery.routing.targets import OnDisk
+from topologies.checks.defaults import default_warnings
+from topologies.checks.gossip_load import gossip_warnings
+from topologies.checks.radio import radio_warnings
 from topologies.faults.timeline import timeline_warnings
 from topologies.planning.airtime import (
     HEADER_BYTES,
@@ -28,10 +31,7 @@ from topologies.planning.architectures.gossip import (
     part_sizes,
 )
 from topologies.planning.commands import command_warnings
-from topologies.planning.default_warnings import default_warnings
 from topologies.planning.experiment import Experiment
-from topologies.planning.gossip_load import gossip_warnings
-from topologies.planning.radio_warnings import radio_warnings
 from topologies.planning.replays import unit_warnings
 from topologies.planning.sensors import switched_on_s
 from topologies.spec.architectures.gossip import GossipOptions

@@ -8,6 +8,8 @@ from typing import Any
 
 import msgspec
 
+from topologies.checks.feasibility import expected_observations, warnings_of
+from topologies.checks.static import unchecked_without, without_code
 from topologies.displayed import Displayed
 from topologies.faults.triggers import describe_triggers
 from topologies.given import AnySpec, Architectures, given, single
@@ -15,14 +17,12 @@ from topologies.network.motion.reach import describe_motion
 from topologies.network.topology import Topology, build_topology
 from topologies.planning.experiment import build_experiment
 from topologies.planning.factors import allowed_factors
-from topologies.planning.feasibility import expected_observations, warnings_of
 from topologies.planning.plan import build_plan
 from topologies.running.messages import Remark
 from topologies.spec.code import Code, code_of
 from topologies.spec.graph import hops_from
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file
-from topologies.static_checks import unchecked_without, without_code
 from underlay.errors import InputError
 from underlay.faults import TimedFault
 from underlay.packages import require
