@@ -60,6 +60,7 @@ RENAMED = {
     "topologies.planning.default_warnings": "topologies.checks.defaults",
     "topologies.planning.gossip_load": "topologies.checks.gossip_load",
     "topologies.planning.radio_warnings": "topologies.checks.radio",
+    "topologies.schema": "topologies.spec.schema",
 }
 
 

@@ -32,7 +32,7 @@ DOCUMENTED = (
     "topologies.job_results:read_jobs",
     "topologies.kv_service.service:load",
     "topologies.metrics.survivability",
-    "topologies.schema",
+    "topologies.spec.schema",
 )
 
 

@@ -150,7 +150,7 @@ def _option(name, option):
 
 
 def spec_keys():
-    root = json.loads(subprocess.check_output([sys.executable, "-m", "topologies.schema"]))
+    root = json.loads(subprocess.check_output([sys.executable, "-m", "topologies.spec.schema"]))
 
     def walk(name, schema):
         if "$ref" in schema:

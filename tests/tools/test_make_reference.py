@@ -9,7 +9,7 @@ from markdown_it import MarkdownIt
 import birdhouse
 from tools.make_reference import files, markdown, spec
 from tools.make_reference.source import ROOT, NoMeaning
-from topologies.schema import schema
+from topologies.spec.schema import schema
 from underlay.trace import Event
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from tools.make_reference.markdown import either, link, table, text, unit
 from tools.make_reference.source import required
-from topologies.schema import schema
+from topologies.spec.schema import schema
 
 Schema = dict[str, Any]
 

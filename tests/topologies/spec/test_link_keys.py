@@ -11,9 +11,9 @@ from msgspec.structs import replace
 from bench.published.cell import Cell
 from topologies.manifest import link_infos
 from topologies.network.topology import build_topology
-from topologies.schema import schema
 from topologies.spec.profiles import LinkProfile
 from topologies.spec.reader import parse_spec
+from topologies.spec.schema import schema
 from underlay.channel import ChannelModel
 from underlay.errors import InputError
 from underlay.faults import Degrade

@@ -11,9 +11,9 @@ import pytest
 from birdhouse.cli.catalogue import examples
 from topologies import quickstart
 from topologies.network.topology import build_topology
-from topologies.schema import field_docs, schema_text
 from topologies.spec.model import LinkSettings, Spec, Variant
 from topologies.spec.reader import load_spec, parse_spec, to_toml
+from topologies.spec.schema import field_docs, schema_text
 from topologies.spec.shapes import Grid, Tree
 from underlay.errors import InputError
 

@@ -9,10 +9,10 @@ import pytest
 
 import topologies
 from gateway.validation import NAME
-from topologies import schema
 from topologies.network.topology import build_topology
 from topologies.planning.architectures import caching
 from topologies.planning.experiment import build_experiment
+from topologies.spec import schema
 from topologies.spec.graph import cut_off_by
 from topologies.spec.limits import SPEC_BYTES_MAX
 from topologies.spec.reader import load_spec, parse_spec
