@@ -9,10 +9,10 @@ from pathlib import Path
 import msgspec
 
 from edge.datasets import RegularTrack, Sample
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.rows import Reading, readings
 from underlay.errors import InputError
-from underlay.tables.blocks import blocks
-from underlay.tables.options import TableOptions
-from underlay.tables.rows import Reading, readings
 
 Points = list[tuple[float, float]]
 """Times and values, in the order of time."""
@@ -64,7 +64,7 @@ class RecordedTrack(RegularTrack):
 
 @lru_cache(maxsize=32)
 def _series(packed: bytes, version: tuple[int, int]) -> dict[str, dict[str, Points]]:
-    from underlay.tables.series import layout_of  # noqa: PLC0415 (imports numpy)
+    from underlay.data.tables.series import layout_of  # noqa: PLC0415 (imports numpy)
 
     recording = msgspec.msgpack.decode(packed, type=Recording)
     path = Path(recording.path)

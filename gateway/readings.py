@@ -10,7 +10,7 @@ import msgspec
 
 from edge.datasets import Measurement, Motion
 from edge.observation import Observation
-from underlay.meaning import looks_like_a_time, value_fields
+from underlay.data.meaning import looks_like_a_time, value_fields
 
 JPEG_START = b"\xff\xd8"
 

@@ -6,7 +6,7 @@ from contextlib import suppress
 from datetime import UTC
 from math import isnan
 
-from underlay.times import parse_iso
+from underlay.data.times import parse_iso
 
 UNIX_S_MIN = 1e9
 """September 2001. A clock that counts from the start of a run does not get this far."""

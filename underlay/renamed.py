@@ -61,6 +61,9 @@ RENAMED = {
     "topologies.planning.gossip_load": "topologies.checks.gossip_load",
     "topologies.planning.radio_warnings": "topologies.checks.radio",
     "topologies.schema": "topologies.spec.schema",
+    "underlay.tables": "underlay.data.tables",
+    "underlay.times": "underlay.data.times",
+    "underlay.meaning": "underlay.data.meaning",
 }
 
 

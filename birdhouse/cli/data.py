@@ -11,7 +11,7 @@ from typing import Annotated, Any
 import typer
 
 from birdhouse.cli.group import Commands
-from underlay.tables.options import TableOptions
+from underlay.data.tables.options import TableOptions
 
 app = typer.Typer(
     name="data",

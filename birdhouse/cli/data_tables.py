@@ -13,13 +13,13 @@ from rich.cells import cell_len
 
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.series import layout_of, summary
+from underlay.data.tables.survey import Series, Survey, describe, without_zone
+from underlay.data.tables.times import FORMATS
 from underlay.errors import InputError
-from underlay.tables.blocks import blocks
-from underlay.tables.layout import Layout
-from underlay.tables.options import TableOptions
-from underlay.tables.series import layout_of, summary
-from underlay.tables.survey import Series, Survey, describe, without_zone
-from underlay.tables.times import FORMATS
 
 SERIES_MAX = 20
 _CONTAINERS = {

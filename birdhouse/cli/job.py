@@ -14,7 +14,7 @@ from birdhouse.cli.data import with_table_options
 from birdhouse.cli.group import Commands
 from birdhouse.cli.sudo import owned_by_caller
 from birdhouse.cli.tokens import TokenFileOption, TokenOption, read_token
-from underlay.tables.options import TableOptions
+from underlay.data.tables.options import TableOptions
 
 if TYPE_CHECKING:
     from gateway.mapreduce import JobSource
@@ -276,7 +276,7 @@ def explain(
 def _print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:
     from gateway.mapreduce.model.inputs import ExpectedInput
     from gateway.mapreduce.model.job import expected_input
-    from underlay.tables.series import summary
+    from underlay.data.tables.series import summary
 
     expected = (
         ExpectedInput(job, records=True, missed_keys="add")
@@ -301,7 +301,7 @@ def _output(outcome: Outcome, form: Format, out: Path | None, rows: int) -> None
 
 
 def _files(inputs: list[Path] | None) -> list[Path]:
-    from underlay.tables.containers import table_files
+    from underlay.data.tables.containers import table_files
 
     return table_files(inputs or [])
 

@@ -27,7 +27,7 @@ from gateway.readings import JPEG_START
 from gateway.times import UNIX_S_MIN
 from gateway.validation import UNNUMBERED
 from underlay.bounded import BoundedMap
-from underlay.meaning import (
+from underlay.data.meaning import (
     QUANTITIES,
     is_one_of,
     key_of,

@@ -15,7 +15,7 @@ import msgspec
 from gateway.formats.documents import Malformed
 from gateway.formats.reading import Reading
 from gateway.formats.values import own_time
-from underlay.meaning import (
+from underlay.data.meaning import (
     CHIRPSTACK,
     THE_THINGS_NETWORK,
     Platform,

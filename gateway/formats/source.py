@@ -18,9 +18,9 @@ from gateway.formats.units import with_stated_units
 from gateway.formats.values import own_time, scalar, times_in, unix_s_of
 from gateway.times import UNIX_S_MIN
 from gateway.validation import KIND
+from underlay.data.meaning import key_of
+from underlay.data.times import parse_iso, zone_of
 from underlay.errors import InputError
-from underlay.meaning import key_of
-from underlay.times import parse_iso, zone_of
 
 MESSAGE_BYTES_MAX = 64 * 1024
 _DEPTH_MAX = 16

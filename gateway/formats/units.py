@@ -7,7 +7,7 @@ from typing import Any
 
 from gateway.formats.reading import Reading
 from gateway.formats.values import scalar, unit_field
-from underlay.meaning import UNIT_NAMES, base_unit, is_one_of, key_of, unit_name
+from underlay.data.meaning import UNIT_NAMES, base_unit, is_one_of, key_of, unit_name
 
 
 def with_stated_units(

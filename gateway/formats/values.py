@@ -9,8 +9,8 @@ from typing import Any
 
 from gateway.times import UNIX_S_MIN
 from gateway.validation import EVENT_S_MAX
-from underlay.meaning import TIME_NAMES, UNIT_NAMES, is_one_of, key_of
-from underlay.times import parse_iso
+from underlay.data.meaning import TIME_NAMES, UNIT_NAMES, is_one_of, key_of
+from underlay.data.times import parse_iso
 
 _TIME_NAME = re.compile(
     r"(meta|metadata|header)?"

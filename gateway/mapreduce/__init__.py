@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from gateway.mapreduce.model.job import Job, JobSource
     from gateway.mapreduce.model.query import Observations
     from gateway.mapreduce.model.records import Line, Record
-    from underlay.tables.options import TableOptions
+    from underlay.data.tables.options import TableOptions
 
 __all__ = [
     "Aggregate",
@@ -68,7 +68,7 @@ _NOT_AGGREGATES = {
     "Line": "gateway.mapreduce.model.records",
     "Observations": "gateway.mapreduce.model.query",
     "Record": "gateway.mapreduce.model.records",
-    "TableOptions": "underlay.tables.options",
+    "TableOptions": "underlay.data.tables.options",
     "count": "gateway.mapreduce.model.counters",
 }
 

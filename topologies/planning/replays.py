@@ -14,9 +14,9 @@ from edge.datasets import SENSOR_UNITS
 from edge.recordings import RecordedSeries, Recording
 from gateway.validation import EVENT_S_MAX
 from topologies.spec.model import SensorSettings
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.options import TableOptions, as_spec_keys
 from underlay.errors import InputError, unknown
-from underlay.tables.blocks import blocks
-from underlay.tables.options import TableOptions, as_spec_keys
 
 
 class Replay(msgspec.Struct, frozen=True):
@@ -70,9 +70,9 @@ def unit_warnings(sensors: Sequence[SensorSettings], replays: Mapping[int, Repla
 
 
 def _replay(recording: Recording, label: str) -> Replay:
-    from underlay.tables.series import layout_of  # imports numpy
-    from underlay.tables.survey import survey
-    from underlay.tables.units import units_in
+    from underlay.data.tables.series import layout_of  # imports numpy
+    from underlay.data.tables.survey import survey
+    from underlay.data.tables.units import units_in
 
     path, wanted = Path(recording.path), recording.wanted_kind
     layout = layout_of(path, recording.options, wanted)

@@ -36,12 +36,12 @@ from gateway.mapreduce.output.diagnosis import blaming_files, diagnose, units_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.sql.export import export_source
 from topologies.running.folders import writing
+from underlay.data.tables import times
+from underlay.data.tables.options import TableOptions
+from underlay.data.times import zone_of
 from underlay.errors import InputError
 from underlay.files import replacing
 from underlay.node import device_of
-from underlay.tables import times
-from underlay.tables.options import TableOptions
-from underlay.times import zone_of
 
 if TYPE_CHECKING:
     from gateway.mapreduce.sql.usage import QueryUsage

@@ -32,8 +32,8 @@ from topologies.spec.shapes import AnyShape, Tree
 from topologies.spec.values import Factor as Factor
 from topologies.spec.values import Globs as Globs
 from topologies.spec.values import Kbps, PositiveSeconds, Ratio, Seconds, Table
+from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
-from underlay.tables.options import TableOptions
 
 ObservationKind = Literal["temperature", "humidity", "photograph", "motion", "motion-bursts"]
 SensorKind = Annotated[

@@ -7,7 +7,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from topologies.spec.values import Seconds, Table
-from underlay.tables.options import TableOptions
+from underlay.data.tables.options import TableOptions
 
 COORDINATE_MAX_M = 1e8
 

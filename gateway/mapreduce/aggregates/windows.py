@@ -13,7 +13,7 @@ from re import fullmatch
 import msgspec
 
 from gateway.mapreduce.aggregates.local_time import bounds
-from underlay.times import zone_of
+from underlay.data.times import zone_of
 
 UNITS_S = {"ms": 0.001, "s": 1.0, "min": 60.0, "h": 3600.0, "d": 86_400.0, "w": 604_800.0}
 _MONTH_S = 365.25 / 12 * 86_400

@@ -22,10 +22,10 @@ from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.model.operators import Field
 from gateway.mapreduce.model.query import ATTRIBUTES, ONE, SEQUENCE, VALUE, Getter
 from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
-from underlay.tables.cells import LONG_DIGITS, may_identify, name_of, number_of, value_parser
-from underlay.tables.layout import Field as TableField
-from underlay.tables.layout import Layout
-from underlay.tables.times import RepeatedTime, time_parser
+from underlay.data.tables.cells import LONG_DIGITS, may_identify, name_of, number_of, value_parser
+from underlay.data.tables.layout import Field as TableField
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.times import RepeatedTime, time_parser
 
 DEVICE, KIND, T_EVENT, T_GEN = (ATTRIBUTES[name] for name in ("device", "kind", "t_event", "t_gen"))
 Mask = NDArray[np.bool_]

@@ -39,8 +39,8 @@ from gateway.mapreduce.model.operators import PAIR_BYTES, Column, Grouping, Oper
 from gateway.mapreduce.model.query import TIMED, VALUE, Getter, has_reading, reading
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.sorted_runs import Pair
-from underlay.tables.blocks import Block
-from underlay.tables.layout import Layout
+from underlay.data.tables.blocks import Block
+from underlay.data.tables.layout import Layout
 
 SLOW = "records read one by one, several times slower, because "
 """The counters that report the slow path begin with this."""

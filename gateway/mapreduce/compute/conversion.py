@@ -13,7 +13,7 @@ import msgspec
 import numpy as np
 
 from gateway.mapreduce.aggregates.coded import Numbers
-from underlay.tables.times import FIRST_S, LAST_S, PER_SECOND
+from underlay.data.tables.times import FIRST_S, LAST_S, PER_SECOND
 
 Parser = Callable[[str], Any]
 

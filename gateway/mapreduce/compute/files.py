@@ -1,4 +1,4 @@
-"""Reads the records of a file split: readings if it is a table (`underlay.tables`), and otherwise lines."""
+"""Reads the records of a file split: readings if it is a table (`underlay.data.tables`), and otherwise lines."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ import msgspec
 from gateway.mapreduce.compute.text import lines_of
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
 from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
-from underlay.tables.blocks import BLOCK_BYTES, Block, blocks, text_blocks
-from underlay.tables.layout import Layout
-from underlay.tables.rows import readings
+from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, text_blocks
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import readings
 
 OnSkipped = Callable[[str, str], None]
 """Called with the location and the reason for each skipped row."""

@@ -30,9 +30,9 @@ from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE, Getter
 from gateway.mapreduce.model.records import Record
 from gateway.validation import SEQUENCE_MAX
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.survey import SENTINELS, outliers
 from underlay.pool import on_threads
-from underlay.tables.layout import Layout
-from underlay.tables.survey import SENTINELS, outliers
 
 Hashes = NDArray[np.uint64]
 

@@ -22,7 +22,7 @@ from gateway.mapreduce.model.query import ATTRIBUTES, VALUE
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.readings import JPEG_START, json_value
 from gateway.validation import UNNUMBERED
-from underlay.meaning import (
+from underlay.data.meaning import (
     TIME_NAMES,
     UNIT_NAMES,
     is_guess,
@@ -34,7 +34,7 @@ from underlay.meaning import (
     temperature_unit,
     unit_name,
 )
-from underlay.tables.survey import SENTINELS, SURE_SENTINEL_MAX
+from underlay.data.tables.survey import SENTINELS, SURE_SENTINEL_MAX
 
 _VALUES_MAX = 16
 """Of each field, only so many different values are followed."""

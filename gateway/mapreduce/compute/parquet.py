@@ -12,10 +12,10 @@ import numpy as np
 from gateway.mapreduce.aggregates.coded import Coded, Doubles, Indexes, factorize
 from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model.inputs import FileSplit, as_bad_file
-from underlay.tables.blocks import Block, parquet_blocks
-from underlay.tables.containers import ParquetRows, parquet_errors, parquet_rows
-from underlay.tables.layout import Layout
-from underlay.tables.times import PER_SECOND
+from underlay.data.tables.blocks import Block, parquet_blocks
+from underlay.data.tables.containers import ParquetRows, parquet_errors, parquet_rows
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.times import PER_SECOND
 
 _INTEGERS = ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT")
 _MICROSECONDS = {

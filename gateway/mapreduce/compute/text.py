@@ -1,4 +1,4 @@
-"""Reads the lines of a text file, which is unpacked and decoded like a table (`underlay.tables`)."""
+"""Reads the lines of a text file, which is unpacked and decoded like a table (`underlay.data.tables`)."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from typing import IO
 from gateway.mapreduce.model.counters import count
 from gateway.mapreduce.model.inputs import as_bad_file
 from gateway.mapreduce.model.line import Line
-from underlay.tables.blocks import BLOCK_BYTES
-from underlay.tables.containers import packing_of, unpacked
-from underlay.tables.encodings import encoding_of, unicode_form
-from underlay.tables.sniffing import ENCODING_BYTES, SAMPLE_ROWS
+from underlay.data.tables.blocks import BLOCK_BYTES
+from underlay.data.tables.containers import packing_of, unpacked
+from underlay.data.tables.encodings import encoding_of, unicode_form
+from underlay.data.tables.sniffing import ENCODING_BYTES, SAMPLE_ROWS
 
 _GARBLED = "lines that are not UTF-8"
 """The counter of lines in which bytes were replaced."""

@@ -22,12 +22,12 @@ from edge.observation import Observation
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.records import Record
 from kv.slots import SLOTS, slot_of
+from underlay.data.tables.blocks import BLOCK_BYTES, count_lines, parts
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.sniffing import SUFFIXES
 from underlay.errors import InputError
 from underlay.node import Address
-from underlay.tables.blocks import BLOCK_BYTES, count_lines, parts
-from underlay.tables.layout import Layout
-from underlay.tables.options import MissedKeys, TableOptions
-from underlay.tables.sniffing import SUFFIXES
 
 SPLIT_BYTES = 16 << 20
 """The default size of a file split."""
@@ -101,7 +101,7 @@ class FileSplit(msgspec.Struct, frozen=True, array_like=True, tag=2):
     label: str = ""
     """Distinguishes input files with the same name. If empty, the base name is used."""
     layout: Layout | None = None
-    """How to read a table. Its splits are those of `underlay.tables.blocks.parts`."""
+    """How to read a table. Its splits are those of `underlay.data.tables.blocks.parts`."""
 
     @property
     def name(self) -> str:
@@ -152,7 +152,7 @@ class ExpectedInput(msgspec.Struct, frozen=True):
 
     def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
         """The layouts of a job's files, which agree on devices and units. Raises BadFile."""
-        from underlay.tables.series import layouts_of  # noqa: PLC0415 (imports numpy)
+        from underlay.data.tables.series import layouts_of  # noqa: PLC0415 (imports numpy)
 
         tables = list(filter(self._is_table, paths))
         with as_bad_file():

@@ -34,8 +34,8 @@ from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import REDUCES, Job
 from gateway.mapreduce.model.joining import DIRECTIONS, NearestJoin, Side
 from gateway.mapreduce.model.operators import Column, Combiner, Field, Grouping, Mapper, Reducer, key_getter
-from underlay.tables.options import TableOptions
-from underlay.times import parse_iso, zone_of
+from underlay.data.tables.options import TableOptions
+from underlay.data.times import parse_iso, zone_of
 
 Getter = Callable[[Any], Any]
 

@@ -9,7 +9,7 @@ from edge.observation import Observation
 from gateway.mapreduce.model.counters import count
 from gateway.mapreduce.model.line import Line as Line  # noqa: PLC0414 (released under this module)
 from gateway.readings import decode_reading, is_unclear
-from underlay.meaning import is_guess
+from underlay.data.meaning import is_guess
 
 GUESSED = "values guessed from a field of another name (name it like the kind, or choose it in the job)"
 """The counter that reports it."""

@@ -26,9 +26,9 @@ from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.input_check import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.validation import EVENT_S_MAX
+from underlay.data.tables.survey import NOT_NUMBERS, sample_blocks, survey, without_zone
+from underlay.data.tables.times import table_zone
 from underlay.errors import InputError, nearest, suggestion
-from underlay.tables.survey import NOT_NUMBERS, sample_blocks, survey, without_zone
-from underlay.tables.times import table_zone
 from underlay.wording import abridged_list
 
 SAMPLE_RECORDS = 10_000

@@ -24,11 +24,11 @@ from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.usage import Usage, is_same_code
 from gateway.mapreduce.output.results import iso_time
-from underlay.meaning import QUANTITIES, is_one_of
-from underlay.tables.cells import name_of
-from underlay.tables.roles import ROW_COUNTER, heading_of
-from underlay.tables.rows import aligned_cells
-from underlay.tables.survey import about_outliers
+from underlay.data.meaning import QUANTITIES, is_one_of
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.roles import ROW_COUNTER, heading_of
+from underlay.data.tables.rows import aligned_cells
+from underlay.data.tables.survey import about_outliers
 from underlay.wording import abridged_list
 
 _BLOCK_BYTES = 1 << 16

@@ -23,7 +23,7 @@ from gateway.mapreduce.model.counters import sum_counters
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import unpack_value
 from gateway.mapreduce.model.sorted_runs import merged, pairs_of
-from underlay.times import zone_of
+from underlay.data.times import zone_of
 
 _FORMULA = re.compile(r"[\t\r]|\s*[-=+@\uff0d\uff1d\uff0b\uff20]")
 """Spreadsheets may trim leading blanks, and East Asian versions accept the full-width signs."""

@@ -20,8 +20,8 @@ from gateway.mapreduce.model.sorted_runs import Pair, write_run
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.results import Result, iso_time
 from gateway.mapreduce.sql.export import Columns, write_export
+from underlay.data.times import zone_of
 from underlay.errors import InputError
-from underlay.times import zone_of
 
 FIELDS_MAX = 200
 """The most frequent fields become columns. All of them are in the JSON column `fields`."""

@@ -27,7 +27,7 @@ from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.usage import Usage
 from gateway.mapreduce.output.results import Result
 from gateway.validation import SEQUENCE_MAX
-from underlay.tables.layout import Layout
+from underlay.data.tables.layout import Layout
 
 _BATCH_BYTES = 1 << 20
 _PIECE_BYTES = VALUE_BYTES_MAX - 16

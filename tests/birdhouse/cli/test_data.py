@@ -61,7 +61,7 @@ def test_look_decodes_the_payloads_of_a_gateway_export():
 
 def test_flags_override_the_options_of_a_job_file():
     Path("low.py").write_text(
-        "from underlay.tables.options import TableOptions\nfrom gateway.mapreduce import Job\n"
+        "from underlay.data.tables.options import TableOptions\nfrom gateway.mapreduce import Job\n"
         "table = TableOptions(columns={'air': 'Außen'}, missing=[-999], device='a')\n"
         "job = Job(lambda r: [(r.device + r.kind, r.value)], lambda _, values: min(values), table=table)\n"
     )

@@ -8,8 +8,8 @@ import pytest
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource
 from topologies.running import job_runs
+from underlay.data.tables.options import TableOptions
 from underlay.errors import BirdhouseError
-from underlay.tables.options import TableOptions
 
 IMPORT = "from gateway.mapreduce import *\n"
 PROBES = "station,sensor,time,temperature\n" + "".join(

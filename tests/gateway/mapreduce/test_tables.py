@@ -12,10 +12,10 @@ from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import with_table
 from tests.gateway.mapreduce.scene import Scene
-from tests.underlay.tables.forms import PLAIN, RIGHT, json_list, parquet, workbook
+from tests.underlay.data.forms import PLAIN, RIGHT, json_list, parquet, workbook
 from topologies.running import job_runs
+from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
-from underlay.tables.options import TableOptions
 
 
 @pytest.mark.timeout(180)

@@ -14,13 +14,13 @@ from topologies.network.motion.recording import Recording
 from topologies.network.motion.tables import read_table
 from topologies.spec.limits import TRACK_BYTES_MAX
 from topologies.spec.text_files import parse_xml
+from underlay.data.tables.cells import name_of, number_of
+from underlay.data.tables.containers import packing_of, unpacked
+from underlay.data.tables.encodings import unicode_form
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.times import time_parser
 from underlay.errors import InputError
 from underlay.radio.motion import Point, Track, Waypoint
-from underlay.tables.cells import name_of, number_of
-from underlay.tables.containers import packing_of, unpacked
-from underlay.tables.encodings import unicode_form
-from underlay.tables.options import TableOptions
-from underlay.tables.times import time_parser
 
 _NUMBER = r"\s+([-+]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][-+]?\d{1,2})?)"
 _NODE = r"\\?\$[A-Za-z_]+\(?(\d{1,9})\)?\s+"

@@ -1,6 +1,6 @@
 """Reads tracks, or fixed positions, from a table.
 
-`underlay.tables` finds the file's form; this module finds the coordinates. That package wants a column of
+`underlay.data.tables` finds the file's form; this module finds the coordinates. That package wants a column of
 times. So a first look at the table names a coordinate as that column, and does not read it as one.
 """
 
@@ -14,15 +14,15 @@ from typing import Any
 from msgspec.structs import replace
 
 from topologies.network.motion.recording import Recording
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.cells import MISSING_WORDS, name_of, value_parser
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.roles import heading_of
+from underlay.data.tables.rows import cells_of, fitted, readings
+from underlay.data.tables.sniffing import column_names, sniff
+from underlay.data.tables.times import PER_SECOND
 from underlay.errors import InputError, unknown
-from underlay.tables.blocks import blocks
-from underlay.tables.cells import MISSING_WORDS, name_of, value_parser
-from underlay.tables.layout import Layout
-from underlay.tables.options import TableOptions
-from underlay.tables.roles import heading_of
-from underlay.tables.rows import cells_of, fitted, readings
-from underlay.tables.sniffing import column_names, sniff
-from underlay.tables.times import PER_SECOND
 
 _SPELLINGS = {
     "time": "t ts times timems tms seconds sec secondselapsed elapsed timestep timesteptime",
@@ -32,7 +32,7 @@ _SPELLINGS = {
     "lat": "lat latitude latdeg gpslat locationlat positionlat",
     "lon": "lon lng long longitude londeg gpslon locationlong positionlong",
 }
-"""Without case, punctuation and units. `underlay.tables` knows more headings of times and devices."""
+"""Without case, punctuation and units. `underlay.data.tables` knows more headings of times and devices."""
 _PLACE_NAMES = ("name", "label", "id", "mote", "moteid", "site")
 """Further headings of the device in a table without times. In a track they may name the single point."""
 _UNIT = re.compile(r"[kcm]?m|ft|met(er|re)s?|°\s?[NE]?|deg(rees?)?([ _](north|east|[NE]))?", re.IGNORECASE)

@@ -17,11 +17,11 @@ from topologies.spec.limits import check_waypoints
 from topologies.spec.model import DeviceSettings, Spec
 from topologies.spec.motion import TrackSettings
 from topologies.spec.shapes import Geometric
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.options import TableOptions, as_spec_keys
 from underlay.errors import InputError, unknown
 from underlay.network import seeded
 from underlay.radio.motion import Point, Track, Waypoint, random_waypoints
-from underlay.tables.cells import name_of
-from underlay.tables.options import TableOptions, as_spec_keys
 
 WALKING_MPS = 1.34
 _SAME_PLACE_M = 50.0

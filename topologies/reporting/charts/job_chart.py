@@ -22,7 +22,7 @@ from topologies.reporting.charts.canvas import spread_out
 from topologies.reporting.charts.images import fallback_fonts, save
 from topologies.reporting.charts.job_layout import Layout, Row, is_number, time_s
 from topologies.reporting.charts.palette import GRID, INK, MUTED, SERIES_COLOURS
-from underlay.times import zone_of
+from underlay.data.times import zone_of
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes

@@ -17,8 +17,8 @@ from re import match
 from typing import Any
 
 from gateway.mapreduce.output.results import Table
+from underlay.data.times import parse_iso
 from underlay.errors import InputError, suggestion
-from underlay.times import parse_iso
 
 _RANKS = {
     "mean": 0,

@@ -14,7 +14,7 @@ from topologies.spec.files.graph import FileGraph, file_error, listed
 from topologies.spec.files.links import FILE_KEYS
 from topologies.spec.files.names import identifier, one_line
 from topologies.spec.files.quantities import factor, meaning_of, name_has_unit
-from underlay.tables.encodings import encoding_of, unicode_form
+from underlay.data.tables.encodings import encoding_of, unicode_form
 
 _SEPARATORS = ",;\t| "
 _NODE = "(node|device|host|site|end|endpoint)"

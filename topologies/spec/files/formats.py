@@ -16,7 +16,7 @@ from topologies.spec.files.gml import read_gml
 from topologies.spec.files.graph import FileGraph, file_error
 from topologies.spec.files.graphml import read_graphml
 from topologies.spec.files.mininet import read_miniedit
-from underlay.tables.encodings import unicode_form
+from underlay.data.tables.encodings import unicode_form
 
 FILE_BYTES_MAX = 200_000_000
 _OPENERS: dict[str, Callable[..., Any]] = {

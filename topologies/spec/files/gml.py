@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from topologies.spec.files.graph import Attributes, FileGraph, file_error, listed
-from underlay.tables.encodings import encoding_of, unicode_form
+from underlay.data.tables.encodings import encoding_of, unicode_form
 
 _MENDED = re.compile(r'"[^"]*"|#.*|(?P<graph>\bgraph\s*\[)|(?<![\w.])(?P<mantissa>\d+)(?=[eE][-+]?\d)')
 

@@ -7,8 +7,8 @@ import unicodedata
 from functools import lru_cache
 from typing import NamedTuple
 
+from underlay.data.tables.cells import number_of
 from underlay.link import LINK_KEYS
-from underlay.tables.cells import number_of
 
 
 class Meaning(NamedTuple):

@@ -24,8 +24,8 @@ from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.sql import database, export
 from tests.gateway.mapreduce.scene import IMPORT
-from underlay.tables.layout import Field, Layout
-from underlay.tables.times import time_parser
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.times import time_parser
 
 NUMERIC = "s=Sum(), m=Mean(), v=Variance(), mm=MinMax(), q=Quantile(0.5), h=Histogram([0, 2])"
 OTHERS = 'n=Count(), a=First(), z=Last(), d=Distinct(), t=("x", TopK(3)), g=("sequence", Gaps())'

@@ -15,8 +15,8 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
 from tests.gateway.mapreduce.scene import IMPORT, Scene, observations
+from underlay.data.tables.containers import table_files
 from underlay.errors import InputError
-from underlay.tables.containers import table_files
 
 START_S = 1_717_200_000
 HEADER = "device,kind,t_event,value\n"

@@ -16,9 +16,9 @@ from typing import IO, Any
 
 import msgspec
 
+from underlay.data.tables import containers
+from underlay.data.tables.layout import Layout
 from underlay.errors import InputError
-from underlay.tables import containers
-from underlay.tables.layout import Layout
 
 Block = tuple[int, bytes]
 """The number of the first line, and the text."""

@@ -12,10 +12,10 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from underlay.tables.blocks import Block, blocks
-from underlay.tables.layout import Layout
-from underlay.tables.rows import aligned_cells, fitted, time_cell
-from underlay.tables.times import RepeatedTime, table_zone, time_parser
+from underlay.data.tables.blocks import Block, blocks
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import aligned_cells, fitted, time_cell
+from underlay.data.tables.times import RepeatedTime, table_zone, time_parser
 
 _WEEK_S, _YEAR_2100_S = 604_800, 4_102_444_800
 _ONE_PASS_NOTE = (

@@ -27,15 +27,15 @@ from zoneinfo import ZoneInfo
 import msgspec
 from msgspec.structs import replace
 
+from underlay.data.tables import containers, roles, times
+from underlay.data.tables.blocks import BLOCK_BYTES, blocks, json_objects, text_blocks
+from underlay.data.tables.cells import QUANTITY, decimal_sign, name_of
+from underlay.data.tables.encodings import encoding_of, unicode_form
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.repeated_hours import with_second_pass
+from underlay.data.tables.rows import aligned_cells, cells_of, time_cell
 from underlay.errors import InputError
-from underlay.tables import containers, roles, times
-from underlay.tables.blocks import BLOCK_BYTES, blocks, json_objects, text_blocks
-from underlay.tables.cells import QUANTITY, decimal_sign, name_of
-from underlay.tables.encodings import encoding_of, unicode_form
-from underlay.tables.layout import Layout
-from underlay.tables.options import TableOptions
-from underlay.tables.repeated_hours import with_second_pass
-from underlay.tables.rows import aligned_cells, cells_of, time_cell
 
 SAMPLE_ROWS = 1000
 ENCODING_BYTES = 64 << 20

@@ -8,13 +8,13 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from tests.underlay.tables.forms import T
+from tests.underlay.data.forms import T
+from underlay.data.tables.blocks import blocks, parts
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.series import layouts_of, summary
+from underlay.data.tables.survey import survey
 from underlay.errors import InputError
-from underlay.tables.blocks import blocks, parts
-from underlay.tables.options import TableOptions
-from underlay.tables.rows import Reading, readings
-from underlay.tables.series import layouts_of, summary
-from underlay.tables.survey import survey
 
 NOON = "2024-06-15T13:30Z"
 

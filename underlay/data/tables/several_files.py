@@ -10,12 +10,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.sniffing import SAMPLE_ROWS, SUFFIXES
 from underlay.errors import InputError
-from underlay.tables.blocks import blocks
-from underlay.tables.layout import Layout
-from underlay.tables.options import MissedKeys, TableOptions
-from underlay.tables.rows import Reading, readings
-from underlay.tables.sniffing import SAMPLE_ROWS, SUFFIXES
 
 _Point = tuple[str, str, float, object]
 """Device, kind, time and value."""

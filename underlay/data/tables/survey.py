@@ -16,11 +16,11 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
-from underlay.tables.blocks import BLOCK_BYTES, Block, blocks
-from underlay.tables.cells import QUANTITY
-from underlay.tables.layout import Layout
-from underlay.tables.rows import Reading, aligned_cells, readings, time_cell
-from underlay.tables.times import PER_SECOND, moment_of
+from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks
+from underlay.data.tables.cells import QUANTITY
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import Reading, aligned_cells, readings, time_cell
+from underlay.data.tables.times import PER_SECOND, moment_of
 
 _LOW = (-99999, -32768, -9999, -7999, -6999, -999.9, -999, -200, -127, -99.9, -99)
 SENTINELS = (*_LOW, 999, 999.9, 6999, 7999, 9999, 9999.9, 32767, 65535, 99999)

@@ -11,11 +11,11 @@ from itertools import islice
 from math import inf
 from typing import Any, NamedTuple, TypeVar
 
-from underlay.meaning import convert, unit_name
-from underlay.tables.blocks import Block
-from underlay.tables.cells import name_of, number_of, value_parser
-from underlay.tables.layout import Field, Layout
-from underlay.tables.times import FORMATS, RepeatedTime, time_parser
+from underlay.data.meaning import convert, unit_name
+from underlay.data.tables.blocks import Block
+from underlay.data.tables.cells import name_of, number_of, value_parser
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.times import FORMATS, RepeatedTime, time_parser
 
 T = TypeVar("T")
 OnBadRow = Callable[[int, str], None]

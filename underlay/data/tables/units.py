@@ -7,12 +7,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data.meaning import base_unit, key_of, plain_names, unit_name
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import aligned_cells, device_of
 from underlay.errors import InputError
-from underlay.meaning import base_unit, key_of, plain_names, unit_name
-from underlay.tables.blocks import blocks
-from underlay.tables.cells import name_of
-from underlay.tables.layout import Layout
-from underlay.tables.rows import aligned_cells, device_of
 
 Usage = frozenset[tuple[str, str, str]]
 """Device, kind and unit. The device or kind is empty if a heading gives the unit for all of them.

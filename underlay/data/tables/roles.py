@@ -9,13 +9,13 @@ from itertools import chain
 
 from msgspec.structs import replace
 
-from underlay import meaning
+from underlay.data import meaning
+from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
+from underlay.data.tables.cells import QUANTITY, name_of, quantities
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.times import ZONE_COLUMN, is_date
 from underlay.errors import InputError, nearest, suggestion
-from underlay.meaning import DEVICE_NAMES, QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
-from underlay.tables.cells import QUANTITY, name_of, quantities
-from underlay.tables.layout import Field, Layout
-from underlay.tables.options import TableOptions
-from underlay.tables.times import ZONE_COLUMN, is_date
 
 _SPELLINGS = {
     "device": DEVICE_NAMES,

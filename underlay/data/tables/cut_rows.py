@@ -9,10 +9,10 @@ from functools import partial
 from itertools import chain
 from pathlib import Path
 
-from underlay.tables.blocks import BLOCK_BYTES, blocks
-from underlay.tables.keys import Rows
-from underlay.tables.layout import Layout
-from underlay.tables.rows import cells_of, fitted
+from underlay.data.tables.blocks import BLOCK_BYTES, blocks
+from underlay.data.tables.keys import Rows
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import cells_of, fitted
 
 _ROW_CHARACTERS_MAX = 80
 _OTHER_BYTES = bytes(byte for byte in range(256) if byte not in b'"\n')

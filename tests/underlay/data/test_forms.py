@@ -13,7 +13,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
-from tests.underlay.tables.forms import (
+from tests.underlay.data.forms import (
     HEADER,
     NAMES,
     PLAIN,
@@ -25,11 +25,11 @@ from tests.underlay.tables.forms import (
     workbook,
     zipped,
 )
+from underlay.data.tables.blocks import blocks, parts
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.sniffing import sniff
 from underlay.errors import InputError
-from underlay.tables.blocks import blocks, parts
-from underlay.tables.options import TableOptions
-from underlay.tables.rows import Reading, readings
-from underlay.tables.sniffing import sniff
 
 
 @pytest.fixture(autouse=True)

@@ -10,9 +10,9 @@ from functools import lru_cache
 from math import inf
 from statistics import median_low
 
+from underlay.data.tables.cells import number_of
+from underlay.data.times import OFFSET, parse_iso, zone_names, zone_of
 from underlay.errors import InputError
-from underlay.tables.cells import number_of
-from underlay.times import OFFSET, parse_iso, zone_names, zone_of
 
 PER_SECOND = {"s": 1.0, "ms": 1e3, "us": 1e6, "ns": 1e9}
 FORMATS = {

@@ -12,13 +12,13 @@ from itertools import combinations, pairwise
 
 from msgspec.structs import replace
 
+from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, is_one_of
+from underlay.data.tables.cells import QUANTITY
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.roles import ROW_COUNTER, platform_of
+from underlay.data.tables.rows import time_cell
+from underlay.data.tables.times import time_parser
 from underlay.errors import InputError
-from underlay.meaning import DEVICE_NAMES, QUANTITIES, is_one_of
-from underlay.tables.cells import QUANTITY
-from underlay.tables.layout import Layout
-from underlay.tables.roles import ROW_COUNTER, platform_of
-from underlay.tables.rows import time_cell
-from underlay.tables.times import time_parser
 
 Rows = Sequence[list[str]]
 _IDENTIFIERS = (

@@ -17,14 +17,13 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from underlay.errors import InputError
-from underlay.meaning import UNIX_S_MAX
-from underlay.tables.alternation import alternation
-from underlay.tables.blocks import BLOCK_BYTES, blocks
-from underlay.tables.cells import QUANTITY, doubtful_thousands, may_identify, number_of, value_parser
-from underlay.tables.cut_rows import cut_rows
-from underlay.tables.headers import below_units, with_sections
-from underlay.tables.keys import (
+from underlay.data.meaning import UNIX_S_MAX
+from underlay.data.tables.alternation import alternation
+from underlay.data.tables.blocks import BLOCK_BYTES, blocks
+from underlay.data.tables.cells import QUANTITY, doubtful_thousands, may_identify, number_of, value_parser
+from underlay.data.tables.cut_rows import cut_rows
+from underlay.data.tables.headers import below_units, with_sections
+from underlay.data.tables.keys import (
     Rows,
     missed_keys,
     unsettled_identifiers,
@@ -32,15 +31,16 @@ from underlay.tables.keys import (
     with_keys,
     without_one_device,
 )
-from underlay.tables.layout import Layout
-from underlay.tables.options import MissedKeys, TableOptions
-from underlay.tables.repeated_hours import with_second_pass
-from underlay.tables.rows import aligned_cells, time_cell
-from underlay.tables.several_files import apart
-from underlay.tables.sniffing import SAMPLE_ROWS, sniff
-from underlay.tables.survey import sample_blocks
-from underlay.tables.times import PER_SECOND, time_parser
-from underlay.tables.units import Usage, units_in, with_one_unit
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.repeated_hours import with_second_pass
+from underlay.data.tables.rows import aligned_cells, time_cell
+from underlay.data.tables.several_files import apart
+from underlay.data.tables.sniffing import SAMPLE_ROWS, sniff
+from underlay.data.tables.survey import sample_blocks
+from underlay.data.tables.times import PER_SECOND, time_parser
+from underlay.data.tables.units import Usage, units_in, with_one_unit
+from underlay.errors import InputError
 
 _WRONG_SCALE_S = 1e7
 """Seconds that are read as milliseconds, and clocks that were never set, fall before April 1970."""

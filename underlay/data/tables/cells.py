@@ -6,8 +6,8 @@ import re
 import unicodedata
 from collections.abc import Callable, Iterable
 
+from underlay.data.tables.layout import Field, Layout
 from underlay.errors import InputError
-from underlay.tables.layout import Field, Layout
 
 Value = int | float | str | None
 

@@ -11,11 +11,11 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
-from underlay.tables.cells import QUANTITY, number_of
-from underlay.tables.keys import Rows, is_label
-from underlay.tables.layout import Layout
-from underlay.tables.rows import time_cell
-from underlay.tables.times import time_parser
+from underlay.data.tables.cells import QUANTITY, number_of
+from underlay.data.tables.keys import Rows, is_label
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import time_cell
+from underlay.data.tables.times import time_parser
 
 _ROWS_MAX, _COLUMNS_MAX, _VALUES_MAX = 400, 12, 4
 _SMOOTHER = 3

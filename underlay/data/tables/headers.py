@@ -8,11 +8,11 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data.tables.blocks import BLOCK_BYTES, blocks
+from underlay.data.tables.cells import MISSING_WORDS, QUANTITY, name_of
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import cells_of
 from underlay.errors import InputError
-from underlay.tables.blocks import BLOCK_BYTES, blocks
-from underlay.tables.cells import MISSING_WORDS, QUANTITY, name_of
-from underlay.tables.layout import Layout
-from underlay.tables.rows import cells_of
 
 _UNIT_LINES_MAX = 2
 """Campbell's TOA5 has a line of units and a line such as `Avg,Smp`."""

@@ -1,0 +1,1 @@
+"""Reads users' data: tables, timestamps, and the meaning of names and units."""
