@@ -33,7 +33,7 @@ def __getattr__(name: str) -> object:
     if name not in __all__:
         raise AttributeError(f"module 'birdhouse' has no attribute {name!r}")
     _check_packages()
-    with import_module("underlay.packages").explaining_imports(f"birdhouse.{name}"):
+    with import_module("underlay.support.packages").explaining_imports(f"birdhouse.{name}"):
         value = import_module("kv.service") if name == "kv" else getattr(import_module(_MODULES[name]), name)
     globals()[name] = value
     return value

@@ -6,7 +6,7 @@ from collections.abc import Container
 
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId
-from underlay.bounded import BoundedMap
+from underlay.support.bounded import BoundedMap
 
 DEVICES_MAX = 10_000
 

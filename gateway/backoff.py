@@ -7,7 +7,7 @@ time, and `edge.delivery_queue` retries them in order. Evicting a device risks o
 
 from __future__ import annotations
 
-from underlay.bounded import BoundedMap
+from underlay.support.bounded import BoundedMap
 
 DEVICES_MAX = 1000
 WAIT_S_MIN = 0.001

@@ -64,6 +64,12 @@ RENAMED = {
     "underlay.tables": "underlay.data.tables",
     "underlay.times": "underlay.data.times",
     "underlay.meaning": "underlay.data.meaning",
+    "underlay.bounded": "underlay.support.bounded",
+    "underlay.files": "underlay.support.files",
+    "underlay.pool": "underlay.support.pool",
+    "underlay.dask_cluster": "underlay.support.dask_cluster",
+    "underlay.packages": "underlay.support.packages",
+    "topologies.intervals": "underlay.support.intervals",
 }
 
 

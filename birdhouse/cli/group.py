@@ -15,7 +15,7 @@ from typer.core import TyperCommand, TyperGroup
 
 from birdhouse.cli.pipes import outliving_readers
 from underlay.errors import BirdhouseError
-from underlay.packages import explaining_imports
+from underlay.support.packages import explaining_imports
 
 _PLACEHOLDERS = {"int": "N", "float": "NUMBER", "str": "TEXT"}
 _JUDGING = ("run", "compare", "campaign", "lifetime", "question", "diff")

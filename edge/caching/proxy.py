@@ -50,9 +50,9 @@ from edge.coap.messages import (
     is_success,
 )
 from edge.events import Served, SessionChanged
-from underlay.bounded import BoundedMap
 from underlay.messages import Message
 from underlay.node import Context
+from underlay.support.bounded import BoundedMap
 
 LOCAL = 0
 """Client id of the device itself. Remote clients use exchange numbers, which start at 1."""

@@ -10,7 +10,7 @@ from edge.coap.client_limits import ClientLimits
 from edge.coap.downloads import Downloads
 from edge.coap.messages import Path
 from edge.coap.uploads import Bounds, Uploads
-from underlay.bounded import BoundedMap
+from underlay.support.bounded import BoundedMap
 
 EXCHANGE_LIFETIME_S = 247.0
 """How long a client may repeat a request, with the default parameters (RFC 7252 §4.8.2)."""

@@ -20,8 +20,8 @@ from edge.gossip.outbox import Entry, Outbox, Urgency
 from edge.gossip.overlay import Overlay
 from edge.gossip.relay import Relay
 from edge.gossip.requests import Requests
-from underlay.bounded import BoundedMap
 from underlay.node import Context, in_range
+from underlay.support.bounded import BoundedMap
 
 BROADCAST, ROUND = "broadcast", "round"
 CONSISTENT_MAX = 2

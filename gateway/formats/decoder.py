@@ -26,7 +26,6 @@ from gateway.formats.values import own_time, scalar, unit_field
 from gateway.readings import JPEG_START
 from gateway.times import UNIX_S_MIN
 from gateway.validation import UNNUMBERED
-from underlay.bounded import BoundedMap
 from underlay.data.meaning import (
     QUANTITIES,
     is_one_of,
@@ -37,6 +36,7 @@ from underlay.data.meaning import (
     unit_name,
     value_fields,
 )
+from underlay.support.bounded import BoundedMap
 
 JSON, MSGPACK = "application/json", "application/msgpack"
 SENML_JSON, SENML_CBOR = "application/senml+json", "application/senml+cbor"

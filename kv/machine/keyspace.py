@@ -35,7 +35,7 @@ from kv.slots import SLOTS
 from kv.state.records import Record, Records
 from kv.state.stored import CHECKPOINT_BYTES
 from kv.steps import Steps
-from underlay.bounded import BoundedMap
+from underlay.support.bounded import BoundedMap
 
 HISTORY = 1_000
 """Number of past revisions that stay readable. It bounds the disk space used by old versions."""

@@ -24,10 +24,10 @@ from kv.service.hosting import hosted
 from kv.sharding.config import GROUPS_MAX
 from kv.tiers import VIEWS, Tier, port_of
 from underlay.errors import InputError
-from underlay.files import replacing
 from underlay.hosting.loopback import Site
 from underlay.node import Address
 from underlay.plan import DevicePlan, NodePlan
+from underlay.support.files import replacing
 
 DEFAULT_PORT = 7001
 HOSTS_MAX = 64

@@ -30,7 +30,7 @@ from underlay.errors import InputError, RunFailed, unknown
 from underlay.hosting.disks.log_file import free_bytes
 from underlay.hosting.loopback import Ended, LocalDevices
 from underlay.kernel.system import allocate
-from underlay.packages import require
+from underlay.support.packages import require
 
 Say = Callable[[str], None]
 

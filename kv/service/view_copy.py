@@ -18,10 +18,10 @@ import msgspec
 from kv.primary_backup.view_change import ViewState
 from kv.primary_backup.views import VIEW_STATE, ViewService
 from kv.records import ChecksummedStore
-from underlay.files import replacing, sync_path
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer
 from underlay.store import Damaged
+from underlay.support.files import replacing, sync_path
 
 _FILE = "views.copy"
 

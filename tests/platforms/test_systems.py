@@ -14,7 +14,7 @@ import pytest
 import xlsxwriter
 
 from tests.platforms.systems import environment
-from underlay.packages import NEEDED_FOR
+from underlay.support.packages import NEEDED_FOR
 
 COMMAND = (sys.executable, "-c", "from birdhouse.cli import main; main()")
 COURSE = Path(__file__).parents[2] / "examples" / "course.toml"

@@ -68,7 +68,7 @@ def test_a_lost_scheduler_is_reported(work, address, tmp_path, caplog, monkeypat
 
 @pytest.mark.parametrize("failure", ["SIGSTOP"])
 def test_a_silent_scheduler_is_reported(address, tmp_path, monkeypatch):
-    monkeypatch.setattr("underlay.dask_cluster.SILENCE_S_MAX", 0.2)
+    monkeypatch.setattr("underlay.support.dask_cluster.SILENCE_S_MAX", 0.2)
     with pytest.raises(BirdhouseError, match="lost the connection"):
         job(address, tmp_path)
 
@@ -76,7 +76,7 @@ def test_a_silent_scheduler_is_reported(address, tmp_path, monkeypatch):
 @pytest.mark.parametrize("work", [job, campaign])
 @pytest.mark.parametrize("failure", ["worker"])
 def test_the_loss_of_the_last_worker_is_reported(work, address, tmp_path, monkeypatch):
-    monkeypatch.setattr("underlay.dask_cluster.NO_WORKERS_S_MAX", 0)
+    monkeypatch.setattr("underlay.support.dask_cluster.NO_WORKERS_S_MAX", 0)
     with pytest.raises(BirdhouseError, match="lost its last worker"):
         work(address, tmp_path)
 

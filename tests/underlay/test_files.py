@@ -2,7 +2,7 @@
 
 import pytest
 
-from underlay import files
+from underlay.support import files
 
 
 def test_the_content_is_synced_before_the_rename_and_the_folder_after_it(tmp_path, monkeypatch):

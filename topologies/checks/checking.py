@@ -25,7 +25,7 @@ from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file
 from underlay.errors import InputError
 from underlay.faults import TimedFault
-from underlay.packages import require
+from underlay.support.packages import require
 
 
 class Checked(Displayed, msgspec.Struct, frozen=True):

@@ -12,7 +12,6 @@ from topologies.explaining.moments import during, replay_command
 from topologies.explaining.repeats import code_to_replay, repeats
 from topologies.explaining.why import Why
 from topologies.formats import per_second, percent, seconds
-from topologies.intervals import length, within
 from topologies.metrics.checks.blame import Blame
 from topologies.metrics.checks.clients import stall_evidence
 from topologies.metrics.checks.service import describe, ran_ahead
@@ -25,6 +24,7 @@ from topologies.metrics.ledger.totals import FATE_WORDS, Fates
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.usage_series import total
 from underlay.errors import InputError, unknown
+from underlay.support.intervals import length, within
 from underlay.wording import with_article
 
 EVENTS_MAX = 8

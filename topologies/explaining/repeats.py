@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from topologies.explaining.why import Repeat
 from topologies.faults.explicit import applied, tables_of, with_faults
 from topologies.faults.timeline import timeline
-from topologies.intervals import length, within
 from topologies.manifest import Manifest
 from topologies.metrics.clients.totals import StoreUse
 from topologies.metrics.ledger.books import Books
@@ -32,6 +31,7 @@ from topologies.spec.shapes import NetworkFile
 from underlay import message_log
 from underlay.errors import InputError
 from underlay.simulation import Simulation
+from underlay.support.intervals import length, within
 from underlay.trace import read_trace
 
 SUSPECTS_MAX = 8

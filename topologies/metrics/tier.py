@@ -12,13 +12,13 @@ from math import inf
 
 import msgspec
 
-from topologies.intervals import length, within
 from topologies.manifest import Manifest
 from topologies.metrics.delivery import percentile
 from topologies.metrics.ledger.stalls import Stalls
 from topologies.metrics.losses import lost_observations
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
+from underlay.support.intervals import length, within
 
 
 class TierEffect(msgspec.Struct, frozen=True):

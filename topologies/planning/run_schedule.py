@@ -11,7 +11,6 @@ import msgspec
 
 from edge.sensor import SensorConfig, Sensors
 from topologies.faults.timeline.schedule import Schedule
-from topologies.intervals import Period, union
 from topologies.manifest import Manifest
 from topologies.network.roles import Roles
 from topologies.planning.experiment import Experiment, options_of
@@ -25,6 +24,7 @@ from topologies.spec.model import Spec
 from topologies.spec.reader import load_spec
 from underlay.clock import DeviceClock
 from underlay.errors import InputError
+from underlay.support.intervals import Period, union
 
 
 def schedule_of(experiment: Experiment) -> RunSchedule:

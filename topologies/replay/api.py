@@ -25,7 +25,7 @@ from topologies.running.folders import writing
 from topologies.running.targets import check_target
 from topologies.schedule import RunSchedule
 from underlay.errors import InputError, unknown
-from underlay.files import replacing
+from underlay.support.files import replacing
 from underlay.wording import abridged_list
 
 FORMATS: dict[str, Callable[[Story], str]] = {

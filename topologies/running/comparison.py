@@ -28,7 +28,7 @@ from topologies.running.runner import OnMessage, quiet, run_experiment, write_pa
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file
 from underlay.errors import InputError, RunFailed
-from underlay.pool import Workers, send_note
+from underlay.support.pool import Workers, send_note
 
 SET_ASIDE = "set-aside"
 """The subfolder for invalid attempts that were repeated. They count in no metric."""

@@ -25,8 +25,8 @@ from topologies.planning.resumption import Checkpoint
 from topologies.running.folders import new_folder
 from underlay.emulation.run.cleanup import TEMPORARY, Journal, chown_to_sudo_user
 from underlay.errors import InputError, RunFailed
-from underlay.files import replacing
 from underlay.kernel.processes import Identity
+from underlay.support.files import replacing
 
 RECORD = "network.json"
 _NEW_RECORD = f"{RECORD}.new"

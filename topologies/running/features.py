@@ -12,7 +12,7 @@ import msgspec
 from underlay.errors import BirdhouseError
 from underlay.kernel.sockets import require_loopback
 from underlay.kernel.system import LINUX
-from underlay.packages import explaining_imports, require
+from underlay.support.packages import explaining_imports, require
 
 
 class Feature(msgspec.Struct, frozen=True):

@@ -40,8 +40,8 @@ from underlay.data.tables import times
 from underlay.data.tables.options import TableOptions
 from underlay.data.times import zone_of
 from underlay.errors import InputError
-from underlay.files import replacing
 from underlay.node import device_of
+from underlay.support.files import replacing
 
 if TYPE_CHECKING:
     from gateway.mapreduce.sql.usage import QueryUsage

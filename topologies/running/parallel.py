@@ -1,4 +1,4 @@
-"""Chooses where simulations run: in this process, in the processes of `underlay.pool`, or on Dask."""
+"""Chooses where simulations run: in this process, in the processes of `underlay.support.pool`, or on Dask."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ from typing import Any
 
 from underlay.errors import InputError, Unavailable
 from underlay.kernel.system import LINUX, cores
-from underlay.pool import Item, Result, Workers, process_pool
 from underlay.simulation.collector import rare_collections
+from underlay.support.pool import Item, Result, Workers, process_pool
 
 WORKERS_MAX = 1024
 
@@ -50,7 +50,7 @@ def prompt_workers(
     """Like `local_workers`, but forks where that is safe, so that even runs of a second gain by them.
 
     A fresh interpreter first repeats this process's imports. Forks share them, and the modules in `preload`.
-    `on_note` is as in `underlay.pool.process_pool`.
+    `on_note` is as in `underlay.support.pool.process_pool`.
     """
     if count == 1:
         return nullcontext(Workers())
@@ -80,7 +80,7 @@ def dask_workers(scheduler: str, *, one_each: bool = False) -> Iterator[Workers]
 
     With `one_each`, no worker may take two tasks at once.
     """
-    from underlay.dask_cluster import dask_cluster  # imports asyncio
+    from underlay.support.dask_cluster import dask_cluster  # imports asyncio
 
     with dask_cluster(scheduler) as cluster:
         threads = cluster.threads()

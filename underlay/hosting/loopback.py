@@ -24,7 +24,6 @@ import msgspec
 from underlay.clock import DeviceClock
 from underlay.errors import InputError, RunFailed, unknown
 from underlay.faults import DiskFault, FailDisk, LoseDisk, RotDisk, SlowDisk, inverse_of
-from underlay.files import replacing
 from underlay.hosting.dilated_loop import new_loop
 from underlay.hosting.disks.opening import lose, rot
 from underlay.hosting.incarnation import Incarnation
@@ -46,6 +45,7 @@ from underlay.hosting.trace_file import open_trace
 from underlay.kernel.processes import wait_for_exit
 from underlay.kernel.sockets import require_loopback
 from underlay.plan import DevicePlan
+from underlay.support.files import replacing
 
 READY_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 10.0

@@ -16,8 +16,8 @@ import msgspec
 
 from edge.observation import Observation, ObservationId
 from gateway.readings import decode_reading
-from underlay.bounded import BoundedMap
-from underlay.files import replacing, sync_path
+from underlay.support.bounded import BoundedMap
+from underlay.support.files import replacing, sync_path
 
 REMEMBERED_MAX = 200_000
 """Fingerprints in memory: three times the observations that can be in flight."""

@@ -22,11 +22,11 @@ from gateway.delivery.destinations.lines import LinesFile
 from gateway.delivery.routing.targets import Columnar, Images, Lines, OnDisk
 from gateway.delivery.spool import Bounds
 from gateway.readings import JPEG_START
-from underlay.files import replacing, sync_path
 from underlay.hosting.disks.log_file import free_bytes
 from underlay.messages import Message
 from underlay.node import Address, Context, Node
 from underlay.plan import BindingHost, BindingPlan
+from underlay.support.files import replacing, sync_path
 
 
 class DiskBinding:

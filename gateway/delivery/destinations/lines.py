@@ -19,8 +19,8 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.readings import document
-from underlay.bounded import BoundedMap
-from underlay.files import sync_path
+from underlay.support.bounded import BoundedMap
+from underlay.support.files import sync_path
 
 TAIL_BYTES = 64 << 20
 """Bytes read at startup: more than can be in flight, which is 32 payloads of 1 MiB in base64."""

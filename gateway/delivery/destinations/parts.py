@@ -13,9 +13,9 @@ import msgspec
 from edge.observation import PAYLOAD_BYTES_MAX
 from gateway.large_observations import Manifest
 from gateway.messages import HandOn
-from underlay.bounded import BoundedMap
 from underlay.messages import Message
 from underlay.node import Address, Context
+from underlay.support.bounded import BoundedMap
 
 PART_BYTES = 16 * 1024
 """As much as a batch of small observations, so that the same timeout applies."""

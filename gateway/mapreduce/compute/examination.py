@@ -16,7 +16,7 @@ from gateway.mapreduce.compute.tasks import MapRequest, fingerprint_task
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, split_files
 from gateway.mapreduce.model.job import JobSource, expected_input
 from underlay.kernel.system import cores
-from underlay.pool import process_pool
+from underlay.support.pool import process_pool
 
 
 def examine(source: JobSource, paths: Sequence[Path]) -> Findings:

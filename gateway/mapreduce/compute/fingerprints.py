@@ -32,7 +32,7 @@ from gateway.mapreduce.model.records import Record
 from gateway.validation import SEQUENCE_MAX
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.survey import SENTINELS, outliers
-from underlay.pool import on_threads
+from underlay.support.pool import on_threads
 
 Hashes = NDArray[np.uint64]
 

@@ -19,13 +19,13 @@ from pathlib import Path
 from typing import BinaryIO, ClassVar, Protocol
 
 from gateway.mapreduce.compute.isolation import drop_privileges, job_user
-from underlay.files import replacing
 from underlay.kernel.system import is_root
 from underlay.kernel.users import User
 from underlay.messages import Message
 from underlay.messages import Protocol as MessageProtocol
 from underlay.node import Address, Context, Node
 from underlay.plan import BindingHost, BindingPlan
+from underlay.support.files import replacing
 
 NAME = "@scratch"
 PORT = 7095

@@ -24,7 +24,7 @@ from gateway.mapreduce.model.errors import JobFailed, bad_records_problem
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import JobSource, load
 from underlay.kernel.system import DEADLINE_STATUS, cores, limit_memory, set_deadline
-from underlay.pool import WorkerDied, process_pool
+from underlay.support.pool import WorkerDied, process_pool
 
 Order = TypeVar("Order", MapRequest, ReduceRequest)
 Done = TypeVar("Done", Mapped, Reduced)

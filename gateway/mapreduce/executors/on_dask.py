@@ -25,8 +25,8 @@ from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import SPLIT_BYTES, FileSplit, split_files
 from gateway.mapreduce.model.job import JobSource, expected_input, load
 from gateway.mapreduce.output.results import Result
-from underlay.dask_cluster import ClusterFailed, DaskCluster, dask_cluster
 from underlay.errors import Unavailable
+from underlay.support.dask_cluster import ClusterFailed, DaskCluster, dask_cluster
 
 Runs = tuple[Mapped, tuple[bytes, ...]]
 

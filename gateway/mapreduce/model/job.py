@@ -24,9 +24,9 @@ from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
 from gateway.mapreduce.model.usage import Usage, find_usage
-from underlay.bounded import BoundedMap
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.errors import suggestion
+from underlay.support.bounded import BoundedMap
 
 SOURCE_BYTES_MAX = 40 * 1024
 """A job file has to fit in one message."""

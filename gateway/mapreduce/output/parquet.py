@@ -18,7 +18,7 @@ import duckdb
 
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.output.results import Table
-from underlay.files import replacing
+from underlay.support.files import replacing
 
 _FIELDS_MAX = 200
 """Dictionaries with more different keys than this are JSON instead of a struct."""

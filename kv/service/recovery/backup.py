@@ -26,8 +26,8 @@ from kv.sharding.config import GROUPS_MAX, expand
 from kv.slots import SLOTS
 from kv.tiers import CONTROLLER, Kind
 from underlay.errors import InputError, RunFailed
-from underlay.files import replacing
 from underlay.node import Address, address
+from underlay.support.files import replacing
 
 DEADLINE_S = 30.0
 _RETRY_S = 0.5

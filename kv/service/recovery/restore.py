@@ -24,7 +24,7 @@ from kv.sharding.machine import config_command
 from kv.slots import slot_of
 from kv.tiers import Kind
 from underlay.errors import InputError, RunFailed
-from underlay.files import sync_path
+from underlay.support.files import sync_path
 
 _MARKER = "unfinished-restore"
 

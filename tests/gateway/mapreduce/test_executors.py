@@ -17,7 +17,7 @@ from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import about, names, ready_made
 from gateway.mapreduce.model import keys
 from tests.gateway.mapreduce.scene import BY_KIND, HOURLY, IMPORT
-from underlay.pool import dask_client
+from underlay.support.pool import dask_client
 
 
 @pytest.fixture(scope="module")

@@ -13,7 +13,7 @@ from gateway.mapreduce.executors import on_dask
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.inputs import FileSplit
 from tests.gateway.mapreduce.scene import HOURLY, IMPORT
-from underlay.pool import LOCAL_SCHEDULER
+from underlay.support.pool import LOCAL_SCHEDULER
 
 
 @pytest.fixture(scope="module")

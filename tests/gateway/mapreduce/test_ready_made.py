@@ -13,7 +13,7 @@ from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, split_files
-from underlay.pool import LOCAL_SCHEDULER
+from underlay.support.pool import LOCAL_SCHEDULER
 
 READINGS = ["a,temperature,10:00,20", "a,motion,10:15,3", "a,temperature,10:20,22", "a,humidity,10:21,50"]
 EMPTY = [

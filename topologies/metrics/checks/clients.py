@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from kv.workload.keys import key_of
 from topologies.formats import percent
-from topologies.intervals import length
 from topologies.metrics.checks.blame import Blame
 from topologies.metrics.checks.service import AVAILABLE_RATIO_MIN, ON_TIME_RATIO_MIN
 from topologies.metrics.checks.stored_data import NOT_READ_BACK
@@ -12,6 +11,7 @@ from topologies.metrics.clients.changes import Changes
 from topologies.metrics.clients.totals import Clients, StoreUse
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
+from underlay.support.intervals import length
 from underlay.wording import abridged_list
 
 _WORST_FIRST = ("broken", "degraded", "unknown", "passed")

@@ -8,7 +8,6 @@ from itertools import groupby
 from math import inf
 from typing import NamedTuple
 
-from topologies.intervals import length, within
 from topologies.metrics.checks.blame import BLAMED_MAX, Blame
 from topologies.metrics.delivery import Pairs
 from topologies.metrics.ledger.accounts import Accounts, Miss
@@ -19,6 +18,7 @@ from topologies.metrics.ledger.totals import FATE_WORDS, Fates
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
+from underlay.support.intervals import length, within
 from underlay.trace import NODES
 from underlay.wording import abridged_list
 

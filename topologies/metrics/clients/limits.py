@@ -11,9 +11,9 @@ from itertools import pairwise
 from math import ceil, floor, inf
 
 from topologies.formats import percent
-from topologies.intervals import Period, length, within
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.totals import LIMIT_RATIO, Limit
+from underlay.support.intervals import Period, length, within
 
 PHASES_MAX = 6
 """Only the longest are examined."""

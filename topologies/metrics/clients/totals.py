@@ -10,7 +10,6 @@ from statistics import fmean
 
 import msgspec
 
-from topologies.intervals import Period, length, union, within
 from topologies.metrics.clients import changes
 from topologies.metrics.clients.availability import availability, stall_threshold_s, stalls_of
 from topologies.metrics.clients.consistency import History, propagation_s
@@ -19,6 +18,7 @@ from topologies.metrics.delivery import percentile
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.suspects import stops
 from topologies.metrics.records.clients import ClientCall
+from underlay.support.intervals import Period, length, union, within
 from underlay.trace import NODES
 
 STEP_S_MIN, STEPS_MAX = 0.5, 120

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
-from topologies.intervals import Period
 from topologies.metrics.delivery import Pairs
 from topologies.metrics.ledger.architectures import journeys_of
 from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
@@ -25,6 +24,7 @@ from topologies.metrics.observations import PUNCTUAL_S, GeneratedObservation
 from topologies.metrics.outages import Outage
 from topologies.metrics.roaming import Roaming
 from topologies.metrics.trace_data import TraceData
+from underlay.support.intervals import Period
 from underlay.trace import NODES
 
 if TYPE_CHECKING:

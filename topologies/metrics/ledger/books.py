@@ -6,7 +6,6 @@ from functools import cached_property
 from math import inf
 from statistics import fmean
 
-from topologies.intervals import length
 from topologies.metrics.delivery import Pairs
 from topologies.metrics.ledger.accounts import Accounts, Miss
 from topologies.metrics.ledger.reachability import network_of
@@ -18,6 +17,7 @@ from topologies.metrics.outages import outages
 from topologies.metrics.roaming import roaming
 from topologies.metrics.trace_data import TraceData
 from underlay.faults import LinkUp
+from underlay.support.intervals import length
 
 
 class Books:

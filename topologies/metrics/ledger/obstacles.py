@@ -12,7 +12,6 @@ from itertools import accumulate
 from math import ceil, inf
 from typing import NamedTuple
 
-from topologies.intervals import Period, length, within
 from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.causes import Finding, by_fault
 from topologies.metrics.ledger.flows import Case
@@ -23,6 +22,7 @@ from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 from underlay.faults import CorruptFrames, Degrade, ReorderFrames
 from underlay.faults.verb import Pair
+from underlay.support.intervals import Period, length, within
 
 BRIEF_S = 1.0
 """A shorter cut costs a retransmission or two, but no connection."""

@@ -12,7 +12,6 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from topologies.intervals import gaps
 from topologies.manifest import LinkInfo, Manifest
 from topologies.metrics.records.faults import AppliedFault
 from topologies.metrics.trace_data import TraceData
@@ -22,6 +21,7 @@ from underlay.faults.verb import Pair
 from underlay.link import LinkSpec
 from underlay.network import Device, Link, Network
 from underlay.routes import Router, Transmissions, hop_weight
+from underlay.support.intervals import gaps
 
 Route = tuple[str, ...]
 """The devices from one end to the other. Empty if there is no path."""

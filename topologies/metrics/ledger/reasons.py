@@ -10,12 +10,12 @@ from math import inf
 
 from msgspec.structs import replace
 
-from topologies.intervals import Period, union, within
 from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.causes import CAUSES, Finding
 from topologies.metrics.ledger.totals import Reason
 from topologies.metrics.naming import describe_outage
 from topologies.metrics.outages import Outage
+from underlay.support.intervals import Period, union, within
 from underlay.wording import abridged_list, with_article
 
 LISTED_MAX = 5

@@ -18,7 +18,6 @@ from itertools import pairwise
 from math import ceil, inf
 from typing import Literal, NamedTuple
 
-from topologies.intervals import Period, length, union, within
 from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.reachability import Reachability
 from topologies.metrics.ledger.suspects import Suspects
@@ -28,6 +27,7 @@ from topologies.metrics.trace_data import TraceData
 from topologies.metrics.usage_series import Series, total
 from topologies.spec.profiles import link_profiles
 from underlay.faults import Degrade
+from underlay.support.intervals import Period, length, union, within
 from underlay.wording import with_article
 
 PEAK_WINDOW_S = 5

@@ -8,11 +8,11 @@ from collections.abc import Iterator
 from math import inf
 from operator import attrgetter
 
-from topologies.intervals import Period, gaps, union
 from topologies.metrics.delivery import percentile
 from topologies.metrics.ledger.suspects import Suspects, stops
 from topologies.metrics.losses import lost_observations
 from topologies.metrics.trace_data import TraceData
+from underlay.support.intervals import Period, gaps, union
 from underlay.trace import NODES
 
 STALL_FACTOR, STALL_S_MIN, STALL_S_MAX = 5.0, 0.2, 1.0

@@ -11,13 +11,13 @@ from math import inf
 from msgspec.structs import replace
 
 from edge.mqtt.packets import BROKER
-from topologies.intervals import gaps
 from topologies.metrics.ledger.reachability import Reachability
 from topologies.metrics.outages import Outage
 from topologies.metrics.roaming import Roaming
 from topologies.metrics.trace_data import TraceData
 from underlay.faults import KINDS, AnyFault, LoseDisk, RotDisk
 from underlay.faults.verb import Pair
+from underlay.support.intervals import gaps
 from underlay.trace import NODES
 
 CUTTING_FAULTS = tuple(name for name, kind in KINDS.items() if kind.cuts)

@@ -8,13 +8,13 @@ from itertools import pairwise
 from math import inf
 from typing import NamedTuple
 
-from topologies.intervals import Period
 from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.reachability import Reachability, Route, spec_of
 from topologies.metrics.ledger.resources import Resource, Resources
 from topologies.metrics.ledger.suspects import CUTTING_FAULTS, Suspects, Timeline
 from topologies.metrics.outages import Outage
 from underlay.faults.verb import Pair
+from underlay.support.intervals import Period
 from underlay.trace import NODES
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from math import inf
 
-from topologies.intervals import Period
 from topologies.metrics.records import reads
+from underlay.support.intervals import Period
 from underlay.trace import Record
 
 

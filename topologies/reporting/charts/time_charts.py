@@ -10,7 +10,6 @@ from statistics import fmean
 
 import numpy as np
 
-from topologies.intervals import union
 from topologies.metrics.summary import Summary
 from topologies.reporting.charts.canvas import SMALL_PX, Canvas, label_margin_px
 from topologies.reporting.charts.distributions import Floats, range_band
@@ -18,6 +17,7 @@ from topologies.reporting.charts.outage_labels import LINE_PX, outage_labels
 from topologies.reporting.charts.palette import ALERT, INK, Palette
 from topologies.reporting.charts.ticks import SECONDS, tick_text
 from topologies.reporting.grouping import architectures, shared_faults
+from underlay.support.intervals import union
 
 Series = tuple[Floats, Floats]
 """Times and values of one run."""

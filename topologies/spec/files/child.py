@@ -14,7 +14,7 @@ from pathlib import Path
 
 from topologies.spec.files.graph import FileGraph, file_error
 from underlay.errors import InputError
-from underlay.pool import WorkerDied, process_pool
+from underlay.support.pool import WorkerDied, process_pool
 
 TIME_LIMIT_S = 30.0
 _ORPHAN_GRACE_S = 10

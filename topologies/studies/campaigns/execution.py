@@ -39,7 +39,7 @@ from topologies.studies.campaigns.probing import PROBES_MAX, Prober
 from topologies.studies.campaigns.results import Campaign
 from topologies.studies.campaigns.trial import FIGURES, TIMEOUT_S, Outcome, Trial, run_trial
 from underlay.errors import InputError, unknown
-from underlay.pool import Workers
+from underlay.support.pool import Workers
 
 SEEDS = 100
 FIRST_ESTIMATE_S = 3.0

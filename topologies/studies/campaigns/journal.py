@@ -24,8 +24,8 @@ import msgspec
 from topologies.running.folders import DEFAULT_PARENT, atomic_folder, hand_over, new_folder
 from topologies.studies.campaigns.design import Design
 from underlay.errors import InputError, RunFailed
-from underlay.files import replacing
 from underlay.kernel.system import folder_lock
+from underlay.support.files import replacing
 
 DESIGN = "campaign.json"
 COVERAGE = "coverage.json"

@@ -31,7 +31,7 @@ from topologies.studies.campaigns.results import Shrunk
 from topologies.studies.campaigns.shrinking import Schedule, shrink
 from topologies.studies.campaigns.trial import Outcome, Trial, planned_schedule
 from underlay.errors import InputError
-from underlay.pool import Workers
+from underlay.support.pool import Workers
 
 PROBES_MAX = {"simulation": 300, "mininet": 30}
 """The most candidates for one schedule, by fabric."""

@@ -28,7 +28,7 @@ from topologies.studies.lifetime.renewal import (
 )
 from topologies.studies.lifetime.results import Lead, Outlook, StateCheck
 from topologies.studies.lifetime.states import Measurement, measure_state
-from underlay.pool import Workers
+from underlay.support.pool import Workers
 
 PERIODS = 120
 HEALTHY_RUNS, HEALTHY_RUNS_MORE = 10, 60

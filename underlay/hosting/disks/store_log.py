@@ -13,9 +13,9 @@ from time import monotonic
 
 import msgspec
 
-from underlay.files import sync_path
 from underlay.hosting.disks.log_file import LogFile, Seal, free_bytes, read_log
 from underlay.store import Batch, DamagedStore, OrderedMap
+from underlay.support.files import sync_path
 
 COMPACTED_BYTES_MIN = 8 << 20
 """Obsolete bytes needed to start a compaction, unless space is short."""

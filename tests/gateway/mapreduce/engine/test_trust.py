@@ -16,9 +16,9 @@ from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.model import job
 from gateway.mapreduce.model.inputs import FileSplit
 from tests.gateway.mapreduce.scene import BY_KIND, HOURLY, IMPORT, Scene, observations, sequential
-from underlay.bounded import BoundedMap
 from underlay.messages import Message
 from underlay.node import Node
+from underlay.support.bounded import BoundedMap
 
 STRANGERS = ("gw/teller", "store4/teller", "caller:1")
 SLOW = WorkerConfig("", record_cost_s=0.02)

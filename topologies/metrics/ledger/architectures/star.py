@@ -17,7 +17,6 @@ from edge.mqtt.model_client import SILENCE_KEEPALIVES
 from edge.mqtt.packets import BROKER
 from edge.mqtt.session import SessionConfig
 from edge.star import PublishConfig
-from topologies.intervals import Period, gaps, length, union, within
 from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, Finding
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.journeys import Journeys, Place
@@ -26,6 +25,7 @@ from topologies.metrics.losses import wipes
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 from topologies.spec.architectures.star import StarOptions
+from underlay.support.intervals import Period, gaps, length, union, within
 
 _BROKER, _PUBLISH = BrokerConfig(), PublishConfig()
 _OLDER_KEEPALIVE_S = 5

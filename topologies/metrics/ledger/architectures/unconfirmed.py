@@ -10,7 +10,6 @@ from itertools import product
 from math import ceil, inf
 from operator import attrgetter, itemgetter
 
-from topologies.intervals import Period, union
 from topologies.metrics.ledger.causes import UNKNOWN, Finding
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.journeys import Journeys, Place
@@ -19,6 +18,7 @@ from topologies.metrics.ledger.resources import Resource
 from topologies.metrics.ledger.ways import Leg, Way, Ways
 from topologies.metrics.trace_data import TraceData
 from underlay.access.contention import SILENCE_JITTER_RATIO
+from underlay.support.intervals import Period, union
 
 _SLACK_S = 0.05
 """For jitter, access to the medium, and real programs."""

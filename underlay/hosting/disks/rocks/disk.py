@@ -20,7 +20,6 @@ from time import monotonic
 
 import msgspec
 
-from underlay.files import sync_path
 from underlay.hosting.disks import store_log
 from underlay.hosting.disks.log_file import ALLOCATED_BYTES, free_bytes
 from underlay.hosting.disks.rocks import folder
@@ -29,6 +28,7 @@ from underlay.hosting.disks.rocks.journal import CommitJournal, create_segment
 from underlay.hosting.disks.rocks.store import RocksStore, Writes, prefix_of
 from underlay.hosting.disks.rocks.tables import Tables
 from underlay.store import Damaged, Readable
+from underlay.support.files import sync_path
 
 SEGMENT_BYTES = 32 << 20
 """Journal bytes between checkpoints. More means less compaction, more memory and a slower start."""

@@ -9,9 +9,9 @@ import shutil
 from collections.abc import Callable
 from pathlib import Path
 
-from underlay.files import sync_path
 from underlay.hosting.disks import store_log
 from underlay.hosting.disks.log_file import free_bytes
+from underlay.support.files import sync_path
 
 
 def replace(path: Path, build: Callable[[Path], None], *, damaged: bool = False) -> None:

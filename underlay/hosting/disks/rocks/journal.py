@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from underlay.files import sync_path
 from underlay.hosting.disks.log_file import Contents, LogFile, Seal, read_log
 from underlay.store import Damaged
+from underlay.support.files import sync_path
 
 _BEGIN, _CONTINUED = b"begin", b"continued"
 

@@ -44,7 +44,7 @@ Result = TypeVar("Result")
 
 _START = (
     "import signal, sys; signal.signal(signal.SIGINT, signal.SIG_IGN); sys.path[:] = sys.argv[1:]; "
-    "from underlay.pool import serve; serve()"
+    "from underlay.support.pool import serve; serve()"
 )
 _replies: list[IO[bytes]] = []
 """In a worker process, the pipe to its parent is the last entry."""

@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, cast
 
 from underlay.errors import RunFailed
-from underlay.pool import dask_client
+from underlay.support.pool import dask_client
 
 if TYPE_CHECKING:
     from distributed import Client
@@ -37,7 +37,7 @@ class ClusterFailed(RunFailed):
 
 @contextmanager
 def dask_cluster(scheduler: str, workers: int = 1) -> Iterator[DaskCluster]:
-    """Connect like `underlay.pool.dask_client`. Raises Unavailable."""
+    """Connect like `underlay.support.pool.dask_client`. Raises Unavailable."""
     logger, clients = logging.getLogger("distributed.client"), list["Client"]()
 
     def is_connected(_: logging.LogRecord) -> bool:
