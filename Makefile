@@ -12,8 +12,8 @@ SEEDS ?= 1000
 AS_ROOT := $(shell [ "$$(id -u)" = 0 ] || echo sudo -H env PYTHONDONTWRITEBYTECODE=1 CI=$$CI)
 
 # Left to `make test`: real servers and browsers, the command line, the manual's commands, and the long sweeps.
-QUICK := tests/birdhouse tests/docs/test_links.py tests/docs/test_doctests.py \
-	$(addprefix tests/underlay/,access faults radio simulation tables) \
+QUICK := tests/birdhouse/test_exports.py tests/docs/test_links.py tests/docs/test_doctests.py \
+	$(addprefix tests/underlay/,access faults radio simulation data) \
 	$(addprefix tests/edge/,caching gossip roaming test_star_simulated.py) \
 	$(addprefix tests/kv/,machine objects primary_backup paxos) --ignore-glob '*_sweeps.py' \
 	$(addprefix tests/gateway/,formats test_node.py) \
