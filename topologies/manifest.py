@@ -9,6 +9,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from underlay.diagnostics import Diagnostic
 from underlay.energy import Radio
 from underlay.errors import InputError
 from underlay.link import LINK_KEYS, LinkSpec
@@ -156,6 +157,10 @@ class Manifest(msgspec.Struct, frozen=True):
     inputs: dict[str, str] = {}
     """The SHA-256 of the protocol and of each file that the spec names, by the name in the original spec."""
     has_own_protocol: bool = False
+    diagnostics: tuple[Diagnostic, ...] = ()
+    """What the checks of the spec and the fabric reported."""
+    ignore: tuple[str, ...] = ()
+    """The codes of the diagnostics that the spec ignores."""
 
     @property
     def sinks(self) -> frozenset[str]:

@@ -40,6 +40,7 @@ from topologies.metrics.tier_cost import TierCost, tier_cost
 from topologies.metrics.trace_data import TraceData, has_end_record
 from topologies.metrics.traffic import LinkTraffic, Load, Traffic, link_traffic, load, traffic
 from topologies.metrics.verdict import Expectation, RunVerdict
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.simulation.collector import rare_collections
 
@@ -131,6 +132,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     clients: Clients | None = None
     changes: Changes | None = None
     tier_cost: TierCost | None = None
+    diagnostics: tuple[Diagnostic, ...] = ()
+    """All warnings, assumptions and notes about the run, including those of its manifest."""
 
     @property
     def main_limit(self) -> str:

@@ -15,6 +15,7 @@ import msgspec
 from edge.datasets import Pictures
 from edge.observation import PAYLOAD_BYTES_MAX
 from gateway.delivery.routing.config import Routing
+from topologies.rules import check_codes
 from topologies.spec.architectures.program import PROGRAM
 from topologies.spec.clients import ChangeSettings, ClientSettings
 from topologies.spec.faults import Cascade, Site
@@ -380,8 +381,11 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     """Makes the spec a question for `birdhouse question`. Other commands ignore it."""
     client: tuple[ClientSettings, ...] = ()
     change: tuple[ChangeSettings, ...] = ()
+    ignore: tuple[str, ...] = ()
+    """Codes of diagnostics that are not reported (docs/reference/diagnostics.md)."""
 
     def __post_init__(self) -> None:
+        check_codes(self.ignore, "ignore")
         if not re.fullmatch(_SPEC_NAME, self.name):
             hint = "use letters without accents, digits, '.', '_' or '-', starting with a letter or digit"
             raise InputError(f"{self.name!r} cannot name a run's folder", key="name", hint=hint)

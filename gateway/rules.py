@@ -1,0 +1,1 @@
+"""Diagnostics about jobs and the gateway."""

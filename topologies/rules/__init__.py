@@ -1,0 +1,39 @@
+"""The catalogue of all diagnostics. `--ignore`, the spec's `ignore` and the reference are based on it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from types import ModuleType
+
+import gateway.rules
+import underlay.data.rules
+import underlay.rules
+from topologies.rules import capacity, reports, runs, specs, studies, workloads
+from underlay.diagnostics import Rule
+from underlay.errors import InputError, suggestion
+
+
+def _rules_in(module: ModuleType) -> tuple[Rule, ...]:
+    return tuple(value for value in vars(module).values() if isinstance(value, Rule))
+
+
+BY_TOPIC = {
+    "Specs, network files and faults": _rules_in(specs),
+    "Capacity": _rules_in(capacity),
+    "Sensors, programs and protocols": _rules_in(workloads),
+    "Runs": _rules_in(runs),
+    "Emulation": _rules_in(underlay.rules),
+    "Comparisons and reports": _rules_in(reports),
+    "Studies and replays": _rules_in(studies),
+    "Data files": _rules_in(underlay.data.rules),
+    "Jobs and the gateway": _rules_in(gateway.rules),
+}
+
+
+def check_codes(codes: Iterable[str], key: str) -> None:
+    """Raise InputError for a code that no diagnostic has."""
+    known = [rule.code for rules in BY_TOPIC.values() for rule in rules]
+    for code in codes:
+        if code not in known:
+            hint = suggestion(code, known, otherwise="a warning shows its code in brackets")
+            raise InputError(f"there is no diagnostic {code!r}", key=key, hint=hint)

@@ -1,0 +1,1 @@
+"""Diagnostics about whether a network can carry its workload."""

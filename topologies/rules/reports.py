@@ -1,0 +1,1 @@
+"""Diagnostics about comparisons and reports."""

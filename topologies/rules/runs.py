@@ -1,0 +1,1 @@
+"""Diagnostics about runs and their results."""

@@ -1,0 +1,1 @@
+"""Diagnostics about specs, network files and faults."""

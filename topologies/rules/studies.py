@@ -1,0 +1,1 @@
+"""Diagnostics about campaigns, lifetime studies, questions and replays."""

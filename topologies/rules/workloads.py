@@ -1,0 +1,1 @@
+"""Diagnostics about sensors, programs and users' protocols."""

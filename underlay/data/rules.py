@@ -1,0 +1,1 @@
+"""Diagnostics about data files."""

@@ -1,0 +1,168 @@
+"""Diagnostics: what Birdhouse tells a user about their input or result without stopping.
+
+A diagnostic is data. Code that finds a problem returns a `Diagnostic`, made from a `Rule` in one of the
+`rules` modules. The terminal, the report, notebooks and `--json` all render those same objects. Logic and
+tests use the code and the fields, never the text. Input that cannot be used raises `InputError` instead.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from underlay.wording import abridged_list
+
+Severity = Literal["warning", "assumption", "note"]
+
+_NAMES_SHOWN = 3
+
+
+class Diagnostic(msgspec.Struct, frozen=True):
+    """A warning, an assumption or a note. `str()` gives its text on one line."""
+
+    code: str
+    """A stable name, such as `link-overloaded`."""
+    severity: Severity
+    """A `warning` can change the result, an `assumption` fills a gap in the input, and a `note` informs."""
+    message: str
+    hint: str = ""
+    """What to do about it."""
+    file: str = ""
+    key: str = ""
+    """The spec key, column or line that it is about."""
+    subjects: tuple[str, ...] = ()
+    """The links, devices or runs that are affected."""
+    architectures: tuple[str, ...] = ()
+    """The architectures that are affected. Empty if that makes no difference."""
+    magnitude: float | None = None
+    """How bad this case is, compared with others of the same code. A group shows its worst case."""
+
+    def __str__(self) -> str:
+        text = ": ".join(filter(None, (self.file, self.key, self.message)))
+        affected = [abridged_list(each, _NAMES_SHOWN) for each in (self.subjects, self.architectures) if each]
+        if affected:
+            text += f" ({'; '.join(affected)})"
+        return f"{text}. {self.hint}" if self.hint else text
+
+    def labelled(self) -> str:
+        """The text with the severity and the code, as the terminal shows it."""
+        return f"{self.severity}[{self.code}]: {self}"
+
+
+class Rule(NamedTuple):
+    """One kind of diagnostic. Calling it creates a `Diagnostic`."""
+
+    code: str
+    severity: Severity
+    explanation: str
+    """For the reference: when it is reported, and why that matters."""
+
+    def __call__(
+        self,
+        message: str,
+        hint: str = "",
+        *,
+        file: Path | str = "",
+        key: str = "",
+        subjects: Iterable[str] = (),
+        architectures: Iterable[str] = (),
+        magnitude: float | None = None,
+    ) -> Diagnostic:
+        """`message` is a clause in lower case without a full stop, and `hint` is a complete sentence."""
+        affected = tuple(subjects), tuple(architectures)
+        return Diagnostic(self.code, self.severity, message, hint, str(file), key, *affected, magnitude)
+
+
+def grouped(diagnostics: Iterable[Diagnostic]) -> tuple[Diagnostic, ...]:
+    """Merge the reports of each problem over links, devices and architectures, in the order given.
+
+    Reports with a magnitude are cases of one problem if they share their code, and the worst supplies the
+    text. Other reports are merged only if their texts are equal, so no distinct finding is lost.
+    """
+    groups: dict[tuple[str, ...], list[Diagnostic]] = {}
+    for each in diagnostics:
+        groups.setdefault(_problem(each), []).append(each)
+    return tuple(map(_merged, groups.values()))
+
+
+def _problem(found: Diagnostic) -> tuple[str, ...]:
+    if found.magnitude is not None:
+        return found.code, found.file
+    return found.code, found.file, found.key, found.message
+
+
+def _merged(cases: list[Diagnostic]) -> Diagnostic:
+    worst_first = sorted(cases, key=lambda case: -(case.magnitude or 0.0))
+    subjects = dict.fromkeys(name for case in worst_first for name in case.subjects)
+    architectures = dict.fromkeys(name for case in cases for name in case.architectures)
+    if not all(case.architectures for case in cases):
+        architectures.clear()
+    return replace(worst_first[0], subjects=tuple(subjects), architectures=tuple(architectures))
+
+
+def texts(diagnostics: Iterable[Diagnostic], severity: Severity = "warning") -> tuple[str, ...]:
+    """The texts of one severity, for released fields and JSON keys that hold strings."""
+    return tuple(str(each) for each in diagnostics if each.severity == severity)
+
+
+class Collector:
+    """The diagnostics of one command. It drops ignored codes, and shows each problem once."""
+
+    def __init__(self, show: Callable[[Diagnostic], None], ignored: Iterable[str] = ()) -> None:
+        self.ignored = list(ignored)
+        self._show = show
+        self._found: dict[tuple[str, ...], Diagnostic] = {}
+
+    @property
+    def diagnostics(self) -> tuple[Diagnostic, ...]:
+        return tuple(self._found.values())
+
+    def add(self, diagnostics: Iterable[Diagnostic]) -> None:
+        for each in grouped(each for each in diagnostics if each.code not in self.ignored):
+            earlier = self._found.get(_problem(each))
+            self._found[_problem(each)] = _merged([earlier, each]) if earlier else each
+            if earlier is None:
+                self._show(each)
+
+
+_collector: ContextVar[Collector | None] = ContextVar("diagnostics", default=None)
+
+
+def log_warning(diagnostic: Diagnostic) -> None:
+    """Pass a warning to the logger `birdhouse`, which Python prints to standard error by default."""
+    if diagnostic.severity == "warning":
+        logging.getLogger("birdhouse").warning(diagnostic.labelled())
+
+
+@contextmanager
+def collecting(
+    show: Callable[[Diagnostic], None] = log_warning, ignored: Iterable[str] = ()
+) -> Iterator[Collector]:
+    """Collect what the block reports. A nested block joins the outer one, which decides how to show it."""
+    collector = _collector.get() or Collector(show)
+    collector.ignored += ignored
+    token = _collector.set(collector)
+    try:
+        yield collector
+    finally:
+        _collector.reset(token)
+
+
+def report(diagnostics: Iterable[Diagnostic]) -> None:
+    """Tell the user now. Pass the diagnostics of all architectures in one call, so that they are grouped."""
+    with collecting() as collector:
+        collector.add(diagnostics)
+
+
+def visible(diagnostics: Iterable[Diagnostic], ignored: Iterable[str] = ()) -> tuple[Diagnostic, ...]:
+    """Group the diagnostics, without the codes in `ignored` or those that the current command ignores."""
+    collector = _collector.get()
+    codes = (*ignored, *(collector.ignored if collector else ()))
+    return grouped(each for each in diagnostics if each.code not in codes)

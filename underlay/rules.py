@@ -1,0 +1,1 @@
+"""Diagnostics about the emulation and this machine."""
