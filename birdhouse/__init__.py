@@ -6,7 +6,7 @@
 - Any other protocol in the simulation: `Node`, `Context`, `Simulation`, faults (docs/guides/own-nodes.md).
 - Storage: `kv` has the commands of `birdhouse kv` as functions; `Store` is the client (docs/storage.md).
 
-This package only re-exports. `__init__.pyi` lists the names, for type checkers and for this module. Each
+`birdhouse.cli` is the command line. This module only re-exports the names that `__init__.pyi` lists. Each
 name is imported on first use, so `import birdhouse` loads no library.
 """
 

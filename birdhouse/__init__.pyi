@@ -60,6 +60,7 @@ from topologies.spec.architectures import Options as Options
 from topologies.spec.model import Spec as Spec
 from topologies.studies.lifetime.results import LifetimeStudy as LifetimeStudy
 from topologies.studies.lifetime.study import lifetime as lifetime
+from underlay.diagnostics import Diagnostic as Diagnostic
 from underlay.errors import BirdhouseError as BirdhouseError
 from underlay.errors import InputError as InputError
 from underlay.errors import RunFailed as RunFailed

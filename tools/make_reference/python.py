@@ -12,7 +12,7 @@ from tools.make_reference.source import ROOT, definition, is_ours, members, modu
 
 _INTRODUCTION = """\
 Every public name of the package, as in `from birdhouse import compare`. A class lists its fields and methods.
-Those that it inherits from another public class stand there."""
+Those that it inherits from another public class are listed there."""
 _SECTIONS = {
     "Experiments": ("topologies",),
     "Jobs": ("gateway",),
@@ -21,7 +21,7 @@ _SECTIONS = {
     "Faults": ("underlay.faults",),
     "The store's client": ("kv.client",),
     "The store's commands": ("kv.service",),
-    "Errors": ("underlay.errors",),
+    "Errors and diagnostics": ("underlay.errors", "underlay.diagnostics"),
 }
 """The modules from which each section's names are exported."""
 _LINE_LENGTH = 100
