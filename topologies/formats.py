@@ -5,7 +5,10 @@ from __future__ import annotations
 import csv
 import io
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from math import isclose, isinf
+
+import msgspec
 
 
 def percent(ratio: float) -> str:
@@ -109,6 +112,19 @@ def plain(value: float) -> str:
 def count(value: float) -> str:
     """Format a count or a mean of counts."""
     return f"{value:.0f}" if value == int(value) else f"{value:.1f}"
+
+
+def cell_text(value: object) -> str:
+    """Format any value of a result table."""
+    if value is None:
+        return "–"
+    if isinstance(value, float):
+        return f"{value:.3f}".rstrip("0").rstrip(".") if 1e5 <= abs(value) < 1e15 else f"{value:.6g}"
+    if isinstance(value, datetime):
+        from gateway.mapreduce.output.results import iso_time  # reading a spec must not load MapReduce
+
+        return iso_time(value)
+    return msgspec.json.encode(value).decode() if isinstance(value, dict | list) else str(value)
 
 
 def csv_text(rows: Sequence[Mapping[str, object]], line_end: str = "\r\n") -> str:
