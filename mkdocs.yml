@@ -67,6 +67,7 @@ nav:
   - Reference:
       - Spec keys: reference/spec.md
       - Commands: reference/commands.md
+      - Diagnostics: reference/diagnostics.md
       - Figures: reference/figures.md
       - Trace events: reference/events.md
       - Python API: reference/python.md
