@@ -66,7 +66,9 @@ def given(
         file = quickstart() if spec is None else Path(spec)
         text = read_text(file)
     else:
-        raise InputError(f"a {type(spec).__name__} is no spec", hint="give a file's name, a dict or a Spec")
+        raise InputError(
+            f"expected a spec, not {type(spec).__name__}", hint="pass a file name, a dict or a Spec"
+        )
     names, tables = _named(_listed(architectures), on_class)
     if tables or any(name not in VARIANTS for name in names):
         with errors_in_file(file):
@@ -100,7 +102,7 @@ def whole(value: _Count, key: str) -> _Count:
     try:
         return cast("_Count", None if value is None else operator.index(value))
     except TypeError:
-        raise InputError(f"must be one whole number, not {value!r}", key=key) from None
+        raise InputError(f"must be an integer, not {value!r}", key=key) from None
 
 
 def plain(value: Any, key: str) -> Any:
@@ -171,7 +173,7 @@ def _named(
             raise _no_architecture(each)
         elif is_file(each):
             path, class_name = split_class(each)
-            file = str(Path(path).expanduser().absolute()) + f":{class_name}" * bool(class_name)
+            file = str(Path(path).expanduser().absolute()) + (f":{class_name}" if class_name else "")
             name, table = name_of(each), {"file": file}
         else:
             names.append(each)
@@ -199,5 +201,5 @@ def _declaring(text: str, names: Iterable[str], tables: Mapping[str, dict[str, s
 
 
 def _no_architecture(value: object) -> InputError:
-    hint = "give a name, a file's name, or a class itself instead of an object of it"
-    return InputError(f"a {type(value).__name__} is no architecture", key="architectures", hint=hint)
+    hint = "pass a name, a file name or a class (not an instance)"
+    return InputError(f"expected an architecture, not {type(value).__name__}", key="architectures", hint=hint)

@@ -45,7 +45,7 @@ def batteries_of(network: Network, devices: Collection[str], charge_ratio: float
     }
     if not found:
         hint = "set battery_j in a [[device]] table, and use a wireless link profile"
-        raise InputError("none of these has both a battery and a radio", key="devices", hint=hint)
+        raise InputError("none of these devices has both a battery and a radio", key="devices", hint=hint)
     return found
 
 

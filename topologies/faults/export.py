@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import tomllib
 from collections.abc import Sequence
 from itertools import starmap, zip_longest
@@ -13,12 +12,14 @@ import tomli_w
 
 from topologies.faults.explicit import applied, tables_of, with_faults
 from topologies.manifest import Manifest
+from topologies.rules import specs as rules
 from topologies.spec.faults import FaultSettings
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_copy_found
 from topologies.spec.reader import load_spec, to_toml
 from topologies.spec.shapes import NetworkFile
 from topologies.study_folders import refuse_study
+from underlay.diagnostics import report
 from underlay.errors import InputError
 from underlay.trace import read_trace
 
@@ -33,8 +34,8 @@ def export_timeline(run: Path | str) -> str:
     try:
         records = [each for each in read_trace(trace) if each["event"].startswith(("fault-", "run-ended"))]
         if not any(each["event"] == "run-ended" for each in records):
-            logging.getLogger("birdhouse").warning(
-                "%s ends before the run did; later faults are missing", trace
+            report(
+                [rules.TIMELINE_TRUNCATED("ends before the run did; later faults are missing", file=trace)]
             )
         records = [each for each in records if each["event"] != "run-ended"]
         tables = tables_of(applied(records))

@@ -8,6 +8,7 @@ from typing import Any
 import msgspec
 
 from topologies.network.file_links import from_file
+from topologies.network.origins import Origins
 from topologies.network.roles import Roles
 from topologies.spec.files.positions import fitted
 from topologies.spec.layout import Layout, Place, Role
@@ -30,7 +31,7 @@ PROFILE_OF_ROLE: dict[Role, str] = {
 _HARDWARE_KEYS = ("enforce_profile", "disk", "disk_endurance_bytes")
 
 
-def radios_of(links: Iterable[Link], channels: Iterable[Channel]) -> dict[str, Radio]:
+def _radios(links: Iterable[Link], channels: Iterable[Channel]) -> dict[str, Radio]:
     """Each device's radio: that of the first link with one."""
     found: dict[str, Radio] = {}
     for members, profile, class_a in [
@@ -44,8 +45,33 @@ def radios_of(links: Iterable[Link], channels: Iterable[Channel]) -> dict[str, R
     return found
 
 
-def build_devices(spec: Spec, layout: Layout, names: Roles, radios: Mapping[str, Radio]) -> Iterator[Device]:
-    """Apply a network file's attributes and then each `[[device]]`. Later settings override earlier ones."""
+def build_devices(
+    spec: Spec,
+    layout: Layout,
+    names: Roles,
+    links: Sequence[Link],
+    channels: Sequence[Channel],
+    origins: Origins,
+) -> Iterator[Device]:
+    settings_of = _settings_by_device(spec, layout, names, origins)
+    radios = _radios(links, channels)
+    with_signal = {member for channel in channels if channel.signal for member in channel.members}
+    described = any(edge.wired for edge in layout.edges)
+    for place in layout.places:
+        if place.name not in radios:
+            origins.drop(place.name, "these devices have no radio", ["listen_ratio"])
+        if place.name not in with_signal:
+            origins.drop(place.name, "motion affects only channels with `signal`", ["track"])
+        built = _device(place, settings_of[place.name], radios.get(place.name))
+        # The links of an added sink must not bypass the delays and bottlenecks that a file describes.
+        added = described and place.role == "sink" and not place.label
+        yield msgspec.structs.replace(built, avoid_transit=True) if added else built
+
+
+def _settings_by_device(
+    spec: Spec, layout: Layout, names: Roles, origins: Origins
+) -> dict[str, list[DeviceSettings]]:
+    """A network file's attributes and then each `[[device]]`. Later settings override earlier ones."""
     settings_of: dict[str, list[DeviceSettings]] = {}
     for place in layout.places:
         own = from_file(f"node {place.name}", place.attributes, DeviceSettings, devices=place.name)
@@ -57,14 +83,13 @@ def build_devices(spec: Spec, layout: Layout, names: Roles, radios: Mapping[str,
             device_profile(settings.profile, f"device[{n}].profile")
         if settings.disk is not None:
             disk_profile(settings.disk, f"device[{n}].disk")
+        keys = origins.declare(f"device[{n}]", settings)
         for device in names.devices(settings.devices, f"device[{n}].devices"):
             settings_of[device].append(settings)
-    described = any(edge.wired for edge in layout.edges)
-    for place in layout.places:
-        built = _device(place, settings_of[place.name], radios.get(place.name))
-        # The links of an added sink must not bypass the delays and bottlenecks that a file describes.
-        added = described and place.role == "sink" and not place.label
-        yield msgspec.structs.replace(built, avoid_transit=True) if added else built
+            if settings.clock_offset_s or settings.drift_ppm:
+                origins.drop(device, f"device[{n}] replaces the clock", ("clock_offset_s", "drift_ppm"))
+            origins.apply(device, keys)
+    return settings_of
 
 
 def placed(devices: Iterable[Device], tracks: Mapping[str, Track], spec: Spec) -> tuple[Device, ...]:

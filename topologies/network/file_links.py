@@ -12,12 +12,14 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from topologies.rules import specs as rules
 from topologies.spec.files.graph import counted, listed
 from topologies.spec.files.links import AsymmetricEdge
 from topologies.spec.layout import SINK, Edge, Provenance
 from topologies.spec.model import DeviceSettings, DownSettings, LinkClass, Links, LinkSettings, Spec
 from topologies.spec.profiles import AUTO, link_profile
 from topologies.spec.shapes import NetworkFile
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 FIBRE_KM_PER_MS = 200.0
@@ -92,62 +94,28 @@ def with_overrides(provenance: Provenance, links: Links, classes: Iterable[tuple
         if key
     )
     notes = (f"the values of {counted(count, 'link')} that {key} overrides" for key, count in counts.items())
-    warnings = [
-        f"{key} makes {counted(count, 'link')} one channel, so their values in the file are not used; "
-        f"the channel has the profile {with_profile(getattr(links, key.split('.')[1])).profile}"
-        for key, count in counts.items()
-        if key.endswith(".shared")
-    ]
-    warnings += _unused_keys(links, classes)
-    if cut := [
-        f"{edge.a} - {edge.b}" for edge, kind in classes if _jitter_is_cut(edge, getattr(links, kind))
-    ]:
-        warnings.append(f"jitter cannot exceed the delay, and is reduced to it: {listed(cut)}")
-    return replace(
-        provenance,
-        left=(*provenance.left, *notes),
-        warnings=(*provenance.warnings, *warnings),
-        assumed=(*provenance.assumed, *_missing_values(links, classes), *_replaced_profiles(links, classes)),
-    )
+    found = [*provenance.diagnostics, *_missing_values(links, classes)]
+    for edge, kind in classes:
+        if edge.attributes or _converted(edge):
+            found += _conflicts(edge, getattr(links, kind), f"links.{kind}")
+    return replace(provenance, left=(*provenance.left, *notes), diagnostics=tuple(found))
 
 
-def _unused_keys(links: Links, classes: Sequence[tuple[Edge, str]]) -> list[str]:
-    """The keys of a class that give way to the same key, or to a profile, on an edge of the file."""
-    written = {
-        kind: list(getattr(links, kind).given()) for kind in dict.fromkeys(kind for _, kind in classes)
-    }
-    counts = Counter(
-        f"links.{kind}.{key}"
-        for edge, kind in classes
-        for key in written[kind]
-        if key in edge.attributes or "profile" in edge.attributes
-    )
-    return [
-        f"{key} has no effect on {counted(count, 'link')}, because the network's file sets that there"
-        for key, count in counts.items()
-    ]
-
-
-def _replaced_profiles(links: Links, classes: Sequence[tuple[Edge, str]]) -> Iterator[str]:
-    """Where the spec names a profile, and the file has other values."""
-    for kind in dict.fromkeys(kind for _, kind in classes):
-        settings = getattr(links, kind)
-        if settings.profile in (AUTO, "ideal"):
-            continue
+def _conflicts(edge: Edge, settings: LinkClass, table: str) -> Iterator[Diagnostic]:
+    """Report where the file and the spec both give a value for this edge."""
+    link = [f"{edge.a} - {edge.b}"]
+    if settings.shared and _converted(edge):
+        message = f"the channel uses {with_profile(settings).profile} instead of the file's link values"
+        yield rules.VALUE_IGNORED(message, key=f"{table}.shared", subjects=link)
+    if _jitter_is_cut(edge, settings):
+        yield rules.VALUE_IGNORED("jitter cannot exceed the delay and was reduced to it", subjects=link)
+    replaced = [key for key in settings.given() if key in edge.attributes or "profile" in edge.attributes]
+    if settings.profile not in (AUTO, "ideal"):
         # A distance adds to the profile's delay, so only the first key of a quantity replaces anything.
-        quantities = {
-            noun: keys[:1] for noun, (keys, _) in _QUANTITIES.items() if not _overridden_by(keys[0], settings)
-        }
-        found = [
-            [noun for noun, keys in quantities.items() if _has(edge, keys)]
-            for edge, its in classes
-            if its == kind
-        ]
-        if nouns := [noun for noun in quantities if any(noun in each for each in found)]:
-            yield (
-                f"on {counted(sum(map(bool, found)), 'link')}, the file's values ({', '.join(nouns)}) "
-                f"replace those of links.{kind}.profile"
-            )
+        keys = (keys[0] for keys, _ in _QUANTITIES.values())
+        replaced += [key for key in keys if _has(edge, [key]) and not _overridden_by(key, settings)]
+    if replaced:
+        yield rules.FILE_OVERRIDES(f"the file overrides {listed(replaced)}", key=table, subjects=link)
 
 
 def _directions(edge: Edge) -> tuple[Edge, ...]:
@@ -167,14 +135,13 @@ def _jitter_is_cut(edge: Edge, settings: LinkClass) -> bool:
     )
 
 
-def _missing_values(links: Links, classes: Sequence[tuple[Edge, str]]) -> Iterator[str]:
+def _missing_values(links: Links, classes: Sequence[tuple[Edge, str]]) -> Iterator[Diagnostic]:
     """Where neither the file nor the class gives a value. A file without any loss is usual."""
     own = [(edge, kind) for edge, kind in classes if edge.wired or SINK not in (edge.a, edge.b)]
     some_wired = any(edge.wired for edge, _ in own)
     for noun, (keys, ideal) in _QUANTITIES.items():
         has = [[_has(each, keys) for each in _directions(edge)] for edge, _ in own]
         elsewhere = any(map(any, has)) and some_wired
-        lacking: dict[tuple[str, str], list[str]] = {}
         for (edge, kind), given in zip(own, has, strict=True):
             settings = getattr(links, kind)
             if all(given) or settings.profile != AUTO or _overridden_by(keys[0], settings):
@@ -182,14 +149,11 @@ def _missing_values(links: Links, classes: Sequence[tuple[Edge, str]]) -> Iterat
             if elsewhere or (noun != "loss" if edge.wired else some_wired):
                 result = ideal if edge.wired else f"that of {with_profile(settings).profile}"
                 each = _directions(edge)[given.index(False)]
-                lacking.setdefault((kind, result), []).append(
-                    f"{each.a} {'to' if any(given) else '-'} {each.b}"
+                yield rules.VALUE_MISSING(
+                    f"the file gives no {noun}, so it is {result} unless a [[link]] sets it",
+                    f"Set links.{kind}.profile to supply missing values.",
+                    subjects=[f"{each.a} {'to' if any(given) else '-'} {each.b}"],
                 )
-        for (kind, result), where in lacking.items():
-            yield (
-                f"the file gives no {noun} for {counted(len(where), 'link')} ({listed(where, 3)}), so it is "
-                f"{result} unless a [[link]] sets it; links.{kind}.profile supplies missing values"
-            )
 
 
 def _has(edge: Edge, keys: Sequence[str]) -> bool:

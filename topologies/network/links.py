@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from itertools import combinations, pairwise
 from math import comb, inf
 from pathlib import Path
@@ -13,6 +13,7 @@ import msgspec
 from topologies.network.access import with_access
 from topologies.network.file_links import edge_settings, from_file, with_profile
 from topologies.network.motion.reach import signal_model
+from topologies.network.origins import Origins, keys_of
 from topologies.network.roles import Roles
 from topologies.spec.files.links import AsymmetricEdge
 from topologies.spec.layout import Edge, Layout
@@ -32,7 +33,9 @@ from underlay.link import LinkSpec
 from underlay.network import Channel, Link
 
 
-def build_links(spec: Spec, layout: Layout, names: Roles, folder: Path) -> tuple[list[Link], list[Channel]]:
+def build_links(
+    spec: Spec, layout: Layout, names: Roles, folder: Path, origins: Origins
+) -> tuple[list[Link], list[Channel]]:
     """File names are relative to `folder`. Raises InputError."""
     for name, settings in msgspec.structs.asdict(spec.links).items():
         for key in ChannelSettings.__struct_fields__[len(LinkSettings.__struct_fields__) :]:
@@ -41,9 +44,12 @@ def build_links(spec: Spec, layout: Layout, names: Roles, folder: Path) -> tuple
                     "applies only to a channel", key=f"links.{name}.{key}", hint="add shared = true"
                 )
     channels = [_explicit_channel(channel, n, names, folder) for n, channel in enumerate(spec.channel)]
+    for n, channel in enumerate(spec.channel):
+        origins.apply(n, origins.declare(f"channel[{n}]", channel))
+        _drop_link_only(origins, n)
     covered = {frozenset(pair) for channel in channels for pair in channel.pairs}
-    edges = _edges(spec, layout, names, covered)
-    links, class_channels = _links(spec, edges, names, folder)
+    edges = _edges(spec, layout, names, covered, origins)
+    links, class_channels = _links(spec, edges, names, folder, origins)
     channels += class_channels
     _check_names(spec, class_channels)
     return links, channels
@@ -84,43 +90,62 @@ class _ConfiguredEdge(NamedTuple):
     key: str
 
 
-def _edges(spec: Spec, layout: Layout, names: Roles, covered: set[frozenset[str]]) -> list[_ConfiguredEdge]:
-    """The shape's edges with the settings of their class, after applying each `[[link]]`."""
+def _edges(
+    spec: Spec, layout: Layout, names: Roles, covered: set[frozenset[str]], origins: Origins
+) -> list[_ConfiguredEdge]:
+    """Apply the settings of each edge's class, then those of the network file, then each `[[link]]`."""
+    classes = msgspec.structs.asdict(spec.links)
+    class_keys = {kind: origins.declare(f"links.{kind}", settings) for kind, settings in classes.items()}
     found: dict[frozenset[str], _ConfiguredEdge] = {}
+
+    def add(pair: frozenset[str], edge: Edge) -> None:
+        kind = class_of(edge, names)
+        found[pair] = _ConfiguredEdge(edge, edge_settings(edge, classes[kind]), f"links.{kind}")
+        origins.apply(pair, class_keys[kind])
+
+    def override(pair: frozenset[str], over: LinkSettings, table: str, *, symmetric: bool = False) -> None:
+        edge, base, _ = found[pair]
+        merged = _overridden(base, over, symmetric=symmetric)
+        before, after = ({key.value_name for key in keys_of(table, each)} for each in (base, merged))
+        origins.drop(pair, f"overridden by {table}", before - after)
+        origins.apply(pair, keys_of(table, over))
+        found[pair] = _ConfiguredEdge(edge, merged, table)
+
     for edge in layout.edges:
         for end in (edge.a, edge.b):
             names.device(end, "network.sink_at")
-        pair = frozenset((edge.a, edge.b))
-        if pair in covered or pair in found or len(pair) == 1:
+        pair, name = frozenset((edge.a, edge.b)), f"{edge.a}-{edge.b}"
+        if pair in found or len(pair) == 1:
             continue
-        kind = class_of(edge, names)
-        settings = edge_settings(edge, getattr(spec.links, kind))
-        key = f"links.{kind}"
-        name = f"{edge.a}-{edge.b}"
-        own = from_file(f"link {name}", edge.attributes, LinkSettings, opportunities_file=None)
-        if own is not None:
-            settings, key = _overridden(settings, own), name
-        found[pair] = _ConfiguredEdge(edge, settings, key)
+        add(pair, edge)
+        if pair in covered:
+            del found[pair]
+            origins.drop(pair, "a [[channel]] replaces these links")
+        elif own := from_file(f"link {name}", edge.attributes, LinkSettings, opportunities_file=None):
+            override(pair, own, "network.file")
+            found[pair] = found[pair]._replace(key=name)
     for n, link in enumerate(spec.link):
         key = f"link[{n}]"
         a, b = (names.device(name, f"{key}.between") for name in link.between)
         if a == b:
             raise InputError(f"{a} cannot be linked to itself", key=f"{key}.between")
         pair = frozenset((a, b))
-        before = found.get(pair)
+        origins.declare(key, link)
         if link.remove:
-            if before is None:
+            if pair not in found:
                 raise InputError(f"there is no link between {a} and {b} to remove", key=key)
             del found[pair]
+            origins.drop(pair, f"{key} removes the link")
             continue
-        edge = before.edge if before else Edge(a, b)
-        base = before.settings if before else edge_settings(edge, getattr(spec.links, class_of(edge, names)))
+        if pair not in found:
+            add(pair, Edge(a, b))
+        edge = found[pair].edge
         symmetric = isinstance(edge, AsymmetricEdge) or "down_rate_kbps" in edge.converted
-        found[pair] = _ConfiguredEdge(edge, _overridden(base, link, symmetric=symmetric), key)
+        override(pair, link, key, symmetric=symmetric)
     return list(found.values())
 
 
-def class_of(edge: Edge, names: Roles) -> str:
+def class_of(edge: Edge | Link, names: Roles) -> str:
     roles = (names.roles[edge.a], names.roles[edge.b])
     if "storage" in roles or roles == ("sink", "sink"):
         return "storage"
@@ -155,7 +180,7 @@ def _overridden(base: LinkSettings, over: LinkSettings, *, symmetric: bool = Fal
 
 
 def _links(
-    spec: Spec, edges: list[_ConfiguredEdge], names: Roles, folder: Path
+    spec: Spec, edges: list[_ConfiguredEdge], names: Roles, folder: Path, origins: Origins
 ) -> tuple[list[Link], list[Channel]]:
     links: list[Link] = []
     shared: dict[str, list[tuple[str, str]]] = {}
@@ -163,6 +188,7 @@ def _links(
     for edge, settings, key in edges:
         if isinstance(settings, LinkClass) and settings.shared:
             shared.setdefault(key, []).append((edge.a, edge.b))
+            _drop_link_only(origins, frozenset((edge.a, edge.b)))
             continue
         if settings not in specs:  # large networks have few kinds of links
             specs[settings] = link_specs(settings, key, folder)
@@ -172,6 +198,10 @@ def _links(
         name = key.removeprefix("links.")
         channels.append(_channel(name, with_profile(getattr(spec.links, name)), pairs, key, names, folder))
     return links, channels
+
+
+def _drop_link_only(origins: Origins, target: Hashable) -> None:
+    origins.drop(target, "a shared channel has one fixed rate", ("down.rate_kbps", "opportunities_file"))
 
 
 def _explicit_channel(channel: ExplicitChannel, n: int, names: Roles, folder: Path) -> Channel:

@@ -31,7 +31,7 @@ def default_attachment(spec: Spec, layout: Layout) -> Attachment:
         and second in names.relays
         and not _is_on_a_channel(second, spec, names)
     ):
-        return Attachment((names.hub, second), "the hub, and for a second path a relay on the backhaul")
+        return Attachment((names.hub, second), "the hub, and a backhaul relay for a second path")
     return Attachment((names.hub,), "the hub")
 
 

@@ -60,7 +60,9 @@ def _sinks(layout: Layout, sink: Place, count: int) -> list[Place]:
 
 def _check_free(names: Sequence[str], layout: Layout, what: str, key: str) -> None:
     if taken := next((place.name for place in layout.places if place.name in names), None):
-        raise InputError(f"{what} needs the name {taken}, which is taken", key=key, hint="rename that device")
+        raise InputError(
+            f"{what} needs the name {taken}, which is already in use", key=key, hint="rename that device"
+        )
 
 
 def _sink_edges(layout: Layout, sinks: Sequence[Place]) -> Iterator[Edge]:

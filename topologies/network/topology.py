@@ -5,14 +5,15 @@ from __future__ import annotations
 from functools import partial
 from pathlib import Path
 
-import msgspec
+from msgspec.structs import astuple, replace
 
-from topologies.network.assumptions import assumptions, single_path_warnings, traffic_warnings
-from topologies.network.devices import build_devices, placed, radios_of
+from topologies.network.assumptions import assumptions, single_point
+from topologies.network.devices import build_devices, placed
 from topologies.network.file_links import with_joined_parts, with_overrides
 from topologies.network.links import build_links, class_of
-from topologies.network.motion.reach import heard_m, motion_warnings, silent_pairs, within_range
+from topologies.network.motion.reach import heard_m, motion_diagnostics, silent_pairs, within_range
 from topologies.network.motion.tracks import tracks_of
+from topologies.network.origins import Origins
 from topologies.network.roles import Roles, roles_of
 from topologies.network.sink import default_attachment
 from topologies.network.tier import with_storage
@@ -21,6 +22,7 @@ from topologies.spec.graph import cut_off_by, hops_from, part_sizes
 from topologies.spec.layout import Layout, Provenance
 from topologies.spec.model import Spec
 from topologies.spec.shapes import Geometric, NetworkFile
+from underlay.diagnostics import Diagnostic, grouped
 from underlay.errors import InputError
 from underlay.network import Network
 from underlay.wording import abridged_list
@@ -35,6 +37,7 @@ class Topology(Roles, frozen=True, dict=True, kw_only=True):
     provenance: Provenance = Provenance()
     silent: frozenset[tuple[str, str]] = frozenset()
     """Hops of the network that can never pass anything (`silent_pairs`)."""
+    diagnostics: tuple[Diagnostic, ...] = ()
 
     def single_points_of_failure(self) -> dict[str, int]:
         """Devices whose crash cuts birdhouses off from every sink, with how many; the worst first."""
@@ -44,33 +47,29 @@ class Topology(Roles, frozen=True, dict=True, kw_only=True):
 
 def build_topology(spec: Spec, folder: Path = Path()) -> Topology:
     """Build the spec's network. File names are relative to `folder`. Raises InputError."""
-    layout = with_storage(
-        _layout(spec, folder), msgspec.structs.replace(spec.storage, hosts=host_count(spec))
-    )
+    layout = with_storage(_layout(spec, folder), replace(spec.storage, hosts=host_count(spec)))
     names = roles_of(layout)
 
     tracks = tracks_of(spec, layout, names, folder)
-    links, channels = build_links(spec, layout, names, folder)
+    origins = Origins()
+    links, channels = build_links(spec, layout, names, folder, origins)
     channels = within_range(channels, links, tracks, spec)
-    devices = build_devices(spec, layout, names, radios_of(links, channels))
+    devices = build_devices(spec, layout, names, links, channels, origins)
     network = Network(placed(devices, tracks, spec), tuple(links), tuple(channels))
     silent = silent_pairs(network, names, spec)
     edges = _heard(network, silent)
     reached = hops_from(edges, names.sink) if silent else names.roles
     classes = ((edge, class_of(edge, names)) for edge in layout.edges)
     provenance = with_overrides(layout.provenance, spec.links, classes)
-    provenance = msgspec.structs.replace(
-        provenance,
-        warnings=(
-            *provenance.warnings,
-            *motion_warnings(network, names, spec, [name for name in names.roles if name not in reached]),
-            *single_path_warnings(edges, names, [name for name in names.birdhouses if name in reached]),
-            *traffic_warnings(spec),
-        ),
-        assumed=(*provenance.assumed, *assumptions(spec, layout, network, names)),
+    found = (
+        *provenance.diagnostics,
+        *motion_diagnostics(network, names, spec, [name for name in names.roles if name not in reached]),
+        *origins.unused_keys(),
+        *single_point(edges, names, [name for name in names.birdhouses if name in reached]),
+        *assumptions(spec, layout, network, names),
     )
     topology = Topology(
-        names.roles, names.labels, names.spellings, network=network, provenance=provenance, silent=silent
+        *astuple(names), network=network, provenance=provenance, silent=silent, diagnostics=grouped(found)
     )
     _check_connected(topology)
     return topology
@@ -92,7 +91,7 @@ def _layout(spec: Spec, folder: Path) -> Layout:
     if isinstance(shape, NetworkFile):
         names = roles_of(base)
         sink_at = tuple(names.device(name, "network.sink_at") for name in shape.sink_at)
-        shape = msgspec.structs.replace(shape, sink_at=sink_at)
+        shape = replace(shape, sink_at=sink_at)
     return shape.with_sink(base, partial(default_attachment, spec))
 
 

@@ -1,1 +1,30 @@
 """Diagnostics about specs, network files and faults."""
+
+from underlay.diagnostics import Rule
+
+UNUSED_KEY = Rule("unused-key", "warning", "A key reaches no link, channel or device, so it has no effect.")
+SINGLE_POINT = Rule("single-point-of-failure", "note", "All paths to the sink pass through one device.")
+BACKGROUND_TRAFFIC = Rule("background-traffic", "note", "Cost metrics include the `[[traffic]]` flows.")
+SINK_PLACEMENT = Rule("sink-placement", "assumption", "The spec does not say where the sink is attached.")
+DEFAULT_PROFILE = Rule("default-profile", "assumption", "A link or channel uses a default profile.")
+DEFAULT_LOSS = Rule("default-loss", "assumption", "Custom radio links keep the default profile's loss.")
+PRIVATE_LINKS = Rule("private-links", "assumption", "Radio links neither share airtime nor collide.")
+STORAGE_RING = Rule("storage-ring", "assumption", "Some storage hosts are two hops apart.")
+
+NEVER_IN_RANGE = Rule("never-in-range", "warning", "A device never has a radio path to the sink.")
+OUT_OF_RANGE = Rule("out-of-range", "warning", "A device has no radio path to the sink for part of the run.")
+RANGE_CAPPED = Rule("range-capped", "warning", "`network.range_m` is shorter than the signal's range.")
+MOTION_IGNORED = Rule("motion-ignored", "warning", "A device has a fixed link, or moves outside the run.")
+
+VALUE_IGNORED = Rule("file-value-ignored", "warning", "A link value of a network file is not used as given.")
+VALUE_AMBIGUOUS = Rule("file-value-ambiguous", "warning", "A number's unit or notation had to be guessed.")
+VALUE_MISSING = Rule("file-value-missing", "assumption", "A network file omits a rate, delay or loss.")
+FILE_OVERRIDES = Rule("file-overrides-spec", "assumption", "A network file overrides a key on some links.")
+NODE_NAMES = Rule("file-node-names", "warning", "Nodes of a network file are undeclared or easily confused.")
+ISLANDS = Rule("file-islands", "warning", "Nodes without a path to the hub were dropped from the network.")
+SCRIPT_DIFFERS = Rule("script-differs", "warning", "Part of a Mininet script is not imported as written.")
+
+FAULT_NO_EFFECT = Rule("fault-no-effect", "warning", "A fault changes nothing at the time it is applied.")
+FAULT_TOO_LATE = Rule("fault-too-late", "warning", "A fault starts after the measurement window.")
+FAULT_BACKLOG = Rule("fault-backlog", "warning", "Packets queued during a `degrade` block the link after it.")
+TIMELINE_TRUNCATED = Rule("timeline-truncated", "warning", "Faults were exported from an incomplete trace.")

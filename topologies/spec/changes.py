@@ -61,10 +61,10 @@ def host_count(spec: Spec) -> int:
 def _check_client(client: ClientSettings, key: str) -> None:
     if client.rate_per_s and client.think_s is not None:
         hint = "keep rate_per_s for an open loop, or think_s for a closed one"
-        raise InputError("a client with a rate does not wait", key=f"{key}.think_s", hint=hint)
+        raise InputError("cannot be combined with rate_per_s", key=f"{key}.think_s", hint=hint)
     if client.outstanding_max and not client.rate_per_s:
         hint = "set rate_per_s, or use count for more clients"
-        raise InputError("a closed loop has one call under way", key=f"{key}.outstanding_max", hint=hint)
+        raise InputError("a closed loop has only one call in flight", key=f"{key}.outstanding_max", hint=hint)
     if client.zipf_exponent is not None and client.distribution != "zipf":
         hint = 'set distribution = "zipf"; its exponent 0 is uniform'
         raise InputError("has no effect on uniform keys", key=f"{key}.zipf_exponent", hint=hint)
@@ -97,7 +97,7 @@ class _Store:
                 raise InputError(f"is required for {kind}", key=f"{key}.{name}")
         if kind in _STORES and self._storage.kind not in _STORES[kind]:
             hint = "set storage.kind to " + " or ".join(f'"{each}"' for each in _STORES[kind])
-            raise InputError(f"this kind of storage cannot {kind}", key=f"{key}.kind", hint=hint)
+            raise InputError(f"this storage kind does not support {kind}", key=f"{key}.kind", hint=hint)
         hosts: tuple[str, ...] = ()
         if kind == "join":
             subject, hosts = self._join(change, key)
@@ -121,7 +121,9 @@ class _Store:
             hint = f"leave the key out for the new group {new}, or name one that has left"
             raise InputError(f"{group!r} cannot join at {change.at_s:g} s", key=f"{key}.group", hint=hint)
         if group != new and change.hosts is not None:
-            raise InputError(f"{group} returns on its own hosts", key=f"{key}.hosts", hint="remove the key")
+            raise InputError(
+                f"{group} rejoins on its original hosts", key=f"{key}.hosts", hint="remove the key"
+            )
         self._serving[group] = True
         if len(self._serving) > GROUPS_MAX:
             raise InputError(f"the store would have more than {GROUPS_MAX} groups", key=key)
@@ -131,7 +133,7 @@ class _Store:
         fresh = tuple(f"store{self._hosts + n}" for n in range(1, count + 1))
         hosts = fresh if change.hosts is None else change.hosts
         if not len(hosts) == len(set(hosts)) == count:
-            problem = f"a group needs {count} different hosts, as storage.replicas says"
+            problem = f"a group needs {count} different hosts (storage.replicas)"
             raise InputError(problem, key=f"{key}.hosts")
         return group, self._add(hosts, f"{key}.hosts")
 

@@ -15,7 +15,7 @@ ChangeKind = Literal["join", "leave", "replace", "switch-on"]
 
 
 class ClientSettings(Table, frozen=True, kw_only=True):
-    """Clients that read and write keys of the storage tier. A call is given up after `deadline_s`."""
+    """Clients that read and write keys of the storage tier. A call times out after `deadline_s`."""
 
     devices: Globs = "sink"
     """The devices on which the clients run, as names or patterns."""
@@ -24,7 +24,7 @@ class ClientSettings(Table, frozen=True, kw_only=True):
     read_ratio: Ratio = 0.5
     """The share of the calls that are reads. The others are writes."""
     keys: Annotated[int, msgspec.Meta(ge=1, le=1_000_000)] = 1000
-    """They use `key:0` and so on, as all other clients do. A key is absent until it is written."""
+    """Number of keys, from `key:0` on, shared by all clients. A key is absent until it is written."""
     distribution: Literal["uniform", "zipf"] = "uniform"
     """How a call chooses its key: all equally often, or by Zipf's law."""
     zipf_exponent: Annotated[float, msgspec.Meta(ge=0, le=10)] | None = None
@@ -32,21 +32,21 @@ class ClientSettings(Table, frozen=True, kw_only=True):
     value_bytes: Annotated[int, msgspec.Meta(ge=8, le=VALUE_BYTES_MAX)] = 100
     """The size of each value that is written."""
     rate_per_s: Annotated[float, msgspec.Meta(ge=1e-6, le=1e5)] | None = None
-    """An open loop: each client makes this many calls a second at random times, and waits for none."""
+    """Open loop: calls per second of each client, at random times and without waiting for replies."""
     outstanding_max: Annotated[int, msgspec.Meta(ge=1, le=1000)] | None = None
-    """In an open loop, a client sheds new calls while this many are under way. Default: 100."""
+    """In an open loop, a client sheds new calls while this many are in flight. Default: 100."""
     think_s: Seconds | None = None
-    """A closed loop: each client waits for its answer, and then this long. Default without a rate: 0."""
+    """Closed loop: the think time between a reply and the next call. Default without a rate: 0."""
     read_from: Literal["leader", "any"] = "leader"
-    """With `any`, the replicas of a group answer reads in turn, and may return old values."""
+    """With `any`, the replicas of a group answer reads in turn, and may return stale values."""
     start_s: Seconds | None = None
-    """Default: halfway through the warm-up."""
+    """When the clients start. Default: halfway through the warm-up."""
     stop_s: Seconds | None = None
-    """Default, and at the latest: the start of the cool-down."""
+    """When the clients stop. Default and maximum: the start of the cool-down."""
 
 
 class ChangeSettings(Table, frozen=True, kw_only=True):
-    """The store or the network grows or shrinks during the run. New hosts continue the numbers."""
+    """The store or the network grows or shrinks during the run. New hosts are numbered consecutively."""
 
     at_s: Seconds
     """When the change begins."""

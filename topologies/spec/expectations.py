@@ -74,5 +74,5 @@ def _condition(figure: str, text: str) -> Condition:
     if not isfinite(number):
         raise invalid("the number must be finite")
     if unit is figures.RATIO and not 0 <= number <= 1:
-        raise invalid("a ratio lies between 0 and 1")
+        raise invalid("a ratio must be between 0 and 1")
     return Condition(sign, number)

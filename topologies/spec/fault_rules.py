@@ -144,7 +144,7 @@ def _keys_by_name(names: Mapping[str, str]) -> dict[str, str]:
     keys: dict[str, str] = {}
     for key, name in names.items():
         if keys.setdefault(name, key) != key:
-            raise InputError(f"{keys[name]} has this name too", key=f"{key}.name", hint="choose another")
+            raise InputError(f"{keys[name]} already has this name", key=f"{key}.name", hint="choose another")
     return keys
 
 
@@ -155,7 +155,7 @@ def _at_least_one(table: Table, first: str, *others: str) -> None:
 
 def _at_most_one(table: Table, *keys: str) -> None:
     if len(found := given(table, *keys)) > 1:
-        raise InputError(f"does not go with `{found[0]}`", key=found[1], hint="remove one of them")
+        raise InputError(f"cannot be combined with `{found[0]}`", key=found[1], hint="remove one of them")
 
 
 def _not_empty(table: Table, *keys: str) -> None:

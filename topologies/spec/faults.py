@@ -36,7 +36,7 @@ class FaultKeys(Table, frozen=True, kw_only=True):
     """What a fault does, and to what."""
 
     name: Name | None = None
-    """For `after`. It also selects the table's random numbers."""
+    """The name that `after` refers to. It also seeds the table's random numbers."""
     kind: FaultKind
     """What happens. `birdhouse list faults` describes each kind."""
     device: str | None = None
@@ -69,7 +69,7 @@ class Condition(Table, frozen=True, kw_only=True):
     backlog: Annotated[int, msgspec.Meta(ge=0)] | None = None
     """More than this many observations of one device have not reached a sink."""
     event: str | None = None
-    """The trace gets a record of this event, such as `spool-full`."""
+    """This event is recorded in the trace, such as `spool-full`."""
     nth: Count | None = None
     """For `event`: only every n-th record counts."""
     on: Globs | None = None
@@ -89,7 +89,7 @@ class FaultSettings(FaultKeys, frozen=True, kw_only=True):
     every_s: Annotated[float, msgspec.Meta(ge=1e-3, le=1e8)] | None = None
     """Repeats the fault at this interval."""
     times: Count | None = None
-    """How often it begins at most. Default: once for `when` without `every_s`, else no limit."""
+    """Maximum number of occurrences. Default: once for `when` without `every_s`, else no limit."""
     to_s: Seconds | None = None
     """It begins only before this time."""
     streams: Annotated[tuple[int, ...], msgspec.Meta(min_length=1, max_length=2)] | None = None
@@ -97,21 +97,21 @@ class FaultSettings(FaultKeys, frozen=True, kw_only=True):
 
 
 class RandomFault(FaultKeys, frozen=True, kw_only=True):
-    """Seeded failures of each device, link or site by a law. A repair makes the part as good as new."""
+    """Seeded random failures of each device, link or site. A repair makes the part as good as new."""
 
     kind: FaultKind = "crash"
     law: Literal["device", "disk"] | None = None
-    """Takes the law and the repair time from each device's profile, or from its storage medium."""
+    """Uses the failure distribution and repair time of each device's profile or storage medium."""
     mtbf_s: Annotated[float, msgspec.Meta(gt=0)] | None = None
     """Mean time from a repair to the next failure, without infant mortality and wear-out."""
     shape: Shape | None = None
-    """The Weibull shape of that time. The default, 1, is the exponential law."""
+    """The Weibull shape of that time. The default, 1, gives an exponential distribution."""
     infant_ratio: Annotated[float, msgspec.Meta(ge=1e-9, lt=1)] | None = None
-    """Infant mortality: the share of new parts that defects end within `infancy_s`."""
+    """Infant mortality: the share of new parts that fail from defects within `infancy_s`."""
     infancy_s: Age | None = None
-    """The age by which defects have ended `infant_ratio` of the parts."""
+    """The age by which `infant_ratio` of the parts have failed from defects."""
     wear_out_s: Age | None = None
-    """The age by which wear ends 63 % of the parts."""
+    """The age by which 63 % of the parts have worn out."""
     wear_out_shape: Shape | None = None
     """The Weibull shape of wear. Default: 3."""
     age_s: Annotated[float, msgspec.Meta(ge=0, le=1e12)] | None = None
@@ -131,7 +131,7 @@ class RandomFault(FaultKeys, frozen=True, kw_only=True):
 
 
 class Cascade(FaultKeys, frozen=True, kw_only=True):
-    """Devices fail from their load, which is all that they send and forward."""
+    """Devices fail from overload. The load is the traffic that a device sends and forwards."""
 
     kind: FaultKind = "crash"
     capacity_kbps: Kbps | None = None
@@ -139,7 +139,7 @@ class Cascade(FaultKeys, frozen=True, kw_only=True):
     tolerance_ratio: Annotated[float, msgspec.Meta(ge=0, le=1e6)] | None = None
     """Its capacity is this much above its highest load before the first fault, or `capacity_kbps` if more."""
     window_s: Annotated[int, msgspec.Meta(ge=1, le=3600)] = 3
-    """The load is a mean over this time."""
+    """The load is averaged over this window."""
     wear_bytes: Annotated[float, msgspec.Meta(ge=1, le=1e18)] | None = None
     """A device wears out after sending this much on average (Weibull, shape 3)."""
     charge_ratio: Annotated[float, msgspec.Meta(gt=0, le=1)] | None = None

@@ -14,13 +14,6 @@ def hops_from(edges: Iterable[tuple[str, str]], start: str) -> dict[str, int]:
     return hops
 
 
-def two_disjoint_paths(edges: Iterable[tuple[str, str]], birdhouses: Sequence[str], sink: str) -> bool:
-    """Whether the sink has two paths to birdhouses that share no device."""
-    edges = list(edges)
-    last = bottlenecks((edge for edge in edges if sink not in edge), birdhouses)
-    return len({last[end] for edge in edges if sink in edge for end in edge if end in last}) > 1
-
-
 def bottlenecks(edges: Iterable[tuple[str, str]], birdhouses: Sequence[str]) -> dict[str, str]:
     """For each device that reaches a birdhouse, the last device that all such paths pass, or else itself.
 

@@ -1,4 +1,4 @@
-"""Hints for the slips that people make in their first specs."""
+"""Hints for common mistakes in specs."""
 
 from __future__ import annotations
 

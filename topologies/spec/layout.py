@@ -6,6 +6,8 @@ from typing import Any, Literal, NamedTuple
 
 import msgspec
 
+from underlay.diagnostics import Diagnostic
+
 Role = Literal["birdhouse", "relay", "hub", "sink", "storage"]
 
 HUB = "hub"
@@ -65,17 +67,9 @@ class Provenance(msgspec.Struct, frozen=True):
     """What was used of a network file."""
     left: tuple[str, ...] = ()
     """What was not used of it."""
-    warnings: tuple[str, ...] = ()
-    """What a run must report too, such as devices that were left out."""
-    assumed: tuple[str, ...] = ()
-    """What the spec leaves open, and what was taken for it, where that can change the result."""
+    diagnostics: tuple[Diagnostic, ...] = ()
     sink_assumed: bool = False
     """Whether neither the spec nor a file placed the sink."""
-
-    @property
-    def remarks(self) -> tuple[str, ...]:
-        """What a run says about its network."""
-        return (*self.warnings, *(f"assumed: {each}" for each in self.assumed))
 
 
 class Layout(msgspec.Struct, frozen=True):

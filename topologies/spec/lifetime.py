@@ -10,12 +10,12 @@ _Celsius = Annotated[float, msgspec.Meta(ge=-60, le=60)]
 
 
 class LifetimeSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
-    """The climate, power supply and upkeep of a colony over years, from 1 January."""
+    """The climate, power supply and maintenance of a colony over years, from 1 January."""
 
     years: Annotated[float, msgspec.Meta(ge=0.001, le=50)] = 10.0
-    """The length of each history."""
+    """The simulated time of each Monte Carlo trial."""
     histories: Annotated[int, msgspec.Meta(ge=5, le=200)] = 20
-    """Number of random histories. More make the interval narrower."""
+    """Number of Monte Carlo trials. More trials narrow the confidence interval."""
     states: Annotated[int, msgspec.Meta(ge=10, le=10_000)] = 30
     """Number of short runs per architecture that check the predicted delivery."""
     settle_s: Annotated[float, msgspec.Meta(ge=0, le=1e6)] = 30.0
@@ -23,15 +23,15 @@ class LifetimeSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
     repair_days: Annotated[float, msgspec.Meta(ge=0.001, le=1e5)] | Literal["never"] = 14.0
     """Mean time until a part or battery of a birdhouse or relay is replaced. Others use their `mttr_h`."""
     mtbf_h: dict[str, Annotated[float, msgspec.Meta(ge=1, le=1e12)]] = {}
-    """Overrides the mean time between chance failures, by device or disk profile."""
+    """Overrides the mean time between random failures, by device or disk profile."""
     beta: Annotated[float, msgspec.Meta(ge=0, le=1)] = 0.02
-    """Share of chance failures that hit all parts of one profile and role (IEC 61508-6: 0.01 to 0.1)."""
+    """Share of random failures that hit all parts of one profile and role (IEC 61508-6: 0.01 to 0.1)."""
     board_mw: Annotated[float, msgspec.Meta(ge=0, le=1e6)] = 16.0
     """Mean power of a device without its radio. An ESP32-CAM sleeps at about 4.4 mA from a 3.7 V cell."""
     panel_w: Annotated[float, msgspec.Meta(ge=0, le=1e4)] = 0.0
     """Peak power of the horizontal solar panel on each device with a battery."""
     shade_ratio: Annotated[float, msgspec.Meta(ge=0, le=1)] = 0.5
-    """Each panel loses a random share of its light, up to this one."""
+    """Each panel loses a random share of its light, up to this maximum."""
     latitude: Annotated[float, msgspec.Meta(ge=-90, le=90)] = 52.0
     """Degrees north."""
     january_c: _Celsius = 1.0

@@ -19,7 +19,7 @@ TRACK_BYTES_MAX = 64_000_000
 WAYPOINTS_MAX = 1_000_000
 """Of one file, and of all tracks during a run."""
 PAIR_LEGS_MAX = 20_000_000
-"""The way-points of both devices, summed over the pairs of a channel."""
+"""The waypoints of both devices, summed over the pairs of a channel."""
 NAME_CHARACTERS_MAX = 63
 """A device's name is a DNS label, and the gateway accepts no longer one."""
 
@@ -36,7 +36,7 @@ def check_pairs(count: int, key: str, hint: str) -> None:
 
 def check_waypoints(count: int) -> None:
     if count > WAYPOINTS_MAX:
-        raise InputError(f"more than {WAYPOINTS_MAX:,} way-points", hint="use fewer points, or a shorter run")
+        raise InputError(f"more than {WAYPOINTS_MAX:,} waypoints", hint="use fewer points, or a shorter run")
 
 
 def shortened(name: str) -> str:

@@ -85,13 +85,13 @@ class ChannelSettings(LinkSettings, frozen=True, kw_only=True):
     """The keys that apply only to a shared channel."""
 
     signal: SignalSettings | None = None
-    """Makes the channel's rate and loss depend on distance. `{}` takes the profile's figures."""
+    """Makes the channel's rate and loss depend on distance. `{}` uses the profile's values."""
     access: Literal["queue", "aloha", "csma"] | None = None
     """Senders take ideal turns (`queue`), do not listen (`aloha`), or listen and back off (`csma`)."""
     capture_db: Annotated[float, msgspec.Meta(gt=0, le=100)] | Literal["never"] | None = None
     """A frame survives an overlap if it is this much stronger."""
     retries: Annotated[int, msgspec.Meta(ge=0, le=255)] | None = None
-    """How often `csma` repeats an unacknowledged frame. With 0 there are no acknowledgements."""
+    """How often `csma` resends an unacknowledged frame. With 0 there are no acknowledgements."""
     spreading_factors: dict[str, Annotated[int, msgspec.Meta(ge=7, le=12)]] | None = None
     """LoRa devices that use a lower spreading factor than the profile, such as `{ "cam1*" = 7 }`."""
     class_a: Globs | None = None
@@ -103,7 +103,7 @@ class LinkClass(ChannelSettings, frozen=True, kw_only=True):
 
     shared: bool | None = None
     """Whether the links form one half-duplex channel, on which a broadcast reaches all neighbours. By default
-    each is private, and a run says that it assumed so.
+    each is private, which is reported as an assumption.
     """
 
 
@@ -175,7 +175,7 @@ class DeviceSettings(Table, frozen=True, kw_only=True):
     clock_offset_s: float = 0.0
     """How far the device's clock is ahead at the start. A negative value puts it behind."""
     drift_ppm: float = 0.0
-    """How much too fast the device's clock and timers run. A negative value makes them slow."""
+    """Drift of the device's clock and timers. A negative value makes them slow."""
     position_m: Position | None = None
     """`[x, y]`: metres to the east and north."""
     position_deg: Degrees | None = None
@@ -210,9 +210,9 @@ class SensorSettings(Table, frozen=True, kw_only=True):
     pictures: Pictures = "small"
     """For photographs: `small` has 5 to 60 kB, `large` 80 to 250 kB like an ESP32-CAM, and `huge` 1 MB."""
     jitter_s: Seconds = 0.0
-    """Each observation is made up to this much later than its turn, at random. At most `period_s`."""
+    """Maximum random delay of each observation after its scheduled time. At most `period_s`."""
     payload_bytes: Annotated[int, msgspec.Meta(ge=1, le=PAYLOAD_BYTES_MAX)] | None = None
-    """Replaces the data by this many random bytes, in which jobs and routes find no value."""
+    """Replaces the data with this many random bytes, which jobs and routes cannot read as a value."""
 
 
 class TrafficSettings(Table, frozen=True, kw_only=True):
@@ -223,7 +223,7 @@ class TrafficSettings(Table, frozen=True, kw_only=True):
     target: str
     """The device that receives."""
     rate_kbps: Kbps
-    """The rate of the datagrams' payload. Headers come on top."""
+    """The rate of the datagrams' payload. Headers are not included."""
     packet_bytes: Annotated[int, msgspec.Meta(ge=16, le=1400)] = 500
     """The UDP payload of each datagram."""
     start_s: Seconds = 0.0
@@ -267,11 +267,11 @@ class StorageSettings(Table, frozen=True, kw_only=True):
     counting replication. Default: no limit.
     """
     election_timeout_s: Annotated[float, msgspec.Meta(ge=0.01, le=3600)] | None = None
-    """The silence after which a leader or primary is replaced. Clients' timeouts grow with it.
+    """The timeout after which a leader or primary is replaced. Clients' timeouts grow with it.
     Default: five round trips between the hosts, and at least 0.5.
     """
     takeover_s: Annotated[float, msgspec.Meta(ge=0.01, le=3600)] | None = None
-    """The silence after which another gateway takes over. Default: two round trips, and at least 2."""
+    """The timeout after which another gateway takes over. Default: two round trips, and at least 2."""
 
     def __post_init__(self) -> None:
         if self.kind == "none":  # results and saved data use one spelling
@@ -310,7 +310,7 @@ class FabricSettings(Table, frozen=True, kw_only=True):
     enforcer: Literal["auto", "ether", "netem"] = "auto"
     """The link emulator on Mininet. `auto` is the ether (docs/emulation.md)."""
     disk_sync_ms: Seconds = 1.0
-    """Duration of a disk sync in the simulation, and the least in a dilated emulation."""
+    """Duration of a disk sync in the simulation, and its minimum in a dilated emulation."""
     dilation: Annotated[float, msgspec.Meta(ge=1, le=100)] | Literal["auto"] = "auto"
     """How many times slower than real time Mininet runs. `auto` finds a factor that gives a valid run."""
 
@@ -325,13 +325,13 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     description: str = ""
     """Free text that says what the experiment is about."""
     seed: Annotated[int, msgspec.Meta(ge=0)] = 1
-    """Decides all random choices. In the simulation, the same spec and seed give the same run."""
+    """Seeds all random choices. In the simulation, the same spec and seed give the same run."""
     duration_s: PositiveSeconds = 120.0
     """The length of the run, with warm-up and cool-down."""
     warmup_s: Seconds = 5.0
     """Initial period that the metrics ignore, while connections are set up. Sensors start halfway in."""
     deadline_s: PositiveSeconds = 60.0
-    """An observation is on time if it arrives within this time of being made."""
+    """An observation is on time if it arrives within this time of being generated."""
     cooldown_s: Seconds | None = None
     """Final period without new observations. Its default and minimum is `deadline_s`."""
     subscribers: Literal["storage", "all"] = "storage"
@@ -388,12 +388,12 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
         check_codes(self.ignore, "ignore")
         if not re.fullmatch(_SPEC_NAME, self.name):
             hint = "use letters without accents, digits, '.', '_' or '-', starting with a letter or digit"
-            raise InputError(f"{self.name!r} cannot name a run's folder", key="name", hint=hint)
+            raise InputError(f"{self.name!r} is not a valid folder name", key="name", hint=hint)
         for n, program in enumerate(self.program):
             if not re.fullmatch(_PROGRAM_NAME, program.name):
                 hint = "use letters without accents, digits, '_' or '-'"
                 raise InputError(
-                    f"{program.name!r} cannot name a program", key=f"program[{n}].name", hint=hint
+                    f"{program.name!r} is not a valid program name", key=f"program[{n}].name", hint=hint
                 )
 
     @property
@@ -403,7 +403,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
 
     @property
     def counted_s(self) -> tuple[float, float]:
-        """Start and end of the period whose observations count in the metrics."""
+        """Start and end of the measurement window."""
         return self.warmup_s, self.duration_s - self.effective_cooldown_s
 
     @property

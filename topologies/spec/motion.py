@@ -26,24 +26,24 @@ class TrackSettings(Table, frozen=True, kw_only=True):
     """How a device moves. Give one of `points`, `path_m`, `file` and `area_m`."""
 
     points: Waypoints | None = None
-    """Way-points as `[seconds, x, y]`."""
+    """Waypoints as `[seconds, x, y]`."""
     path_m: Annotated[tuple[Position, ...], Meta(min_length=2)] | None = None
-    """Way-points as `[x, y]`, passed at `speed_mps`."""
+    """Waypoints as `[x, y]`, passed at `speed_mps`."""
     file: str | None = None
     """A table, a GPX file or an ns-2 `setdest` script, relative to the spec.
 
     A table without times gives fixed positions.
     """
     area_m: tuple[Length, Length] | None = None
-    """Random way-points between `[0, 0]` and this corner."""
+    """Random waypoints between `[0, 0]` and this corner."""
     speed_mps: Speed | Speeds | None = None
-    """Default: walking, 1.34. It replaces a file's times. Random way-points also take `[least, most]`."""
+    """Default: walking, 1.34. It replaces a file's times. Random waypoints also take `[min, max]`."""
     pause_s: Seconds | None = None
-    """The rest at each random way-point."""
+    """The pause at each random waypoint."""
     start_s: Annotated[float, Meta(ge=-1e8, le=1e8)] = 0.0
     """Added to all times. A negative value skips the beginning."""
     repeat: bool = False
-    """Whether to go round a closed track, or back and forth on an open one."""
+    """Whether to loop a closed track, or to move back and forth on an open one."""
     name: str | int | None = None
     """Which track of `file`. Default: the one with the device's name, or else one each in order."""
     columns: dict[str, str] | None = None
@@ -66,6 +66,6 @@ class SignalSettings(Table, frozen=True, kw_only=True):
     exponent: Annotated[float, Meta(ge=1, le=10)] | None = None
     """The path loss exponent: 2 in free space, 3 to 4 with obstacles."""
     shadowing_db: Annotated[float, Meta(ge=0, le=30)] | None = None
-    """Standard deviation of a further loss, drawn once for each pair of devices."""
+    """Standard deviation of the shadowing loss, drawn once for each pair of devices."""
     rates: tuple[tuple[Decibels, Annotated[float, Meta(ge=1e-4, le=1)]], ...] | None = None
     """Steps of the rate, as `[dB above the sensitivity, share of rate_kbps]`."""

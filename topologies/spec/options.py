@@ -58,7 +58,7 @@ architecture("gossip", "UDP between neighbours: tree, announcements, repair", go
 
 @architecture("unconfirmed", "UDP: each observation is sent once, as in LoRaWAN")
 class UnconfirmedOptions(Options, frozen=True):
-    """UDP: one datagram to each subscriber, without acknowledgements. What a link loses stays lost."""
+    """UDP: one datagram to each subscriber, without acknowledgements. Lost packets are not resent."""
 
     spread_s: Annotated[float, msgspec.Meta(ge=0, le=86_400)] = 0.0
     """The longest random wait before sending. Without it, two sensors that collide do so in every period."""

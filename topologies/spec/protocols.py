@@ -33,7 +33,7 @@ class ProtocolSettings(Table, frozen=True, kw_only=True):
     module: str | None = None
     """An installed module, as `package.module` or `package.module:Class`."""
     source: str | None = None
-    """The text of such a file."""
+    """The protocol's Python source, inline."""
     class_name: str | None = None
     """One of several classes in `source`."""
     options: dict[str, Any] = msgspec.field(default_factory=dict)
@@ -126,7 +126,7 @@ def variants_of(raw: dict[str, Any]) -> dict[str, Any]:
 
 def check_name(name: str, taken: Collection[str]) -> None:
     if name in taken or name in VARIANTS:
-        problem = f"a protocol cannot be named {name!r}, like a key of a spec or another architecture"
+        problem = f"a protocol cannot be named {name!r}: a spec key or architecture has that name"
         raise InputError(problem, hint=f"name its file or class differently, such as my-{name}.py")
 
 
@@ -134,7 +134,7 @@ def check_protocols(protocols: Iterable[tuple[str, ProtocolSettings]]) -> None:
     for name, settings in protocols:
         if not re.fullmatch(r"[\w-]+", name):
             hint = "use letters, digits, '_' or '-'"
-            raise InputError(f"{name!r} cannot name a protocol", key=PROTOCOL, hint=hint)
+            raise InputError(f"{name!r} is not a valid protocol name", key=PROTOCOL, hint=hint)
         if sum(each is not None for each in (settings.file, settings.module, settings.source)) != 1:
             raise InputError("needs exactly one of file, module and source", key=f"{PROTOCOL}.{name}")
 

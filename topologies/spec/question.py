@@ -20,11 +20,11 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
     asks: Annotated[str, msgspec.Meta(min_length=1)]
     """The question in words."""
     figures: dict[str, str] = msgspec.field(default_factory=dict)
-    """The figures that decide, each with the words for it. If the first is alike, the next decides."""
+    """The deciding metrics, each with its label. Later ones break ties."""
     yes_if: dict[str, dict[str, float | str]] = msgspec.field(default_factory=dict)
-    """Questions of yes or no, each with conditions as in `[expect]`. Yes needs them in every run."""
+    """Yes/no questions, each with conditions as in `[expect]`. Yes means that they hold in every run."""
     shown: dict[str, str] = msgspec.field(default_factory=dict)
-    """Further figures to show, each with the words for it. They decide nothing."""
+    """Additional metrics to show, each with its label. They do not affect the answer."""
     choice: dict[str, dict[str, Any]] = msgspec.field(default_factory=dict)
     """What is compared: names, each with the keys that it changes. Default: the spec's architectures."""
     case: dict[str, dict[str, Any]] = msgspec.field(default_factory=dict)
@@ -32,17 +32,17 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
     vary: dict[str, tuple[Any, ...]] = msgspec.field(default_factory=dict)
     """A further case for each value of these dotted keys. One key changes at a time."""
     instead: dict[str, dict[str, str]] = msgspec.field(default_factory=dict)
-    """By choice, the figure to read in place of another, as for choices that one run measures together."""
+    """For each choice, metrics to substitute for others. Use it when one run measures several choices."""
     seeds: Annotated[int, msgspec.Meta(ge=1, le=10_000)] = 5
     """The number of runs of each choice in each case."""
     brings: tuple[str, ...] = ()
     """The top-level keys that the question keeps when `--spec` gives it another network."""
     needs: str = ""
-    """What another network must have, in words. It is said if that network does not fit."""
+    """A description of what another network needs. It is shown if that network is unsuitable."""
     note: str = ""
     """What the figures leave out or assume. It is printed below the answer."""
     over_time: bool = False
-    """Whether the picture shows the clients' throughput over time."""
+    """Whether the chart shows the clients' throughput over time."""
 
     @property
     def nouns(self) -> dict[str, str]:
@@ -53,7 +53,7 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
     def check(self, top_level_keys: tuple[str, ...]) -> None:
         """Raises InputError."""
         if bool(self.figures) == bool(self.yes_if):
-            hint = 'such as figures = { scheduled_ratio = "share on time" }'
+            hint = 'such as figures = { scheduled_ratio = "on-time rate" }'
             raise InputError("needs either `figures` or `yes_if`", key="question", hint=hint)
         for asked, conditions in self.yes_if.items():
             if not conditions:
@@ -88,4 +88,8 @@ def _check_figure(name: str, key: str, *, decides: bool) -> None:
     if figure is None or not is_number(figure):
         raise unknown("figure", name, [each for each, one in figures.COLUMNS.items() if is_number(one)], key)
     if decides and figure.better is None:
-        raise InputError(f"neither more nor less of {name} is better", key=key, hint="move it to `shown`")
+        raise InputError(
+            f"{name} cannot rank choices: neither higher nor lower is better",
+            key=key,
+            hint="move it to `shown`",
+        )

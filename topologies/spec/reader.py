@@ -54,7 +54,9 @@ def load_spec(
     50.0
     """
     if not isinstance(path, str | PathLike):
-        raise InputError(f"a {type(path).__name__} is no file's name", hint="`run` and `compare` take a dict")
+        raise InputError(
+            f"expected a file name, not {type(path).__name__}", hint="`run` and `compare` take a dict"
+        )
     pairs = overrides.items() if isinstance(overrides, Mapping) else overrides
     return parse_spec(read_text(Path(path)), pairs, file=path, unending=unending)
 
@@ -121,7 +123,7 @@ def errors_in_file(file: Path | str | None, overrides: Iterable[Override] = ()) 
         if file is None or error.file is not None:
             raise
         is_overridden = any(dotted(key) == dotted(error.key or "") for key, _ in overrides)
-        problem = "as set outside the file: " * is_overridden + error.problem
+        problem = f"invalid override: {error.problem}" if is_overridden else error.problem
         raise InputError(problem, file=file, key=error.key, hint=error.hint) from error
 
 
@@ -179,11 +181,7 @@ def put(raw: dict[str, Any], key: str, value: Any) -> None:
 
 def _index(items: list[Any], part: str, key: str) -> int:
     if not part.isdigit() or int(part) >= len(items):
-        hint = (
-            f"use an index from 0 to {len(items) - 1}"
-            if items
-            else "the spec has no such table; write it out"
-        )
+        hint = f"use an index from 0 to {len(items) - 1}" if items else "the spec has no such table"
         raise InputError(f"there is no element {part!r}", key=key, hint=hint)
     return int(part)
 
@@ -338,7 +336,7 @@ def _check_duration(spec: Spec) -> None:
         )
     if last_s <= first_s:
         raise InputError(
-            f"{spec.duration_s:g} s leaves nothing to count: the first {first_s:g} s are warm-up, "
+            f"{spec.duration_s:g} s leaves nothing to measure: the first {first_s:g} s are warm-up, "
             f"the last {spec.effective_cooldown_s:g} s cool-down",
             key="duration_s",
             hint=f"use more than {first_s + spec.effective_cooldown_s:g}, or a shorter deadline_s",
@@ -357,9 +355,7 @@ def _check_sensors(spec: Spec) -> None:
         if sensor.file:
             continue
         if sensor.columns or sensor.table:
-            raise InputError(
-                "is missing", key=f"sensor[{n}].file", hint="`columns` and `table` describe a file"
-            )
+            raise InputError("is missing", key=f"sensor[{n}].file", hint="`columns` and `table` require it")
         if not sensor.kind:
             raise InputError("is missing", key=f"sensor[{n}].kind")
         _check_keys(inspect.type_info(ObservationKind), sensor.kind, f"sensor[{n}].kind")

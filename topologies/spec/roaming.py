@@ -13,7 +13,7 @@ class RoamingSettings(Table, frozen=True, kw_only=True):
     """Devices that use one access point at a time and keep their address (docs/motion.md)."""
 
     devices: Globs
-    """The stations. They may be only on channels with `signal`."""
+    """The roaming devices. They may use only channels with `signal`."""
     access_points: Globs = "relay*"
     """The devices among which the stations choose, as names or patterns."""
     controller: str | bool = "hub"
@@ -21,9 +21,9 @@ class RoamingSettings(Table, frozen=True, kw_only=True):
     baseline: bool = False
     """Whether `birdhouse run` repeats the run without the controller and shows both."""
     margin_db: Annotated[float, Meta(ge=0, le=100)] = 3.0
-    """How much better the next access point must be."""
+    """How much stronger another access point must be to trigger a handover."""
     hold_s: Seconds = 0.5
-    """For how long it must be better."""
+    """How long that access point must stay stronger before the handover."""
     load_db: Annotated[float, Meta(ge=0, le=100)] = 1.0
     """An access point counts as this much weaker for each other station that it serves."""
     lookahead_s: Seconds = 0.0
@@ -31,8 +31,8 @@ class RoamingSettings(Table, frozen=True, kw_only=True):
     interval_s: Annotated[float, Meta(ge=0.01, le=1e6)] = 0.2
     """The period of beacons, probes and reports."""
     missed_beacons: Annotated[int, Meta(ge=2, le=1000)] = 7
-    """After this many, a station looks for an access point itself."""
+    """After this many missed beacons, a station scans for an access point itself."""
     switch_ms: Seconds = 0.0
-    """The radio's silence in a steered handover. 0 is make before break."""
+    """Radio downtime during a steered handover. 0 is make before break."""
     join_ms: Seconds = 300.0
-    """The radio's silence while a station joins an access point itself."""
+    """Radio downtime while a station joins an access point itself."""

@@ -1,6 +1,6 @@
 """The JSON Schema (2020-12) of specs, for completion and validation in editors.
 
-`python -m topologies.spec.schema` prints it, and `python -m tools.make_reference` writes `docs/spec.schema.json`.
+`python -m topologies.spec.schema` prints it, and `tools.make_reference` writes `docs/spec.schema.json`.
 """
 
 from __future__ import annotations

@@ -188,7 +188,7 @@ class Grid(GeneratedShape, frozen=True, tag="grid", kw_only=True):
     """Rows and columns with the hub in the middle. Each device has up to four neighbours."""
 
     columns: Count = 0
-    """0 makes the grid roughly square."""
+    """Number of columns. 0 makes the grid roughly square."""
 
     def base_layout(self, seed: int, folder: Path) -> Layout:
         others = _interleave(self.birdhouses, self.relays)
@@ -218,7 +218,7 @@ class Geometric(GeneratedShape, frozen=True, tag="geometric", kw_only=True):
     hub_at_m: tuple[float, float] | None = None
     """The hub's distances from the left and the top edge of the square. Default: the centre."""
     placement_seed: Annotated[int, msgspec.Meta(ge=0)] | Literal["run"] | None = None
-    """Decides the positions. The default is the `seed` in the spec's file, so `--seed` and `--seeds` move
+    """Seeds the positions. The default is the `seed` in the spec's file, so `--seed` and `--seeds` move
     nothing. With `run`, each run uses its own seed.
     """
 

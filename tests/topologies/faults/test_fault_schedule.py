@@ -145,7 +145,7 @@ def test_beta_is_the_share_of_common_failures_and_keeps_the_rate(group, size):
     [
         ("fault", 'device="hub"', ".at_s: is missing (give it, or `after` or `when`)"),
         ("fault", 'at_s=1, site="nord"', ".site: there is no site 'nord' (did you mean 'north'?)"),
-        ("fault", 'at_s=1, site="north", device="hub"', ".site: does not go with `device`"),
+        ("fault", 'at_s=1, site="north", device="hub"', ".site: cannot be combined with `device`"),
         ("fault", 'at_s=1, devices="cam*", count=5', ".count: cannot pick 5 of 4"),
         ("fault", 'at_s=1, device="hub", every_s=1, count=3', ".count: there is only one target"),
         ("fault", 'at_s=1, device="hub", every_s=1, for_s=1', ".for_s: the fault would not end"),
@@ -160,7 +160,7 @@ def test_beta_is_the_share_of_common_failures_and_keeps_the_rate(group, size):
         ("fault", "when={have_data_ratio=0.5}", ".when.have_data_ratio: the sink is the only"),
         ("fault", "when={backlog=1}, ratio=0.5", ".ratio: crash does not take"),
         ("random_fault", 'devices="*"', ".mtbf_s: is missing"),
-        ("random_fault", 'site="*", law="device"', ".site: does not go with `law`"),
+        ("random_fault", 'site="*", law="device"', ".site: cannot be combined with `law`"),
         ("random_fault", 'devices="*", mtbf_s=1e-300, mttr_s=1e-300', ": the run would have more"),
         ("random_fault", 'devices="*", infant_ratio=0.1', ".infant_ratio: requires `infancy_s`"),
         ("cascade", 'devices="*"', ".capacity_kbps: is missing"),

@@ -28,13 +28,17 @@ def test_what_a_fault_delays_beyond_the_end_is_not_lost(tmp_path, fault):
     assert row["lost_on_the_way"] == 0 < row["under_way"]
 
 
-def test_a_rate_that_nothing_follows_is_said(tmp_path):
+def warned(settings):
+    return [(each.code, each.key) for each in topologies.check(LINE, settings=settings).diagnostics]
+
+
+def test_warns_about_an_ignored_rate(tmp_path):
     (tmp_path / "trace.txt").write_text("10\n")
     fault = {"at_s": 12, "between": ["cam1", "hub"], "kind": "degrade", "changes": {"rate_kbps": 1}}
     traced = {"links.radio.opportunities_file": str(tmp_path / "trace.txt"), "fault": [fault]}
     shared = {"links.radio.shared": True, "links.radio.down_rate_kbps": 1}
-    for settings, words in ((traced, "fault[0]: rate_kbps has no effect"), (shared, "down_rate_kbps has no")):
-        assert words in " ".join(topologies.check(LINE, settings=settings).warnings)
+    assert ("fault-no-effect", "fault[0]") in warned(traced)
+    assert ("unused-key", "links.radio.down_rate_kbps") in warned(shared)
 
 
 def test_traffic_that_was_still_queued_at_the_end_is_said(tmp_path):
@@ -46,13 +50,6 @@ def test_traffic_that_was_still_queued_at_the_end_is_said(tmp_path):
     assert int(warning.split()[4]) == pytest.approx(19, abs=2)
 
 
-def test_a_key_of_links_that_a_channel_replaces_is_said():
-    channel = {"name": "air", "members": ["cam1", "hub"], "profile": "wifi-good"}
-    said = "links.radio.delay_ms has no effect: no link or channel has that value"
-    assert said in " ".join(topologies.check(LINE | {"channel": [channel]}).warnings)
-    assert said not in " ".join(topologies.check(LINE).warnings)
-
-
-def test_a_random_fault_that_begins_too_late_is_said():
+def test_warns_about_a_late_random_fault():
     late = {"random_fault": [{"devices": "cam1", "mtbf_s": 5, "mttr_s": 1, "from_s": 50}]}
-    assert "random_fault[0] begins at 50 s" in " ".join(topologies.check(LINE | late).warnings)
+    assert ("fault-too-late", "random_fault[0]") in warned(late)

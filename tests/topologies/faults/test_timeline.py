@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 
 from tests.topologies.planning.plans import changed
-from topologies.faults.timeline import timeline, timeline_warnings
+from topologies.faults.timeline import timeline, timeline_diagnostics
 from topologies.network.topology import build_topology
 from topologies.spec.model import (
     FaultSettings,
@@ -189,7 +189,7 @@ def test_random_restarts_do_not_shorten_a_planned_crash() -> None:
     assert set(powered) == {False}
 
 
-NO_CUT = "fault[0] at 5 s: the partition has no effect: no link joins two of its groups"
+NO_CUT = ("fault[0]", "at 5 s, the partition has no effect: no link joins two of its groups")
 
 
 @pytest.mark.parametrize(
@@ -197,14 +197,15 @@ NO_CUT = "fault[0] at 5 s: the partition has no effect: no link joins two of its
     [
         ([fault("partition", groups=())], [NO_CUT]),
         ([fault("partition", groups=(("*",),), for_s=2)], [NO_CUT]),
-        ([fault("heal")], ["fault[0] at 5 s: heal has nothing to undo: no link is cut"]),
+        ([fault("heal")], [("fault[0]", "at 5 s, heal has nothing to undo: no link is cut")]),
         ([fault("crash", 1, device="hub", for_s=9), fault("restart", device="hub")], []),
         (
             [fault("crash", 1, device="hub", for_s=2), fault("restart", device="hub")],
-            ["fault[1] at 5 s: restart hub has nothing to undo: the device is running"],
+            [("fault[1]", "at 5 s, restart hub has nothing to undo: the device is running")],
         ),
     ],
 )
 def test_a_fault_without_effect_gives_a_warning(faults, warnings) -> None:
     spec = changed(fault=tuple(faults))
-    assert timeline_warnings(spec, build_topology(spec)) == warnings
+    found = timeline_diagnostics(spec, build_topology(spec))
+    assert [(d.code, d.key, d.message) for d in found] == [("fault-no-effect", *each) for each in warnings]

@@ -207,7 +207,7 @@ def test_a_battery_rests_in_a_crash_drains_faster_under_load_and_is_recharged():
     [
         (f'devices="hub", {DRAIN}', "battery and a radio"),
         ('devices="cam1", charge_ratio=1', "requires kind"),
-        (f'devices="cam1", wear_bytes=9, {DRAIN}', "does not go with"),
+        (f'devices="cam1", wear_bytes=9, {DRAIN}', "cannot be combined with"),
     ],
 )
 def test_a_battery_that_cannot_drain_is_refused(keys, problem):

@@ -73,12 +73,12 @@ def test_bad_access_is_refused(radio, message):
 @pytest.mark.parametrize(
     ("radio", "warning"),
     [
-        (LORA, "of the packets overlap"),
-        ("shared = true, rate_kbps = 1e6", "acknowledgements limit the channel"),
+        (LORA, "aloha-collisions"),
+        ("shared = true, rate_kbps = 1e6", "csma-rate-limit"),
     ],
 )
 def test_check_warns(spec, radio, warning):
-    assert warning in str(birdhouse.check(spec(radio)))
+    assert warning in [each.code for each in birdhouse.check(spec(radio)).diagnostics]
 
 
 def test_collisions_explain_what_is_missing(spec, tmp_path):

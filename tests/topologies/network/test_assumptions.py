@@ -29,6 +29,10 @@ links.radio = { profile = "wifi-good", shared = true, signal = {} }
 """Wi-Fi reaches 126 m, and the square's diagonal is 113 m."""
 
 
+def by_code(result):
+    return {each.code: each for each in result.diagnostics}
+
+
 def topology_of(text, *settings):
     return build_topology(parse_spec(text, list(settings)))
 
@@ -40,10 +44,12 @@ def test_devices_beyond_the_only_gateway_deliver_nothing_and_every_place_says_wh
     assert run.summary.row["scheduled_ratio"] == 0.25
     checked = topologies.check(spec)
     report = (run.folder / "report.html").read_text(encoding="utf-8")
-    for text in (" ".join(said), " ".join((*checked.warnings, *checked.assumed)), report):
-        assert "cam2, cam3, cam4 are never in range" in text.lower()
-        assert "hub is a single point of failure" in text.lower()
-        assert "the sink is linked to hub (ethernet-100m)" in text
+    for found in (by_code(checked), by_code(run)):
+        assert found["never-in-range"].subjects == ("cam2", "cam3", "cam4")
+        assert found["single-point-of-failure"].subjects == ("hub",)
+        assert found["never-in-range"].message in " ".join(said)
+        for code in ("never-in-range", "single-point-of-failure", "sink-placement"):
+            assert found[code].message in report.lower()
 
 
 @pytest.mark.parametrize(
@@ -69,32 +75,32 @@ def test_a_radio_device_is_wired_to_the_sink_only_if_the_spec_names_that_link(te
 @pytest.mark.parametrize(
     ("key", "value", "gone"),
     [
-        ("network.sink_at", ["hub"], "sink_at"),
-        ("links.radio.shared", False, "shared"),
-        ("links.radio.shared", True, "shared"),
-        ("links.radio.profile", "lte", "shared"),
+        ("network.sink_at", ["hub"], "sink-placement"),
+        ("links.radio.shared", False, "private-links"),
+        ("links.radio.shared", True, "private-links"),
+        ("links.radio.profile", "lte", "private-links"),
     ],
 )
 def test_an_assumption_ends_when_the_spec_decides_the_matter(key, value, gone):
-    before, after = (topology_of(TREE, *each).provenance.assumed for each in ((), [(key, value)]))
+    before, after = (topology_of(TREE, *each).diagnostics for each in ((), [(key, value)]))
     assert len(before) == 2
-    assert list(after) == [each for each in before if gone not in each]
+    assert [d for d in after if d.severity == "assumption"] == [d for d in before if d.code != gone]
 
 
 def test_the_signal_decides_who_hears_whom_unless_the_range_is_set():
     by_signal, by_range = topology_of(ROOM), topology_of(ROOM, ("network.range_m", 40))
     assert len(by_signal.network.channels[0].pairs) == 21 * 20 / 2 > len(by_range.network.channels[0].pairs)
-    assert "range_m" not in str(by_signal.provenance.warnings)
-    assert "network.range_m = 40 apart neither hear" in by_range.provenance.warnings[0]
+    assert "range-capped" not in by_code(by_signal)
+    assert by_code(by_range)["range-capped"].key == "network.range_m"
 
 
 def test_a_square_too_large_for_the_signal_is_a_warning():
-    assert "never in range" in topology_of(ROOM, ("network.side_m", 5000)).provenance.warnings[0]
+    assert "never-in-range" in by_code(topology_of(ROOM, ("network.side_m", 5000)))
 
 
-def test_ethernet_between_neighbouring_relays_is_said():
-    (_, wires, _) = topology_of('network = { shape = "geometric", side_m = 60 }').provenance.assumed
-    assert "have ethernet-100m between them (relay1-hub" in wires
+def test_ethernet_between_neighbouring_relays_is_reported():
+    wires = by_code(topology_of('network = { shape = "geometric", side_m = 60 }'))["default-profile"]
+    assert (wires.key, wires.subjects[0]) == ("links.backhaul.profile", "relay1-hub")
 
 
 @pytest.mark.parametrize(
@@ -108,7 +114,7 @@ def test_ethernet_between_neighbouring_relays_is_said():
 def test_a_device_that_nobody_hears_has_no_path_and_depends_on_nobody(tmp_path, settings):
     (spec := tmp_path / "far.toml").write_text(ONE_GATEWAY)
     checked = topologies.check(spec, settings=settings)
-    assert "cam2, cam3, cam4 are never in range" in checked.warnings[0]
+    assert by_code(checked)["never-in-range"].subjects == ("cam2", "cam3", "cam4")
     assert checked.single_points_of_failure == {"hub": 1}
     run = topologies.run(spec, fabric="simulation", settings=settings, out=tmp_path / "out", report=False)
     assert (run.summary.row["no_path"], run.summary.row["survivors_reachable_ratio"]) == (30, 0.25)
@@ -124,77 +130,80 @@ def test_the_cable_to_the_sink_is_not_on_air(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("text", "words", "remedy"),
+    ("text", "code", "remedy"),
     [
-        ("links.radio.delay_ms = 3000", "longer than warmup_s = 5", {"warmup_s": 30}),
+        ("links.radio.delay_ms = 3000", "slow-connect", {"warmup_s": 30}),
         (
+            'architectures = ["star"]\n'
             'sensor = [{ kind = "photograph", period_s = 0.25, devices = "cam1" }]\n'
             'fault = [{ at_s = 5, kind = "link-down", devices = "cam1", for_s = 60 }]',
-            "fill star.queue_bytes in",
+            "default-buffer-overflow",
             {"star.queue_bytes": 4_000_000},
         ),
         (
             'links.radio.profile = "lorawan-sf12"\n'
             'sensor = [{ kind = "temperature", period_s = 600, payload_bytes = 52, devices = "cam1*" }]',
-            "takes several frames on lorawan-sf12",
+            "fragment-delay",
             {"sensor.0.devices": "cam1"},
         ),
         (
             'link = [{ between = ["cam1", "hub"], delay_ms = 2500 }]\n'
             'fault = [{ at_s = 5, kind = "crash", device = "relay1" }]',
-            "the spare link cam1-hub is much slower",
+            "slow-backup-link",
             {"architectures": ["gossip"]},
         ),
         (
             'link = [{ between = ["hub", "cam1"], rate_kbps = 1000, down_rate_kbps = 2 }]',
-            "uplink values from hub to cam1",
+            "link-reversed",
             {"link.0.between": ["cam1", "hub"]},
         ),
     ],
     ids=["set-up", "buffer", "a letter more in the name", "slow detour", "link named backwards"],
 )
-def test_a_default_that_would_decide_the_result_is_a_warning(tmp_path, text, words, remedy):
+def test_a_default_that_would_decide_the_result_is_a_warning(tmp_path, text, code, remedy):
     (spec := tmp_path / "spec.toml").write_text(text)
-    assert words in str(topologies.check(spec).warnings)
-    assert words not in str(topologies.check(spec, settings=remedy).warnings)
+    assert code in by_code(topologies.check(spec))
+    assert code not in by_code(topologies.check(spec, settings=remedy))
 
 
-def test_the_default_profiles_loss_is_said_of_a_radio_with_its_own_delay(tmp_path):
+def test_the_default_profiles_loss_is_reported_of_a_radio_with_its_own_delay(tmp_path):
     (spec := tmp_path / "spec.toml").write_text("links.radio.delay_ms = 100")
-    assert "wifi-edge, which loses 10%" in str(topologies.check(spec))
-    assert "which loses" not in str(topologies.check(spec, settings={"links.radio.loss_ratio": 0.1}))
+    assert "default-loss" in by_code(topologies.check(spec))
+    assert "default-loss" not in by_code(topologies.check(spec, settings={"links.radio.loss_ratio": 0.1}))
 
 
-def test_a_link_that_leaves_its_channel_is_said(tmp_path):
+def test_a_link_that_leaves_its_channel_is_reported(tmp_path):
     text = 'network = { shape = "star", birdhouses = 3 }\n'
     text += 'links.radio = { profile = "802.15.4", shared = true }\n'
     (spec := tmp_path / "spec.toml").write_text(text)
-    assert "leaves the channel" not in str(topologies.check(spec))
+    assert "private-links" not in by_code(topologies.check(spec))
     spec.write_text(text + 'link = [{ between = ["cam2", "hub"], loss_ratio = 0 }]')
-    assert "leaves the channel of links.radio" in str(topologies.check(spec))
+    assert "private-links" in by_code(topologies.check(spec))
 
 
 @pytest.mark.parametrize(
-    ("table", "words"),
+    ("table", "key"),
     [
-        ('channel = [{ name = "room", members = ["hub", "cam*"]%s }]', "without a profile is ideal"),
-        ('link = [{ between = ["cam1", "sink"]%s }]', "from links.backhaul, which is ethernet-100m"),
+        ('channel = [{ name = "room", members = ["hub", "cam*"]%s }]', "channel.profile"),
+        ('link = [{ between = ["cam1", "sink"]%s }]', "link.profile"),
     ],
 )
-def test_a_medium_without_a_profile_is_said(tmp_path, table, words):
+def test_a_medium_without_a_profile_is_reported(tmp_path, table, key):
     for profile, said in (("", True), (', profile = "lora-sf7"', False)):
         (spec := tmp_path / "spec.toml").write_text(table % profile)
-        assert (words in str(topologies.check(spec))) == said
+        assert (key in [each.key for each in topologies.check(spec).diagnostics]) == said
 
 
-def test_a_files_cable_from_a_birdhouse_to_the_sink_is_said(tmp_path):
+def test_a_files_cable_from_a_birdhouse_to_the_sink_is_reported(tmp_path):
     roles = {"gw": "hub", "a": "birdhouse", "base": "sink"}
     nodes = " ".join(f'node [ id {n} label "{name}" role "{roles[name]}" ]' for n, name in enumerate(roles))
     edges = " ".join(f"edge [ source {a} target {b} ]" for a, b in ((0, 1), (0, 2), (1, 2)))
     (tmp_path / "net.gml").write_text(f"graph [ {nodes} {edges} ]")
     (spec := tmp_path / "spec.toml").write_text('network = { shape = "file", file = "net.gml" }')
-    assert "is ethernet-100m and not radio (a-" in str(topologies.check(spec))
-    assert "not radio" not in str(topologies.check(spec, settings={"links.backhaul.profile": "wifi-good"}))
+    assert by_code(topologies.check(spec))["default-profile"].subjects == ("a-base",)
+    assert "default-profile" not in by_code(
+        topologies.check(spec, settings={"links.backhaul.profile": "wifi-good"})
+    )
 
 
 def test_a_radio_that_stays_silent_costs_no_bytes_on_air(tmp_path):
@@ -214,19 +223,19 @@ def test_a_radio_that_stays_silent_costs_no_bytes_on_air(tmp_path):
 @pytest.mark.parametrize(
     ("changes", "said"),
     [
-        ({"links.radio.loss_ratio": 0.5}, "links.radio.loss_ratio has no effect on 1 link"),
+        ({"links.radio.loss_ratio": 0.5}, "unused-key"),
         (
             {"links.radio.profile": "nb-iot"},
-            "on 1 link, the file's values (loss) replace those of links.radio.profile",
+            "file-overrides-spec",
         ),
         (
             {"traffic": [{"source": "Süd", "target": "hub", "rate_kbps": 1}]},
-            "include the background [[traffic]]",
+            "background-traffic",
         ),
-        ({"sensor": [{"kind": "temperature", "period_s": 6000}]}, "hardly any observation"),
+        ({"sensor": [{"kind": "temperature", "period_s": 6000}]}, "few-observations"),
         (
             {"fault": [{"kind": "crash", "device": "Süd", "at_s": 29}]},
-            "begins at 29 s, but the counted time ends at 25 s",
+            "fault-too-late",
         ),
     ],
 )
@@ -241,7 +250,7 @@ def test_a_key_that_does_not_do_what_it_seems_to_is_named(tmp_path, changes, sai
 
     def remarks(settings):
         checked = topologies.check(spec, settings=settings, architectures="unconfirmed")
-        return " ".join([*checked.warnings, *checked.assumed])
+        return by_code(checked)
 
     assert said in remarks(changes)
     assert said not in remarks({})

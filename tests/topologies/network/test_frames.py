@@ -24,7 +24,9 @@ def test_6lowpan_carries_85_bytes_of_udp_in_one_frame():
 @pytest.mark.parametrize(("architecture", "said"), [("unconfirmed", False), ("gossip", True)])
 def test_lorawans_compression_suits_only_unconfirmed(architecture, said, tmp_path):
     settings = {"channel.0.profile": "lorawan-sf7", "architectures": [architecture]}
-    assert ("elided_bytes = 28" in str(birdhouse.check(room(tmp_path), settings=settings))) == said
+    assert (
+        "payload-elided" in [d.code for d in birdhouse.check(room(tmp_path), settings=settings).diagnostics]
+    ) == said
 
 
 @pytest.mark.parametrize(("settings", "added_ms"), [({}, 0), ({"channel.0.delay_ms": 6}, 6)])
@@ -48,7 +50,9 @@ def test_a_frame_under_csma_takes_its_back_off_and_airtime_once(settings, added_
 def test_the_duty_cycle_follows_each_fragment(medium, tmp_path):
     """The first of two frames takes 2.82 s, so the second starts after 282 s, or up to a tenth later."""
     settings = ALONE | medium | {"sensor.0.period_s": 600, "duration_s": 1700}
-    assert "between its fragments" in str(birdhouse.check(room(tmp_path), settings=settings))
+    assert "slow-transmission" in [
+        d.code for d in birdhouse.check(room(tmp_path), settings=settings).diagnostics
+    ]
     summary = summary_of(tmp_path, settings | {"deadline_s": 400})
     assert summary.delivery.ratio == 1
     assert 282 + 2.1 < summary.row["latency_p50_s"] < (313 if summary.access else 282 + 2.3)

@@ -26,12 +26,14 @@ CLASS_A = {"channel.0.class_a": "birdhouses"}
 
 
 def test_a_lora_radio_that_can_always_receive_pays_for_listening(tmp_path):
-    assert "listen all the time" in str(birdhouse.check(room(tmp_path)))
+    assert "lora-always-listening" in [d.code for d in birdhouse.check(room(tmp_path)).diagnostics]
     assert summary_of(tmp_path, {}).energy.lifetime_s == pytest.approx(40_000 / (3.3 * 0.011), rel=0.02)
 
 
 def test_class_a_pays_for_its_frames_and_two_windows_after_each(tmp_path):
-    assert "listen all the time" not in str(birdhouse.check(room(tmp_path), settings=CLASS_A))
+    assert "lora-always-listening" not in [
+        d.code for d in birdhouse.check(room(tmp_path), settings=CLASS_A).diagnostics
+    ]
     spent = summary_of(tmp_path, CLASS_A, report=True).energy.by_device["cam1"]
     assert spent.listen_j == 0
     assert spent.receive_j == pytest.approx(10 * 2 * 6 * 1.024e-3 * 3.3 * 0.011, rel=0.01)
@@ -39,7 +41,9 @@ def test_class_a_pays_for_its_frames_and_two_windows_after_each(tmp_path):
 
 def test_listen_ratio_changes_only_the_energy(tmp_path):
     settings = {"device": [{"devices": "cam*", "listen_ratio": 0}]}
-    assert "listen all the time" not in str(birdhouse.check(room(tmp_path), settings=settings))
+    assert "lora-always-listening" not in [
+        d.code for d in birdhouse.check(room(tmp_path), settings=settings).diagnostics
+    ]
     spent = summary_of(tmp_path, settings).energy.by_device["cam1"]
     assert (spent.listen_j, spent.receive_j) == (0, 0)
 
@@ -47,7 +51,8 @@ def test_listen_ratio_changes_only_the_energy(tmp_path):
 @pytest.mark.parametrize("architecture", ["star", "caching", "gossip"])
 def test_an_architecture_that_needs_downlinks_is_warned_of_class_a(architecture, tmp_path):
     settings = CLASS_A | {"architectures": [architecture]}
-    assert "needs downlinks" in str(birdhouse.check(room(tmp_path), settings=settings))
+    checked = birdhouse.check(room(tmp_path), settings=settings)
+    assert "class-a-downlink" in [each.code for each in checked.diagnostics]
     assert summary_of(tmp_path, settings, architecture).energy.by_device["cam1"].listen_j == 0
 
 

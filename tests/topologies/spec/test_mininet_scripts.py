@@ -172,17 +172,17 @@ for host in (r1, h1): host.cmd("sysctl -w net.ipv4.ip_forward=1")
         ("net.start()\nnet.pingAll()\nnet.iperf()\nCLI(net)\nnet.stop()", ""),
         ("net.start()\nwhile True: time.sleep(1)", ""),
         ('net.start()\nlist(pmonitor({h: h.popen("true") for h in net.hosts}))\nfloat(h1.cmd("true"))', ""),
-        ("net.start()\nnet.iperf()\none.intf1.config(bw=1)", "changes h1-eth0 after"),
-        ('net.start()\ntime.sleep(9)\nnet.configLinkStatus("h1", "s1", "down")', "changes h1-eth0"),
-        ('net.addLink(h1, h2)\nnet.configLinkStatus("h1", "h2", "down")', "takes down: h1 - h2"),
-        ('h1.cmd("tc qdisc add dev h1-eth0 root netem delay 9ms")', "1 command of the script"),
+        ("net.start()\nnet.iperf()\none.intf1.config(bw=1)", "network (h1-eth0"),
+        ('net.start()\ntime.sleep(9)\nnet.configLinkStatus("h1", "s1", "down")', "network (h1-eth0"),
+        ('net.addLink(h1, h2)\nnet.configLinkStatus("h1", "h2", "down")', "takes down (h1 - h2)"),
+        ('h1.cmd("tc qdisc add dev h1-eth0 root netem delay 9ms")', "1 traffic-shaping command"),
         ("net.addLink(h1, h2, bandwidth=5)", "bandwidth has no effect"),
         ("net.addLink(h1, h2, bw=5, enable_red=True)", "enable_red has no effect"),
         ("net.addLink(h1, h2, bw=5000)", "ignored a bw above 1000"),
         ("from mininet.link import Link\nLink(h1, h2, bw=5)", "only with link=TCLink"),
-        ('subprocess.check_output(["true"])', "no output from commands, which were not run: 'true'"),
-        ("net.start()\n1 / 0", "only up to where it stopped"),
-        ("net.start()\nwhile True: pass", "runs on without using"),
+        ('subprocess.check_output(["true"])', "not run ('true')"),
+        ("net.start()\n1 / 0", "stopped early"),
+        ("net.start()\nwhile True: pass", "keeps running without using"),
         ("net.start()\nMininet(LinearTopo(5))", "a second Mininet"),
     ],
     ids=lambda text: text[-24:],
@@ -190,8 +190,9 @@ for host in (r1, h1): host.cmd("sysctl -w net.ipv4.ip_forward=1")
 def test_what_has_no_effect_is_a_warning(load, script, warning):
     topology = load(PAIR + script)
     assert sent(topology, "h1", "s1")[:2] == (3000, 2)
-    warnings = [each for each in topology.provenance.warnings if "single point" not in each]
-    assert [warning in each for each in warnings] == [True] * bool(warning)
+    warnings = [each for each in topology.diagnostics if each.severity == "warning"]
+    assert [each.code for each in warnings] == (["script-differs"] if warning else [])
+    assert all(warning in str(each) for each in warnings)
 
 
 def test_an_endless_script_is_stopped(load, monkeypatch):
@@ -207,7 +208,7 @@ def test_a_script_cannot_change_its_callers_modules(load, monkeypatch):
 
 
 def test_a_script_that_ends_its_process_is_an_input_error(load):
-    with pytest.raises(InputError, match="ended its process with status 3"):
+    with pytest.raises(InputError, match="exited with status 3"):
         load("import posix; posix._exit(3)")
 
 
@@ -255,7 +256,7 @@ finally:
     [
         ('print "two hosts"', "Python 2"),
         ("xrange(2)", "line 11: NameError.*Python 2"),
-        ("from mn_wifi.net import Mininet_wifi", "Mininet-WiFi is not read"),
+        ("from mn_wifi.net import Mininet_wifi", "Mininet-WiFi is not supported"),
         ('while not subprocess.getoutput("true"): time.sleep(1)', "keeps waiting.*give no output"),
         ("input()", "cannot ask for input"),
         ("threading.Thread().start()", "starting a thread is not allowed"),

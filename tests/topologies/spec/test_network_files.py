@@ -33,8 +33,8 @@ def load(tmp_path):
     return load
 
 
-def about_the_file(remarks):
-    return [each for each in remarks if "single point of failure" not in each]
+def warnings_of(topology):
+    return [each.code for each in topology.diagnostics if each.severity == "warning"]
 
 
 def data(attributes):
@@ -81,7 +81,7 @@ def values(topology, a="a", b="b"):
 def test_link_values_are_converted(load, attributes, expected):
     topology = load(pair(**attributes))
     assert values(topology) == values(topology, "b", "a") == expected
-    assert not about_the_file(topology.provenance.warnings)
+    assert not warnings_of(topology)
 
 
 def test_a_file_may_set_the_keys_of_links_and_devices():
@@ -109,11 +109,11 @@ def test_the_spec_overrides_the_file(load, more, expected, left):
 
 
 def test_doubtful_values_are_warnings(load):
-    assert "read as Mbit/s" in load(pair(bandwidth=64)).provenance.warnings[0]
-    assert "'high'" in load(pair(bandwidth="high")).provenance.warnings[0]
-    assert "'Bonn' and 'bonn'" in load("x,Bonn\nx,bonn").provenance.warnings[0]
+    assert warnings_of(load(pair(bandwidth=64))) == ["file-value-ambiguous"]
+    assert warnings_of(load(pair(bandwidth="high"))) == ["file-value-ignored"]
+    assert load("x,Bonn\nx,bonn").diagnostics[0].subjects == ("'Bonn' and 'bonn'",)
     stated = load(pair(bandwidth=64), 'units = { bandwidth = "kbit/s" }')
-    assert (values(stated)[0], about_the_file(stated.provenance.warnings)) == (64, [])
+    assert (values(stated)[0], warnings_of(stated)) == (64, [])
 
 
 @pytest.mark.parametrize("ends", ["ab", "ba"])
@@ -165,7 +165,7 @@ def directed(*elements):
 def test_a_directed_graph_keeps_its_directions(load, hub, there, back, more, expected):
     topology = load(directed(edge("a", "b", **there), edge("b", "a", **back)), f'hub = "{hub}"\n{more}')
     assert [values(topology), values(topology, "b", "a")] == expected
-    assert not about_the_file(topology.provenance.warnings)
+    assert not warnings_of(topology)
 
 
 def test_a_link_of_the_spec_overrides_both_directions(load):
@@ -181,32 +181,38 @@ def test_a_packet_must_survive_the_edge_and_both_nodes(load):
 
 
 @pytest.mark.parametrize(
-    ("content", "more", "remark"),
+    ("content", "more", "code", "detail"),
     [
-        (pair(rtt=30), "", "not used: rtt"),
-        ("from,to\nhub,B\nhub,b", "", "'b' is the file's 'B'; the file's 'b' is 'b_2'"),
-        ("from,to,PER,prop_ms\na,b,0.5,3", "", "not used: PER, prop_ms"),
-        ("from;to;delay_ms;bandwidth_kbps\na;b;1,5;2.000", "", "is read as 2; write thousands"),
-        (pair(bw=1, capacity="5 Mbps"), "", "not used: capacity"),
-        (pair(bw=1, profile="wifi-edge"), "", "bw in Mbit/s beside profile"),
-        (graphml(node("a", latency=3), edge("a", "b")), "", "not used: latency"),
-        (pair(latency=1, jitter=5), "", "jitter cannot exceed the delay"),
-        (pair(bw=1), "[links.radio]\nshared = true", "their values in the file are not used"),
-        ("from,to,bw\na,b,1\nb,a,2", "", "only the fastest of parallel links"),
-        (directed(edge("a", "b", mtu_bytes=99), edge("b", "a")), "", "both directions take one edge's"),
-        (directed(edge("a", "b", bw=1)), "", "assumed: directed edges without an opposite"),
+        (pair(rtt=30), "", "file-value-ignored", "(rtt)"),
+        ("from,to\nhub,B\nhub,b", "", "file-node-names", "'B' to 'b', 'b' to 'b_2'"),
+        ("from,to,PER,prop_ms\na,b,0.5,3", "", "file-value-ignored", "(PER, prop_ms)"),
+        ("from;to;delay_ms;bandwidth_kbps\na;b;1,5;2.000", "", "file-value-ambiguous", "read as 2."),
+        (pair(bw=1, capacity="5 Mbps"), "", "file-value-ignored", "(capacity)"),
+        (pair(bw=1, profile="wifi-edge"), "", "file-value-ignored", "bw in Mbit/s beside profile"),
+        (graphml(node("a", latency=3), edge("a", "b")), "", "file-value-ignored", "(latency)"),
+        (pair(latency=1, jitter=5), "", "file-value-ignored", "jitter cannot exceed the delay"),
+        (pair(bw=1), "[links.radio]\nshared = true", "file-value-ignored", "links.radio.shared"),
+        ("from,to,bw\na,b,1\nb,a,2", "", "file-value-ignored", "only the fastest of parallel links"),
+        (directed(edge("a", "b", mtu_bytes=99), edge("b", "a")), "", "file-value-ignored", "both directions"),
+        (directed(edge("a", "b", bw=1)), "", "file-value-missing", "reverse edge"),
         (
             "from,to,bw,delay\na,b,1,5\nb,c,,5",
             "",
-            "assumed: the file gives no rate for 1 link (c - b), so it is unlimited",
+            "file-value-missing",
+            "no rate, so it is unlimited unless a [[link]] sets it (c - b)",
         ),
-        ("from,to,bw,delay\na,b,1,5\nb,c,,", "", "no delay for 1 link (c - b), so it is that of wifi-edge"),
-        (pair(bw=1), "", "assumed: the file gives no delay"),
+        (
+            "from,to,bw,delay\na,b,1,5\nb,c,,",
+            "",
+            "file-value-missing",
+            "no delay, so it is that of wifi-edge",
+        ),
+        (pair(bw=1), "", "file-value-missing", "no delay"),
     ],
     ids=lambda text: text[-20:],
 )
-def test_unused_and_missing_link_values_are_said(load, content, more, remark):
-    assert remark in "\n".join(load(content, more).provenance.remarks)
+def test_unused_and_missing_link_values_are_reported(load, content, more, code, detail):
+    assert any(each.code == code and detail in str(each) for each in load(content, more).diagnostics)
 
 
 @pytest.mark.parametrize(
@@ -215,7 +221,7 @@ def test_unused_and_missing_link_values_are_said(load, content, more, remark):
     ids=["complete", "no values", "a named profile"],
 )
 def test_nothing_is_said_where_no_value_is_in_doubt(load, content, more):
-    assert not about_the_file(load(content, f'sink_at = ["hub"]\n{more}').provenance.remarks)
+    assert all(each.severity == "note" for each in load(content, f'sink_at = ["hub"]\n{more}').diagnostics)
 
 
 GML = """Creator "a test" # graph [
@@ -252,7 +258,7 @@ ISLANDS = "from,to\nx,y\na,b\nb,c\nz,z\n"
 def test_islands_are_left_out_unless_the_spec_joins_them(load, more, kept, warned):
     topology = load(ISLANDS, more)
     assert list(topology.roles) == [*kept, "sink"]
-    assert ("3 parts, of sizes 3, 2, 1" in "".join(topology.provenance.warnings)) == warned
+    assert ("file-islands" in warnings_of(topology)) == warned
 
 
 @pytest.mark.parametrize("kind", ["group", "folder"])
@@ -343,7 +349,7 @@ def test_scripts_and_miniedit_files_have_mininets_units(load, capsys, file, cont
         ("t.py", "\n1 / 0", "", "line 2: ZeroDivisionError"),
         ("t.py", "print 'hello'", "", "SyntaxError"),
         ("t.mn", "[]", "", "as a MiniEdit file"),
-        ("t.mn", json.dumps(DRAWING | {"switches": []}), "", "'s1', which is no host or switch"),
+        ("t.mn", json.dumps(DRAWING | {"switches": []}), "", "'s1', which is not a host or switch"),
         ("n.csv", "a,b,loss\nx,y,120", "", "line 2: loss: '120' is outside 0 to 100 %"),
         ("n.csv", "a;b;bw\nx;y;1,000", "", "ambiguous"),
         ("n.csv", "from,to\nx,", "", "line 2 does not name both ends"),
@@ -351,7 +357,7 @@ def test_scripts_and_miniedit_files_have_mininets_units(load, capsys, file, cont
         ("n.csv", "x,y,5", "", "no header"),
         ("n.csv", ISLANDS, 'part = "all"', "3 parts"),
         ("n.csv", ISLANDS, 'part = "largest"\nhub = "x"', "not in the largest"),
-        ("n.csv", "x,store1", '[storage]\nkind = "paxos"', "store1, which is taken"),
+        ("n.csv", "x,store1", '[storage]\nkind = "paxos"', "store1, which is already in use"),
         ("n.xml", pair(bw=1), 'units = { bw = "ms" }', "not a unit of bw"),
         ("n.xml", graphml(node("a")), "", "no birdhouse"),
         ("n.gml", GML[:-1], "", "as GML: expected"),

@@ -11,8 +11,9 @@ import networkx as nx
 import pytest
 from hypothesis import given, settings
 
+from tests.topologies.spec.paths import two_disjoint_paths
 from topologies.network.topology import Topology, build_topology
-from topologies.spec.graph import hops_from, two_disjoint_paths
+from topologies.spec.graph import hops_from
 from topologies.spec.model import ExplicitChannel, ExplicitLink, Links, RadioLinks, Spec
 from topologies.spec.shapes import (
     Custom,
@@ -75,7 +76,7 @@ def test_only_the_hub_and_relays_on_the_backhaul_are_wired_to_the_sink(shape: Sh
 
 @given(shape=SHAPES, seed=st.integers(0, 1000))
 @settings(max_examples=60)
-def test_a_warning_names_a_device_on_all_paths_to_the_sink(shape: Shape, seed: int) -> None:
+def test_a_note_names_a_device_on_all_paths_to_the_sink(shape: Shape, seed: int) -> None:
     """Held against taking each machine out in turn."""
     topology = build_topology(Spec(network=shape, seed=seed))  # type: ignore[arg-type]
     fatal = []
@@ -85,7 +86,7 @@ def test_a_warning_names_a_device_on_all_paths_to_the_sink(shape: Shape, seed: i
         others = set(topology.birdhouses) - {device}
         if others and others.isdisjoint(nx.node_connected_component(rest, topology.sink)):
             fatal.append(device)
-    named = [each.split()[0] for each in topology.provenance.warnings if "single point of failure" in each]
+    named = [each.subjects[0] for each in topology.diagnostics if each.code == "single-point-of-failure"]
     assert len(named) == bool(fatal)
     assert set(named) <= set(fatal)
 

@@ -112,9 +112,9 @@ BAD_SPECS = {
         "s.toml: cooldown_s: 1 s is below deadline_s = 60: observations in transit would count as lost "
         "(use at least 60, or leave it out)",
     ),
-    "a run with nothing to count": (
+    "a run with nothing to measure": (
         "duration_s = 20",
-        "s.toml: duration_s: 20 s leaves nothing to count: the first 5 s are warm-up, "
+        "s.toml: duration_s: 20 s leaves nothing to measure: the first 5 s are warm-up, "
         "the last 60 s cool-down (use more than 65, or a shorter deadline_s)",
     ),
     "a fault after the end": (

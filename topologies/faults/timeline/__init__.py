@@ -5,11 +5,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Sequence
 
 from topologies.faults.timeline.schedule import Schedule, Span
 from topologies.network.topology import Topology
+from topologies.rules import specs as rules
 from topologies.spec.model import Spec
+from underlay.diagnostics import Diagnostic
 from underlay.faults import AnyFault, Degrade, Restart, RotDisk, TimedFault, inverse_of
 from underlay.faults.state import NetworkState, directions
 from underlay.link import LinkSpec
@@ -24,49 +26,50 @@ def timeline(spec: Spec, topology: Topology, *, unending: bool = False) -> tuple
     return _timed(list(schedule.planned()), schedule.end_s)
 
 
-def timeline_warnings(spec: Spec, topology: Topology) -> list[str]:
-    """A sentence for each `[[fault]]` that has no effect, comes too late, or whose effect outlasts it."""
-    state = NetworkState(topology.network)
+def timeline_diagnostics(spec: Spec, topology: Topology) -> list[Diagnostic]:
+    """The first problem of each fault table: it has no effect, its effect outlasts it, or it is too late."""
     spans = list(Schedule(spec, topology).planned())
-    has_triggers = spec.has_triggers
+    first: dict[str, Diagnostic] = {}
+    for each in (*_no_ops(spec, topology, spans), *_degrades(spec, topology, spans), *_late(spec, spans)):
+        first.setdefault(each.key, each)
+    return list(first.values())
+
+
+def _no_ops(spec: Spec, topology: Topology, spans: Sequence[Span]) -> Iterator[Diagnostic]:
+    state, has_triggers = NetworkState(topology.network), spec.has_triggers
     rotten: set[str] = set()
-    warnings: dict[str, str] = {}
     for timed in _timed(spans, spec.duration_s):
         fault, number = timed.fault, timed.number
         warning = state.apply(fault, number, timed.ends).warning
         if isinstance(fault, RotDisk):
             rotten.add(fault.device)
-        if (isinstance(fault, Restart) and fault.device in rotten) or (
-            has_triggers and not inverse_of(fault)
-        ):
+        may_have_failed = isinstance(fault, Restart) and fault.device in rotten
+        if may_have_failed or (has_triggers and not inverse_of(fault)):
             continue  # Only the run shows whether there is something to undo.
         if warning and number is not None and (key := spans[number - 1].key).startswith("fault"):
-            warnings.setdefault(key, f"{key} at {timed.at_s:g} s: {warning}")
+            yield rules.FAULT_NO_EFFECT(f"at {timed.at_s:g} s, {warning}", key=key)
+
+
+def _degrades(spec: Spec, topology: Topology, spans: Sequence[Span]) -> Iterator[Diagnostic]:
     for span in spans:
         if _rate_is_traced(span.fault, topology):
-            problem = "rate_kbps has no effect in a direction that follows an opportunities_file"
-            warnings.setdefault(span.key, f"{span.key}: {problem}")
+            yield rules.FAULT_NO_EFFECT("rate_kbps has no effect with an opportunities_file", key=span.key)
         if span.end_s < spec.duration_s and (backlog_s := _backlog_s(span.fault, topology)) > spec.deadline_s:
-            warnings.setdefault(
-                span.key,
-                f"{span.key}: packets that queue during the degrade keep its rate, so a full queue holds the "
-                f"link for {backlog_s:,.0f} s after it ends; lower queue_bytes in `changes` to avoid that",
+            message = (
+                f"queued packets keep the low rate and can block the link for {backlog_s:,.0f} s afterwards"
             )
+            yield rules.FAULT_BACKLOG(message, "Lower queue_bytes in `changes`.", key=span.key)
+
+
+def _late(spec: Spec, spans: Sequence[Span]) -> Iterator[Diagnostic]:
     stop_s = spec.counted_s[1]
-    counted = {span.key for span in spans if span.start_s < stop_s}
-    for span in spans:
-        if span.key.startswith("fault") and span.key not in counted and inverse_of(span.fault):
-            warnings.setdefault(
-                span.key,
-                f"{span.key} begins at {span.start_s:g} s, but the counted time ends at {stop_s:g} s, so "
-                "most figures leave it out",
-            )
-    late = (
-        f"random_fault[{n}] begins at {table.from_s:g} s, after the counted time"
-        for n, table in enumerate(spec.random_fault)
-        if table.from_s >= stop_s
-    )
-    return [*warnings.values(), *late]
+    measured = {span.key for span in spans if span.start_s < stop_s}
+    starts = [(s.key, s.start_s) for s in spans if s.key.startswith("fault") and inverse_of(s.fault)]
+    starts += [(f"random_fault[{n}]", table.from_s) for n, table in enumerate(spec.random_fault)]
+    for key, start_s in starts:
+        if start_s >= stop_s and key not in measured:
+            message = f"starts at {start_s:g} s, but the measurement window ends at {stop_s:g} s"
+            yield rules.FAULT_TOO_LATE(message, "Start it earlier, or raise duration_s.", key=key)
 
 
 def _rate_is_traced(fault: AnyFault, topology: Topology) -> bool:

@@ -128,7 +128,7 @@ def _together(members: Iterable[Iterator[Occurrence]]) -> Iterator[Occurrence]:
 def _lasts(table: RandomFault, target: Target) -> bool:
     lasts = any(inverse_of(verb) is not None for verb in target.verbs)
     if table.mttr_s and not lasts:
-        raise InputError(f"{table.kind} has no end", key="mttr_s", hint="remove the key")
+        raise InputError(f"{table.kind} has no duration", key="mttr_s", hint="remove the key")
     return lasts
 
 
@@ -152,7 +152,9 @@ def _law_of(table: RandomFault, target: Target, known: Targets) -> tuple[str, _L
         )
         return "", _Law(lifetime_s, table.mttr_s)
     if len(target.devices) != 1:
-        raise InputError(f"the profiles have no law for {table.kind}", key="law", hint="give `mtbf_s`")
+        raise InputError(
+            f"the profiles have no failure distribution for {table.kind}", key="law", hint="give `mtbf_s`"
+        )
     device = known.devices[target.devices[0]]
     profile = disk_of(device) if table.law == "disk" else device_profile(device.profile)
     lifetime_h = profile.lifetime_h

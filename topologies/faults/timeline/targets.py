@@ -99,7 +99,7 @@ class Targets:
                 hint = "such as { loss_ratio = 0.3 }"
                 raise InputError("`changes` is required for degrade", key="changes", hint=hint)
             if not isinstance(self._media[frozenset((fault.a, fault.b))], Link):
-                problem = f"{fault.a} and {fault.b} share a channel; degrade takes a link"
+                problem = f"{fault.a} and {fault.b} share a channel; degrade requires a link"
                 raise InputError(problem, key="devices" if target else "between")
         return fault
 

@@ -94,7 +94,7 @@ def _gpx(data: bytes) -> Recording:
 
 
 def _gpx_ways(root: Element) -> list[tuple[Element, list[Element]]]:
-    """The file's tracks, or else its routes, or else its way-points. Segments are joined."""
+    """The file's tracks, or else its routes, or else its waypoints. Segments are joined."""
     for group, tag in (("{*}trk", "trkpt"), ("{*}rte", "rtept"), (".", "wpt")):
         found = [(each, points) for each in root.findall(group) if (points := each.findall(f".//{{*}}{tag}"))]
         if found:
@@ -131,7 +131,9 @@ def _setdest(text: str) -> Recording:
     for index in sorted(starts | moves):
         at = starts.get(index, {})
         if "X" not in at or "Y" not in at:
-            raise InputError(f"node {index} has no start", hint=f"add $node_({index}) set X_ and set Y_")
+            raise InputError(
+                f"node {index} has no initial position", hint=f"add $node_({index}) set X_ and set Y_"
+            )
         for waypoint in _followed((at["X"], at["Y"]), sorted(moves.get(index, []), key=lambda m: m[0])):
             recording.add(str(index), *waypoint)
     return recording

@@ -14,12 +14,14 @@ import msgspec
 
 from topologies.network.file_links import with_profile
 from topologies.network.roles import Roles
+from topologies.rules import specs as rules
 from topologies.spec.files.graph import listed
 from topologies.spec.graph import hops_from
 from topologies.spec.limits import PAIR_LEGS_MAX
 from topologies.spec.model import Spec
 from topologies.spec.motion import SignalSettings
 from topologies.spec.shapes import Geometric
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.network import Channel, Link, Network
 from underlay.radio.access_rules import DB_PER_FACTOR
@@ -45,7 +47,7 @@ def signal_model(settings: SignalSettings, profile: str, key: str) -> SignalMode
         f.name for f in msgspec.structs.fields(SignalModel) if f.required and f.name not in values
     ]:
         raise InputError(
-            f"the profile {profile} has no figures for signal", key=key, hint=f"give {', '.join(missing)}"
+            f"the profile {profile} has no signal parameters", key=key, hint=f"give {', '.join(missing)}"
         )
     try:
         return msgspec.convert(values, SignalModel)
@@ -70,8 +72,7 @@ def within_range(
     """The channels without the pairs that are never in range. Raises InputError.
 
     A device that nobody hears is a result, not an error. So the nearest of the other pairs stay where a
-    channel would be empty or the network would fall apart. Nothing passes between them, and `motion_warnings`
-    says so.
+    channel would be empty or the network would fall apart. Nothing passes between them.
     """
     if not any(channel.signal for channel in channels):
         return list(channels)
@@ -114,9 +115,9 @@ def _meeting(channel: Channel, tracks: Mapping[str, Track], spec: Spec) -> Itera
     turns = {member: sum(1 for _ in tracks[member].turns_s(spec.duration_s)) for member in members}
     if sum(turns[a] + turns[b] for a, b in channel.pairs) > PAIR_LEGS_MAX:
         raise InputError(
-            f"its pairs have more than {PAIR_LEGS_MAX:,} way-points together",
+            f"its pairs have more than {PAIR_LEGS_MAX:,} waypoints together",
             key=key,
-            hint="list `pairs`, or use fewer members or way-points",
+            hint="list `pairs`, or use fewer members or waypoints",
         )
     coverage = Coverage(channel.signal, tracks, spec.seed)
     return (pair for pair in channel.pairs if any(coverage.contacts(*pair, spec.duration_s)))
@@ -149,40 +150,40 @@ def describe_motion(network: Network, duration_s: float) -> Iterator[str]:
         yield f"and {len(moving) - _DESCRIBED_MAX:,} more"
 
 
-def motion_warnings(network: Network, names: Roles, spec: Spec, unheard: Sequence[str]) -> Iterator[str]:
-    """Tracks that have no effect, and devices that have no path to the sink, at times or (`unheard`) ever."""
-    yield from _range_warnings(network, spec)
+def motion_diagnostics(
+    network: Network, names: Roles, spec: Spec, unheard: Sequence[str]
+) -> Iterator[Diagnostic]:
+    """Report ignored motion, and devices without a path to the sink, at times or (`unheard`) ever."""
+    yield from _range_diagnostics(network, spec, unheard)
+    moving = {device.name: device.track for device in network.devices if device.track and device.track.moves}
+    if not moving and not any(each.signal and _handicaps_db(each) for each in network.channels):
+        return
+    roving = {name for each in network.channels if each.signal for name in each.members} & moving.keys()
+    if tied := [link.name for link in network.links if roving & {link.a, link.b}]:
+        yield rules.MOTION_IGNORED("a link keeps a moving device connected at any distance", subjects=tied)
+    if late := [name for name, track in moving.items() if not track.length_m(spec.duration_s)]:
+        yield rules.MOTION_IGNORED("the track lies outside the run", "Adjust track.start_s.", subjects=late)
+    for name, share in _cut_off_shares(network, names, spec):
+        if name not in unheard:
+            message = f"out of range, with no path to the sink, for up to {max(share, 0.01):.0%} of the run"
+            yield rules.OUT_OF_RANGE(message, subjects=[name], magnitude=share)
+
+
+def _range_diagnostics(network: Network, spec: Spec, unheard: Sequence[str]) -> Iterator[Diagnostic]:
     if unheard:
         channels = [each for each in network.channels if set(each.members) & set(unheard)]
         why = [f"{each.name} reaches {each.signal.range_m:,.0f} m" for each in channels if each.signal]
         if any(each.access and each.access.class_a for each in channels):
             why.append("devices in class_a do not hear each other")
-        start = f"{listed(unheard)} {'is' if len(unheard) == 1 else 'are'} never in range"
-        yield "; ".join((f"{start} of a device with a path to the sink", *why))
-    moving = {device.name: device.track for device in network.devices if device.track and device.track.moves}
-    if not moving and not any(each.signal and _handicaps_db(each) for each in network.channels):
-        return
-    heard = {member for channel in network.channels if channel.signal for member in channel.members}
-    if idle := [name for name in moving if name not in heard]:
-        yield f"the motion of {listed(idle)} changes no link: only a channel with `signal` follows it"
-    roving = heard.intersection(moving)
-    if tied := [link.name for link in network.links if link.a in roving or link.b in roving]:
-        yield f"a moving device stays connected at any distance by the link {listed(tied)}"
-    if late := [name for name, track in moving.items() if not track.length_m(spec.duration_s)]:
-        yield f"the motion of {listed(late)} lies outside the run; shift it with track.start_s"
-    if shares := [each for each in _cut_off_shares(network, names, spec) if each[0] not in unheard]:
-        worst = listed(f"{name} (about {max(share, 0.01) * 100:.0f} %)" for name, share in shares)
-        yield f"out of range, with no path to the sink, for a part of the run: {worst}"
-
-
-def _range_warnings(network: Network, spec: Spec) -> Iterator[str]:
+        message = "; ".join(("never in range of a device with a path to the sink", *why))
+        yield rules.NEVER_IN_RANGE(message, subjects=unheard)
     range_m = spec.network.range_m if isinstance(spec.network, Geometric) else None
     for channel in network.channels:
         if channel.name == "radio" and channel.signal and range_m and range_m < channel.signal.range_m:
-            yield (
-                f"devices more than network.range_m = {range_m:g} apart neither hear nor disturb each other, "
-                f"though the signal reaches {channel.signal.range_m:,.0f} m; remove range_m to follow it"
+            message = (
+                f"cuts off the signal at {range_m:g} m, though it reaches {channel.signal.range_m:,.0f} m"
             )
+            yield rules.RANGE_CAPPED(message, "Remove it to use the signal's range.", key="network.range_m")
 
 
 def silent_pairs(network: Network, names: Roles, spec: Spec) -> frozenset[tuple[str, str]]:

@@ -11,10 +11,10 @@ from underlay.radio.motion import Waypoint
 
 @dataclass
 class Recording:
-    """Way-points by the name of their track, in the file's order."""
+    """Waypoints by the name of their track, in the file's order."""
 
     geographic: bool = False
-    """Whether a way-point is time, latitude and longitude."""
+    """Whether a waypoint is time, latitude and longitude."""
     untimed: set[str] = field(default_factory=set)
     """The tracks whose times only give the order."""
     one_journey: bool = False

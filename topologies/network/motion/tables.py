@@ -1,6 +1,6 @@
 """Reads tracks, or fixed positions, from a table.
 
-`underlay.data.tables` finds the file's form; this module finds the coordinates. That package wants a column of
+`underlay.data.tables` detects the format; this module finds the coordinates. That package needs a column of
 times. So a first look at the table names a coordinate as that column, and does not read it as one.
 """
 

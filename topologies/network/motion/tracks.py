@@ -134,12 +134,14 @@ class _Builder:
         if len(offered) > 1 and (named := self._named(offered)):
             for device in devices:
                 if device not in named:
-                    raise InputError(f"has no track of {device}", hint="add one, or choose another by `name`")
+                    raise InputError(
+                        f"has no track for {device}", hint="add one, or choose another by `name`"
+                    )
             return [named[device] for device in devices]
         if len(offered) != len(devices):
             raise InputError(
-                f"the number of tracks ({len(offered)}) is not that of the devices ({len(devices)})",
-                hint=f'choose one with name = "{offered[0]}", or name the tracks as the devices',
+                f"the number of tracks ({len(offered)}) differs from the number of devices ({len(devices)})",
+                hint=f'choose one with name = "{offered[0]}", or name the tracks after the devices',
             )
         return sorted(offered, key=int) if all(map(str.isdecimal, offered)) else offered
 
@@ -158,8 +160,8 @@ def _check_unnamed_places(rows: Sequence[str], devices: Sequence[str]) -> None:
             hint='name the devices in a column, or for a track give columns = { time = "NAME" }',
         )
     if len(rows) > 1 and (word := next((name for name in rows if not name.isdecimal()), None)):
-        hint = f"name the rows as the devices, such as {devices[0]}, or number them"
-        raise InputError(f"{word!r} is no device of this network", hint=hint)
+        hint = f"name the rows after the devices, such as {devices[0]}, or number them"
+        raise InputError(f"{word!r} is not a device in this network", hint=hint)
 
 
 def _check_options(track: TrackSettings) -> None:
@@ -170,7 +172,7 @@ def _check_options(track: TrackSettings) -> None:
         if getattr(track, option) is not None and option not in _OPTIONS[kinds[0]]:
             raise InputError(f"{option} does not apply to {kinds[0]}", hint="remove it")
     if isinstance(track.speed_mps, tuple) and not track.area_m:
-        raise InputError("only random way-points take a range of speeds", hint="give one speed_mps")
+        raise InputError("only random waypoints take a range of speeds", hint="give one speed_mps")
 
 
 def _speeds(track: TrackSettings) -> tuple[float, float]:
@@ -190,7 +192,7 @@ def _one_per_time(way: Iterable[Waypoint], name: str) -> Iterator[Waypoint]:
         if any(dist(first[1:], other[1:]) > _SAME_PLACE_M for other in others):
             raise InputError(
                 f"{name!r} is in two places at {time_s:g} s",
-                hint='tell devices apart by columns = { device = "NAME" }, or replace the times by speed_mps',
+                hint='identify devices with columns = { device = "NAME" }, or replace the times by speed_mps',
             )
         yield time_s, first[1], first[2]
 

@@ -37,22 +37,22 @@ class CachingOptions(Options, frozen=True):
     """Whether a birdhouse writes its log to disk, so that a restart loses nothing. That costs a commit for
     each observation."""
     log_bytes: PositiveInt | None = None
-    """Payload bytes in a birdhouse's log; the oldest entries go first. Default: 4 MB, or 16 MB with `large`
+    """Payload bytes in a birdhouse's log; the oldest are evicted first. Default: 4 MB, or 16 MB with `large`
     and 32 MB with `huge` pictures."""
     ack_timeout_s: Positive | None = None
-    """When an unacknowledged message is first repeated. The timeouts for failover are multiples of it.
+    """Initial retransmission timeout. The timeouts for failover are multiples of it.
     Default: from the slowest round trip to a parent, the window and the devices that share a channel."""
     max_retransmit: Annotated[int, msgspec.Meta(ge=0, le=10)] = 3
-    """Repetitions before all exchanges with a peer fail. RFC 7252 has 4, which notices a dead peer later."""
+    """Retransmissions before all exchanges with a peer fail. RFC 7252's 4 detects a dead peer later."""
     confirm_interval_s: Annotated[float, msgspec.Meta(ge=0)] = 5.0
-    """The least time between confirmable notifications. 0 confirms all, which costs an ACK for each."""
+    """Minimum time between confirmable notifications. 0 confirms all, which costs an ACK for each."""
     retry_s: Positive = 2.0
     """How long a subscriber waits after all its parents have failed."""
     fallbacks: Annotated[int, msgspec.Meta(ge=0)] = 2
-    """Further caches that a device tries after its first parent and before the birdhouse."""
+    """Fallback caches that a device tries after its first parent and before the birdhouse."""
     fetches_max: PositiveInt | None = None
     """Entries or parts of one birdhouse that a subscriber requests at once. Default: four windows."""
     pending_max: PositiveInt = 64
-    """A sink fetches no more from a birdhouse while this many of its observations wait to be stored."""
+    """A sink stops fetching from a birdhouse while this many of its observations wait to be stored."""
     pending_bytes: PositiveInt = 100_000
-    """The same limit for their payloads."""
+    """The same limit, in payload bytes."""

@@ -31,7 +31,7 @@ class GossipOptions(Options, frozen=True):
     part_bytes: Annotated[int, msgspec.Meta(ge=32, le=32_768)] | None = None
     """Larger observations are split into parts of this size. Default: 1024, less on lossy links."""
     window_parts: PositiveInt | None = None
-    """Maximum number of parts requested from one neighbour at a time. Default: what the path holds."""
+    """Maximum parts requested from one neighbour at a time. Default: the bandwidth-delay product."""
     memory_bytes: PositiveInt | None = None
     """Memory for items that neighbours may still request. The oldest are evicted first.
     Default: 8 MB, or 32 MB with `large` and 64 MB with `huge` pictures."""
@@ -53,5 +53,5 @@ class GossipOptions(Options, frozen=True):
     """
     load_ratio: Annotated[float, msgspec.Meta(ge=0.001, le=100)] = _GOSSIP.load_ratio
     """Share of a shared channel's time that a device and the relays around it may fill with readings.
-    More lets more frames collide. 100 turns the limit off.
+    Higher values cause more collisions. 100 turns the limit off.
     """

@@ -15,7 +15,7 @@ class ProgramOptions(Options, frozen=True):
     """Your own programs carry the observations, on Mininet (docs/guides/own-program.md)."""
 
     source: tuple[str, ...] = ()
-    """The command on each device with a sensor. It reads one observation a line, as JSON."""
+    """The command on each device with a sensor. It reads one observation per line, as JSON."""
     sink: tuple[str, ...] = ()
     """The command on each subscriber. It prints each line that reached it, or its `id`."""
     relay: tuple[str, ...] = ()

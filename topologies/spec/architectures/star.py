@@ -53,20 +53,20 @@ class StarOptions(Options, frozen=True):
     """Limit on unacknowledged messages in each direction of a connection. By default it covers two round
     trips of the sensors' traffic, and is at least 16 to the broker and 20 from it."""
     connect_timeout_s: Positive | None = None
-    """Time after which a client gives up an attempt to connect. The default is that of `keepalive_s`."""
+    """Timeout of a connection attempt. The default is that of `keepalive_s`."""
     backoff_s: Positive | None = None
-    """The longest wait before the first new attempt. It doubles with each failure. By default it follows the
+    """Maximum backoff before the first reconnect. It doubles with each failure. By default it follows the
     client's route, and is at least 0.5 s."""
     backoff_max_s: Positive | None = None
-    """The longest wait between two attempts. By default it follows the route, and is at least 8 s."""
+    """Maximum reconnect backoff. The default depends on the route, and is at least 8 s."""
     start_spread_s: Annotated[float, msgspec.Meta(ge=0, le=86_400)] | None = None
     """The longest random wait before a birdhouse first connects; its first observation ends the wait. By
     default it follows the route. With 0, all clients start at once and ping in step."""
     session_expiry_s: _BrokerInt = 86_400
-    """How long the broker keeps a persistent session, and its queue, for a client that is away. Under `up`,
+    """How long the broker keeps a persistent session, and its queue, for a disconnected client. Under `up`,
     it applies only to birdhouses."""
     failover_after: PositiveInt = 2
-    """With `standby`: lost connections and failed attempts in a row after which a client changes brokers."""
+    """With `standby`: consecutive connection failures after which a client switches brokers."""
 
     def broker_capacity_bytes(self, sources: int) -> int:
         """`broker_queue_bytes`, or its default for that many sources."""

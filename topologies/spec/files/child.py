@@ -31,7 +31,7 @@ def read_in_child(read: Callable[[], FileGraph], path: Path) -> FileGraph:
             hint = f"look for an endless loop, such as one around a bare `except:`, or {_HINT}"
             raise file_error(f"{path} did not finish within {TIME_LIMIT_S:g} s", hint) from None
         except WorkerDied as error:
-            raise file_error(f"{path} ended its process with status {error.status}", _HINT) from None
+            raise file_error(f"{path} exited with status {error.status}", _HINT) from None
     if isinstance(outcome, InputError):
         raise outcome
     return outcome

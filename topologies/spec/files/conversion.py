@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import filter as matching
 from typing import Any, Literal
 
+from topologies.rules import specs as rules
 from topologies.spec.files.graph import Attributes, FileGraph, counted, file_error, listed
 from topologies.spec.files.links import links_of
 from topologies.spec.files.names import (
@@ -55,7 +56,7 @@ def to_layout(
     if all(nodes.roles[node] != "birdhouse" for node in net):
         raise file_error(
             f"no birdhouse is connected to the hub {nodes.labels[chosen]}",
-            "a network needs two linked nodes, one of them no hub, relay, switch or sink",
+            "a network needs at least two linked nodes, including a birdhouse",
         )
 
     geography = Geography(graph, net)
@@ -73,7 +74,7 @@ def to_layout(
         *_unused("node", graph.nodes.values()),
         *_unused("link", (edge.attributes for edge in graph.edges)),
     )
-    provenance = Provenance(reason, "", taken, left, tuple(graph.warnings), tuple(graph.assumed))
+    provenance = Provenance(reason, "", taken, left, tuple(graph.diagnostics))
     return Layout(places, tuple(edges), provenance)
 
 
@@ -89,12 +90,10 @@ class _Nodes:
         self.names = device_names(written)
         self.labels = shown_labels(written)
         owners = {name: node for node, name in self.names.items()}
-        graph.warnings += [
-            f"in specs and results, {label!r} is the file's {written[owners[label]]!r}; "
-            f"the file's {label!r} is {self.names[node]!r}"
-            for node, label in written.items()
-            if label in owners and written[owners[label]] != label
-        ][:3]
+        for node, label in written.items():
+            if label in owners and written[owners[label]] != label:
+                renamed = f"{written[owners[label]]!r} to {label!r}", f"{label!r} to {self.names[node]!r}"
+                graph.report(rules.NODE_NAMES, "renamed nodes with similar names", subjects=renamed)
         self.roles: dict[str, Role] = {}
         self.with_role: set[str] = set()
         for node, data in graph.nodes.items():
@@ -167,13 +166,13 @@ def _default_hub(net: Any, nodes: _Nodes) -> tuple[str, str]:
 
     for node in net:
         if nodes.roles[node] == "hub":
-            return node, "the file calls it hub; network.hub chooses another"
+            return node, "the file calls it hub; set network.hub to change it"
     samples = None if len(net) * net.size() <= _EXACT_CENTRALITY_STEPS_MAX else _CENTRALITY_SAMPLES
     centrality = nx.betweenness_centrality(net, k=samples, seed=1)
     only_birdhouse = sum(nodes.roles[node] == "birdhouse" for node in net) == 1
     needed = ("sink", "birdhouse") if only_birdhouse else ("sink",)
     chosen = min(net, key=lambda node: (nodes.roles[node] in needed, -centrality[node], nodes.names[node]))
-    return chosen, "most shortest paths lead through it; network.hub chooses another"
+    return chosen, "most shortest paths lead through it; set network.hub to change it"
 
 
 def _drop_islands(graph: FileGraph, net: Any, nodes: _Nodes, part: Part, hub: str | None) -> None:
@@ -200,9 +199,9 @@ def _drop_islands(graph: FileGraph, net: Any, nodes: _Nodes, part: Part, hub: st
     graph.edges = [edge for edge in graph.edges if edge.a in net]
     graph.leave(len(islands), "island", f" with {counted(len(dropped), 'node')}: {listed(dropped)}")
     if part != "largest":
-        graph.warnings.append(
-            f"left out {counted(len(dropped), 'node')} without a path to the hub: the file has {sizes}; "
-            'join them with [[link]], or accept this with network.part = "largest"'
+        hint = 'Join them with [[link]], or accept this with network.part = "largest".'
+        graph.report(
+            rules.ISLANDS, f"the file has {sizes}; dropped nodes cut off from the hub", hint, dropped
         )
 
 

@@ -10,7 +10,8 @@ from pathlib import Path
 
 from anyascii import anyascii
 
-from topologies.spec.files.graph import FileGraph, file_error, listed
+from topologies.rules import specs as rules
+from topologies.spec.files.graph import FileGraph, file_error
 from topologies.spec.files.links import FILE_KEYS
 from topologies.spec.files.names import identifier, one_line
 from topologies.spec.files.quantities import factor, meaning_of, name_has_unit
@@ -68,14 +69,13 @@ def _graph(lines: list[str], path: Path) -> FileGraph:
     if (separator == ";" or re.search(r"(?m)^\d+,\d+\b", values)) and (
         grouped := re.search(r"(?m)^[1-9]\d{0,2}\.\d{3}(?![\d.,])", values)
     ):
-        graph.warnings.append(
-            f"{grouped[0]} in {path.name} is read as {float(grouped[0]):g}; write thousands without a point"
-        )
+        message = f"{grouped[0]} in {path.name} is read as {float(grouped[0]):g}"
+        graph.report(rules.VALUE_AMBIGUOUS, message, "Write thousands without a separator.")
     spellings: dict[str, list[str]] = {}
     for node in graph.nodes:
         spellings.setdefault(identifier(anyascii(node)), []).append(repr(node))
     if similar := [" and ".join(each[:3]) for each in spellings.values() if len(each) > 1]:
-        graph.warnings.append(f"similar names in {path.name} are separate devices: {listed(similar)}")
+        graph.report(rules.NODE_NAMES, "similar names are treated as separate devices", subjects=similar)
     return graph
 
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from topologies.spec.limits import check_devices, check_pairs
+from underlay.diagnostics import Diagnostic, Rule
 from underlay.errors import InputError
 from underlay.wording import abridged_list
 
@@ -39,8 +40,7 @@ class FileGraph:
     """The unit of bare numbers, by attribute."""
     taken: list[str] = field(default_factory=list)
     left: list[str] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
-    assumed: list[str] = field(default_factory=list)
+    diagnostics: list[Diagnostic] = field(default_factory=list)
 
     def add_node(self, node: str, attributes: Attributes) -> str:
         """Add or update a node, and return its id. Equivalent Unicode spellings are one id."""
@@ -55,6 +55,9 @@ class FileGraph:
         a, b = self.add_node(a, {}), self.add_node(b, {})
         self.edges.append(FileEdge(a, b, attributes, where or f"link {a} - {b}", directed))
         check_pairs(len(self.edges), KEY, "use a file with fewer links")
+
+    def report(self, rule: Rule, message: str, hint: str = "", subjects: Iterable[str] = ()) -> None:
+        self.diagnostics.append(rule(message, hint, key=KEY, subjects=subjects))
 
     def leave(self, count: int, noun: str, detail: str = "") -> None:
         """Note what is not used, if there is any of it."""

@@ -11,6 +11,7 @@ from contextlib import suppress
 from pathlib import Path
 from xml.etree.ElementTree import Element, ParseError, fromstring
 
+from topologies.rules import specs as rules
 from topologies.spec.files.graph import Attributes, FileGraph, file_error, listed
 from topologies.spec.text_files import parse_xml
 
@@ -41,7 +42,7 @@ def read_graphml(path: Path, data: bytes) -> FileGraph:
             directed = edge.get("directed", default) in ("true", "1")
             graph.add_edge(a, b, keys.attributes(edge, "edge"), directed=directed)
     if undeclared := list(graph.nodes)[declared:]:
-        graph.warnings.append(f"added nodes that only the file's edges name: {listed(undeclared)}")
+        graph.report(rules.NODE_NAMES, "added undeclared nodes that edges refer to", subjects=undeclared)
     graph.leave(len(groups), "group", f" ({listed(groups.values())}); the members are devices")
     graph.leave(to_groups, "link", " to a group")
     graph.leave(len(first.findall(".//{*}hyperedge")), "hyperedge")

@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from topologies.rules import specs as rules
 from topologies.spec.files.graph import Attributes, FileEdge, FileGraph, counted, file_error, listed
 from topologies.spec.files.positions import Geography
 from topologies.spec.files.quantities import convert, in_label, meaning_of
@@ -62,53 +63,44 @@ def links_of(
         pair = (link.a, link.b) if order[edge.a] < order[edge.b] else (link.b, link.a)
         pairs.setdefault(pair, []).append(_Candidate(link, sources, edge.directed))
     links, uses, parallel = [], Counter[str](), 0
-    one_way, unequal, lost = list[str](), list[str](), list[str]()
     for (a, b), candidates in pairs.items():
         chosen = [each for start in (a, b) if (each := _best(candidates, start))]
         first, last = chosen[0], chosen[-1]
-        link = first.link if first.link.a == a else first.link.reversed()
-        if first.directed and first is last and (link.converted.keys() - {"distance_km"} or link.attributes):
-            one_way.append(f"{a} - {b}")
-        elif first is not last and (first.directed or last.directed):
-            forward, back = _leaving(first.link, a), _leaving(last.link, b)
-            if (forward.attributes, forward.converted) != (back.attributes, back.converted):
-                if _can_differ(forward, back):
-                    link = _joined(forward, back)
-                else:
-                    unequal.append(f"{a} - {b}")
-        links.append(link)
+        links.append(_both_directions(graph, first, last, a, b))
         uses.update(list(dict.fromkeys([*first.sources, *last.sources])))
         others = [each.link for each in candidates if each is not first and each is not last]
         parallel += len(others)
-        if any(each.attributes or each.converted.keys() - {"distance_km"} for each in others):
-            lost.append(f"{a} - {b}")
+        if any(map(_has_values, others)):
+            message = "only the fastest of parallel links is used; their rates are not added"
+            graph.report(rules.VALUE_IGNORED, message, subjects=[f"{a} - {b}"])
     graph.taken += [f"{source} of {counted(count, 'link')}" for source, count in uses.items()]
     if convert_values:
-        graph.warnings += reader.warnings(between)
+        reader.report_doubts(between)
     else:
         graph.left.append("rates, delays and losses, because network.link_values is false")
-    for notes, where, note in (
-        (
-            graph.assumed,
-            one_way,
-            "directed edges without an opposite one have their values in both directions",
-        ),
-        (
-            graph.warnings,
-            unequal,
-            f"both directions take one edge's values, because of {listed(_WHOLE_LINK)}",
-        ),
-        (
-            graph.warnings,
-            lost,
-            "only the fastest of parallel links is used, in both directions, and rates are not added",
-        ),
-    ):
-        notes.extend([f"{note}: {listed(where)}"] if where else [])
     graph.leave(parallel, "parallel link", "; the fastest between two devices is used")
     graph.leave(len(graph.edges) - len(between), "link", " from a node to itself")
     graph.edges = between
     return links
+
+
+def _both_directions(graph: FileGraph, first: _Candidate, last: _Candidate, a: str, b: str) -> Edge:
+    """Combine the best edge from `a` and the best edge from `b`, which may be the same one."""
+    if first.directed and first is last and _has_values(first.link):
+        message = "a directed edge without a reverse edge applies to both directions"
+        graph.report(rules.VALUE_MISSING, message, subjects=[f"{a} - {b}"])
+    elif first is not last and (first.directed or last.directed):
+        forward, back = _leaving(first.link, a), _leaving(last.link, b)
+        if (forward.attributes, forward.converted) != (back.attributes, back.converted):
+            if _can_differ(forward, back):
+                return _joined(forward, back)
+            message = f"both directions use one edge's values, because {listed(_WHOLE_LINK)} cannot differ"
+            graph.report(rules.VALUE_IGNORED, message, subjects=[f"{a} - {b}"])
+    return first.link if first.link.a == a else first.link.reversed()
+
+
+def _has_values(link: Edge) -> bool:
+    return bool(link.attributes or link.converted.keys() - {"distance_km"})
 
 
 def _best(candidates: list[_Candidate], start: str) -> _Candidate | None:
@@ -147,7 +139,8 @@ _Values = dict[str, tuple[float, str]]
 
 class _ValueReader:
     def __init__(self, graph: FileGraph, geography: Geography) -> None:
-        self._warnings: dict[str, str] = {}
+        self._invalid: dict[str, str] = {}
+        self._guessed_units: dict[str, str] = {}
         self._unused: dict[str, None] = {}
         self._graph, self._geography = graph, geography
         self._access = {  # Shadow gives bandwidths to nodes
@@ -159,20 +152,19 @@ class _ValueReader:
             for node, data in graph.nodes.items()
         }
 
-    def warnings(self, edges: list[FileEdge]) -> list[str]:
+    def report_doubts(self, edges: list[FileEdge]) -> None:
         """Call it after `link` has taken what it can use from the edges."""
         tables = [*(edge.attributes for edge in edges), *self._graph.nodes.values()]
         names = dict.fromkeys(name for data in tables for name in data)
-        left = [
-            name for name in names if _LIKE_A_VALUE.search(name) and f"invalid {name}" not in self._warnings
-        ]
-        found = list(self._warnings.values())
+        left = [name for name in names if _LIKE_A_VALUE.search(name) and name not in self._invalid]
+        for name, example in self._invalid.items():
+            self._graph.report(rules.VALUE_IGNORED, f"ignored invalid values of {name}, such as on {example}")
+        for name, unit in self._guessed_units.items():
+            hint = f'Confirm or change this with network.units = {{ "{name}" = "{unit}" }}.'
+            self._graph.report(rules.VALUE_AMBIGUOUS, f"{name} has no unit and is read as {unit}", hint)
         if unused := [*self._unused, *left]:
-            found.append(
-                f"these link values of the file are not used: {listed(unused, 10)}; give each quantity once, "
-                "on an edge, by a name such as bandwidth_kbps, delay_ms or packetloss"
-            )
-        return found
+            hint = "Give each quantity once per edge, with a name such as bandwidth_kbps or delay_ms."
+            self._graph.report(rules.VALUE_IGNORED, "some link values are not used", hint, unused)
 
     def link(self, edge: FileEdge, names: Mapping[str, str]) -> tuple[Edge, list[str]]:
         """The link, and the sources of its values."""
@@ -245,15 +237,10 @@ class _ValueReader:
             except ValueError as error:
                 if not self._graph.free_form:
                     raise file_error(f"{where}: {name}: {error}") from error
-                self._warnings[f"invalid {name}"] = (
-                    f"ignored invalid values of {name}, as of {where}: {error}"
-                )
+                self._invalid[name] = f"{where}: {error}"
                 continue
             if meaning.assumed and not has_unit:
-                self._warnings[name] = (
-                    f"{name} has no unit in the network's file and is read as {meaning.unit}; "
-                    f'confirm or change that with network.units = {{ "{name}" = "{meaning.unit}" }}'
-                )
+                self._guessed_units[name] = meaning.unit
             del data[name]
             found[meaning.key] = (
                 value,

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from topologies.rules import specs as rules
 from topologies.spec.files.graph import Attributes, FileGraph, counted, file_error, listed
 from topologies.spec.files.links import FILE_KEYS
 from topologies.spec.files.quantities import meaning_of
@@ -43,7 +44,6 @@ def add_recorded(graph: FileGraph, recorder: Recorder) -> None:
         graph.add_node(node.name, _attributes({"role": role} | node.params))
     if routers:
         graph.taken.append(f"{counted(len(routers), 'router')} as relays: {listed(routers)}")
-    remarks: dict[str, dict[str, None]] = {}
     for a, b in links:
         (forward, notes), (backward, more) = _sent(a), _sent(b)
         if not (a.up and b.up):
@@ -53,8 +53,7 @@ def add_recorded(graph: FileGraph, recorder: Recorder) -> None:
             if forward != backward:
                 graph.add_edge(b.node.name, a.node.name, backward, directed=True)
         for note in (*notes, *more):
-            remarks.setdefault(note, {})[f"{a.node.name} - {b.node.name}"] = None
-    graph.warnings += [f"{note}: {listed(where)}" for note, where in remarks.items()]
+            graph.report(rules.SCRIPT_DIFFERS, note, subjects=[f"{a.node.name} - {b.node.name}"])
     graph.leave(len(recorder.net.controllers), "controller")
     _report_commands(graph, recorder)
 
@@ -91,7 +90,7 @@ def _sent(end: End) -> tuple[Attributes, list[str]]:
         if given.get("use_tbf") and values.keys() == {"bw"}:
             values["queue_bytes"] = round(values["bw"] * 125 * given["latency_ms"]) + _TBF_BURST_BYTES
         else:
-            unused.append("latency_ms, which is no delay but the length of TBF's own queue,")
+            unused.append("latency_ms, which is TBF's queue length and not a delay,")
     options = end.intf.params | given
     unused += [
         key for key in options if meaning_of(key) and key not in (*_LINK_VALUES, *FILE_KEYS, "latency_ms")
@@ -106,21 +105,15 @@ def _sent(end: End) -> tuple[Attributes, list[str]]:
 
 def _report_commands(graph: FileGraph, recorder: Recorder) -> None:
     if recorder.cut_short:
-        graph.warnings.append(f"read the script only up to where it stopped: {recorder.cut_short}")
+        graph.report(rules.SCRIPT_DIFFERS, f"the script stopped early: {recorder.cut_short}")
     if recorder.changed:
-        graph.warnings.append(
-            f"ignored that the script changes {listed(recorder.changed)} after it has used the network; "
-            "a [[fault]] changes a link during a run"
-        )
+        message = "ignored link changes made after the script started using the network"
+        graph.report(rules.SCRIPT_DIFFERS, message, "Use a [[fault]] instead.", recorder.changed)
     if commands := recorder.shaping_commands:
-        graph.warnings.append(
-            f"ignored {counted(len(commands), 'command')} of the script that set link values, such as "
-            f"{commands[0]!r:.80}; give the values to addLink or in a [[link]]"
-        )
+        message = f"ignored {counted(len(commands), 'traffic-shaping command')}, such as {commands[0]!r:.80}"
+        graph.report(rules.SCRIPT_DIFFERS, message, "Pass the values to addLink, or set them in a [[link]].")
     if read := [repr(command) for command, reads in recorder.local_commands.items() if reads]:
-        graph.warnings.append(
-            f"the script got no output from commands, which were not run: {listed(read, 3)}"
-        )
+        graph.report(rules.SCRIPT_DIFFERS, "the script reads output of commands that were not run", "", read)
     if commands := list(recorder.local_commands):
         graph.leave(len(commands), "command", f" for this machine: {listed(map(repr, commands), 3)}")
 
@@ -171,6 +164,8 @@ def read_miniedit(path: Path, data: bytes) -> FileGraph:
     for link in drawing.links:
         graph.add_edge(link.src, link.dest, _attributes(link.opts))
         if len(graph.nodes) > declared:
-            raise file_error(f"{path}: a link ends at {list(graph.nodes)[-1]!r}, which is no host or switch")
+            raise file_error(
+                f"{path}: a link ends at {list(graph.nodes)[-1]!r}, which is not a host or switch"
+            )
     graph.leave(len(drawing.controllers), "controller")
     return graph

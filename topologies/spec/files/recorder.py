@@ -157,7 +157,7 @@ class Recorder:
     def on_step(self) -> None:
         self._steps_left -= self.built
         if self._steps_left < 0:
-            self.on_stop("it runs on without using the network")
+            self.on_stop("it keeps running without using the network")
             self.end()
 
     def on_stop(self, reason: str) -> None:
@@ -189,7 +189,7 @@ class Recorder:
 
     def _add_net(self, original: Any, net: Any, *args: Any, **options: Any) -> None:
         if self.built:
-            self.on_stop("it makes a second Mininet")
+            self.on_stop("it creates a second Mininet")
             self.end()
         self.net = net
         original(net, *args, **options)

@@ -17,6 +17,7 @@ from pathlib import Path
 from types import FrameType, ModuleType
 from typing import Any
 
+from topologies.rules import specs as rules
 from topologies.spec.files.child import read_in_child
 from topologies.spec.files.dry_run import dry_run
 from topologies.spec.files.graph import KEY, FileGraph, file_error, listed
@@ -28,8 +29,8 @@ from underlay.errors import InputError, unknown
 _MAIN, _MODULE = "__main__", "birdhouse_network_file"
 _MAIN_BLOCK = re.compile(rb"(?<![^\r\n])if\b[^\r\n]*__main__")
 _ADVICE = {
-    r"mn_wifi|mininet\.wifi": "Mininet-WiFi is not read; describe its radios by [[channel]] with `signal`, "
-    "and its stations by [[device]] with `position_m`",
+    r"mn_wifi|mininet\.wifi": "Mininet-WiFi is not supported; describe radios by [[channel]] with `signal`, "
+    "and stations by [[device]] with `position_m`",
     r"Missing parentheses|must be parenthesized|leading zeros|TabError|"
     r"'(xrange|raw_input|basestring|unicode|long|iter(items|keys|values)|has_key)'": "this looks like "
     "Python 2; convert the file to Python 3, for example with 2to3",
@@ -54,7 +55,7 @@ def read_script(path: Path, source: bytes, call: str, seed: int) -> FileGraph:
     except InputError as error:
         with suppress(InputError):
             graph = read("")
-            graph.warnings.append(f"used the file's only topology and not its main block: {error.problem}")
+            graph.report(rules.SCRIPT_DIFFERS, f"used the topology without the main block: {error.problem}")
             return graph
         raise
 
@@ -97,7 +98,7 @@ class _Script:
                 self._graph.leave(len(_MAIN_BLOCK.findall(self._source)), "main block")
             if self._recorder.net is None:
                 raise file_error(
-                    f"{self._path}: {self._name or 'it'} returns no Topo and makes no Mininet",
+                    f"{self._path}: {self._name or 'it'} returns no Topo and creates no Mininet",
                     f'name a class or function, as in "{self._path.name}:MyTopo"',
                 )
             self._follow(self._recorder.end)

@@ -26,6 +26,10 @@ device = [
 """The range is 100 m, which cam1 exceeds from 10 to 30 s."""
 
 
+def found(spec, settings):
+    return {each.code: each for each in topologies.check(spec, settings=settings).diagnostics}
+
+
 @pytest.fixture
 def spec(tmp_path):
     (tmp_path / "walk.toml").write_text(SPEC)
@@ -52,20 +56,20 @@ def test_check_tells_the_range_the_way_and_the_time_out_of_range(spec):
         "air reaches 100 m, and is slower beyond 24 m",
         "cam1 moves 320 m, from [20, 0] to [20, 0]",
     )
-    assert checked.warnings[0].endswith("cam1 (about 20 %)")
-    assert "cam1 changes no link" in topologies.check(spec, settings={"channel": []}).warnings[0]
+    gap = found(spec, {})["out-of-range"]
+    assert (gap.subjects, round(gap.magnitude * 100)) == (("cam1",), 20)
+    assert found(spec, {"channel": []})["unused-key"].key.endswith(".track")
 
 
 def test_a_walker_who_meets_nobody_is_a_warning_and_delivers_nothing(spec, tmp_path):
     settings = {"device.2.track": {"area_m": [1e5, 1e5]}}
-    assert topologies.check(spec, settings=settings).warnings[0].startswith("cam1 is never in range")
+    assert found(spec, settings)["never-in-range"].subjects == ("cam1",)
     run = topologies.run(spec, fabric="simulation", settings=settings, out=tmp_path / "out", report=False)
     assert run.summary.row["delivery_ratio_ever"] == pytest.approx(0.5, abs=0.05)
 
 
 def test_check_warns_of_a_walker_with_a_link(spec):
-    warnings = topologies.check(spec, settings={"network.sink_at": ["hub", "cam1"]}).warnings
-    assert "at any distance by the link cam1-sink" in warnings[0]
+    assert found(spec, {"network.sink_at": ["hub", "cam1"]})["motion-ignored"].subjects == ("cam1-sink",)
 
 
 @pytest.mark.parametrize(("factor", "warned"), [(7, True), (11, False)])
@@ -75,7 +79,8 @@ def test_check_knows_the_range_of_a_lower_spreading_factor(spec, factor, warned)
         "channel.0.profile": "lora-sf12",
         "channel.0.spreading_factors": {"cam1": factor},
     }
-    assert ("cam1 (about 100 %)" in str(topologies.check(spec, settings=settings).warnings)) == warned
+    gap = found(spec, settings).get("out-of-range")
+    assert (gap is not None and (gap.subjects, gap.magnitude) == (("cam1",), 1)) == warned
 
 
 def test_a_run_is_silent_out_of_range_and_its_report_draws_the_way(spec, tmp_path):

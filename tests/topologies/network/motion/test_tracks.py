@@ -92,7 +92,7 @@ def test_a_table_without_times_gives_fixed_positions(tracks, track, content):
 
 
 def test_fixed_positions_under_other_names_are_refused(tracks):
-    with pytest.raises(InputError, match="'cam02' is no device"):
+    with pytest.raises(InputError, match="'cam02' is not a device"):
         tracks('"walk"', "name,x,y\ncam02,5,0\ncam01,0,0", '["cam1", "cam2"]')
 
 
@@ -138,7 +138,7 @@ def test_random_waypoints_depend_on_seed_and_device_and_never_end(tracks):
         ('"walk"', "time,x,y\n0,1,2\n1,left,2", "line 3: x is 'left'"),
         ('"walk"', "time,lat,lon\n0,5231.2,1324.3", "line 2: .* not a latitude"),
         ('"walk"', "time,who,x,y\n0,a,0,0\n0,b,99,0", "two places"),
-        ('"walk"', "time,device,x,y\n0,cam2,0,0\n0,cam3,0,0", "no track of cam1"),
+        ('"walk"', "time,device,x,y\n0,cam2,0,0\n0,cam3,0,0", "no track for cam1"),
         ('"walk"', "time,device,x,y\n0,a,0,0\n0,b,0,0", 'name = "a"'),
         ('"walk"', "Zeit,device,x,y\n0,a,0,0\n9,a,5,0", "second position, but found no column of times"),
         ('"walk"', "Zeit,x,y\n0,0,0\n9,5,0", "has no times"),
@@ -147,7 +147,7 @@ def test_random_waypoints_depend_on_seed_and_device_and_never_end(tracks):
         ('"walk"', GPX[:-9], "not valid XML"),
         ('"walk"', "<kml/>", "not GPX"),
         ('"walk"', SETDEST + '$ns_ at $t "$node_(0) setdest 1 2 3"', "line 7"),
-        ('"walk"', SETDEST.replace("Y_", "Z_"), "node 0 has no start"),
+        ('"walk"', SETDEST.replace("Y_", "Z_"), "node 0 has no initial position"),
     ],
     ids=lambda text: text[:20],
 )

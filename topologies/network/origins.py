@@ -1,0 +1,88 @@
+"""Tracks which spec key supplies each value of a link, channel or device, to find keys without effect.
+
+The builders declare each table and record where they apply it. A key that supplies no value in the finished
+network has no effect, whatever the cause. A key set to its default does not count as written, because the
+spec saved with a run lists all defaults.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Hashable, Iterable, Iterator
+from functools import cache
+from typing import NamedTuple
+
+import msgspec
+
+from topologies.rules import specs as rules
+from topologies.spec.model import DownSettings
+from topologies.spec.profiles import AUTO
+from underlay.diagnostics import Diagnostic
+
+_fields = cache(msgspec.structs.fields)
+_SELECTORS = ("between", "remove", "name", "members", "pairs", "devices")
+"""These keys choose what a table applies to, and supply no value."""
+
+
+class Key(NamedTuple):
+    table: str
+    name: str
+
+    @property
+    def value_name(self) -> str:
+        """The downlink rate has two spellings."""
+        return "down.rate_kbps" if self.name == "down_rate_kbps" else self.name
+
+
+def keys_of(table: str, settings: msgspec.Struct) -> Iterator[Key]:
+    """The keys that a table sets."""
+    for field in _fields(type(settings)):
+        value = getattr(settings, field.name)
+        if isinstance(value, DownSettings):
+            yield from (Key(table, f"down.{name}") for name in value.given())
+        elif field.name not in _SELECTORS and value not in (None, field.default, AUTO):
+            yield Key(table, field.name)
+
+
+class Origins:
+    """The origin of every value. A target is any hashable that identifies a link, channel or device."""
+
+    def __init__(self) -> None:
+        self._written: list[Key] = []
+        self._origins: dict[Hashable, dict[str, Key]] = {}
+        self._reasons: dict[Key, str] = {}
+
+    def declare(self, table: str, settings: msgspec.Struct) -> list[Key]:
+        """Register a table of the spec, and return its keys."""
+        keys = list(keys_of(table, settings))
+        self._written += keys
+        return keys
+
+    def apply(self, target: Hashable, keys: Iterable[Key]) -> None:
+        """Record that these keys now supply the target's values."""
+        for key in keys:
+            values = self._origins.setdefault(target, {})
+            if earlier := values.get(key.value_name):
+                self._reasons[earlier] = f"overridden by {key.table}"
+            values[key.value_name] = key
+
+    def drop(self, target: Hashable, reason: str, names: Collection[str] | None = None) -> None:
+        """Record that the target does not use the named values. By default it uses none."""
+        values = self._origins.get(target, {})
+        for name in [name for name in values if names is None or name in names]:
+            self._reasons[values.pop(name)] = reason
+
+    def unused_keys(self) -> Iterator[Diagnostic]:
+        """One warning for each table and cause."""
+        used = {key for values in self._origins.values() for key in values.values()}
+        unused: dict[tuple[str, str], list[str]] = {}
+        for key in self._written:
+            if key not in used:
+                reason = self._reasons.get(key, "the network has no such links")
+                unused.setdefault((key.table, reason), []).append(key.name)
+        for (table, reason), names in unused.items():
+            if len(names) == 1:
+                yield rules.UNUSED_KEY(f"has no effect: {reason}", key=f"{table}.{names[0]}")
+            else:
+                yield rules.UNUSED_KEY(
+                    f"{len(names)} keys have no effect: {reason}", key=table, subjects=names
+                )
