@@ -10,6 +10,7 @@
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -17,23 +18,23 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from topologies import examples_folder, quickstart
-from topologies.checks.checking import Checked as Checked
+from topologies.checks.checked import Checked as Checked
 from topologies.checks.checking import check_spec
+from topologies.combining import combined
 from topologies.given import AnySpec, Architecture, Architectures, Given, given, single, swept, whole
 from topologies.metrics.difference import Diff
 from topologies.metrics.difference import diff as compare_runs
+from topologies.network.topology import Topology
 from topologies.planning.experiment import Experiment, build_experiment
 from topologies.planning.roaming import baseline_of
-from topologies.reporting.combining import combined
 from topologies.results import Comparison as Comparison
 from topologies.results import Run as Run
 from topologies.results import load as load
 from topologies.running.comparison import plan_comparison, run_comparison
 from topologies.running.fabrics import choose_fabric, enforcer_of
 from topologies.running.folders import atomic_folder, new_folder, writing
-from topologies.running.messages import log_remarks
 from topologies.running.progress import Progress, watched
-from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
+from topologies.running.runner import OnMessage, known_before, quiet, run_experiment, warnings_to, write_page
 from topologies.running.targets import check_target
 from topologies.spec.model import Spec
 from topologies.spec.protocols import check_name, name_of
@@ -44,6 +45,7 @@ from topologies.studies.campaigns.results import Campaign as Campaign
 from topologies.studies.questions.asking import Answer as Answer
 from topologies.studies.questions.asking import question as question
 from topologies.study_folders import is_campaign, is_study
+from underlay import diagnostics
 from underlay.errors import InputError
 
 if TYPE_CHECKING:
@@ -51,6 +53,7 @@ if TYPE_CHECKING:
     from underlay.emulation.run.control import Injected
 
 Result = Path | str | Run | Comparison | Campaign
+_log = logging.getLogger("birdhouse")
 
 
 def check(
@@ -60,17 +63,23 @@ def check(
     plot: Path | str | None = None,
     architectures: Architectures = (),
     execute: bool = True,
-    say: OnMessage = log_remarks,
+    say: OnMessage = _log.warning,
 ) -> Checked:
     """Read a spec and everything it refers to, and build its plans. Raises InputError.
 
     `plot` is an SVG, PNG or PDF file to draw the network in. `architectures` replace the spec's list.
 
-    This executes the spec's protocols, job files and Mininet script. Each is first named to `say`, which logs
-    it by default. With `execute=False` none is executed, and `unchecked` lists what that leaves open.
+    This executes the spec's protocols, job files and Mininet script. Each is first announced to `say`, or
+    logged. With `execute=False` none is executed, and `unchecked` lists what that leaves open.
     """
-    checked, _ = check_spec(spec, settings, plot, architectures, execute=execute, say=say)
-    return checked
+
+    def draw(topology: Topology, name: str) -> None:
+        from topologies.reporting.charts.network_plot import plot_network  # matplotlib is slow to import
+
+        plot_network(topology, name, Path(plot or ""))
+
+    drawing = None if plot is None else draw
+    return check_spec(spec, settings, drawing, architectures, execute=execute, say=say)[0]
 
 
 def run(
@@ -83,7 +92,7 @@ def run(
     pcap: bool = False,
     out: Path | str | None = None,
     command: str = "",
-    say: OnMessage = log_remarks,
+    say: OnMessage = quiet,
     report: bool = True,
     messages: bool = False,
 ) -> Run:
@@ -113,19 +122,23 @@ def run(
     baseline = baseline_of(experiment.spec)
     planned = [experiment.name] * (1 if baseline is None else 2)
     progress = Progress(say if chosen.fabric == "simulation" else quiet, planned)
-    with atomic_folder(folder) as partial, progress:
-        with watched(progress.update, experiment.name, experiment) as pauses:
-            run_experiment(experiment, chosen, partial, say, pauses, command=command)
-        if baseline is not None:
-            say("the same run without the roaming controller")
-            (partial / Run.BASELINE).mkdir()
-            alone = msgspec.structs.replace(experiment, spec=baseline)
-            with watched(progress.update, Run.BASELINE, alone) as pauses:
-                run_experiment(alone, chosen, partial / Run.BASELINE, quiet, pauses, command=command)
-        if report:
-            shown = Run(partial).with_baseline()
-            write_page([each.folder for each in shown.runs], partial / "report.html", shown.names)
-    return Run(folder)
+    with warnings_to(say):
+        diagnostics.report(known := known_before(experiment, chosen))
+        with atomic_folder(folder) as partial, progress:
+            with watched(progress.update, experiment.name, experiment) as pauses:
+                run_experiment(experiment, chosen, partial, say, pauses, known=known, command=command)
+            if baseline is not None:
+                say("repeating the run without the roaming controller")
+                (partial / Run.BASELINE).mkdir()
+                alone = msgspec.structs.replace(experiment, spec=baseline)
+                with watched(progress.update, Run.BASELINE, alone) as pauses:
+                    run_experiment(alone, chosen, partial / Run.BASELINE, quiet, pauses, command=command)
+            if report:
+                shown = Run(partial).with_baseline()
+                write_page([each.folder for each in shown.runs], partial / "report.html", shown.names)
+        result = Run(folder)
+        diagnostics.report(result.diagnostics)
+    return result
 
 
 def compare(
@@ -141,7 +154,7 @@ def compare(
     pcap: bool = False,
     out: Path | str | None = None,
     command: str = "",
-    say: OnMessage = log_remarks,
+    say: OnMessage = quiet,
     report: bool = True,
     repeat_late: bool = True,
     workers: int | None = None,
@@ -173,16 +186,17 @@ def compare(
         kill=whole(kill, "kill"),
         targeted=targeted,
     )
-    return run_comparison(
-        cases,
-        fabric=fabric,
-        out=out,
-        command=command,
-        say=say,
-        report=report,
-        repeat_late=repeat_late,
-        workers=workers,
-    )
+    with warnings_to(say):
+        return run_comparison(
+            cases,
+            fabric=fabric,
+            out=out,
+            command=command,
+            say=say,
+            report=report,
+            repeat_late=repeat_late,
+            workers=workers,
+        )
 
 
 def up(
@@ -196,7 +210,7 @@ def up(
     token: str = "",
     keep: Path | str | None = None,
     ready: Callable[[list[Endpoint]], None] = lambda _: None,
-    say: OnMessage = log_remarks,
+    say: OnMessage = quiet,
 ) -> None:
     """Build the network on Mininet and keep it up until interrupted. Needs root.
 
@@ -217,17 +231,18 @@ def up(
     experiment = _experiment(source, seed, settings, unending=True)
     chosen = choose_fabric(experiment.spec, "mininet", len(experiment.topology.roles), [experiment.name])
     folder = None if keep is None else Path(keep)
-    keep_up(
-        experiment,
-        enforcer_of(chosen),
-        cli=cli,
-        say=say,
-        ports=ports,
-        token=token,
-        ready=ready,
-        keep=folder,
-        file=source.file.name,
-    )
+    with warnings_to(say):
+        keep_up(
+            experiment,
+            enforcer_of(chosen),
+            cli=cli,
+            say=say,
+            ports=ports,
+            token=token,
+            ready=ready,
+            keep=folder,
+            file=source.file.name,
+        )
 
 
 def fault(kind: str, *, run: str | None = None, **keys: Any) -> Injected:
@@ -244,22 +259,26 @@ def fault(kind: str, *, run: str | None = None, **keys: Any) -> Injected:
 def report(folders: Iterable[Result] | Result, target: Path | str) -> Path:
     """Write a self-contained HTML report from one or more results or their folders, and return its path.
 
-    Raises InputError if a folder holds no results, or the file is no earlier export or cannot be written.
+    Raises InputError if a folder holds no results, or the file is not an earlier export or cannot be written.
     """
     results = [folders] if isinstance(folders, str | Path) or hasattr(folders, "folder") else folders
     paths = [_folder(each) for each in results]
     check_target(Path(target))
     if len(paths) == 1 and is_study(paths[0]):
         return _write_study_report(paths[0], Path(target))
-    shown = combined(paths)
-    with writing(target):
-        write_page(shown.runs, Path(target), shown.names, shown.warnings)
+    with diagnostics.collecting():
+        shown = combined(paths)
+        diagnostics.report(shown.warnings)
+        with writing(target):
+            write_page(shown.runs, Path(target), shown.names, shown.warnings)
     return Path(target)
 
 
 def diff(a: Run | Path | str, b: Run | Path | str) -> Diff:
     """Compare two runs: their settings, their metrics, and where their traces diverge."""
-    return compare_runs(_single(_folder(a)).folder, _single(_folder(b)).folder)
+    result = compare_runs(_single(_folder(a)).folder, _single(_folder(b)).folder)
+    diagnostics.report(result.diagnostics)
+    return result
 
 
 def new(path: Path | str, *, protocol: bool = False) -> Path:
@@ -291,7 +310,7 @@ def _write_study_report(folder: Path, target: Path) -> Path:
     if is_campaign(folder):
         campaign = Campaign(folder)
         if next(campaign.missing(), None) is not None:
-            raise InputError("is unfinished", file=folder, hint=f"`birdhouse campaign {folder}` goes on")
+            raise InputError("is unfinished", file=folder, hint=f"resume: birdhouse campaign {folder}")
         page = campaign_report.render(campaign)
     else:
         page = lifetime_report.render(LifetimeStudy.read(folder))

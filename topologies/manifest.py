@@ -9,9 +9,10 @@ from typing import Any, Literal
 
 import msgspec
 
+from topologies.rules import runs as rules
 from underlay.diagnostics import Diagnostic
 from underlay.energy import Radio
-from underlay.errors import InputError
+from underlay.errors import InputError, unknown
 from underlay.link import LINK_KEYS, LinkSpec
 from underlay.network import Device, Network
 
@@ -138,7 +139,7 @@ class Manifest(msgspec.Struct, frozen=True):
     """The command that reproduces the run."""
     versions: dict[str, str] = {}
     notes: tuple[str, ...] = ()
-    """Effects that this run does not model or enforce."""
+    """The texts of `diagnostics`."""
     schema: int = SCHEMA_VERSION
     set_aside: tuple[str, ...] = ()
     """For each earlier attempt that this run replaces, why it was invalid."""
@@ -153,7 +154,7 @@ class Manifest(msgspec.Struct, frozen=True):
     dilation: float = 1.0
     """How many times slower than real time the emulation ran. All other times are the experiment's."""
     has_sensors: bool = True
-    """Without any, there is no delivery to speak of."""
+    """Without sensors, the delivery figures do not apply."""
     inputs: dict[str, str] = {}
     """The SHA-256 of the protocol and of each file that the spec names, by the name in the original spec."""
     has_own_protocol: bool = False
@@ -166,6 +167,22 @@ class Manifest(msgspec.Struct, frozen=True):
     def sinks(self) -> frozenset[str]:
         """The sink and all other gateways."""
         return frozenset((self.sink, *(device.name for device in self.devices if device.role == "sink")))
+
+    def device_named(self, name: str, key: str) -> str:
+        """Resolve a device's name or label to its name in the trace. Raises InputError about `key`."""
+        names = {each.label: each.name for each in self.devices if each.label}
+        names |= {each.name: each.name for each in self.devices}
+        if name not in names:
+            raise unknown("device", name, list(names), key)
+        return names[name]
+
+    def validity_diagnostics(self) -> list[Diagnostic]:
+        """A warning if the run is invalid or not verified."""
+        if self.verdict.validity == "valid":
+            return []
+        rule = rules.INVALID_RUN if self.verdict.validity == "invalid" else rules.UNVERIFIED_RUN
+        message = f"the run is {self.verdict.validity.upper()}: {self.verdict.reason}"
+        return [rule(message, subjects=[f"{self.architecture}, seed {self.seed}"], magnitude=1)]
 
     def write(self, folder: Path) -> None:
         """Write `manifest.json` into the run's folder."""

@@ -20,10 +20,13 @@ from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.causes import Finding
 from topologies.metrics.ledger.reasons import clause, faults_of, ranked_faults, reasons
-from topologies.metrics.ledger.totals import FATE_WORDS, Fates
+from topologies.metrics.ledger.totals import FATE_WORDS, Fates, Reason
+from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.usage_series import total
-from underlay.errors import InputError, unknown
+from topologies.rules import runs as rules
+from underlay.diagnostics import Diagnostic, visible
+from underlay.errors import InputError
 from underlay.support.intervals import length, within
 from underlay.wording import with_article
 
@@ -33,41 +36,26 @@ EVENTS_MAX = 8
 def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: bool = False) -> Why:
     """`subject` is a device or an observation's id. Raises InputError."""
     books = Books(TraceData.of(folder))
-    accounts, manifest = books.accounts, books.trace.manifest
-    misses, in_storage = accounts.misses, books.storage_misses
-    use = StoreUse(books)
-    device = _device_of(books, subject)
-    stalls = dict([*_client_events(books, use), *_stalls(books)])
-    events = list(stalls)
+    manifest, use = books.trace.manifest, StoreUse(books)
+    device = manifest.device_named(subject.rsplit(":", 1)[0], "DEVICE") if subject else ""
+    id_ = f"{device}:{_number_of(books, device, subject)}" if subject and ":" in subject else ""
+    is_source = device in books.trace.counted.sources
+    misses, in_storage, by_kind = _selected(books, device, id_)
     code = code_to_replay(folder, manifest)
     flags = ("--trust",) if code and trust else ()
-    replays = [replay_command(str(folder), *during(*period), *flags) for period in stalls.values() if period]
-    by_kind = accounts.by("kind")
-    if subject and ":" in subject:
-        subject = f"{device}:{_number_of(books, device, subject)}"
-        misses, in_storage = (
-            [each for each in found if each.id == subject] for found in (misses, in_storage)
-        )
-        by_kind, events = accounts.of([subject]), list(_story(books, subject, misses))
-        replays = []
+    events: list[str] = []
+    replays: list[str] = []
+    if id_:
+        events = list(_story(books, id_, misses))
         if events and not misses and not in_storage:  # Otherwise its reason has the command.
-            replays = [
-                *[""] * (len(events) - 1),
-                replay_command(str(folder), "--observation", subject, *flags),
-            ]
-    elif device in books.trace.counted.sources:
-        misses, in_storage = (
-            [each for each in found if each.source == device] for found in (misses, in_storage)
-        )
-        by_kind, events = accounts.of(id_ for id_ in accounts.ids if id_.rpartition(":")[0] == device), []
-        replays = []
-    elif device:
-        misses, in_storage = (
-            [each for each in found if _involves(each, device)] for found in (misses, in_storage)
-        )
+            replays = [""] * (len(events) - 1) + [replay_command(str(folder), "--observation", id_, *flags)]
+    elif not is_source:
+        stalls = dict([*_client_events(books, use), *_stalls(books)])
+        events = list(stalls)
+        replays = [replay_command(str(folder), *during(*each), *flags) for each in stalls.values() if each]
     result = Why(
         run=str(folder),
-        subject=subject if subject and ":" in subject else device,
+        subject=id_ or device,
         answer="",
         window_s=(manifest.warmup_s, manifest.stop_s),
         deadline_s=manifest.deadline_s,
@@ -75,26 +63,40 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
         by_kind=by_kind,
         reasons=reasons(misses),
         storage_reasons=reasons(in_storage),
-        limits=() if subject and ":" in subject else accounts.resources.limits(device),
+        limits=() if id_ else books.accounts.resources.limits(device),
         events=tuple(events),
         replays=tuple(replays),
         replay_executes=code,
         trusted=trust,
-        notes=tuple(_notes(books)),
     )
-    said = [_answer(books, result)] if manifest.has_sensors or not use.clients else []
-    if use.clients and not (subject and said):
-        said.append(_client_answer(use.clients))
-    result = replace(result, answer=" ".join(said))
-    if not test:
-        return result
-    stalled = [] if subject else [faults_of(books.storage.of_stall(*each)) for each in books.stalls.periods]
-    stalled += [tuple(books.outages)] if use.clients and not subject else []
-    suspects = dict.fromkeys([*ranked_faults([*misses, *in_storage]), *(f for each in stalled for f in each)])
-    own = result.subject if device in books.trace.counted.sources else ""
-    found, notes = repeats(folder, books, list(suspects), own, trust=trust)
-    result = replace(result, repeats=found, notes=(*result.notes, *notes))
-    return replace(result, answer=result.answer + _refutation(result))
+    found = list(_diagnostics(books))
+    if test:
+        suspects = [*ranked_faults([*misses, *in_storage]), *(() if subject else _store_faults(books, use))]
+        own = result.subject if is_source else ""
+        repeated, notes = repeats(folder, books, list(dict.fromkeys(suspects)), own, trust=trust)
+        result, found = replace(result, repeats=repeated), found + notes
+    answer = _answer(books, use.clients, result) + _refutation(result)
+    shown = visible(found, manifest.ignore)
+    return replace(result, answer=answer, diagnostics=shown, notes=tuple(map(str, shown)))
+
+
+def _selected(books: Books, device: str, id_: str) -> tuple[list[Miss], list[Miss], dict[str, Fates]]:
+    """The subject's misses in the network and in storage, and its fates by kind."""
+    accounts = books.accounts
+    both = accounts.misses, books.storage_misses
+    if id_ or device in books.trace.counted.sources:
+        misses, in_storage = ([m for m in each if (id_ or device) in (m.id, m.source)] for each in both)
+        ids = [id_] if id_ else [each for each in accounts.ids if each.rpartition(":")[0] == device]
+        return misses, in_storage, accounts.of(ids)
+    misses, in_storage = ([m for m in each if not device or _involves(m, device)] for each in both)
+    return misses, in_storage, accounts.by("kind")
+
+
+def _store_faults(books: Books, use: StoreUse) -> Iterator[Outage]:
+    for period in books.stalls.periods:
+        yield from faults_of(books.storage.of_stall(*period))
+    if use.clients:
+        yield from books.outages
 
 
 def _refutation(result: Why) -> str:
@@ -111,12 +113,19 @@ def _refutation(result: Why) -> str:
     return f" But the test shows that there is another cause too: without {repeat.without}, {more} on time."
 
 
-def _answer(books: Books, result: Why) -> str:
+def _answer(books: Books, clients: Clients | None, result: Why) -> str:
+    if clients and not books.trace.manifest.has_sensors:
+        return _client_answer(clients)
+    delivery = _delivery_answer(books, result)
+    return f"{delivery} {_client_answer(clients)}" if clients and not result.subject else delivery
+
+
+def _delivery_answer(books: Books, result: Why) -> str:
     fates, subject = result.fates, result.subject
     main = max((*result.reasons[:1], *result.storage_reasons[:1]), key=lambda each: each.count, default=None)
     if ":" in subject:
         if not fates.scheduled:
-            return f"{subject} was due outside the counted time, so no figure includes it."
+            return f"{subject} was due outside the measurement window, so no figure includes it."
         if main is None:
             return f"{subject} was on time."
         some = f" for {main.count} of {fates.scheduled} subscribers" if fates.scheduled > 1 else ""
@@ -127,45 +136,47 @@ def _answer(books: Books, result: Why) -> str:
         held = sum(each.count for each in (*result.reasons, *result.storage_reasons))
         if main is None:
             return f"No delivery was late or missing because of {with_article(subject)}."
-        return f"{held:,} deliveries were held back at {with_article(subject)}; the main reason: {main.text}."
+        return f"{held:,} deliveries were held up at {with_article(subject)}. Main reason: {main.text}."
     if not books.trace.manifest.has_sensors:
         return "The spec has no sensors, so there is no delivery to explain."
     if not fates.scheduled:
-        return "No observation was due in the counted time."
+        return "No observation was due in the measurement window."
     whose, share = f" from {subject}" if subject else "", percent(fates.ratio or 0.0)
-    said = [f"{fates.on_time:,} of {fates.scheduled:,} deliveries{whose} were on time ({share})."]
+    sentences = [f"{fates.on_time:,} of {fates.scheduled:,} deliveries{whose} were on time ({share})."]
     if result.reasons:
         missed, first = fates.scheduled - fates.on_time, result.reasons[0]
-        which = "The reason" if first.count == missed else f"The main reason, for {first.count:,} of the rest"
-        said.append(f"{which}: {first.text}.")
+        which = "Reason" if first.count == missed else f"Main reason ({first.count:,} of the misses)"
+        sentences.append(f"{which}: {first.text}.")
     if result.storage_reasons:
-        cause = result.storage_reasons[0].text
-        lost = sum(each.fates.get("lost_in_storage", 0) for each in result.storage_reasons)
-        late = sum(each.count for each in result.storage_reasons) - lost
-        harm = " and ".join([f"lost {lost:,}"] * bool(lost) + [f"was too late for {late:,}"] * bool(late))
-        mostly = "mostly " * bool(result.storage_reasons[1:])
-        said.append(f"Of the counted observations, storage {harm}, {mostly}because {cause}.")
+        sentences.append(_storage_answer(result.storage_reasons))
     elif not subject and (stalled_s := length(within(books.stalls.periods, *result.window_s))):
-        said.append(f"Storage was unavailable for {seconds(stalled_s)}.")
-    return " ".join(said)
+        sentences.append(f"Storage was unavailable for {seconds(stalled_s)}.")
+    return " ".join(sentences)
+
+
+def _storage_answer(found: Sequence[Reason]) -> str:
+    lost = sum(each.fates.get("lost_in_storage", 0) for each in found)
+    counts = {"lost in storage": lost, "not stored in time": sum(each.count for each in found) - lost}
+    harm = " and ".join(f"{n:,} {'was' if n == 1 else 'were'} {what}" for what, n in counts.items() if n)
+    return f"Of the observations, {harm}, {'mostly ' if found[1:] else ''}because {found[0].text}."
 
 
 def _client_answer(clients: Clients) -> str:
     if clients.availability is None:
-        return "No client made a call in the counted time."
-    said = [
-        f"{clients.answered:,} of {clients.calls:,} calls of the clients were answered, "
+        return "No client made a call in the measurement window."
+    sentences = [
+        f"{clients.answered:,} of {clients.calls:,} client calls were answered, "
         f"{per_second(clients.throughput_per_s or 0.0)}."
     ]
     if clients.shed:
-        said.append(f"{clients.shed:,} were shed, because client.outstanding_max calls were under way.")
+        sentences.append(f"{clients.shed:,} were shed, because client.outstanding_max calls were in flight.")
     if clients.availability < 1:
-        said.append(f"The store was available for {percent(clients.availability)} of the time.")
+        sentences.append(f"The store was available for {percent(clients.availability)} of the time.")
     if clients.limit:
-        said.append(f"The limit: {clients.limit}.")
+        sentences.append(f"Bottleneck: {clients.limit}.")
     if clients.stale_reads:
-        said.append(f"{clients.stale_reads:,} of {clients.reads:,} reads were stale (client.read_from).")
-    return " ".join(said)
+        sentences.append(f"{clients.stale_reads:,} of {clients.reads:,} reads were stale (client.read_from).")
+    return " ".join(sentences)
 
 
 def _client_events(books: Books, use: StoreUse) -> list[tuple[str, tuple[float, float]]]:
@@ -173,17 +184,23 @@ def _client_events(books: Books, use: StoreUse) -> list[tuple[str, tuple[float, 
     end_s = books.trace.manifest.duration_s
     found = [(str(c), (c.at_s, min(c.end_s, end_s))) for c in (use.changes.each if use.changes else ())]
     for each in stall_evidence(use, Blame(books.trace, books.outages))[:EVENTS_MAX]:
-        faults = f" ({'; '.join(each.blame)})" * bool(each.blame)
+        faults = f" ({'; '.join(each.blame)})" if each.blame else ""
         found.append((f"{each.start_s:.2f} s: {each.detail}{faults}", (each.start_s, each.end_s)))
     return sorted(found, key=lambda event: event[1])
 
 
-def _notes(books: Books) -> Iterator[str]:
+def _diagnostics(books: Books) -> Iterator[Diagnostic]:
+    yield from books.trace.manifest.validity_diagnostics()
+    yield from books.trace.programs.diagnostics()
+    if not books.trace.complete:
+        yield rules.TRUNCATED_TRACE("the trace ends before the run did")
+    yield from map(rules.UNCERTAIN_REASON, _uncertainties(books))
+
+
+def _uncertainties(books: Books) -> Iterator[str]:
     trace = books.trace
-    if trace.manifest.verdict.validity == "invalid":
-        yield f"The run is INVALID, so the true reason may be this machine: {trace.manifest.verdict.reason}"
     if not trace.counted.schedule_known and trace.manifest.has_sensors:
-        yield "The run's schedule is not known, so observations that were never made are not counted."
+        yield "the run's schedule is unknown, so only generated observations are counted"
     if trace.schedule.architecture == "unconfirmed" and books.ledger.fates.under_way:
         start_s = trace.manifest.warmup_s
         dropped = sum(
@@ -191,25 +208,15 @@ def _notes(books: Books) -> Iterator[str]:
         )
         named = sum(each.count for each in books.ledger.reasons if each.cause == "link-queue")
         if (unnamed := min(round(dropped) - named, books.ledger.fates.under_way)) > 0:
-            yield (
-                f"Up to {unnamed:,} of the run's pairs under way were dropped at a full queue; "
-                "a longer cooldown_s tells which."
-            )
+            yield f"up to {unnamed:,} deliveries in flight were dropped at a full queue; increase cooldown_s"
     if trace.schedule.architecture == "protocol" and books.ledger.reasons:
-        yield (
-            "For your own protocol, each reason is a guess from its messages, and so is lost or under way. "
-            "Where a fault and lost frames meet, it can name the wrong one; --test checks the faults."
-        )
+        yield "fates and reasons are inferred from your protocol's messages; --test verifies the faults"
     if any(each.group == "held" for each in books.ledger.reasons):
-        yield "Birdhouse cannot see what your protocol waited for. It may have been a message that was lost."
-    if trace.schedule.architecture == "program":
-        if books.ledger.fates.lost:
-            yield "Birdhouse cannot see into your programs: what they still hold may count as lost."
-        yield from (f"Birdhouse {each}" for each in trace.programs.warnings())
+        yield "Birdhouse cannot see what your protocol waited for; it may have been a lost message"
+    if trace.schedule.architecture == "program" and books.ledger.fates.lost:
+        yield "observations that your programs still hold at the end may count as lost"
     if early := ran_ahead(trace):
         yield early
-    if not trace.complete:
-        yield "The trace is incomplete: it ends before the run did."
 
 
 def _stalls(books: Books) -> Iterator[tuple[str, tuple[float, float] | None]]:
@@ -239,18 +246,16 @@ def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
         steps.append((due_s, f"{kind} due on {source}"))
     if made := trace.made.get(id_):
         rounded = steps and 0 < steps[0][0] - made.t_s < 1e-3
-        steps.append((steps[0][0] if rounded else made.t_s, f"made, {made.size_bytes:,} bytes"))
+        steps.append((steps[0][0] if rounded else made.t_s, f"generated, {made.size_bytes:,} bytes"))
     qos = trace.schedule.options.get("qos")
-    copied = (
-        "copied to" if qos is None else "acknowledged by the broker on" if qos else "sent to the broker on"
-    )
+    copied = {None: "copied to", 0: "sent to the broker on"}.get(qos, "acknowledged by the broker on")
     steps += [(t_s, f"{copied} {device}") for t_s, device in trace.sightings.copies.get(id_, ())]
     arrived = trace.arrived.get(id_, {})
     if track := trace.sightings.tracks.get(id_):
         hops = ((device, each.sender) for device, each in track.came.items() if device not in arrived)
-        steps += [(track.reached_s[device], f"came to {device} from {sender}") for device, sender in hops]
+        steps += [(track.reached_s[device], f"arrived at {device} from {sender}") for device, sender in hops]
         steps += [
-            (t_s, f"{sender} sent it to {device}{' for the last time' * (t_s > first_s)}, in vain")
+            (t_s, f"{sender} {'last sent' if t_s > first_s else 'sent'} it to {device} without success")
             for device, senders in track.unanswered.items()
             for sender, first_s, last_s in senders.values()
             for t_s in dict.fromkeys((first_s, last_s))
@@ -263,19 +268,6 @@ def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
     lines = lines if len(lines) <= 2 * EVENTS_MAX else [*lines[:EVENTS_MAX], "...", *lines[-EVENTS_MAX:]]
     yield from lines
     yield from [describe(miss) for miss in misses if miss.arrived_s == inf][:EVENTS_MAX]
-
-
-def _device_of(books: Books, subject: str | None) -> str:
-    if not subject:
-        return ""
-    devices = books.trace.manifest.devices
-    names = {each.label: each.name for each in devices if each.label} | {
-        each.name: each.name for each in devices
-    }
-    name = subject.rpartition(":")[0] if ":" in subject else subject
-    if name not in names:
-        raise unknown("device", name, list(names), "DEVICE")
-    return names[name]
 
 
 def _number_of(books: Books, device: str, subject: str) -> int:

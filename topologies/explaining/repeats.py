@@ -21,6 +21,7 @@ from topologies.metrics.trace_data import TraceData
 from topologies.planning.experiment import Experiment, build_experiment, options_of
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
+from topologies.rules import runs as rules
 from topologies.spec.faults import FaultSettings
 from topologies.spec.inputs import with_files, written_name
 from topologies.spec.model import Spec
@@ -29,6 +30,7 @@ from topologies.spec.protocols import PROTOCOL
 from topologies.spec.reader import errors_in_file, load_spec
 from topologies.spec.shapes import NetworkFile
 from underlay import message_log
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.simulation import Simulation
 from underlay.support.intervals import length, within
@@ -39,7 +41,7 @@ SUSPECTS_MAX = 8
 
 def repeats(
     folder: Path, books: Books, suspects: Sequence[Outage], subject: str, *, trust: bool
-) -> tuple[tuple[Repeat, ...], list[str]]:
+) -> tuple[tuple[Repeat, ...], list[Diagnostic]]:
     """The run as it was, without each suspect, and without any fault; and notes on them. Raises InputError.
 
     All other faults keep their times, even those that a trigger or cascade began. Faults of one kind at one
@@ -49,7 +51,7 @@ def repeats(
     records = (each for each in read_trace(folder / "trace.jsonl") if each["event"] == "fault-applied")
     tables = tables_of(applied(records))
     if not tables:
-        return (), ["The run has no fault, so there is nothing to leave out."]
+        return (), [rules.PARTIAL_TEST("the run has no fault, so there is nothing to test")]
     spec = with_faults(load_spec(folder / "spec.toml"), (table for _, table in tables))
     experiment = stored_experiment(spec, folder, manifest, trust=trust)
     groups: dict[tuple[str, str, str], list[Outage]] = {}
@@ -64,21 +66,17 @@ def repeats(
 
     found, notes = [repeat("nothing", spec.fault)], []
     if found[0] != _counted("nothing", books, subject):
-        why = (
-            "This run was on Mininet"
-            if manifest.chosen.fabric == "mininet"
-            else "The run does not repeat exactly"
-        )
-        notes.append(f"{why}, so the repeats are compared with its simulation: {found[0].on_time:,} on time.")
+        why = "was on Mininet" if manifest.chosen.fabric == "mininet" else "does not repeat exactly"
+        notes.append(f"the run {why}, so the baseline is its simulation: {found[0].on_time:,} on time")
     for outages in list(groups.values())[:SUSPECTS_MAX]:
         name = outages[0].label + (f" and {len(outages) - 1} more like it" if outages[1:] else "")
         kept = [table for number, table in tables if not _is_among(number, table, outages)]
         found.append(repeat(name, kept))
     if len(groups) > SUSPECTS_MAX:
-        notes.append(f"Only the first {SUSPECTS_MAX} of {len(groups)} suspects were left out singly.")
+        notes.append(f"only the first {SUSPECTS_MAX} of {len(groups)} suspects were tested individually")
     if len(groups) != 1 or not all(_is_among(*each, *groups.values()) for each in tables):
         found.append(repeat("any fault", ()))
-    return tuple(found), notes
+    return tuple(found), list(map(rules.PARTIAL_TEST, notes))
 
 
 def stored_experiment(spec: Spec, folder: Path, manifest: Manifest, *, trust: bool) -> Experiment:
@@ -122,7 +120,7 @@ def _code_of(spec: Spec, architecture: str) -> str:
     network = spec.network.file if isinstance(spec.network, NetworkFile) else ""
     files = [each for each in (network, *(job.job for job in spec.job)) if ".py" in each.lower()]
     is_own = options_of(spec, architecture)[0] == PROTOCOL
-    return " and ".join(["the protocol that it keeps"] * is_own + files)
+    return " and ".join(["its stored protocol", *files] if is_own else files)
 
 
 def _is_among(number: int | None, table: FaultSettings, outages: Collection[Outage]) -> bool:

@@ -7,10 +7,11 @@ from itertools import zip_longest
 
 import msgspec
 
-from topologies.displayed import Displayed
 from topologies.explaining.moments import of_reason, replay_command
 from topologies.formats import percent
 from topologies.metrics.ledger.totals import FATE_WORDS, FATES, LIMIT_RATIO, Fates, Limit, Reason
+from topologies.notebook_view import Displayed, View
+from underlay.diagnostics import Diagnostic, visible
 from underlay.wording import abridged_list
 
 REASONS_SHOWN = 6
@@ -25,7 +26,7 @@ class Repeat(msgspec.Struct, frozen=True):
     """Observations that arrived, and were stored late or not at all."""
     storage_unavailable_s: float
     answered: int | None = None
-    """The answered calls of the clients, if there are any."""
+    """The answered client calls, if there are any."""
 
 
 class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
@@ -36,7 +37,7 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
     answer: str
     """The main reason, in one sentence."""
     window_s: tuple[float, float]
-    """The counted time."""
+    """The measurement window."""
     deadline_s: float
     fates: Fates
     by_kind: dict[str, Fates] = {}
@@ -44,7 +45,7 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
     storage_reasons: tuple[Reason, ...] = ()
     limits: tuple[Limit, ...] = ()
     events: tuple[str, ...] = ()
-    """The way of one observation, or the stalls of storage."""
+    """The history of one observation, or the stalls of storage."""
     replays: tuple[str, ...] = ()
     """For each of the first `events`, the command that shows it, or an empty string."""
     replay_executes: str = ""
@@ -54,54 +55,72 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
     repeats: tuple[Repeat, ...] = ()
     """With `test`: first the run as it was, then without each suspected fault."""
+    diagnostics: tuple[Diagnostic, ...] = ()
+    """What limits this explanation. `notes` has their texts."""
 
     def __str__(self) -> str:
         return "\n".join(self.lines())
 
     def lines(self, most: int = REASONS_SHOWN) -> Iterator[str]:
         """The text, with at most `most` reasons of each sort."""
+        yield from self._opening()
+        for heading, lines in self._sections(most).items():
+            yield f"\n{heading}:"
+            yield from (f"  {line}" for line in lines)
+        yield from (f"\n{line}" for line in self._trust_advice())
+
+    def _view(self) -> View:
+        rows = [(heading, "\n".join(lines)) for heading, lines in self._sections(REASONS_SHOWN).items()]
+        title = " · ".join(filter(None, (self.run, self.subject)))
+        return View(title, self._opening(), rows=rows, notes=list(self._trust_advice()))
+
+    def _opening(self) -> list[str]:
+        return [self.answer, *(each.labelled() for each in visible(self.diagnostics))]
+
+    def _sections(self, most: int) -> dict[str, list[str]]:
+        """The lines under each heading that has any."""
+        start_s, stop_s = self.window_s
+        due = f"Due from {start_s:g} to {stop_s:g} s, with a deadline of {self.deadline_s:g} s"
+        kinds = {"all": self.fates, **(self.by_kind if len(self.by_kind) > 1 else {})}
+        repeats = [f"without {each.without}: {_change(self.repeats[0], each)}" for each in self.repeats[1:]]
+        sections = {
+            due: [f"{name}: {fates_text(fates)}" for name, fates in kinds.items() if self.fates.scheduled],
+            "Reasons": list(self._reason_lines(self.reasons, most)),
+            "Reasons in storage": list(self._reason_lines(self.storage_reasons, most)),
+            "What happened": list(self._event_lines()),
+            "Busiest resources": list(map(limit_line, self.limits)),
+            "Simulated again, with all other faults unchanged": repeats,
+        }
+        return {heading: lines for heading, lines in sections.items() if lines}
+
+    def _reason_lines(self, reasons: tuple[Reason, ...], most: int) -> Iterator[str]:
         flags = ("--trust",) if self.replay_executes and self.trusted else ()
-        yield self.answer
-        yield from self.notes
-        if self.fates.scheduled:
-            start_s, stop_s = self.window_s
-            yield f"\nDue from {start_s:g} to {stop_s:g} s, with a deadline of {self.deadline_s:g} s:"
-            for name, fates in {"all": self.fates, **(self.by_kind if len(self.by_kind) > 1 else {})}.items():
-                yield f"  {name}: {fates_text(fates)}"
-        for title, reasons in (("Reasons", self.reasons), ("Reasons in storage", self.storage_reasons)):
-            yield from [f"\n{title}:"] * bool(reasons)
-            for rank, reason in enumerate(reasons[:most], 1):
-                yield f"  {rank}. {reason_line(reason, self.fates.scheduled)}"
-                yield from (f"     {line}" for line in reason_details(reason))
-                yield f"     watch: {replay_command(self.run, *of_reason(reason), *flags)}"
-            if rest := reasons[most:]:
-                yield f"  and {sum(each.count for each in rest):,} for {len(rest)} more reasons (--all)"
-        yield from ["\nWhat happened:"] * bool(self.events)
+        for rank, reason in enumerate(reasons[:most], 1):
+            yield f"{rank}. {reason_line(reason, self.fates.scheduled)}"
+            yield from (f"   {line}" for line in reason_details(reason))
+            yield f"   watch: {replay_command(self.run, *of_reason(reason), *flags)}"
+        if rest := reasons[most:]:
+            yield f"and {sum(each.count for each in rest):,} for {len(rest)} more reasons (--all)"
+
+    def _event_lines(self) -> Iterator[str]:
         for event, command in zip_longest(self.events, self.replays):
-            yield f"  {event}"
-            yield from [f"     watch: {command}"] if command else []
-        if (
-            self.replay_executes
-            and not self.trusted
-            and (self.reasons or self.storage_reasons or self.replays)
-        ):
+            yield event
+            if command:
+                yield f"   watch: {command}"
+
+    def _trust_advice(self) -> Iterator[str]:
+        has_commands = self.reasons or self.storage_reasons or self.replays
+        if has_commands and self.replay_executes and not self.trusted:
             yield (
-                f"\nTo show messages, a replay repeats the run, which executes {self.replay_executes}. "
+                f"To show messages, a replay repeats the run, which executes {self.replay_executes}. "
                 "If you trust that code, add --trust to a watch command, or to this one."
-            )
-        yield from ["\nBusiest in the counted time:"] * bool(self.limits)
-        yield from (f"  {limit_line(limit)}" for limit in self.limits)
-        if self.repeats:
-            yield "\nRepeated in the simulation, with all other faults as they were:"
-            yield from (
-                f"  without {each.without}: {_change(self.repeats[0], each)}" for each in self.repeats[1:]
             )
 
 
 def fates_text(fates: Fates) -> str:
     """
     >>> fates_text(Fates(440, on_time=40, never_made=400))
-    '440 scheduled = 40 on time + 400 never made'
+    '440 scheduled = 40 on time + 400 not generated'
     """
     parts = [f"{count:,} {FATE_WORDS[fate]}" for fate in FATES if (count := getattr(fates, fate))]
     return f"{fates.scheduled:,} scheduled = {' + '.join(parts) or '0'}"
@@ -120,9 +139,8 @@ def reason_details(reason: Reason) -> Iterator[str]:
     if reason.waiting_at:
         yield f"waiting at: {_names(reason.waiting_at)}"
     if reason.faults:
-        yield f"faults: {'; '.join(reason.faults)}" + f" and {reason.more_faults:,} more" * bool(
-            reason.more_faults
-        )
+        more = f" and {reason.more_faults:,} more" if reason.more_faults else ""
+        yield f"faults: {'; '.join(reason.faults)}{more}"
     if reason.after_repair:
         yield f"{reason.after_repair:,} due after the repair, before routes and protocol had recovered"
     if reason.keys:
@@ -132,7 +150,7 @@ def reason_details(reason: Reason) -> Iterator[str]:
 def limit_line(limit: Limit) -> str:
     text = f"{limit.text}: {percent(limit.utilisation)} busy"
     if limit.utilisation >= LIMIT_RATIO:
-        return f"{text}, at its limit ({', '.join(limit.keys)})"
+        return f"{text}, saturated ({', '.join(limit.keys)})"
     if limit.peak_utilisation >= LIMIT_RATIO:
         return f"{text}, but {percent(limit.peak_utilisation)} in a peak at {limit.peak_at_s:g} s"
     return text
@@ -147,12 +165,12 @@ def _change(before: Repeat, after: Repeat) -> str:
     if after.on_time != before.on_time:
         changes.append(f"{after.on_time:,} on time instead of {before.on_time:,}")
     if after.on_time < before.on_time:
-        changes[0] += " (perhaps by chance: other traffic meets other losses)"
+        changes[0] += " (possibly random: packet losses differ between runs)"
     if after.not_stored != before.not_stored:
         changes.append(f"{after.not_stored:,} lost or late in storage instead of {before.not_stored:,}")
     times = [f"{each.storage_unavailable_s:.1f} s" for each in (after, before)]
     if times[0] != times[1]:
         changes.append(f"storage unavailable for {times[0]} instead of {times[1]}")
     if after.answered is not None:
-        changes.append(f"{after.answered:,} calls answered, against {before.answered:,}")
+        changes.append(f"{after.answered:,} calls answered instead of {before.answered:,}")
     return "; ".join(changes) or "the same number are on time"

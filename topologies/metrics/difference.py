@@ -11,11 +11,15 @@ from typing import Any
 
 import msgspec
 
-from topologies.displayed import Displayed
+from topologies.formats import cell_text
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary, read_summary
+from topologies.notebook_view import Displayed, View
+from topologies.rules import runs as rules
+from underlay.diagnostics import Diagnostic, texts
 
-_UNCOMPARED = ("schema", "command", "verdict", "has_own_protocol")
+_UNCOMPARED = ("schema", "command", "verdict", "has_own_protocol", "diagnostics", "ignore")
+_PARITY = {True: "within", False: "OUTSIDE", None: ""}
 _FILE = " (SHA-256)"
 
 
@@ -52,7 +56,24 @@ class Diff(Displayed, msgspec.Struct, frozen=True):
     """Line of the traces, counted from 1; None if they are the same."""
     across_fabrics: bool
     warnings: tuple[str, ...] = ()
+    """The texts of `diagnostics`."""
+    diagnostics: tuple[Diagnostic, ...] = ()
     """One for each run that is INVALID."""
+
+    def _view(self) -> View:
+        changes = [each for each in self.changes if each.a != each.b or each.within is not None]
+        differing = sum(each.a != each.b for each in changes)
+        traces = "are the same" if self.same_trace else f"first differ at line {self.first_difference}"
+        answer = [f"Figures that differ: {differing} of {len(self.changes)}. The traces {traces}."]
+        answer += (f"{each.name}: {each.a} → {each.b}" for each in self.settings)
+        outside = [f"Outside the parity band: {each.name}." for each in changes if each.within is False]
+        view = View(f"{self.a} → {self.b}", answer, outside, diagnostics=self.diagnostics)
+        return view.with_table([self._row(each) for each in changes])
+
+    def _row(self, change: Change) -> dict[str, str]:
+        relative = "" if change.relative is None else f"{100 * change.relative:+.1f} %"
+        row = {"figure": change.name, "a": cell_text(change.a), "b": cell_text(change.b), "change": relative}
+        return row | {"parity": _PARITY[change.within]} if self.across_fabrics else row
 
 
 def diff(a: Path, b: Path) -> Diff:
@@ -60,6 +81,11 @@ def diff(a: Path, b: Path) -> Diff:
     manifests = Manifest.read(a), Manifest.read(b)
     across = manifests[0].chosen.fabric != manifests[1].chosen.fabric
     line = _first_difference(a / "trace.jsonl", b / "trace.jsonl")
+    invalid = tuple(
+        rules.INVALID_RUN("the run is INVALID, so its figures are unreliable", file=folder)
+        for folder, manifest in zip((a, b), manifests, strict=True)
+        if manifest.verdict.validity == "invalid"
+    )
     return Diff(
         a=str(a),
         b=str(b),
@@ -68,11 +94,8 @@ def diff(a: Path, b: Path) -> Diff:
         same_trace=line is None,
         first_difference=line,
         across_fabrics=across,
-        warnings=tuple(
-            f"{folder} is INVALID, so its figures may be those of the machine"
-            for folder, manifest in zip((a, b), manifests, strict=True)
-            if manifest.verdict.validity == "invalid"
-        ),
+        warnings=texts(invalid),
+        diagnostics=invalid,
     )
 
 

@@ -89,7 +89,7 @@ def effects(
     fates: Callable[[float, float], Fates],
     blamed: Sequence[Outage] = (),
 ) -> tuple[OutageEffect, ...]:
-    """Measure each outage that began in the counted time.
+    """Measure each outage that began in the measurement window.
 
     `fates` looks up a period in the ledger, and `blamed` are the outages that it blames for any miss.
     """

@@ -1,4 +1,4 @@
-"""Radio energy per node in the counted time, its fairness, and the projected battery lifetime.
+"""Radio energy per node in the measurement window, its fairness, and the projected battery lifetime.
 
 A crashed device draws no power. On a shared channel, a radio that is always on also pays for overhearing.
 The lifetime is that of a device that keeps running, so neither its crashes nor an idle cool-down lengthen it.

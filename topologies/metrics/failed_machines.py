@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary
+from topologies.rules import runs as rules
+from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list
 
 SETS_MAX = 10
 NAMES_MAX = 20
 
 
-def failed_machine_notes(runs: Sequence[tuple[Manifest, Summary]]) -> list[str]:
-    """One sentence for each number of failures, and one on the machines that the sample misses."""
+def failed_machine_diagnostics(runs: Sequence[tuple[Manifest, Summary]]) -> Iterator[Diagnostic]:
+    """One note for each number of failures, and one on the machines that the sample misses."""
     by_k: dict[int, dict[str, set[int]]] = {}
     failed: defaultdict[frozenset[str], set[str]] = defaultdict(set)
     for manifest, summary in runs:
@@ -22,18 +24,18 @@ def failed_machine_notes(runs: Sequence[tuple[Manifest, Summary]]) -> list[str]:
             sets = by_k.setdefault(len(victims), {})
             sets.setdefault(" + ".join(sorted(victims)), set()).add(manifest.seed)
             failed[_network(manifest)].update(victims)
-    notes = [f"{k} failed: {_sets(sets)}." for k, sets in sorted(by_k.items())]
+    yield from (rules.FAILED_DEVICES(f"{k} failed: {_sets(sets)}") for k, sets in sorted(by_k.items()))
     if any(summary.survivors.weight != 1 for _, summary in runs):
-        notes.append("Each run is weighted by the share of all possible sets that it stands for.")
+        yield rules.WEIGHTED_RUNS("each run is weighted by the fraction of failure sets that it represents")
     networks = {_network(manifest): manifest for manifest, _ in runs if manifest.kills}
-    for network, manifest in networks.items() if notes else ():
-        if spared := _never_failed(manifest, failed[network]):
-            which = "these runs" if len(networks) == 1 else f"the runs with {len(network)} machines"
-            notes.append(
-                f"Never failed in {which}: {abridged_list(spared, NAMES_MAX)}. "
-                "The figures say nothing about their failure."
-            )
-    return notes
+    for network, manifest in networks.items():
+        if by_k and (spared := _never_failed(manifest, failed[network])):
+            message = f"{len(spared)} of {len(network)} machines never failed in these runs"
+            yield rules.NEVER_FAILED(message, "The figures do not cover their failure.", subjects=spared)
+
+
+def failed_machine_notes(runs: Sequence[tuple[Manifest, Summary]]) -> list[str]:
+    return list(map(str, failed_machine_diagnostics(runs)))
 
 
 def _network(manifest: Manifest) -> frozenset[str]:

@@ -1,4 +1,4 @@
-"""Compares the observations in a trace with the schedule: which count, and which were never made.
+"""Compares the observations in a trace with the schedule: which count, and which were not generated.
 
 The trace shows only what was made. Judged by the trace alone, a run in which half of the sensors crashed
 could deliver 100 %. So the schedule decides: an observation counts if it was due in `[warmup_s, stop_s)`,
@@ -29,7 +29,7 @@ class GeneratedObservation(NamedTuple):
 
 
 class Counted(NamedTuple):
-    """The observations that were due in the counted time, by id and in order of time."""
+    """The observations that were due in the measurement window, by id and in order of time."""
 
     made: dict[str, GeneratedObservation]
     """One that its device made late has the time at which it was due: its deadline runs from then."""

@@ -5,18 +5,19 @@ The schema is stable and documented in `docs/results.md`. Infinite and undefined
 
 from __future__ import annotations
 
-import logging
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from topologies import figures
 from topologies.formats import csv_text
 from topologies.manifest import Manifest, Validity
+from topologies.metrics import incidents
 from topologies.metrics.access import DeviceAccess, most_collisions_first
 from topologies.metrics.age import Age, AgeWindows, age, age_curves
 from topologies.metrics.caching import CacheUse, cache_use
@@ -40,11 +41,11 @@ from topologies.metrics.tier_cost import TierCost, tier_cost
 from topologies.metrics.trace_data import TraceData, has_end_record
 from topologies.metrics.traffic import LinkTraffic, Load, Traffic, link_traffic, load, traffic
 from topologies.metrics.verdict import Expectation, RunVerdict
-from underlay.diagnostics import Diagnostic
+from topologies.rules import runs as rules
+from underlay.diagnostics import Diagnostic, grouped, report, texts
 from underlay.errors import InputError
 from underlay.simulation.collector import rare_collections
 
-NEVER_STARTED = "a group of the store never started, because a new group needs all its replicas"
 SCHEMA_VERSION = 3
 
 
@@ -137,7 +138,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def main_limit(self) -> str:
-        """The busiest resource that was at its limit. Without sensors, what held the clients back."""
+        """The busiest saturated resource. Without sensors, the clients' bottleneck."""
         of_clients = self.clients.limit if self.clients and not self.run.has_sensors else ""
         return of_clients or self.ledger.main_limit
 
@@ -167,7 +168,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
 
     def called(self, name: str) -> Summary:
         """Return a copy with `name` in place of the architecture's name."""
-        return msgspec.structs.replace(self, run=msgspec.structs.replace(self.run, architecture=name))
+        return replace(self, run=replace(self.run, architecture=name))
 
     @property
     def row(self) -> dict[str, Any]:
@@ -198,16 +199,19 @@ def read_summary(folder: Path) -> Summary:
         summary = msgspec.json.decode(path.read_bytes(), type=Summary)
         if summary.schema == SCHEMA_VERSION:
             stored, is_fresh = summary, path.stat().st_mtime_ns >= newer
+    if stored and not stored.diagnostics:  # Earlier releases stored only texts.
+        stored = _diagnosed(stored, Manifest.read(folder), map(rules.LEGACY_WARNING, stored.health.warnings))
     current = stored if stored and is_fresh and stored.revision >= figures.REVISION else None
     if current and has_end_record(folder):
         return current
     trace = TraceData.of(folder)
     if not trace.complete:  # as after an interrupted copy; the saved figures may be all that is left
         found = stored or summary_of(trace)
-        which = "those that the run saved" if stored else "those of that part"
-        warnings = (f"the trace ends before the run did; the figures are {which}", *found.health.warnings)
-        logging.getLogger("birdhouse").warning("%s: %s", folder, warnings[0])
-        return msgspec.structs.replace(found, health=msgspec.structs.replace(found.health, warnings=warnings))
+        hint = "The figures are those that the run saved." if stored else "The figures cover only that part."
+        cut = rules.TRUNCATED_TRACE("the trace ends before the run did", hint, file=folder, magnitude=0)
+        report([cut])
+        health = replace(found.health, warnings=(str(cut), *found.health.warnings))
+        return replace(found, health=health, diagnostics=(cut, *found.diagnostics))
     if current:
         return current
     # An earlier revision's files stay as they are: the folder may be a read-only archive.
@@ -235,6 +239,13 @@ def summary_of(trace: TraceData) -> Summary:
     at_edge = [each for each in found if each not in behind]
     delivered = delivery(pairs)
     blamed = ranked_faults(each for each in books.accounts.misses if each.fate != "never_made")
+    in_trace = [
+        *trace.programs.diagnostics(),
+        *incidents.first_of(rules.FAULT_SKIPPED, trace.skipped_faults),
+        *incidents.unstarted_groups(trace, behind),
+        *books.accounts.resources.backlog_diagnostics(),
+    ]
+    in_trace = [each for each in in_trace if each.code not in manifest.ignore]
     summary = Summary(
         revision=figures.REVISION,
         run=_run(manifest),
@@ -267,12 +278,7 @@ def summary_of(trace: TraceData) -> Summary:
             slow_handlers=trace.slow_handlers,
             malformed=trace.malformed,
             ended_processes=tuple(trace.ended_processes),
-            warnings=(
-                *trace.programs.warnings(),
-                *trace.warnings,
-                *_never_started(trace, behind),
-                *books.accounts.resources.backlog_warnings(),
-            ),
+            warnings=texts(in_trace),
         ),
         disk_losses=disk_losses(trace),
         dead_letters=dict(sorted(Counter(trace.dead_letters.values()).items())),
@@ -285,24 +291,51 @@ def summary_of(trace: TraceData) -> Summary:
         job=trace.job,
     )
     if use.clients and not manifest.has_sensors:
-        summary = msgspec.structs.replace(summary, tier=_as_clients_saw_it(summary.tier, use))
-    return msgspec.structs.replace(summary, expectations=expectations(manifest.expect, summary.row))
+        summary = replace(summary, tier=_as_clients_saw_it(summary.tier, use))
+    summary = replace(summary, expectations=expectations(manifest.expect, summary.row))
+    return _diagnosed(summary, manifest, in_trace)
 
 
-def _never_started(trace: TraceData, of_storage: Sequence[Outage]) -> list[str]:
-    """Without this, it would seem that a majority of live replicas is not enough."""
-    joining = {change.subject for change in trace.schedule.changes}
-    planned = {name for names in trace.schedule.replicas.values() for name in names if name.startswith("g")}
-    leaderless = [name for name in sorted(planned - joining) if not trace.leaders.get(name)]
-    is_paxos = trace.manifest.storage in ("paxos", "sharded")
-    return [f"{NEVER_STARTED} ({', '.join(leaderless)})"] if leaderless and of_storage and is_paxos else []
+def _diagnosed(summary: Summary, manifest: Manifest, in_trace: Iterable[Diagnostic]) -> Summary:
+    during = [
+        *in_trace,
+        *_storage_diagnostics(summary),
+        *incidents.dead_letters(summary.dead_letters),
+        *incidents.batteries(summary.energy, summary.outages, manifest.duration_s),
+        *incidents.first_of(rules.PROCESS_DIED, [f"on {each}" for each in summary.health.ended_processes]),
+        *(rules.RUN_REPEATED(f"an earlier attempt was discarded: {why}") for why in manifest.set_aside),
+    ]
+    found = [
+        *manifest.validity_diagnostics(),
+        *(manifest.diagnostics or map(rules.LEGACY_NOTE, manifest.notes)),
+    ]
+    found += (replace(each, architectures=(manifest.architecture,)) for each in during)
+    return replace(summary, diagnostics=grouped(each for each in found if each.code not in manifest.ignore))
+
+
+def _storage_diagnostics(summary: Summary) -> Iterator[Diagnostic]:
+    if lost := summary.tier.lost:
+        message = f"storage lost {lost} of the {summary.tier.given} observations that reached the sink"
+        yield rules.DATA_LOST(message, magnitude=lost)
+    for loss in summary.disk_losses:
+        what = "a disk was lost" if loss.kind == "lose-disk" else "a disk was corrupted"
+        yield rules.DATA_LOST(what, subjects=[f"{loss.device} at {loss.at_s:.0f} s"])
+    if summary.clients and (writes := summary.clients.unpropagated):
+        message = (
+            f"a live replica still lacked {writes} writes at the end, so propagation is slower than shown"
+        )
+        yield rules.REPLICA_BEHIND(message, magnitude=writes)
+    if summary.clients and summary.tier_cost and not summary.changes:
+        for name, host in summary.tier_cost.hosts.items():
+            if host.data_bytes is None:
+                yield rules.HOST_NOT_MEASURED("data and copies omit hosts that were down", subjects=[name])
 
 
 def _as_clients_saw_it(found: Tier, use: StoreUse) -> Tier:
     """Without sensors no observation ever waits, so only the clients can tell whether the store was up."""
     assert use.clients is not None
     stalls_s = [round(end_s - start_s, 6) for start_s, end_s in use.stalled]
-    return msgspec.structs.replace(
+    return replace(
         found,
         availability=use.clients.availability,
         unavailable_s=sum(stalls_s, 0.0),

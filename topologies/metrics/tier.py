@@ -46,7 +46,7 @@ class Tier(msgspec.Struct, frozen=True, kw_only=True):
     """Latency from arrival at the sink to the acknowledgement. None means infinite."""
     p99_s: float | None
     unavailable_s: float
-    """Within the counted time. See `stalls`."""
+    """Within the measurement window. See `stalls`."""
     longest_s: float
     """The longest continuous unavailability."""
     bytes_on_air: int
@@ -55,7 +55,7 @@ class Tier(msgspec.Struct, frozen=True, kw_only=True):
     held: int | None = None
     """Observations in storage at the end of the run."""
     availability: float | None = None
-    """1 - `unavailable_s` / the counted time."""
+    """1 - `unavailable_s` / the measurement window."""
     stall_s: float | None = None
     """How long no write must succeed for a wait to count as a stall."""
 

@@ -21,7 +21,7 @@ class HostCost(msgspec.Struct, frozen=True, kw_only=True):
     """Keys and current values at the end. None if the host was down then, or had been replaced."""
     processor_ratio: float
     disk_ratio: float
-    """The shares of the counted time in which they were busy."""
+    """The shares of the measurement window in which they were busy."""
     sent_bytes: int
     """In the whole run, with what it forwarded."""
     disk: str

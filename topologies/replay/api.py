@@ -21,9 +21,12 @@ from topologies.replay.model import Election, Selection, Step, Story, Transmissi
 from topologies.replay.page import page
 from topologies.replay.recording import recording
 from topologies.results import Comparison, Run, load
+from topologies.rules import runs as rules
 from topologies.running.folders import writing
+from topologies.running.runner import quiet, warnings_to
 from topologies.running.targets import check_target
 from topologies.schedule import RunSchedule
+from underlay.diagnostics import Diagnostic, report, visible
 from underlay.errors import InputError, unknown
 from underlay.support.files import replacing
 from underlay.wording import abridged_list
@@ -68,9 +71,14 @@ class Replay:
         return self._story.elections
 
     @property
-    def notes(self) -> tuple[str, ...]:
+    def diagnostics(self) -> tuple[Diagnostic, ...]:
         """What the replay lacks, and why. Empty if it has all that was asked for."""
-        return self._story.notes
+        return self._story.diagnostics
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """The texts of `diagnostics`."""
+        return tuple(map(str, self.diagnostics))
 
     def export(self, format: str = "html") -> str:  # noqa: A002 - the name of the flag
         """The replay as `html`, `text`, `mermaid` or `perfetto`."""
@@ -106,7 +114,7 @@ def replay(
     from_s: float | None = None,
     to_s: float | None = None,
     trust: bool = False,
-    say: Callable[[str], None] = lambda _: None,
+    say: Callable[[str], None] = quiet,
 ) -> Replay:
     """Read a run with its messages. A simulated run is repeated for that. Raises InputError.
 
@@ -117,7 +125,7 @@ def replay(
         device: keep only what it sent, what was addressed to it, and its neighbours' broadcasts.
         from_s, to_s: keep only what was sent in this time.
         trust: repeat the run even if that executes its protocol or other Python files that it names.
-        say: receives progress messages.
+        say: receives progress messages and warnings.
     """
     loaded = run if isinstance(run, Run) else load(run)
     if isinstance(loaded, Comparison):
@@ -127,7 +135,10 @@ def replay(
     if not (folder / "trace.jsonl").is_file():
         raise InputError("has no trace.jsonl, which a replay needs", file=folder)
     selection = _checked(Selection(observation, key, election, device, from_s, to_s), manifest)
-    return Replay(folder, _story(loaded, selection, say, trust=trust))
+    with warnings_to(say):
+        story = _story(loaded, selection, say, trust=trust)
+        report(story.diagnostics)
+    return Replay(folder, story)
 
 
 def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust: bool) -> Story:
@@ -157,17 +168,21 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
     entries = excerpt.entries()
     stored = any(isinstance(each, Step) and each.kind == "stored" for each in entries)
     landmarks = excerpt.landmarks(history.landmarks, unfinished=bool(selection.observation) and not stored)
-    notes = [*warnings, *[source] * (log is None)]
+    found = list(warnings)
     if not history.complete:
-        notes.insert(0, f"trace.jsonl is cut short at {history.end_s:.3f} s, so later steps are missing.")
-    notes += ["The message log is cut short, so later messages and arrivals are missing."] * (not complete)
-    notes += _gaps(excerpt, landmarks, selection, manifest)
+        cut = f"the trace ends at {history.end_s:.3f} s, so later steps are missing"
+        found.append(
+            rules.TRUNCATED_TRACE(cut, file=run.folder, magnitude=manifest.duration_s - history.end_s)
+        )
+    if not complete:
+        found.append(rules.BAD_MESSAGE_LOG("the message log is truncated, so later messages are missing"))
+    found += _gaps(excerpt, landmarks, selection, manifest)
     return Story(
         manifest=manifest,
         summary=run.summary,
         selection=selection,
-        source=source if log else "",
-        notes=tuple(notes),
+        source=source,
+        diagnostics=visible(found, manifest.ignore),
         entries=tuple(sorted([*landmarks[: bounds.ENTRIES_MAX], *entries], key=lambda each: each.t_s)),
         periods=excerpt.periods(),
         abridged=len(entries) < excerpt.offered,
@@ -177,41 +192,31 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
     )
 
 
-def _gaps(excerpt: Excerpt, landmarks: Sequence[Step], selection: Selection, run: Manifest) -> Iterator[str]:
+def _gaps(excerpt: Excerpt, steps: list[Step], selection: Selection, run: Manifest) -> Iterator[Diagnostic]:
     entries = excerpt.entries()
-    if run.verdict.validity == "invalid":
-        yield f"The run is INVALID, so its times may be those of the machine: {run.verdict.reason}"
+    yield from run.validity_diagnostics()
     if len(entries) < excerpt.offered:
         periods = ", ".join(f"{start_s:.3f} to {end_s:.3f} s" for start_s, end_s in excerpt.periods())
-        yield (
-            f"{excerpt.offered - len(entries):,} of {excerpt.offered:,} messages and steps are left out. "
-            f"The replay has all from {periods}. "
-            "To see others, use --from, --to, --observation, --key, --election or --device."
+        yield rules.PARTIAL_REPLAY(
+            f"{excerpt.offered - len(entries):,} of {excerpt.offered:,} messages and steps are left out; "
+            f"the replay is complete from {periods}",
+            "To see others, use --from, --to, --observation, --key, --election or --device.",
         )
-    if len(landmarks) > bounds.ENTRIES_MAX:
-        yield f"Faults and changes of leader are left out from {landmarks[bounds.ENTRIES_MAX].t_s:.3f} s on."
+    if omitted := steps[bounds.ENTRIES_MAX :]:
+        yield rules.PARTIAL_REPLAY(f"faults and leader changes are left out from {omitted[0].t_s:.3f} s on")
     if not excerpt.offered and str(selection):
-        yield f"No message matches: {selection}."
-    if run.chosen.fabric == "mininet" and any(
-        isinstance(each, Transmission) and each.arrivals is None for each in entries
-    ):
-        yield (
-            "On Mininet, MQTT and CoAP run in real libraries. Their packets have no fields and no arrival, "
-            "and those of the broker are missing. The replay shows when a node and its library exchanged "
-            "an observation."
+        yield rules.PARTIAL_REPLAY(f"no message matches: {selection}")
+    opaque = any(isinstance(each, Transmission) and each.arrivals is None for each in entries)
+    if opaque and run.chosen.fabric == "mininet":
+        yield rules.MODEL_LIMIT(
+            "on Mininet, MQTT and CoAP run in real libraries, so their packets have no fields or arrival "
+            "times, and the broker's packets are missing"
         )
 
 
 def _checked(selection: Selection, manifest: Manifest) -> Selection:
     """The selection with devices by their names in the trace."""
-    names = {each.label: each.name for each in manifest.devices if each.label}
-    names |= {each.name: each.name for each in manifest.devices}
-
-    def named(name: str, flag: str) -> str:
-        if name not in names:
-            raise unknown("device", name, list(names), flag)
-        return names[name]
-
+    named = manifest.device_named
     for flag, t_s in (("--from", selection.from_s), ("--to", selection.to_s)):
         if t_s is not None and not (isfinite(t_s) and t_s >= 0):
             raise InputError(f"{t_s:g} is not a time of the run", key=flag, hint="give seconds from 0 on")
@@ -249,4 +254,4 @@ def _never_made(due: _Due, history: History) -> Iterator[Step]:
     for source, times in due.items():
         for number, (due_s, _) in enumerate(times):
             if (id_ := f"{source}:{number}") not in history.made and due_s < history.end_s:
-                yield Step(due_s, "dropped", (source,), f"{id_} was due, and was never made", (id_,))
+                yield Step(due_s, "dropped", (source,), f"{id_} was due, but was not generated", (id_,))

@@ -69,7 +69,7 @@ def with_votes(election: Election, rounds: Sequence[Transmission]) -> Election:
     own = [each for each in of_group if each.fields["ballot"] == term.ballot]
     calls = [each for each in own if each.message in _CALLS and each.sender == winner]
     if not calls:
-        said = f"{term.device} took office at {term.start_s:.3f} s."
+        said = f"{term.device} became leader at {term.start_s:.3f} s."
         return replace(election, sentences=(*election.sentences, said, *_waiting(election)))
     promised_s = {
         each.source: each.arrivals[0][1]
@@ -87,11 +87,14 @@ def with_votes(election: Election, rounds: Sequence[Transmission]) -> Election:
     # A candidate that nobody answers asks again in the same ballot.
     called_s = next((each.t_s for each in calls if each.t_s >= election.start_s), calls[0].t_s)
     said = f"{term.device} called the election at {called_s:.3f} s, with ballot {term.ballot}."
-    said += f" {_names(list(rivals))} also asked for votes." * bool(rivals)
+    if rivals:
+        said += f" {_names(list(rivals))} also asked for votes."
     votes = f"{_names([*voters, f'{term.device} itself'])} voted for it"
-    votes += f"; the vote of {_names(late)} came after the majority" * bool(late)
-    votes += f"; no vote came from {_names(silent)}" * bool(silent)
-    sentences = (said, f"{votes}.", f"It took office at {term.start_s:.3f} s.", *_waiting(election))
+    if late:
+        votes += f"; the vote of {_names(late)} came after the majority"
+    if silent:
+        votes += f"; no vote came from {_names(silent)}"
+    sentences = (said, f"{votes}.", f"It became leader at {term.start_s:.3f} s.", *_waiting(election))
     return replace(election, called_s=called_s, voters=voters, sentences=(*election.sentences, *sentences))
 
 

@@ -44,7 +44,7 @@ def mermaid(story: Story) -> str:
     def lane(device: str) -> str:
         return lanes.setdefault(device, f"d{len(lanes)}")
 
-    notes = list(story.notes)
+    notes = list(map(str, story.diagnostics))
     for shown, each in enumerate(story.entries):
         if len(body) >= MERMAID_ARROWS_MAX or room < 0:
             rest = len(story.entries) - shown
@@ -102,13 +102,13 @@ def _trace_events(story: Story) -> Iterator[dict[str, Any]]:
         return direction if slices[key] == 1 else f"{direction} ({slices[key]})"
 
     flows = 0
-    for note in story.notes:
+    for note in map(str, story.diagnostics):
         yield event("i", story.manifest.sink, "notes", story.periods[0][0], note, s="g")
     for term in story.terms:
         yield lasting(term.device, f"leads {term.group}", term.start_s, term.end_s, f"ballot {term.ballot}")
     for each in story.entries:
         if isinstance(each, Transmission):
-            name = each.message + " (never arrived)" * (each.arrivals == [])
+            name = f"{each.message} (never arrived)" if each.arrivals == [] else each.message
             about = {"to": each.to, "bytes": each.size_bytes, "observations": each.observations}
             arguments = about | {"fields": each.fields}
             sent = free_track(each.source, "sent", each.t_s)
@@ -132,7 +132,8 @@ def _trace_events(story: Story) -> Iterator[dict[str, Any]]:
 
 
 def _preface(story: Story) -> list[str]:
-    lines = [story.title, story.source, f"Only {story.selection}." * bool(str(story.selection)), *story.notes]
+    only = f"Only {story.selection}." if str(story.selection) else ""
+    lines = [story.title, story.source, only, *map(str, story.diagnostics)]
     times_s = [each.t_s for each in story.entries if not isinstance(each, Step) or each.kind != "fault"]
     for each in story.elections:
         wanted = story.selection.election in (None, each.number)
@@ -143,7 +144,7 @@ def _preface(story: Story) -> list[str]:
 
 def _label(message: Transmission) -> str:
     """The class, its observations, and its fields."""
-    ids = f"[{abridged_list(message.observations, 3)}]" * bool(message.observations)
+    ids = f"[{abridged_list(message.observations, 3)}]" if message.observations else ""
     fields = (f"{name}={value}" for name, value in message.fields.items())
     return " ".join(filter(None, (message.message, ids, *fields)))
 

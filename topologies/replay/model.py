@@ -8,6 +8,7 @@ import msgspec
 
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary
+from underlay.diagnostics import Diagnostic
 from underlay.node import Address, device_of
 
 
@@ -132,7 +133,7 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     selection: Selection
     source: str
     """A sentence that says where the messages come from."""
-    notes: tuple[str, ...]
+    diagnostics: tuple[Diagnostic, ...]
     """What is missing, and why."""
     entries: tuple[Transmission | Step, ...]
     """In order of time."""

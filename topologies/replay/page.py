@@ -24,7 +24,7 @@ def page(story: Story) -> str:
     manifest = story.manifest
     moving = {way.device for way in manifest.ways if len(way.points) > 1}
     links = [each for each in manifest.links if not (each.channel and moving.intersection((each.a, each.b)))]
-    notes = list(story.notes)
+    notes = [each.labelled() for each in story.diagnostics]
     if len(links) > LINKS_MAX and (pairs := sum(each.channel for each in links)):
         links = [each for each in links if not each.channel]
         notes.append(f"The map leaves out the lines between {pairs:,} pairs of devices on shared channels.")

@@ -16,8 +16,10 @@ from topologies.manifest import Manifest
 from topologies.planning.plan import build_plan
 from topologies.replay.history import History
 from topologies.results import Run
+from topologies.rules import runs as rules
 from topologies.spec.reader import load_spec
 from underlay import message_log
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.simulation import Simulation
 from underlay.trace import read_written
@@ -29,9 +31,9 @@ _UNCOUNTED_S = 2.0
 
 class Recording(NamedTuple):
     log: Path | None
-    sentence: str
-    """Where the log comes from, or why there is none."""
-    warnings: tuple[str, ...] = ()
+    source: str
+    """Where the log comes from."""
+    diagnostics: tuple[Diagnostic, ...] = ()
 
 
 def recording(
@@ -42,19 +44,18 @@ def recording(
     if log.exists():
         if not (mismatch := _mismatch(log, run, history)):
             return Recording(log, "The messages were recorded during the run.")
-        warnings.append(f"{log.name} is from another run or was edited, so it is not used: {mismatch}.")
+        warnings.append(rules.BAD_MESSAGE_LOG(f"{log.name} is from another run or was edited: {mismatch}"))
     if run.manifest.chosen.fabric == "mininet":
-        why = (
-            "A run on Mininet cannot be repeated."
-            if warnings
-            else "This run on Mininet was made without --messages."
-        )
-        found = Recording(None, f"{why} {_WITHOUT}")
+        found = _missing("Mininet runs cannot be repeated" if warnings else "Mininet ran without --messages")
     elif not history.complete:
-        found = Recording(None, f"A repetition cannot be checked against a part of the trace. {_WITHOUT}")
+        found = _missing("a repetition cannot be verified against a truncated trace")
     else:
         found = _repeated(run.folder, run.manifest, scratch, say, trust=trust)
-    return found._replace(warnings=tuple(warnings))
+    return found._replace(diagnostics=(*warnings, *found.diagnostics))
+
+
+def _missing(reason: str) -> Recording:
+    return Recording(None, "", (rules.NO_MESSAGES(reason, _WITHOUT),))
 
 
 def _mismatch(log: Path, run: Run, history: History) -> str:
@@ -102,17 +103,13 @@ def _repeated(
         Simulation().run(plan, scratch)
     except InputError as error:
         problem = "; ".join((str(error), *getattr(error, "__notes__", ())))
-        return Recording(None, f"The run cannot be repeated ({problem}). {_WITHOUT}")
+        return _missing(f"the run cannot be repeated ({problem})")
     if not filecmp.cmp(folder / "trace.jsonl", scratch / "trace.jsonl", shallow=False):
         pairs = zip_longest(*(read_written(each / "trace.jsonl") for each in (folder, scratch)))
         t_s = next((min(each["t"] for each in pair if each) for pair in pairs if pair[0] != pair[1]), 0.0)
-        return Recording(
-            None,
-            f"The run does not repeat exactly: the traces differ from {t_s:.3f} s on. Its spec.toml or "
-            "trace.jsonl was edited, a file that the spec names has changed, or another version of Birdhouse "
-            f"made it. {_WITHOUT}",
+        return _missing(
+            f"the run does not repeat exactly: the traces differ from {t_s:.3f} s on. Its spec.toml, "
+            "its trace.jsonl, an input file or the version of Birdhouse has changed"
         )
-    return Recording(
-        scratch / message_log.FILE,
-        "The run was simulated again to record its messages, and gave the same trace, byte for byte.",
-    )
+    source = "The run was simulated again to record its messages, and gave the same trace, byte for byte."
+    return Recording(scratch / message_log.FILE, source)

@@ -14,19 +14,21 @@ from typing import Any
 
 import msgspec
 
+from topologies.comparison_index import CaseRecord
 from topologies.faults.victims import FailureSet, busiest_first
 from topologies.given import AnySpec, Architectures, given
 from topologies.manifest import FabricChoice
 from topologies.planning.experiment import Experiment, with_crashes
-from topologies.results import CaseRecord, Comparison, write_csv
+from topologies.results import Comparison, write_csv
 from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, keep_logs, new_folder
 from topologies.running.grid import Grid, Settings, check_sweep
 from topologies.running.parallel import prompt_workers, worker_count
 from topologies.running.progress import OnStep, Progress, watched
-from topologies.running.runner import OnMessage, quiet, run_experiment, write_page
+from topologies.running.runner import OnMessage, known_before, quiet, run_experiment, write_page
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file
+from underlay import diagnostics
 from underlay.errors import InputError, RunFailed
 from underlay.support.pool import Workers, send_note
 
@@ -46,6 +48,9 @@ class Case(msgspec.Struct, frozen=True):
     @property
     def spec(self) -> Spec:
         return self.experiment.spec
+
+    def with_victims(self) -> Experiment:
+        return self.experiment if self.failures is None else with_crashes(self.experiment, self.failures[0])
 
     def label(self, many_seeds: bool) -> str:
         """The name of the run's folder, made of what distinguishes it from the other runs."""
@@ -99,30 +104,36 @@ def run_comparison(
     report: bool,
     repeat_late: bool,
     workers: int | None,
+    announce: bool = True,
 ) -> Comparison:
     """Run all cases. The comparison's folder appears at the end. Raises RunFailed.
 
     After an interrupt or a failed run, the folder holds the finished runs, if there are any.
+    With `announce`, the fabric and each run get a progress line. Call it within `warnings_to`.
     """
     first = cases[0].spec
     devices = max(len(case.experiment.topology.roles) for case in cases)
     chosen = choose_fabric(
         first, fabric, devices, list(dict.fromkeys(case.experiment.name for case in cases))
     )
-    say(f"{chosen.fabric} ({chosen.reason})")
+    heading = say if announce else quiet
+    heading(f"{chosen.fabric} ({chosen.reason})")
     count = min(worker_count(workers), len(cases))
     simulated = chosen.fabric == "simulation"
     progress = Progress(say if simulated else quiet, (case.experiment.name for case in cases), count)
     preload = ["matplotlib.figure"] if first.job else []  # each run draws the results of its jobs
     many_seeds = len({case.spec.seed for case in cases}) > 1
     folder = new_folder(first.name, out)
+    # What only other seeds or victims cause is reported with the results.
+    samples = (case.with_victims() for case in cases if case.spec.seed == first.seed and not case.kills)
+    diagnostics.report(found for each in samples for found in known_before(each, chosen))
     records: list[CaseRecord] = []
     stopped: BaseException | None = None
     with atomic_folder(folder) as partial:
         try:
             with progress, prompt_workers(count if simulated else 1, progress.update, preload) as pool:
                 runner = _Runner(chosen, partial, command, repeat_late, many_seeds)
-                runner.run_all(cases, pool, records, _without_repeats(say), progress.update)
+                runner.run_all(cases, pool, records, heading, progress.update)
             _write_index(partial, records)
             if report:
                 _write_reports(Comparison(partial))
@@ -140,7 +151,9 @@ def run_comparison(
         if isinstance(stopped, OSError):
             raise RunFailed(f"the results could not be written: {stopped}") from stopped
         raise stopped
-    return Comparison(folder)
+    result = Comparison(folder)
+    diagnostics.report(result.diagnostics)
+    return result
 
 
 def _write_index(partial: Path, records: Sequence[CaseRecord]) -> None:
@@ -186,18 +199,14 @@ class _Runner(msgspec.Struct, frozen=True):
             for case in group:
                 label = case.label(self.many_seeds)
                 say(f"[{len(records) + 1}/{len(cases)}] {label}: {case.spec.duration_s:g} s")
-                record, messages = next(results) if pool.count > 1 else (self._run(case, say, on_step), [])
-                records.append(record)
-                for message in messages:
-                    say(message)
+                records.append(next(results) if pool.count > 1 else self._run(case, say, on_step))
 
-    def _run_in_worker(self, case: Case) -> tuple[CaseRecord, list[str]]:
-        messages: list[str] = []
-        return self._run(case, messages.append, send_note), messages
+    def _run_in_worker(self, case: Case) -> CaseRecord:
+        return self._run(case, quiet, send_note)
 
     def _run(self, case: Case, say: OnMessage, on_step: OnStep) -> CaseRecord:
         victims, weight = case.failures or (None, 1.0)
-        experiment = case.experiment if victims is None else with_crashes(case.experiment, victims)
+        experiment = case.with_victims()
         label = case.label(self.many_seeds)
         folder = self.partial / label
         fields: dict[str, Any] = {"command": self.command, "kills": case.kills, "weight": weight}
@@ -208,24 +217,12 @@ class _Runner(msgspec.Struct, frozen=True):
             )
         validity = manifest.verdict
         if self.repeat_late and validity.machine_was_late and not manifest.set_aside:
-            say(f"{label}: INVALID, {validity.reason}; moving it to {SET_ASIDE}/ and repeating it once")
+            say(f"{label}: the machine fell behind; moving the run to {SET_ASIDE}/ and repeating it once")
             (self.partial / SET_ASIDE).mkdir(exist_ok=True)
             folder.rename(self.partial / SET_ASIDE / label)
             folder.mkdir()
             run_experiment(experiment, self.chosen, folder, say, **fields, set_aside=(validity.reason,))
         return CaseRecord(label, experiment.name, case.spec.seed, case.settings, victims)
-
-
-def _without_repeats(say: OnMessage) -> OnMessage:
-    """Runs that share a network have the same warnings."""
-    said: set[str] = set()
-
-    def say_once(message: str) -> None:
-        if message not in said:
-            said.add(message)
-            say(message)
-
-    return say_once
 
 
 def _with_busiest(case: Case, partial: Path, before: Iterable[CaseRecord]) -> Case:

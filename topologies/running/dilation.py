@@ -22,8 +22,10 @@ import msgspec
 from topologies.formats import seconds
 from topologies.manifest import EmulationValidity
 from topologies.planning.factors import allowed_factors
+from topologies.rules import runs as rules
 from topologies.running.parallel import worker_count
 from topologies.spec.model import Spec
+from underlay.diagnostics import Diagnostic
 from underlay.plan import Plan
 
 STEP_MAX = 4
@@ -37,19 +39,20 @@ LOAD_RATIO = 0.3
 """The share of the cores that a busy second may take. Work comes in bursts, so more would queue up."""
 PREVIEW_CPU_S, PREVIEW_S_MIN = 2.0, 2.0
 """The load is simulated for this long, and at least this far beyond the warm-up."""
-_REAL_TIME = (
-    "this machine was late, and `auto` does not dilate your programs, whose timers run in real time; "
-    "if they have none, or multiply them by BIRDHOUSE_DILATION, try --dilation 4"
+_REAL_TIME = rules.NOT_DILATED(
+    "this machine fell behind, and `auto` does not dilate your programs, whose timers run in real time",
+    "If they have no timers, or multiply them by BIRDHOUSE_DILATION, try --dilation 4.",
 )
 
 
 class Attempts(NamedTuple):
-    """How a run came about."""
+    """The outcome of the last attempt at a run."""
 
     validity: EmulationValidity
     factor: float = 1.0
     set_aside: tuple[str, ...] = ()
-    """Why each earlier attempt was given up."""
+    """Why each earlier attempt was discarded."""
+    diagnostics: tuple[Diagnostic, ...] = ()
 
 
 class Load(NamedTuple):
@@ -78,13 +81,13 @@ def emulate(
     kept, set_aside = set(folder.iterdir()), list[str]()
     while True:
         if factor > 1:
-            takes = f"the run's {seconds(plan.duration_s)} take {seconds(factor * plan.duration_s)}"
-            say(f"dilation {factor:g}: {takes}" + f" ({why})" * bool(why))
+            takes = f"dilation {factor:g}: the run will take {seconds(factor * plan.duration_s)}"
+            say(f"{takes} ({why})" if why else takes)
         may_repeat = repeat and factor < factors[-1]
         validity = attempt(factor, may_repeat)
         if not (may_repeat and validity.machine_was_late):
             if validity.machine_was_late and spec.fabric.dilation == "auto" and _has_own_clocks(plan):
-                say(_REAL_TIME)
+                return Attempts(validity, factor, tuple(set_aside), (_REAL_TIME,))
             return Attempts(validity, factor, tuple(set_aside))
         set_aside.append(f"at dilation {factor:g}, {validity.reason}")
         for path in sorted(set(folder.iterdir()) - kept):
@@ -98,7 +101,7 @@ def _has_own_clocks(plan: Plan) -> bool:
 
 
 def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, str]:
-    """The factor to start with, and the reason as a remark."""
+    """The factor to start with, and the reason."""
     from underlay.emulation.verify.lateness import WAKE_LAG_MAX_MS, measure_lateness  # needs Linux
     from underlay.emulation.verify.probe_checks import DELAY_ERROR_MAX_MS
 

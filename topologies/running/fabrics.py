@@ -35,9 +35,9 @@ def choose_fabric(
     if asked == "simulation":
         if real:
             raise not_simulated(real)
-        return FabricChoice("simulation", "simulation", asked, "asked for")
+        return FabricChoice("simulation", "simulation", asked, "as requested")
     if devices > MININET_DEVICES_MAX:
-        problem = f"{devices:,} devices are too many for Mininet, which takes {MININET_DEVICES_MAX:,}"
+        problem = f"{devices:,} devices are too many for Mininet, which supports {MININET_DEVICES_MAX:,}"
         if real:
             raise InputError(problem, key="network", hint=f"use fewer: {real} cannot be simulated")
         if asked == "mininet":
@@ -51,8 +51,8 @@ def choose_fabric(
             raise Unavailable(problem, hint="`birdhouse doctor` says what is missing") from error
         if asked == "mininet":
             raise
-        return FabricChoice("simulation", "simulation", asked, f"Mininet is not possible here: {error}")
-    return FabricChoice("mininet", enforcer, asked, why if asked == "auto" else f"asked for; {why}")
+        return FabricChoice("simulation", "simulation", asked, f"Mininet is not available: {error}")
+    return FabricChoice("mininet", enforcer, asked, why if asked == "auto" else f"as requested; {why}")
 
 
 def run_plan(plan: Plan, chosen: FabricChoice, folder: Path, **options: Any) -> None:

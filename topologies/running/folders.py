@@ -6,14 +6,14 @@ logs, in `<folder>.failed`. An interrupt leaves nothing.
 
 from __future__ import annotations
 
-import os
 import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from underlay.errors import BirdhouseError, InputError, RunFailed
-from underlay.kernel.system import LINUX, is_root
+from underlay.kernel.system import LINUX
+from underlay.kernel.users import sudo_caller
 
 DEFAULT_PARENT = Path("runs")
 
@@ -106,7 +106,7 @@ def _recorded(path: Path) -> Iterator[None]:
 
 def hand_over(path: Path) -> None:
     """Under sudo, give the files to the invoking user."""
-    if "SUDO_UID" in os.environ and is_root():
+    if sudo_caller() is not None:
         from underlay.emulation.run.cleanup import chown_to_sudo_user
 
         chown_to_sudo_user(path)

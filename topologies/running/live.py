@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from topologies.planning.commands import command_warnings
+from topologies.planning.commands import command_diagnostics
 from topologies.planning.experiment import Experiment
 from topologies.planning.factors import allowed_factors
 from topologies.planning.resumption import resume, resumed_plan
-from topologies.running.messages import Remark
 from topologies.running.runner import OnMessage
 from topologies.spec.reader import errors_in_file
+from underlay.diagnostics import report, visible
 from underlay.errors import InputError
 from underlay.faults.requests import parse_request
 from underlay.kernel.system import LINUX, require_linux
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from underlay.emulation.run.link_emulators import EnforcerName
 
 _UP = (
-    "up; Ctrl-C takes it down; `birdhouse exec` and `birdhouse logs` look inside,\n"
+    "up; Ctrl-C takes it down; `birdhouse exec` and `birdhouse logs` inspect a device,\n"
     "  `birdhouse fault restart DEVICE` restarts a device's dead processes"
 )
 _NO_GATEWAY = (
@@ -65,7 +65,7 @@ def keep_up(
     from underlay.emulation.run.network_builder import addresses
 
     if keep is not None and experiment.spec.fabric.dilation not in ("auto", 1):
-        problem = "a dilated clock falls behind, so the kept data would age by a leap at the next start"
+        problem = "a dilated clock falls behind real time, so it would jump forward at the next start"
         raise InputError(problem, key="--keep", hint="omit it, or use --dilation 1")
     with temporary_folder(f"{experiment.spec.name}-up") if keep is None else kept_folder(keep) as folder:
         experiment = unending(experiment)
@@ -91,10 +91,8 @@ def keep_up(
 
         try:
             folder.begin(start)
-            for remark in experiment.topology.provenance.remarks:
-                say(Remark(remark))
-            for warning in command_warnings(experiment.spec, experiment.options, experiment.folder):
-                say(Remark(warning))
+            commands = command_diagnostics(experiment.spec, experiment.options, experiment.folder)
+            report(visible((*experiment.topology.diagnostics, *commands), experiment.spec.ignore))
             say("coming up" if folder.last is None else f"coming up with the data in {folder.path}")
             Emulation().run(
                 plan,

@@ -87,6 +87,6 @@ def dask_workers(scheduler: str, *, one_each: bool = False) -> Iterator[Workers]
         if one_each and sum(threads) > len(threads):
             hint = f"start one on each machine, as root, with `dask worker {scheduler} --nthreads 1`"
             raise Unavailable(
-                "a Dask worker can make only one emulation at a time", key="--scheduler", hint=hint
+                "a Dask worker can run only one emulation at a time", key="--scheduler", hint=hint
             )
         yield Workers(max(1, sum(threads)), cluster.submit)

@@ -1,10 +1,14 @@
-"""Runs one experiment and writes its folder: resolved spec, manifest, trace and summary."""
+"""Runs one experiment and writes its folder: resolved spec, manifest, trace and summary.
+
+A run may be in a worker process, so it only stores its diagnostics. The caller reports them.
+"""
 
 from __future__ import annotations
 
 import platform
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, suppress
+from contextvars import Context
 from functools import cache
 from hashlib import sha256
 from importlib import metadata
@@ -12,8 +16,9 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
-from topologies.checks.feasibility import remarks_on, unwritten_files
+from topologies.checks.diagnose import diagnose, unwritten_files
 from topologies.job_results import collect
 from topologies.manifest import EmulationValidity, FabricChoice, Manifest, device_infos, link_infos
 from topologies.metrics import summarize
@@ -21,25 +26,46 @@ from topologies.network.motion.ways import ways_of
 from topologies.planning.experiment import Experiment
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
+from topologies.rules import runs as rules
 from topologies.running.dilation import Attempts, emulate
 from topologies.running.fabrics import run_plan
-from topologies.running.messages import Remark
 from topologies.spec.inputs import digests, located, with_files
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_network_copy
 from topologies.spec.reader import to_toml
+from underlay.diagnostics import Collector, Diagnostic, collecting, grouped, log_warning
 from underlay.plan import Plan
 from underlay.simulation.collector import rare_collections
 
 OnMessage = Callable[[str], None]
 """Receives progress messages and warnings."""
 
-_MORE_ACKS = "TCP's delayed ACKs cannot be dilated, so a busy connection can have a third more bytes"
+_USE_MININET = "Use --fabric mininet."
 _VERSIONED = ("birdhouse", "mininet", "paho-mqtt", "aiocoap", "msgspec", "networkx")
 
 
 def quiet(_: str) -> None:
     """Discard a progress message."""
+
+
+def warnings_to(say: OnMessage) -> AbstractContextManager[Collector]:
+    """Collect the diagnostics of an API call. Warnings go to the caller's callback, or else to the log."""
+
+    def show(diagnostic: Diagnostic) -> None:
+        if diagnostic.severity == "warning":
+            say(diagnostic.labelled())
+
+    return collecting(log_warning if say is quiet else show)
+
+
+def known_before(experiment: Experiment, chosen: FabricChoice) -> list[Diagnostic]:
+    """The diagnostics that need no run. They are stored, so the command's `--ignore` does not apply."""
+    found = list(Context().run(diagnose, experiment))
+    if chosen.fabric == "simulation":
+        found += unwritten_files(experiment)
+        if experiment.spec.pcap:
+            found.append(rules.NEEDS_MININET("the simulation has no frames to capture", _USE_MININET))
+    return [each for each in found if each.code not in experiment.spec.ignore]
 
 
 def run_experiment(
@@ -49,29 +75,31 @@ def run_experiment(
     say: OnMessage = quiet,
     pauses: Iterable[float] = (),
     *,
-    repeat_late: bool = True,
+    known: Sequence[Diagnostic] | None = None,
     **fields: Any,
 ) -> Manifest:
     """Run an experiment into an existing empty folder. Raises RunFailed.
 
     `pauses` are for the simulation (`topologies.running.progress`).
-    `fields` are those of the manifest that only the caller knows, such as `command` and `kills`.
+    `known` is the result of `known_before`, if the caller has it. `fields` go to `record_run`.
     """
     with rare_collections():
         plan = build_plan(experiment)
-    unsimulated = _unsimulated(plan) + unwritten_files(experiment) if chosen.fabric == "simulation" else []
-    remarks = [*remarks_on(experiment), *(f"{experiment.name}: {each}" for each in unsimulated)]
-    for remark in remarks:
-        say(Remark(remark))
+    known = known_before(experiment, chosen) if known is None else known
     anchored, fields["inputs"] = _anchored(_with_copy(experiment, folder), experiment)
     kept = with_network_copy(anchored, experiment.folder, folder)
     own_first = tuple(dict.fromkeys((experiment.name, *kept.architectures)))  # `run` takes the first
-    kept = msgspec.structs.replace(kept, architectures=own_first)
+    kept = replace(kept, architectures=own_first)
     (folder / "spec.toml").write_text(to_toml(kept), encoding="utf-8")
-    notes = (*(each.removeprefix(f"{experiment.name}: ") for each in remarks), *_not_modelled(plan, chosen))
-    manifest = record_run(
-        experiment, plan, chosen, folder, say, pauses, repeat_late=repeat_late, notes=notes, **fields
-    )
+    found = (*known, *_model_limits(plan, chosen))
+    manifest = record_run(experiment, plan, chosen, folder, say, pauses, diagnostics=found, **fields)
+    if experiment.spec.pcap and chosen.fabric == "mininet":
+        from topologies.captures import analyse  # imports scapy, which only captures need
+
+        if not analyse(folder).agrees:
+            mismatch = rules.CAPTURE_MISMATCH("captures and link counters disagree", "See captures.json.")
+            manifest = _with_diagnostics(manifest, [mismatch])
+            manifest.write(folder)
     if experiment.jobs:
         from topologies.planning.jobs import aggregation_tree  # imports the job engine
         from topologies.reporting.charts.job_chart import draw_results
@@ -81,8 +109,6 @@ def run_experiment(
         draw_results(jobs, folder)
     with rare_collections():
         summarize(folder)
-    if experiment.spec.pcap:
-        _analyse_captures(folder, chosen, say)
     return manifest
 
 
@@ -118,15 +144,19 @@ def record_run(
 
         audit(experiment.protocol, folder / "trace.jsonl")
     fields = {"dilation": made.factor, "set_aside": made.set_aside, "ports": plan.ports(), **fields}
+    found = [*made.diagnostics, *map(rules.EMULATOR_LIMIT, made.validity.health.get("findings", ()))]
     if made.factor > 1 and experiment.architecture == "star":
-        tell(_MORE_ACKS)
-        fields["notes"] = (*fields.get("notes", ()), _MORE_ACKS)
-    manifest = msgspec.structs.replace(manifest_of(experiment, chosen, made.validity), **fields)
-    for finding in made.validity.health.get("findings", ()):
-        say(finding)
+        found.append(rules.DILATED_ACKS("delayed ACKs are not dilated, so TCP may send a third more bytes"))
+    manifest = _with_diagnostics(replace(manifest_of(experiment, chosen, made.validity), **fields), found)
     manifest.write(folder)
     schedule_of(experiment).write(folder)
     return manifest
+
+
+def _with_diagnostics(manifest: Manifest, more: Iterable[Diagnostic]) -> Manifest:
+    own = (replace(each, architectures=(manifest.architecture,)) for each in more)
+    found = grouped(each for each in (*manifest.diagnostics, *own) if each.code not in manifest.ignore)
+    return replace(manifest, diagnostics=found, notes=tuple(map(str, found)))
 
 
 def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: EmulationValidity) -> Manifest:
@@ -153,6 +183,7 @@ def manifest_of(experiment: Experiment, chosen: FabricChoice, validity: Emulatio
         expect=spec.expect,
         has_sensors=bool(spec.sensor),
         has_own_protocol=experiment.protocol is not None,
+        ignore=spec.ignore,
     )
 
 
@@ -191,12 +222,10 @@ def _with_copy(experiment: Experiment, folder: Path) -> Spec:
     spec, source = experiment.spec, experiment.protocol
     if source is None:
         return spec
-    copy = msgspec.structs.replace(
-        spec.protocol[source.name], source=None, class_name=None, file=source.keep_in(folder)
-    )
+    copy = replace(spec.protocol[source.name], source=None, class_name=None, file=source.keep_in(folder))
     if copy.module:  # it may import the rest of its package
         return spec
-    return msgspec.structs.replace(spec, protocol={**spec.protocol, source.name: copy})
+    return replace(spec, protocol={**spec.protocol, source.name: copy})
 
 
 def _validity(folder: Path, chosen: FabricChoice) -> EmulationValidity:
@@ -209,44 +238,28 @@ def _validity(folder: Path, chosen: FabricChoice) -> EmulationValidity:
     return EmulationValidity("not verified", "the fabric did not verify its links")
 
 
-def _not_modelled(plan: Plan, chosen: FabricChoice) -> list[str]:
-    notes = []
-    if chosen.fabric == "mininet" and any(
-        channel.signal or channel.access for channel in plan.network.channels
-    ):
-        notes.append("the probes before the run measure channels at full signal and without collisions")
-    if queues := [channel.name for channel in plan.network.channels if channel.access is None]:
-        notes.append(f'senders take ideal turns on channels with access = "queue": {", ".join(queues)}')
-    if len(plan.network.channels) > 1:
-        notes.append("different channels do not disturb each other")
-    if any(program.pipe for device in plan.devices.values() for program in device.programs):
-        notes.append(
+def _model_limits(plan: Plan, chosen: FabricChoice) -> Iterator[Diagnostic]:
+    channels = plan.network.channels
+    programs = [program for device in plan.devices.values() for program in device.programs]
+    if queues := [channel.name for channel in channels if channel.access is None]:
+        yield rules.MODEL_LIMIT('channels with access = "queue" have no collisions', subjects=queues)
+    if len(channels) > 1:
+        yield rules.MODEL_LIMIT("different channels do not interfere with each other")
+    if any(program.pipe for program in programs):
+        yield rules.MODEL_LIMIT(
             "Birdhouse sees only what your programs read and print: it cannot tell their payload from their "
             "control traffic, and an observation that they still hold at the end may count as lost"
         )
     if chosen.fabric == "mininet":
-        notes.append("a crash discards a node's uncommitted writes, but not the kernel's page cache")
-    return notes
-
-
-def _unsimulated(plan: Plan) -> list[str]:
-    programs = {p.name for device in plan.devices.values() for p in device.programs if p.model is None}
-    return [f"the program {name} is not simulated" for name in sorted(programs)]
-
-
-def _analyse_captures(folder: Path, chosen: FabricChoice, say: OnMessage) -> None:
-    if chosen.fabric == "simulation":
-        say("the simulation has no frames to capture; --pcap needs --fabric mininet")
-        return
-    from topologies.captures import analyse  # imports scapy, which only captures need
-
-    analysis = analyse(folder)
-    if not analysis.agrees:
-        say(f"{folder.name}: the captures and the ether's counters disagree, see captures.json")
+        yield rules.MODEL_LIMIT("a crash discards uncommitted writes, but not the kernel's page cache")
+        if any(channel.signal or channel.access for channel in channels):
+            yield rules.MODEL_LIMIT("link probes measure channels at full signal and without collisions")
+    elif skipped := sorted({program.name for program in programs if program.model is None}):
+        yield rules.NEEDS_MININET("programs are not simulated", _USE_MININET, subjects=skipped)
 
 
 def write_page(
-    folders: Sequence[Path], target: Path, names: Sequence[str] = (), warnings: Sequence[str] = ()
+    folders: Sequence[Path], target: Path, names: Sequence[str] = (), warnings: Sequence[Diagnostic] = ()
 ) -> None:
     """Write the report on these runs. `names` replace the names of their architectures."""
     from topologies import reporting  # imports matplotlib, which a run does not need

@@ -36,7 +36,7 @@ def check_target(target: Path, also: Collection[str] = ()) -> None:
             problem = "belongs to the results in its folder, which are never overwritten"
             raise InputError(problem, file=target, hint="choose another file with --out")
         if path.is_file() and not _is_export(path):
-            problem = "exists, and is no earlier report or replay"
+            problem = "exists, and is not an earlier report or replay"
             raise InputError(problem, file=target, hint="choose another file with --out, or remove it")
 
 

@@ -179,7 +179,7 @@ def test_a_comparison_speaks_of_the_clients(tmp_path, capsys):
     ("text", "settings", "message"),
     [
         ("client = [{}]", {"storage.kind": "none"}, "requires a storage tier"),
-        ("client = [{ rate_per_s = 1, think_s = 1 }]", {}, "does not wait"),
+        ("client = [{ rate_per_s = 1, think_s = 1 }]", {}, "cannot be combined"),
         ("client = [{ zipf_exponent = 1 }]", {}, "no effect on uniform keys"),
         ("client = [{ start_s = 9 }]", {}, "would start at 9 s and stop at 8 s"),
         ("client = [{ rate_per_s = 1e5, count = 1000 }]", {}, "calls are too many"),

@@ -6,7 +6,6 @@ import topologies
 from gateway.events import DeadLettered
 from tests.topologies.made_up_runs import arrived, made, manifest, write_run
 from topologies.metrics import summarize
-from topologies.metrics.incidents import incidents
 from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.rows import lines
@@ -66,4 +65,5 @@ def test_a_dead_letter_is_not_delivered(tmp_path):
     assert (summary.delivery.ratio_ever, summary.delivery.undelivered) == (0, 1)
     assert summary.dead_letters == {"bad name": 1}
     assert summary.tier.unavailable_s == 0
-    assert incidents(summary)[0].endswith("count as undelivered: bad name")
+    (found,) = (each for each in summary.diagnostics if each.code == "dead-letters")
+    assert found.message.endswith("count as undelivered: bad name")

@@ -49,7 +49,7 @@ def test_unacknowledged_observations_have_infinite_latency(tmp_path: Path) -> No
     tier = summary(tmp_path, handed(1, 20.0, None)).tier
     assert (tier.given, tier.kept, tier.lost) == (1, 0, None)
     assert tier.p50_s is None
-    assert tier.longest_s == pytest.approx(70.0)  # until the end of the counted time
+    assert tier.longest_s == pytest.approx(70.0)  # until the end of the measurement window
 
 
 def test_an_outage_counts_only_the_arrivals_and_the_stall_within_it(tmp_path: Path) -> None:

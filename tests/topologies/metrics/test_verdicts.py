@@ -247,7 +247,7 @@ def test_harmless_faults_of_a_source_are_not_blamed_for_the_hubs_crash(run, hub_
 def test_a_dead_letter_is_named_and_blamed_on_the_clock(run):
     text = fault("pause", 6, 0.1, "hub") + fault("skew-clock", 5, 5, "cam1") + "offset_s = 4e6"
     first = run(PAXOS + text).verdict.checks["missed_deadline"].evidence[0]
-    assert "the gateway refused it as a dead letter" in first.detail
+    assert "the gateway rejected it as a dead letter" in first.detail
     assert first.blame == ("skew-clock cam1 at 5.0 s",)
 
 

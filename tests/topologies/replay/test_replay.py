@@ -128,7 +128,7 @@ def test_a_large_run_keeps_complete_periods_and_names_them(recorded, whole, monk
 def test_a_log_that_is_cut_short_says_so(recorded, tmp_path):
     log = shutil.copytree(recorded.folder, tmp_path / "run") / "messages.jsonl"
     log.write_bytes(log.read_bytes()[:5000])
-    assert "cut short" in birdhouse.replay(log.parent).notes[0]
+    assert birdhouse.replay(log.parent).diagnostics[0].code == "bad-message-log"
 
 
 def test_an_edited_spec_and_a_cut_trace_are_named(tier, tmp_path):
@@ -138,8 +138,9 @@ def test_an_edited_spec_and_a_cut_trace_are_named(tier, tmp_path):
     assert re.search(r"differ from 4\.00\d s on. Its spec.toml", birdhouse.replay(folder).notes[0])
     trace.write_text(trace.read_text().partition('{"t":3.')[0])
     replay = birdhouse.replay(folder)
-    assert "trace.jsonl is cut short at 2." in replay.notes[0]
-    assert "never made" not in str(replay)
+    assert [each.code for each in replay.diagnostics] == ["no-messages", "truncated-trace"]
+    assert "ends at 2." in replay.notes[1]
+    assert "not generated" not in str(replay)
 
 
 def test_the_log_of_another_run_is_not_used(spec, recorded, whole, tmp_path):
@@ -235,7 +236,7 @@ def test_an_observation_that_was_never_made_leads_to_the_fault(spec, tmp_path):
     settings = {"storage": {}, "fault": [{"kind": "crash", "device": "cam1", "at_s": 3}]}
     run = birdhouse.run(spec, fabric="simulation", settings=settings, report=False, out=tmp_path / "run")
     text = str(birdhouse.replay(run, observation=run.why().reasons[0].example))
-    assert re.search(r"crash cam1\n.*was never made", text)
+    assert re.search(r"crash cam1\n.*was not generated", text)
 
 
 @pytest.mark.parametrize(

@@ -28,8 +28,8 @@ def test_overrides_may_be_a_dict():
     [
         (topologies.run, {"architecture": ["star", "gossip"]}, "one architecture"),
         (topologies.run, {"settings": ["seed=2"]}, "cannot be a list"),
-        (topologies.compare, {"seeds": [1, 2]}, "one whole number"),
-        (topologies.campaign, {"seeds": "2"}, "one whole number"),
+        (topologies.compare, {"seeds": [1, 2]}, "an integer"),
+        (topologies.campaign, {"seeds": "2"}, "an integer"),
         (topologies.compare, {"seeds": 2, "settings": {"seed": [1, 2]}}, "a sweep of seed"),
         (topologies.compare, {"seed": 7, "settings": {"seed": [1, 2]}}, "a sweep of seed"),
         (
@@ -64,5 +64,5 @@ def test_warnings_reach_a_caller_who_gave_no_say(tmp_path, caplog, function, mor
     links = [{"between": ends, "delay_ms": 7} for ends in (["cam1", "cam2"], ["cam2", "cam1"])]
     fixed = {"architectures": ["unconfirmed", "gossip"], "fabric": "simulation", "report": False}
     function(SMALL | {"link": links}, out=tmp_path / "out", **fixed, **more)
-    assert "gossip: link[1].delay_ms replaces that of link[0]" in caplog.text
-    assert "asked for" not in caplog.text
+    assert caplog.text.count("[unused-key]") == 1
+    assert "as requested" not in caplog.text

@@ -16,13 +16,13 @@ import tomli_w
 import topologies
 from tests.topologies.running.small_spec import SPEC
 from topologies import api
+from topologies.combining import combined
 from topologies.faults.export import export_timeline
 from topologies.faults.victims import busiest_first, kill_time_s
 from topologies.manifest import Manifest
 from topologies.metrics import read_summary
 from topologies.network.topology import build_topology
 from topologies.planning.experiment import build_experiment
-from topologies.reporting.combining import combined
 from topologies.running import comparison as comparing
 from topologies.running import folders, runner
 from topologies.running.comparison import plan_comparison
@@ -370,12 +370,13 @@ def test_a_named_file_is_found_from_the_results_and_its_edits_are_noticed(tmp_pa
     first = run_of(tmp_path, "first", 1)
     assert not combined([first, run_of(tmp_path, "again", 2, "first/spec.toml")]).warnings
     (tmp_path / "t.csv").write_text("time,depth\n9,2\n")
-    assert "The folders differ in sensor." in combined([first, run_of(tmp_path, "edited", 2)]).warnings[0]
+    (found,) = combined([first, run_of(tmp_path, "edited", 2)]).warnings
+    assert (found.code, found.subjects) == ("folders-differ", ("sensor",))
 
 
 def test_a_report_replaces_no_other_file(tmp_path):
     (spec := tmp_path / "s.toml").write_text(SPEC)
-    with pytest.raises(InputError, match="is no earlier report"):
+    with pytest.raises(InputError, match="is not an earlier report"):
         topologies.report(run_of(tmp_path, "run", 1), spec)
     assert spec.read_text() == SPEC
 
@@ -392,13 +393,13 @@ def test_a_report_replaces_no_other_file(tmp_path):
 def test_a_report_replaces_no_text_of_the_user(tmp_path, name, text):
     (tmp_path / "s.toml").write_text(SPEC)
     (target := tmp_path / name).write_text(text)
-    with pytest.raises(InputError, match="is no earlier report"):
+    with pytest.raises(InputError, match="is not an earlier report"):
         topologies.report(run_of(tmp_path, "run", 1), target)
     assert target.read_text() == text
 
 
 @pytest.mark.parametrize("older", ["summary.json", "trace.jsonl"])
-def test_a_cut_trace_is_said_and_costs_no_saved_figure(tmp_path, caplog, older):
+def test_a_cut_trace_is_reported_and_costs_no_saved_figure(tmp_path, caplog, older):
     (tmp_path / "s.toml").write_text(SPEC)
     folder = run_of(tmp_path, "run", 1)
     saved, row = (folder / "summary.csv").read_bytes(), topologies.load(folder).summary.row
@@ -408,4 +409,4 @@ def test_a_cut_trace_is_said_and_costs_no_saved_figure(tmp_path, caplog, older):
     assert "the trace ends before the run did" in topologies.report(folder, tmp_path / "p.html").read_text()
     assert (topologies.load(folder).summary.row, (folder / "summary.csv").read_bytes()) == (row, saved)
     export_timeline(folder)
-    assert "later faults are missing" in caplog.text
+    assert "[timeline-truncated]" in caplog.text

@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 import topologies
-from birdhouse.cli.full_tables import comparison_tables, survival_table
+from birdhouse.cli.full_tables import survival_table
 from tests.topologies.running.small_spec import SPEC
 from topologies.faults.victims import busiest_first
 from topologies.manifest import EmulationValidity
@@ -49,7 +49,7 @@ def test_only_a_late_run_is_repeated_and_only_once(compare, monkeypatch, validit
     assert run.manifest.verdict == validities[-1]
     assert run.summary.run.set_aside == (LATE.reason,) * repeats
     assert sum("repeating it once" in line for line in said) == repeats
-    assert text_of(next(comparison_tables(comparison))).count("set aside") == repeats
+    assert [each.code for each in comparison.diagnostics].count("run-repeated") == repeats
     assert len(list(comparison.folder.glob("set-aside/star/trace.jsonl"))) == repeats
 
 
@@ -100,19 +100,17 @@ def test_targeted_victims_are_the_same_for_all_and_are_named(compare, tmp_path):
     killed = [case.killed for case in comparison.cases]
     assert killed[0::2] == killed[1::2]
     text = text_of(survival_table(comparison))
-    assert f"2 failed: {' + '.join(sorted(killed[-1]))} (seed 1)" in text
+    last = {each.code: each for each in comparison.diagnostics}
+    assert last["failed-devices"].message == f"2 failed: {' + '.join(sorted(killed[-1]))} (seed 1)"
     assert "reachable at all 100.0%" in text
-    spared = text.partition("Never failed in these runs: ")[2].partition(".")[0].split(", ")
+    spared = last["never-failed"].subjects
     assert set(spared) == set(topology.roles) - {"sink", *killed[-1]}
 
 
 def test_each_network_of_a_sweep_has_its_own_list_of_spared_machines(compare):
     comparison = compare(architectures=["star"], kill=1, settings={"network.birdhouses": [2, 6]})
-    text = text_of(survival_table(comparison))
-    for case, run in zip(comparison.cases, comparison.runs, strict=True):
-        heading = f"Never failed in the runs with {len(run.manifest.devices)} machines: "
-        spared = text.partition(heading)[2].partition(".")[0].split(", ")
-        assert heading in text
+    lists = [each.subjects for each in comparison.diagnostics if each.code == "never-failed"]
+    for case, spared in zip((case for case in comparison.cases if case.killed), lists, strict=True):
         assert set(case.killed).isdisjoint(spared)
 
 

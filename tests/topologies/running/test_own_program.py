@@ -111,7 +111,8 @@ def test_figures_and_reasons_are_those_of_the_programs(tmp_path):
     checks = run.summary.verdict.checks
     assert (checks["lost"].result, checks["stored_twice"].result) == ("passed", "passed")
     assert checks["died"].sentence == "A process died: source on cam2."
-    unreadable, unknown, changed = run.summary.health.warnings
+    (ignored,) = (each for each in run.diagnostics if each.code == "output-ignored")
+    unreadable, unknown, changed = ignored.message.split("; ")
     assert ("1 line " in unreadable, "2 lines" in unknown, "changed payload" in changed) == (True,) * 3
     traffic = run.summary.traffic
     assert traffic.bytes_per_delivered > 0

@@ -20,9 +20,9 @@ _WORST_FIRST = ("broken", "degraded", "unknown", "passed")
 def unanswered(use: StoreUse, clients: Clients, trace: TraceData, blame: Blame) -> Check:
     """Counts the calls without an answer. The limits are those for observations."""
     if clients.availability is None:
-        return Check("unknown", "No client made a call in the counted time.")
+        return Check("unknown", "No client made a call in the measurement window.")
     shown = stall_evidence(use, blame)
-    sentence = f"{clients.answered:,} of {clients.calls:,} calls of the clients were answered"
+    sentence = f"{clients.answered:,} of {clients.calls:,} client calls were answered"
     if clients.shed:
         sentence += f"; {clients.shed:,} were shed"
     if shown:
@@ -39,7 +39,7 @@ def unanswered(use: StoreUse, clients: Clients, trace: TraceData, blame: Blame) 
 
 
 def stall_evidence(use: StoreUse, blame: Blame) -> tuple[Evidence, ...]:
-    """The longest stalls of the counted time, the longest first."""
+    """The longest stalls of the measurement window, the longest first."""
     found = []
     for start_s, end_s in sorted(use.stalled, key=lambda each: each[0] - each[1])[:EVIDENCE_MAX]:
         hit = [
@@ -49,7 +49,8 @@ def stall_evidence(use: StoreUse, blame: Blame) -> tuple[Evidence, ...]:
         faults = blame.in_storage(start_s, end_s) or blame.during(start_s, end_s, blame.edge, hit[0].device)
         devices = abridged_list(sorted({each.device for each in hit}), 3)
         detail = f"calls from {devices} to {groups} got no answer for {end_s - start_s:.1f} s"
-        detail += " (overlapping stalls, taken together)" * (len(hit) > 1)
+        if len(hit) > 1:
+            detail += " (overlapping stalls combined)"
         found.append(Evidence("storage", round(start_s, 6), round(end_s, 6), detail, faults))
     return tuple(found)
 
@@ -94,14 +95,14 @@ def _client_history(use: StoreUse, blame: Blame) -> Check:
             )
             for key, (read, problem) in conflicts[:EVIDENCE_MAX]
         )
-        harm = [f"was not linearizable on {len(conflicts)} of the clients' {keys} keys"] * bool(conflicts)
-        harm += [f"lost {history.writes_lost} acknowledged writes"] * bool(history.writes_lost)
-        sentence = f"The store {' and '.join(harm)}{', after faults beyond its limits' * bool(excuse)}."
+        harm = [f"was not linearizable on {len(conflicts)} of the clients' {keys} keys"] if conflicts else []
+        harm += [f"lost {history.writes_lost} acknowledged writes"] if history.writes_lost else []
+        sentence = f"The store {' and '.join(harm)}{', after faults beyond its limits' if excuse else ''}."
         return Check("degraded" if excuse else "broken", sentence, len(conflicts), shown)
     calls = sum(map(len, (*history.writes.values(), *history.reads.values())))
     sentence = f"The clients' {calls:,} calls on {keys:,} keys are linearizable"
     if left_out := sum(each.any_replica and each.result == "ok" for each in use.calls):
-        sentence += f"; {left_out:,} reads from any replica are left out, because they promise no order"
+        sentence += f"; {left_out:,} reads from any replica are left out, because they guarantee no order"
     if not history.was_read_back:
         return Check("unknown", f"{NOT_READ_BACK}. {sentence}.")
     return Check("passed", f"{sentence}.", 0)

@@ -50,17 +50,15 @@ def not_recovered(books: Books, blame: Blame) -> Check:
     if not shown:
         if silent or halted:
             wait_s = storage_patience_s if halted else patience_s
-            sentence = (
-                f"Service was not back at the end, but its timers can take {wait_s:g} s after the last fault."
-            )
+            sentence = f"Service had not recovered yet, but may take {wait_s:g} s after the last fault."
             return Check("not applicable", sentence)
-        return Check("passed", f"Service came back after the last fault had ended at {ended_s:.1f} s.", 0)
+        return Check("passed", f"Service recovered after the last fault ended at {ended_s:.1f} s.", 0)
     names = [each.subject for each in shown]
     what = "Storage" if names == [STORAGE] else f"Delivery from {abridged_list(names, 2)}"
-    sentence = f"{what} did not come back, although the last fault ended at {ended_s:.1f} s"
+    sentence = f"{what} did not recover, although the last fault ended at {ended_s:.1f} s"
     if excused:
         return Check(
-            "degraded", "Storage did not come back: it lost more disks than it can spare.", 1, tuple(shown)
+            "degraded", "Storage did not recover: it lost more disks than it tolerates.", 1, tuple(shown)
         )
     return Check("broken", f"{sentence}.", len(shown), tuple(shown[:EVIDENCE_MAX]))
 

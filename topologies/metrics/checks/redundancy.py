@@ -1,4 +1,4 @@
-"""Decides whether a replica group ever lacked more disks at once than it can spare."""
+"""Decides whether a replica group ever lacked more disks at once than it tolerates."""
 
 from __future__ import annotations
 

@@ -29,7 +29,7 @@ STORAGE = "storage"
 
 
 class Gap(NamedTuple):
-    """A part of the counted time in which a source or storage was unavailable."""
+    """A part of the measurement window in which a source or storage was unavailable."""
 
     subject: str
     start_s: float
@@ -80,14 +80,14 @@ def gaps_of(books: Books, victims: Collection[str]) -> list[Gap]:
             found.append(Gap(source, start_s, end_s, too_long, labels(ranked_faults(inside))))
     for period in stalls.periods:
         for start_s, end_s in within([period], manifest.warmup_s, manifest.stop_s):
-            # Waiting for a deadline after the counted time is within the run, whatever its cool-down.
+            # Waiting for a deadline after the measurement window is within the run, whatever its cool-down.
             too_long = min(period[1], manifest.stop_s + manifest.deadline_s) - period[0] > manifest.deadline_s
             found.append(Gap(STORAGE, start_s, end_s, too_long, labels(faults_of(storage.of_stall(*period)))))
     return sorted(found, key=lambda gap: gap.start_s - gap.end_s)
 
 
 def unavailable(gaps: Sequence[Gap], accounts: Accounts, victims: Collection[str]) -> Check:
-    """Counts the sources, or storage, that were gone for good, most of the time, or for over a deadline.
+    """Counts the sources, or storage, that were permanently down, most of the time, or for over a deadline.
 
     The first evidence is about the subject that the sentence names first.
     """
@@ -117,9 +117,9 @@ def unavailable(gaps: Sequence[Gap], accounts: Accounts, victims: Collection[str
         ]
     ]
     if dead:
-        sentence = f"{_subjects(list(dead))} gone for good."
+        sentence = f"{_subjects(list(dead))} permanently down."
         gone = [
-            Evidence(source, outage.start_s, manifest.stop_s, "gone for good", (outage.label,))
+            Evidence(source, outage.start_s, manifest.stop_s, "permanently down", (outage.label,))
             for source, outage in dead.items()
         ]
         shown = [*gone, *shown][:EVIDENCE_MAX]
@@ -127,12 +127,10 @@ def unavailable(gaps: Sequence[Gap], accounts: Accounts, victims: Collection[str
         up_to = "up to " if len(subjects) > 1 else ""
         sentence = (
             f"{_subjects(subjects)} unavailable for {up_to}{totals_s[subjects[0]]:.1f} s "
-            f"of the counted {counted_s:g} s"
+            f"of the measured {counted_s:g} s"
         )
         beyond = (
-            f", for over the deadline of {manifest.deadline_s:g} s at a time"
-            if too_long and not mostly
-            else ""
+            f", in periods over the deadline of {manifest.deadline_s:g} s" if too_long and not mostly else ""
         )
         sentence += f"{beyond}."
     else:
@@ -149,17 +147,18 @@ def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
     if not scheduled and victims and accounts.ids:
         return Check("not applicable", "--kill left no source alive.")
     if not scheduled:
-        return Check("unknown", "No observation was due in the counted time.")
-    among = ", leaving out the victims," if victims else ""
-    sentence = f"{on_time} of {scheduled} scheduled deliveries{among} were on time."
+        return Check("unknown", "No observation was due in the measurement window.")
+    among = " between surviving devices" if victims else ""
+    count, of_all = on_time, f"of {scheduled} scheduled deliveries{among} were on time"
     misses = [each for each in accounts.misses if each.source not in victims and each.receiver not in victims]
     if not _too_few(Fates(scheduled, on_time)):
         kind, worst = min(by_kind.items(), key=lambda item: item[1].ratio or 0.0)
         if not _too_few(worst):
             if early := ran_ahead(accounts.trace):
                 return Check("unknown", early)
-            return Check("passed", sentence, scheduled - on_time)
-        sentence = f"{worst.on_time} of {worst.scheduled} scheduled deliveries of {kind}{among} were on time."
+            return Check("passed", f"{count} {of_all}.", scheduled - on_time)
+        count = worst.on_time
+        of_all = f"of {worst.scheduled} scheduled deliveries of {kind}{among} were on time"
         misses = [each for each in misses if each.kind == kind]
     deadline_s = accounts.trace.manifest.deadline_s
     shown = tuple(
@@ -177,8 +176,8 @@ def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
         (each.label for each in ranked_faults(misses)), key=lambda label: label not in main.faults
     )
     why = f" ({abridged_list(blamed, 1)})" if main.faults else f": {main.text}"
-    sentence = f"None{sentence[1:]}" if sentence.startswith("0 ") else f"Only {sentence}"
-    return Check("degraded", f"{sentence.removesuffix('.')}{why}.", scheduled - on_time, shown)
+    few = f"Only {count}" if count else "None"
+    return Check("degraded", f"{few} {of_all}{why}.", scheduled - on_time, shown)
 
 
 def ran_ahead(trace: TraceData) -> str:
@@ -191,8 +190,8 @@ def ran_ahead(trace: TraceData) -> str:
     if ahead_s <= trace.manifest.deadline_s or not trace.counted.schedule_known:
         return ""
     return (
-        f"The fast clock of {source} made its observations up to {ahead_s:.1f} s early, "
-        "so they say nothing about the end of the counted time."
+        f"The fast clock of {source} generated its observations up to {ahead_s:.1f} s early, "
+        "so they say nothing about the end of the measurement window."
     )
 
 
@@ -215,9 +214,9 @@ def describe(miss: Miss) -> str:
     """The fate of a pair and its reason, as a clause."""
     fate = {
         "late": f"reached {miss.receiver} after {miss.arrived_s - miss.due_s:.1f} s",
-        "under_way": f"still at {miss.place} on its way to {miss.receiver}",
-        "no_path": f"no path from {miss.place} to {miss.receiver}",
-        "lost": f"lost on its way to {miss.receiver}",
+        "under_way": f"still at {miss.place} en route to {miss.receiver}",
+        "no_path": f"no route from {miss.place} to {miss.receiver}",
+        "lost": f"lost in transit to {miss.receiver}",
     }.get(miss.fate, FATE_WORDS[miss.fate])
     return f"{fate}: {clause([miss.finding])}"
 
@@ -256,7 +255,7 @@ def _too_few(fates: Fates) -> bool:
 
 
 def _dead_for_good(accounts: Accounts) -> Iterator[tuple[str, Outage]]:
-    """The sources that a permanent fault has stopped or cut off by the end of the counted time."""
+    """The sources that a permanent fault has stopped or cut off by the end of the measurement window."""
     stop_s = accounts.trace.manifest.stop_s
     for source in accounts.unavailable:
         for outage in accounts.suspects.at(source).during(stop_s, stop_s):

@@ -35,7 +35,7 @@ def lost(trace: TraceData, blame: Blame) -> Check:
     if gone and not (excuse and all(id_ in trace.stored for id_ in gone)):
         return Check("broken", f"{sentence}.", count, shown)
     if count:
-        reason = "a group lost more disks than it can spare" if gone else shown[0].detail
+        reason = "a group lost more disks than it tolerates" if gone else shown[0].detail
         sentence = f"{sentence}, because {reason}."
     if unchecked := len({*absent} - {*gone, *allowed}):
         doubt = f"{unchecked} of {len(custody.acknowledged)} acknowledged observations"
@@ -78,9 +78,9 @@ def stored_twice(trace: TraceData, blame: Blame) -> Check:
 def out_of_order(trace: TraceData, blame: Blame, reordered: int) -> Check:
     """A gateway stores each device's observations in the order in which it accepted them."""
     custody = trace.custody
-    network = f" The network reordered {reordered}, which it may." if reordered else ""
+    network = f" The network reordered {reordered}, which is allowed." if reordered else ""
     if trace.manifest.storage == "sink":
-        return Check("not applicable", f"Only a gateway promises an order of observations.{network}")
+        return Check("not applicable", f"Only a gateway guarantees the order of observations.{network}")
     if trace.stored and not custody.spooled:
         return Check("unknown", "The trace does not record the order of the spool.")
     shown = tuple(

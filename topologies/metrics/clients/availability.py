@@ -57,7 +57,7 @@ def availability(
     placed: Sequence[PlacedClients],
     edges_s: Sequence[float],
 ) -> float | None:
-    """The mean over the clients. `edges_s` divides the counted time where the groups' shares change."""
+    """The mean over the clients. `edges_s` divides the measurement window where the groups' shares change."""
     by_place: defaultdict[tuple[int, str], list[ClientCall]] = defaultdict(list)
     for call in calls if stalls else ():
         by_place[call.table, call.device].append(call)

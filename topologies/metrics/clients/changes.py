@@ -33,7 +33,7 @@ class ChangeResult(msgspec.Struct, frozen=True):
         if self.kind == "switch-on":
             return f"{self.label} at {self.at_s:g} s"
         took = "NOT FINISHED by the end" if self.balance_s is None else f"done in {seconds(self.balance_s)}"
-        share = f" and {percent(self.moved_ratio)} of the slots" * (self.kind != "replace")
+        share = f" and {percent(self.moved_ratio)} of the slots" if self.kind != "replace" else ""
         return f"{self.label} at {self.at_s:g} s: {took}, {size(self.moved_bytes)}{share} moved"
 
 

@@ -62,11 +62,11 @@ def limit_of(
             if limits and limits[0].utilisation >= NOTABLE_RATIO:
                 text += f" ({limits[0].text} was {percent(limits[0].utilisation)} busy)"
         else:
-            name = text = "client.outstanding_max" * any(start_s <= t_s < end_s for t_s in shed_s)
+            name = text = "client.outstanding_max" if any(start_s <= t_s < end_s for t_s in shed_s) else ""
         found.setdefault(name, []).append((start_s, end_s, text))
     longest = [max(each, key=lambda phase: phase[1] - phase[0]) for name, each in found.items() if name]
     if len(found) == 1:
-        return "".join(f"{text}{', apart from the stalls' * bool(stalled)}" for _, _, text in longest)
+        return "".join(f"{text}{', apart from the stalls' if stalled else ''}" for _, _, text in longest)
     return "; ".join(f"from {a} to {b} s {text}" for a, b, text in sorted(longest)[:NAMED_MAX])
 
 
@@ -76,8 +76,8 @@ def _described(books: Books, limit: Limit, start_s: float, end_s: float) -> str:
         for group, terms in books.trace.leaders.items()
         if [host for t_s, host in terms if t_s <= (start_s + end_s) / 2][-1:] == [limit.name]
     ]
-    role = f" (leader of {', '.join(sorted(led))})" * bool(led)
-    batches = f", {BATCHING}" * (limit.resource == "disk")
+    role = f" (leader of {', '.join(sorted(led))})" if led else ""
+    batches = f", {BATCHING}" if limit.resource == "disk" else ""
     return f"{limit.text}{role}, {percent(limit.utilisation)} busy{batches}"
 
 

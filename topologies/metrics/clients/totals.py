@@ -33,7 +33,7 @@ class ThroughputSeries(msgspec.Struct, frozen=True):
 
 
 class Clients(msgspec.Struct, frozen=True, kw_only=True):
-    """The calls that were due in the counted time. `topologies.figures.Clients` describes most fields."""
+    """The calls that were due in the window. `topologies.figures.Clients` describes most fields."""
 
     calls: int
     answered: int
@@ -89,7 +89,7 @@ class StoreUse:
 
     @cached_property
     def stalled(self) -> list[Period]:
-        """The counted times in which any service stalled."""
+        """The measurement windows in which any service stalled."""
         periods = union(period for each in self.stalls.values() for period in each)
         return [part for active in self._active for part in within(periods, *active)]
 

@@ -36,7 +36,7 @@ _ON_TIME, _NEVER_MADE = FATES.index("on_time"), FATES.index("never_made")
 
 
 class Miss(NamedTuple):
-    """A pair that is not on time. One that was never made stands for all its subscribers."""
+    """A pair that is not on time. One that was not generated stands for all its subscribers."""
 
     id: str
     source: str
@@ -55,7 +55,7 @@ class Accounts:
     """The whole ledger of a run.
 
     Attributes:
-        ids, observations: what was due in the counted time, in order of time.
+        ids, observations: what was due in the measurement window, in order of time.
         fates: an index into `FATES` for each of them and each subscriber, or `OWN`.
         misses: the pairs that are not on time, in order of time.
     """
@@ -117,7 +117,7 @@ class Accounts:
         """By source: from each observation that does not reach the sink on time until the next that does.
 
         If the first one is missed, that counts from its fault. Without a fault, a source that never gets
-        through is unavailable for the whole counted time.
+        through is unavailable for the whole measurement window.
         """
         manifest, found = self.trace.manifest, {}
         missed = self.fates[:, self.subscribers.index(manifest.sink)] != _ON_TIME

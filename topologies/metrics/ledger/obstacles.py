@@ -1,4 +1,4 @@
-"""The evidence that something held a pair back: an outage, a resource at its limit, or lost frames.
+"""The evidence that something held a pair back: an outage, a resource saturated, or lost frames.
 
 Each method looks for one kind of evidence on a way, within the time that the pair had. `journeys` decides in
 which order the kinds are believed.
@@ -132,7 +132,7 @@ class Obstacles:
     def limit(
         self, limits: Mapping[Resource, list[Period]], start_s: float, end_s: float
     ) -> tuple[float, Finding] | None:
-        """The resource that was at its limit for the longest part of a period, and for how long."""
+        """The resource that was saturated for the longest part of a period, and for how long."""
         if not limits:
             return None
         seconds = {resource: length(within(periods, start_s, end_s)) for resource, periods in limits.items()}

@@ -105,12 +105,9 @@ def _agreeing(text: str, places: Sequence[str]) -> str:
     """Put the verb into the plural if several places are the subject."""
     subject = _named(places)
     if places[1:] and text.startswith(f"the disk of {subject} was "):
-        text = text.replace(f"the disk of {subject} was ", f"the disks of {subject} were ")
-        return text.replace("were at its ", "were at their ")
+        return text.replace(f"the disk of {subject} was ", f"the disks of {subject} were ")
     if places[1:] and text.removeprefix("the links ").startswith(subject):
-        return text.replace(f"{subject} was ", f"{subject} were ", 1).replace(
-            "were at its ", "were at their "
-        )
+        return text.replace(f"{subject} was ", f"{subject} were ", 1)
     return text
 
 

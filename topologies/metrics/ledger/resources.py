@@ -1,4 +1,4 @@
-"""The resources that can hold observations back, how busy each was, and when it was at its limit.
+"""The resources that can hold observations back, how busy each was, and when it was saturated.
 
 - A *link* is one direction between two devices.
 - A *channel* with collisions is a separate resource at each device, because distant senders do not disturb
@@ -25,7 +25,9 @@ from topologies.metrics.ledger.totals import LIMIT_RATIO, Limit
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.usage_series import Series, total
+from topologies.rules import runs as rules
 from topologies.spec.profiles import link_profiles
+from underlay.diagnostics import Diagnostic
 from underlay.faults import Degrade
 from underlay.support.intervals import Period, length, union, within
 from underlay.wording import with_article
@@ -92,7 +94,7 @@ class Resources:
 
     @cached_property
     def at_limit(self) -> dict[Resource, list[Period]]:
-        """The resources that were ever at their limit, with those periods."""
+        """The resources that were ever saturated, with those periods."""
         return {
             resource: union(
                 (start_s, max(end_s, start_s + 1) if work_s >= LIMIT_RATIO else end_s)
@@ -108,8 +110,8 @@ class Resources:
     ) -> tuple[Limit, ...]:
         """The busiest resource of each kind, the busiest first. `device` selects those of one.
 
-        `among` selects those within some devices, and `period` replaces the counted time.
-        The counted time is rounded to whole seconds, because usage is recorded once a second.
+        `among` selects those within some devices, and `period` replaces the measurement window.
+        The measurement window is rounded to whole seconds, because usage is recorded once a second.
         """
         start_s, stop_s = period or (int(self._trace.manifest.warmup_s), ceil(self._trace.manifest.stop_s))
         sums: defaultdict[str, list[tuple[float, Resource]]] = defaultdict(list)
@@ -129,7 +131,7 @@ class Resources:
                 found.append(self._limit(resource, periods, start_s, stop_s))
         return tuple(sorted(found, key=lambda limit: -limit.utilisation))
 
-    def backlog_warnings(self) -> list[str]:
+    def backlog_diagnostics(self) -> list[Diagnostic]:
         """Traffic is recorded when it is queued, so it includes what a medium had not sent by the end."""
         end_s = self._trace.manifest.duration_s
         backlogs_s = {
@@ -140,11 +142,9 @@ class Resources:
         worst = max(backlogs_s, key=backlogs_s.__getitem__, default=None)
         if worst is None or backlogs_s[worst] < _RECORD_INTERVAL_S:
             return []
-        where = f"the link {worst.name}" if worst.kind == "link" else f"the channel {worst.channel}"
-        return [
-            f"bytes and energy include {backlogs_s[worst]:,.0f} s of sending that still waited for {where} "
-            "at the end"
-        ]
+        where = worst.name if worst.kind == "link" else worst.channel
+        message = f"bytes and energy include {backlogs_s[worst]:,.0f} s of traffic still queued at the end"
+        return [rules.UNSENT_BACKLOG(message, subjects=[where], magnitude=backlogs_s[worst])]
 
     def keys(self, resource: Resource) -> tuple[str, ...]:
         """The spec keys that would relieve a resource."""

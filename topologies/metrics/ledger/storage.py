@@ -167,7 +167,7 @@ class StorageCauses:
             return by_fault(*together) if finding.faults and len(together) > 1 else finding
         if faults:
             return by_fault(*faults)
-        # A stall can be too short for any resource to be at its limit for a whole second.
+        # A stall can be too short for any resource to be saturated for a whole second.
         used = accounts.resources.most_used(self._devices, start_s, end_s)
         if used and used[0] >= SHARE_MIN * (end_s - start_s):
             return Finding(used[1].kind, used[1].name, keys=accounts.resources.keys(used[1]))

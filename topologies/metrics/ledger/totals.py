@@ -10,16 +10,16 @@ import msgspec
 from topologies.formats import percent
 
 LIMIT_RATIO = 0.9
-"""A resource that is busy for this share of the time is at its limit."""
+"""A resource that is busy for this share of the time is saturated."""
 Fate = Literal["on_time", "late", "under_way", "lost", "no_path", "never_made"]
 FATES: tuple[Fate, ...] = get_args(Fate)
 FATE_WORDS = {
     "on_time": "on time",
     "late": "late",
-    "under_way": "still under way",
-    "lost": "lost",
-    "no_path": "without a path",
-    "never_made": "never made",
+    "under_way": "in flight at the end",
+    "lost": "lost in transit",
+    "no_path": "with no route",
+    "never_made": "not generated",
     "stored_late": "arrived but stored late",
     "not_stored": "arrived but not stored",
     "lost_in_storage": "arrived, then lost in storage",
@@ -82,7 +82,7 @@ class Reason(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Limit(msgspec.Struct, frozen=True, kw_only=True):
-    """The busiest resource of one kind, and the share of the counted time in which it was in use."""
+    """The busiest resource of one kind, and the share of the measurement window in which it was in use."""
 
     resource: Literal["link", "channel", "duty-cycle", "processor", "disk"]
     name: str
@@ -96,7 +96,7 @@ class Limit(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Ledger(msgspec.Struct, frozen=True, kw_only=True):
-    """The fates of all pairs whose observation was due in the counted time, `[warmup_s, stop_s)`."""
+    """The fates of all pairs whose observation was due in the measurement window, `[warmup_s, stop_s)`."""
 
     fates: Fates = Fates()
     by_kind: dict[str, Fates] = {}
@@ -108,7 +108,7 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
     unknown: int = 0
     """Pairs whose reason the trace does not tell."""
     availability: float | None = None
-    """The share of the counted time in which a source's latest scheduled observation was on time."""
+    """The share of the measurement window in which a source's latest scheduled observation was on time."""
     limits: tuple[Limit, ...] = ()
     """The busiest first."""
     schedule_known: bool = True
@@ -132,6 +132,6 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def main_limit(self) -> str:
-        """The busiest resource that is at its limit, in words. Empty if there is none."""
+        """The busiest resource that is saturated, in words. Empty if there is none."""
         at_limit = (each for each in self.limits if each.utilisation >= LIMIT_RATIO)
         return next((f"{each.text}, {percent(each.utilisation)} busy" for each in at_limit), "")

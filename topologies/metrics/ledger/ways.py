@@ -68,7 +68,7 @@ class Way:
 
     @cached_property
     def limits(self) -> dict[Resource, list[Period]]:
-        """The resources on the way that were ever at their limit, with those periods."""
+        """The resources on the way that were ever saturated, with those periods."""
         resources = self._ways.resources
         needed = [each for hop, medium in self.hops.items() for each in resources.of_hop(medium, *hop)]
         needed += [Resource(kind, device) for device in self.hosts for kind in ("processor", "disk")]

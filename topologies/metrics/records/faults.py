@@ -51,7 +51,7 @@ class FaultRecords(Topic):
 
     timeline: list[AppliedFault | ProcessExit] = field(default_factory=list)
     """In chronological order."""
-    warnings: list[str] = field(default_factory=list)
+    skipped_faults: list[str] = field(default_factory=list)
     """One for each fault that had no effect."""
     ended_processes: list[str] = field(default_factory=list)
     """Each process that ended unexpectedly, in words."""
@@ -86,7 +86,7 @@ class FaultRecords(Topic):
     def _on_fault_applied(self, record: Record) -> None:
         fault: Any = msgspec.convert(record["fault"], AnyFault)
         if record.get("warning"):  # it had no effect
-            self.warnings.append(f"at {record['t']:.1f} s: {record['warning']}")
+            self.skipped_faults.append(f"at {record['t']:.1f} s: {record['warning']}")
             return
         number, ends, until_s = map(record.get, ("number", "ends", "until_s"))
         self.timeline.append(AppliedFault(record["t"], fault, number, ends, until_s, self._table_of(number)))

@@ -6,6 +6,8 @@ from collections import Counter
 from math import inf
 
 from topologies.metrics.records import reads
+from topologies.rules import runs as rules
+from underlay.diagnostics import Diagnostic
 from underlay.support.intervals import Period
 from underlay.trace import Record
 
@@ -18,13 +20,14 @@ class ProgramRecords:
         self._ignored: Counter[str] = Counter()
         self._first: dict[str, Record] = {}
 
-    def warnings(self) -> list[str]:
-        """One sentence for each kind of line that delivered nothing."""
-        return [
-            f"ignored {count:,} {'line' if count == 1 else 'lines'} of the sink program ({problem}); "
-            f"the first, on {self._first[problem]['device']}: {self._first[problem]['example']!r}"
+    def diagnostics(self) -> list[Diagnostic]:
+        kinds = "; ".join(
+            f"{count:,} {'line' if count == 1 else 'lines'} ({problem}), "
+            f"first on {self._first[problem]['device']}: {self._first[problem]['example']!r}"
             for problem, count in self._ignored.items()
-        ]
+        )
+        message = f"ignored output of the sink program: {kinds}"
+        return [rules.OUTPUT_IGNORED(message, magnitude=self._ignored.total())] if kinds else []
 
     @reads("input-waiting")
     def _on_input_waiting(self, record: Record) -> None:

@@ -48,7 +48,7 @@ class StorageRecords(Topic):
     views_lost: tuple[str, float] | None = None
     """Where and when the view service halted for lack of its data."""
     leaders: defaultdict[str, list[tuple[float, str]]] = field(default_factory=lambda: defaultdict(list))
-    """By group, when a host took office, or with "" when the latest of them stepped down."""
+    """By group, when a host became leader, or with "" when the latest of them stepped down."""
     _at_destination: set[str] = field(default_factory=set)
 
     @reads("stored")

@@ -169,7 +169,7 @@ def test_faults_in_storage_are_not_blamed_for_a_dead_camera(run):
     summary = run(storage=PAXOS, fault=faults).summary
     assert summary.row["reason"] == "cam3 was down"
     assert summary.row["storage_reason"] == "store1 and store2 were down"
-    assert summary.verdict.sentence == "Source cam3 was gone for good (crash cam3 at 23.0 s)."
+    assert summary.verdict.sentence == "Source cam3 was permanently down (crash cam3 at 23.0 s)."
 
 
 @pytest.mark.parametrize(
@@ -191,8 +191,10 @@ def test_a_queue_that_outlasts_a_low_rate_is_announced(tmp_path, slow, queue_byt
     changes = slow | {"queue_bytes": queue_bytes}
     dip = {"kind": "degrade", "at_s": 9, "between": ["cam1", "hub"], "changes": changes, "for_s": 3}
     (tmp_path / "dip.toml").write_text(tomli_w.dumps(BASE | {"fault": [dip]}))
-    warnings = " ".join(topologies.check(tmp_path / "dip.toml").warnings)
-    assert ("for 60 s after it ends" in warnings, "after it ends" in warnings) == (warned, warned)
+    found = [
+        each for each in topologies.check(tmp_path / "dip.toml").diagnostics if each.code == "fault-backlog"
+    ]
+    assert (any("60 s" in each.message for each in found), bool(found)) == (warned, warned)
 
 
 @pytest.mark.parametrize("storage", [PAXOS | {"hosts": 6}, {"kind": "sharded", "hosts": 6, "groups": 2}])

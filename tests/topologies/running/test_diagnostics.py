@@ -1,0 +1,53 @@
+"""A run stores its diagnostics, and a command reports each of them once."""
+
+import json
+import tomllib
+
+import pytest
+
+import topologies
+from tests.topologies.running.small_spec import SPEC
+from underlay.diagnostics import collecting
+
+SMALL = tomllib.loads(SPEC) | {
+    "architectures": ["unconfirmed", "gossip"],
+    "link": [{"between": ["cam1", "cam2"], "delay_ms": delay_ms} for delay_ms in (7, 8)],
+    "device": [{"devices": "cam*", "battery_j": 0.1}],
+}
+BEFORE, AFTER = "unused-key", "battery-exceeded"
+QUICK = {"fabric": "simulation", "report": False}
+
+
+def codes(diagnostics):
+    return [each.code for each in diagnostics if each.code in (BEFORE, AFTER)]
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_seeds_sweeps_and_workers_repeat_no_warning(tmp_path, workers):
+    lines, sweep = [], {"links.radio.delay_ms": [1, 2]}
+    topologies.compare(
+        SMALL, seeds=2, settings=sweep, workers=workers, say=lines.append, out=tmp_path, **QUICK
+    )
+    expected = [f"warning[{BEFORE}]:", "[1/8]", "[8/8]", f"warning[{AFTER}]:"]
+    assert [word for line in lines if (word := line.split()[0]) in expected] == expected
+
+
+def test_a_spec_ignores_a_code_permanently_and_a_command_only_once(tmp_path):
+    shown = []
+    with collecting(shown.append, [BEFORE]):
+        topologies.run(SMALL | {"ignore": [AFTER]}, out=tmp_path, **QUICK)
+    assert codes(shown) == []
+    assert codes(topologies.load(tmp_path).diagnostics) == [BEFORE]
+
+
+def test_the_texts_of_an_earlier_release_become_diagnostics(tmp_path):
+    topologies.run(SMALL, out=tmp_path, **QUICK)
+    paths = tmp_path / "manifest.json", tmp_path / "summary.json"
+    manifest, summary = (json.loads(path.read_text()) for path in paths)
+    manifest["notes"], summary["health"]["warnings"] = ["old note"], ["old warning"]
+    for path, stored in zip(paths, (manifest, summary), strict=True):
+        del stored["diagnostics"]
+        path.write_text(json.dumps(stored))
+    found = {each.code: each.message for each in topologies.load(tmp_path).diagnostics}
+    assert (found["legacy-note"], found["legacy-warning"]) == ("old note", "old warning")
+    assert AFTER in found
