@@ -24,10 +24,10 @@ LOCK := build/lock/bin/uv pip compile --quiet --no-config --universal --python-v
 	--generate-hashes --no-annotate --no-header
 
 .DEFAULT_GOAL := help
-.PHONY: help setup dev demo quick test netem check docs format soak bench lock clean
+.PHONY: help setup dev demo quick test test-full netem check docs format soak bench lock clean
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "%-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 setup: ## install what running Birdhouse needs; quick when there is nothing to do
 	@PYTHON=$(PYTHON) tools/setup.sh
@@ -39,12 +39,20 @@ demo: setup ## compare star, caching and gossip on a real emulated network, and 
 	$(AS_ROOT) $(BIN)/birdhouse compare --fabric mininet
 
 quick: dev ## run the fast tests of each package, in under two minutes and without root
-	$(BIN)/python -m pytest -m "not emulation and not netem" -n auto -q $(QUICK)
+	$(BIN)/python -m pytest -m "not slow and not emulation and not netem" -n auto -q $(QUICK)
 
-test: dev ## run all tests: side by side in the simulation, then on Mininet, where most of them go one by one
-	$(BIN)/python -m pytest -m "not emulation and not netem" -n auto
-	$(AS_ROOT) $(BIN)/python -m pytest -m "emulation and patient" -n 2 -p no:cacheprovider
-	$(AS_ROOT) $(BIN)/python -m pytest -m "emulation and not patient" -p no:cacheprovider
+# Tests run in parallel in the simulation, then on Mininet, where most of them need the machine to themselves.
+define run_tests
+	$(BIN)/python -m pytest -m "$(1) and not emulation and not netem" -n auto --dist worksteal
+	$(AS_ROOT) $(BIN)/python -m pytest -m "$(1) and emulation and patient" -n 2 --dist worksteal -p no:cacheprovider
+	$(AS_ROOT) $(BIN)/python -m pytest -m "$(1) and emulation and not patient" -p no:cacheprovider
+endef
+
+test: dev ## test every component, also on Mininet, in about 10 minutes
+	$(call run_tests,not slow)
+
+test-full: test ## do that, then run the extra seeds, the whole manual, the course and the long Mininet cases
+	$(call run_tests,slow)
 
 netem: dev ## run the tests of the netem enforcer under a kernel that has netem, in QEMU (docs/emulation.md)
 	tools/in_qemu.py --install -- env CI=true $(BIN)/python -m pytest -m netem -p no:cacheprovider -rA \

@@ -8,6 +8,7 @@ A test of seeded behaviour takes the argument ``seed`` and says how many to try:
 ``@pytest.mark.sweep(20, fresh=5)`` tries five more that nobody has tried before, from a base that the header
 shows. ``pytest --seeds 1000`` tries more (``make soak`` does), ``--first-seed 417 --seeds 1`` tries just one,
 and a failing seed prints the command that replays it. Hypothesis tests get the same number of examples.
+``make test`` runs the first seed of each sweep, and ``make test-full`` the others too.
 
 A test that fails leaves no process, and no test depends on the signals that pytest inherited (`processes`).
 """
@@ -78,7 +79,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if not count and not IN_CI:  # In CI a commit must always get the same result.
         base = metafunc.config.stash[FRESH]
         seeds += range(base, base + sweep.kwargs.get("fresh", 0))
-    metafunc.parametrize("seed", seeds, ids=lambda seed: f"seed {seed}")
+    extra = [pytest.param(seed, marks=pytest.mark.slow) for seed in seeds[1:]]
+    metafunc.parametrize("seed", [seeds[0], *extra], ids=lambda seed: f"seed {seed}")
 
 
 @pytest.hookimpl(wrapper=True)
