@@ -41,13 +41,13 @@ def test_warns_about_an_ignored_rate(tmp_path):
     assert ("unused-key", "links.radio.down_rate_kbps") in warned(shared)
 
 
-def test_traffic_that_was_still_queued_at_the_end_is_said(tmp_path):
+def test_traffic_that_was_still_queued_at_the_end_is_reported(tmp_path):
     """Two packets a second for 21 s take a second each, so the link is about 19 s behind at the end."""
     load = {"links.radio.rate_kbps": 8.5, "sensor.0.period_s": 0.5, "sensor.0.payload_bytes": 1000}
     run = topologies.run(LINE, "unconfirmed", fabric="simulation", settings=load, out=tmp_path, report=False)
-    (warning,) = run.summary.health.warnings
-    assert warning.endswith("s of sending that still waited for the link cam1 → hub at the end")
-    assert int(warning.split()[4]) == pytest.approx(19, abs=2)
+    (backlog,) = (each for each in run.summary.diagnostics if each.code == "unsent-backlog")
+    assert backlog.subjects == ("cam1 → hub",)
+    assert backlog.magnitude == pytest.approx(19, abs=2)
 
 
 def test_warns_about_a_late_random_fault():

@@ -8,7 +8,6 @@ import topologies
 from birdhouse.cli.timeline import timeline
 from tests.topologies.faults.schedules import spec_of
 from topologies.faults.explicit import applied, explicit_faults, tables_of, with_faults
-from topologies.metrics.incidents import incidents
 from topologies.network.topology import build_topology
 from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
@@ -187,7 +186,7 @@ def test_a_battery_runs_empty_when_the_summary_projects_it(tmp_path):
     projected_s, drained_s = (each.energy.lifetime_s for each in summaries)
     assert begun(records) == [(ceil(projected_s) + 0.001, "empty-battery relay1")] == begun(simulate(again))
     assert drained_s == pytest.approx(projected_s, rel=0.02)
-    assert [bool(incidents(each)) for each in summaries] == [True, False]
+    assert ["battery-exceeded" in [d.code for d in each.diagnostics] for each in summaries] == [True, False]
 
 
 def test_a_battery_rests_in_a_crash_drains_faster_under_load_and_is_recharged():
