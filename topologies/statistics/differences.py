@@ -130,10 +130,10 @@ def in_words(
         case "no difference" if not found.bound:
             return f"{a} and {b} are equal {where}"
         case "no difference":
-            return f"{a} and {b} show no difference above {show(found.bound)}" + f" {where}" * bool(where)
+            return f"{a} and {b} show no difference above {show(found.bound)} {where or ''}".rstrip()
         case "one seed":
             gap = f"differ by {size}" if found.mean else "are equal"
-            return f"{a} and {b} {gap} in one seed, which cannot tell chance from design"
+            return f"{a} and {b} {gap} in a single run, which gives no confidence interval"
         case "undecided":
             seeds = found.more_seeds
             if not more and seeds:
