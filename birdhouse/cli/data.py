@@ -16,7 +16,7 @@ from underlay.data.tables.options import TableOptions
 app = typer.Typer(
     name="data",
     cls=Commands,
-    help="Inspect your own files of readings: CSV, Excel, JSON or Parquet.",
+    help="Inspect your own data files: CSV, Excel, JSON or Parquet.",
     no_args_is_help=True,
     context_settings={"help_option_names": ["-h", "--help"]},
 )
@@ -29,13 +29,13 @@ _FLAGS: dict[str, tuple[Any, str, str]] = {
         "With one column per kind: temperature=T,humidity=RH. "
         "Join columns with t_event=Date+Time or device=site+id.",
     ),
-    "device": (str, "NAME", "The device, if no column gives it. Default: the file's name."),
-    "kind": (str, "NAME", "The kind, if no column gives it."),
-    "missing": (list[str], "VALUE,...", "Values that mean no reading, such as -999,-99.9,ERR."),
+    "device": (str, "NAME", "The device name, if there is no device column. Default: the file's name."),
+    "kind": (str, "NAME", "The kind of reading, if there is no kind column."),
+    "missing": (list[str], "VALUE,...", "Values that mark a missing reading, such as -999,-99.9,ERR."),
     "timezone": (str, "ZONE", "Zone of times without an offset, such as Europe/Berlin. Default: UTC."),
     "time_format": (str, "FORMAT", "s, ms, us, ns, excel, iso, dmy, mdy, ymd, or a strptime pattern."),
-    "separator": (str, "SIGN", "The character between cells, or tab."),
-    "decimal": (str, "SIGN", "The decimal point or comma."),
+    "separator": (str, "CHAR", "The character between cells, or tab."),
+    "decimal": (str, "CHAR", "The decimal point or comma."),
     "encoding": (str, "NAME", "The text encoding, such as cp1252."),
     "sheet": (str, "NAME", "The sheet of a workbook."),
     "header_line": (int, "N", "The line with the column names; 0 if there is none."),
@@ -50,9 +50,8 @@ def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
     def with_flags(**arguments: Any) -> None:
         given = {name: value for name in _FLAGS if (value := arguments.pop(name, None)) is not None}
         given["columns"] = ",".join(given.get("columns", ()))
-        given["missing"] = tuple(
-            word.strip() for each in given.get("missing", ()) for word in each.split(",")
-        )
+        missing = (word for each in given.get("missing", ()) for word in each.split(","))
+        given["missing"] = tuple(map(str.strip, missing))
         command(**arguments, table=TableOptions(**given))
 
     own = inspect.signature(command, eval_str=True).parameters
@@ -72,12 +71,12 @@ def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
 @app.command()
 @with_table_options
 def look(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="A table of readings, packed or not.")],
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="A data file, optionally compressed.")],
     as_json: Annotated[bool, typer.Option("--json", help="Print the result as JSON.")] = False,
     *,
     table: TableOptions,
 ) -> None:
-    """Show how a file is understood: its columns, time span, gaps, and what would be left out."""
+    """Show how a file is parsed: its columns, time span, gaps and skipped rows."""
     from birdhouse.cli.data_tables import print_look
 
     print_look(file, table, as_json=as_json)

@@ -9,7 +9,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import msgspec
-from rich.cells import cell_len
+from msgspec.structs import replace
+from rich.cells import cell_len, set_cell_size
 
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
@@ -19,16 +20,11 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import layout_of, summary
 from underlay.data.tables.survey import Series, Survey, describe, without_zone
 from underlay.data.tables.times import FORMATS
+from underlay.diagnostics import report, visible
 from underlay.errors import InputError
 
 SERIES_MAX = 20
-_CONTAINERS = {
-    "text": "text",
-    "json": "JSON",
-    "jsonl": "JSON lines",
-    "workbook": "workbook",
-    "parquet": "Parquet",
-}
+_FORMAT_NAMES = {"json": "JSON", "jsonl": "JSON lines", "parquet": "Parquet"}
 
 
 def print_look(path: Path, options: TableOptions, *, as_json: bool) -> None:
@@ -38,15 +34,28 @@ def print_look(path: Path, options: TableOptions, *, as_json: bool) -> None:
     found = describe(lambda on_bad: records_of_file(split, Selection(), on_bad))
     if found.left_out and not found.readings:
         raise InputError(f"no row can be read; {found.examples[0]}", file=path)
-    warnings = [*layout.notes, *found.warnings, *found.doubts()]
-    warnings += () if layout.native else without_zone(layout, blocks(path, layout))
+    problems = [*layout.diagnostics, *found.diagnostics, *found.duplicates()]
+    if not layout.native:
+        problems += without_zone(layout, blocks(path, layout))
+    diagnostics = visible(replace(each, file=str(path)) for each in problems)
     if as_json:
         columns = [dict(zip(("name", "meaning", "type"), row, strict=True)) for row in _columns(layout)]
         about = {"format": layout.container, "options": _settings(layout), "columns": columns}
-        print(msgspec.json.encode(about | msgspec.to_builtins(found) | {"warnings": warnings}).decode())
-        return
-    packed = f", packed with {layout.packing}" if layout.packing else ""
-    print(f"{path}: {_CONTAINERS[layout.container]}{packed}, read with these options:")
+        listed = {"warnings": list(map(str, diagnostics)), "diagnostics": diagnostics}
+        print(msgspec.json.encode(about | msgspec.to_builtins(found) | listed).decode())
+    else:
+        _print_survey(path, layout, found)
+        for each in diagnostics:
+            if each.severity != "warning":
+                print(each.labelled())
+        if found.series:
+            print(f"\nFor hourly means and a plot:\n  {_next_command(path, options, found)}")
+    report(each for each in diagnostics if each.severity == "warning")
+
+
+def _print_survey(path: Path, layout: Layout, found: Survey) -> None:
+    packed = f", compressed with {layout.packing}" if layout.packing else ""
+    print(f"{path}: {_FORMAT_NAMES.get(layout.container, layout.container)}{packed}, read with options:")
     print(f"  {shlex.join(_flags(_settings(layout)))}")
     print(f"  {summary([layout])}")
     _print_rows([("column", "meaning (--columns)", "type"), *_columns(layout)])
@@ -55,22 +64,17 @@ def print_look(path: Path, options: TableOptions, *, as_json: bool) -> None:
         _print_rows([heading, *map(_series_row, found.series[:SERIES_MAX])])
     if len(found.series) > SERIES_MAX:
         print(f"and {len(found.series) - SERIES_MAX} more; --json lists all")
-    missing = "empty cells are no readings" if layout.wide else f"without a value: {found.missing:,}"
-    print(
-        f"\nreadings: {found.readings:,} ({missing}, not numbers: {found.texts:,}); "
-        f"rows left out: {found.left_out:,}"
-    )
+    missing = "empty cells excluded" if layout.wide else f"without a value: {found.missing:,}"
+    print(f"\nreadings: {found.readings:,} ({missing}, not numbers: {found.texts:,})")
+    print(f"rows skipped: {found.left_out:,}")
     for example in found.examples:
         print(f"  {example}")
-    for warning in warnings:
-        print(f"warning: {warning}")
-    if found.series:
-        print(f"\nFor hourly means and a plot:\n  {_next_command(path, options, found)}")
 
 
 def _settings(layout: Layout) -> TableOptions:
     """The options that state what was detected."""
     text = layout.container == "text"
+    header_line = layout.first_line - layout.unit_lines - 1 - "".join(layout.names).count("\n")
     return TableOptions(
         device=layout.device_name,
         kind=layout.kind_name,
@@ -81,9 +85,7 @@ def _settings(layout: Layout) -> TableOptions:
         decimal=layout.decimal if text else "",
         encoding=layout.encoding if text else "",
         sheet=layout.sheet,
-        header_line=layout.first_line - layout.unit_lines - 1 - "".join(layout.names).count("\n")
-        if text or layout.sheet
-        else None,
+        header_line=header_line if text or layout.sheet else None,
     )
 
 
@@ -103,7 +105,8 @@ def _columns(layout: Layout) -> list[tuple[str, str, str]]:
     }
     meanings |= dict.fromkeys(layout.time, ("t_event", FORMATS.get(layout.time_format, layout.time_format)))
     for field in layout.fields:
-        meaning = f"kind {field.name}" if layout.wide else "value" if field is layout.value else "extra field"
+        role = "value" if field is layout.value else "extra field"
+        meaning = f"kind {field.name}" if layout.wide else role
         meanings[field.at] = meaning, f"number, {field.unit}".rstrip(", ") if field.numeric else "text"
     meanings |= dict.fromkeys((layout.device, *layout.tags), ("device", "text"))
     meanings[layout.unit] = "unit", "text"
@@ -136,11 +139,7 @@ def _print_rows(rows: Sequence[Sequence[str]]) -> None:
     widths = [max(map(cell_len, column)) for column in zip(*shown, strict=True)]
     print()
     for row in shown:
-        print(
-            "  ".join(
-                cell + " " * (width - cell_len(cell)) for cell, width in zip(row, widths, strict=True)
-            ).rstrip()
-        )
+        print("  ".join(map(set_cell_size, row, widths)).rstrip())
 
 
 def _next_command(path: Path, options: TableOptions, found: Survey) -> str:

@@ -15,13 +15,14 @@ from birdhouse.cli.group import Commands
 from birdhouse.cli.sudo import owned_by_caller
 from birdhouse.cli.tokens import TokenFileOption, TokenOption, read_token
 from underlay.data.tables.options import TableOptions
+from underlay.diagnostics import report, visible
 
 if TYPE_CHECKING:
     from gateway.mapreduce import JobSource
     from topologies.running.job_runs import Outcome
 
 ROOT_NOTE = (
-    "A gateway comes from `birdhouse up`, which needs root. Without root, run a job on files with --input, "
+    "`birdhouse up` starts a gateway and needs root. Without root, run a job on files with --input, "
     "or add it to a spec and simulate it with `birdhouse compare`."
 )
 
@@ -70,8 +71,7 @@ InputOption = Annotated[
         "--input",
         metavar="FILE",
         help="Read this file (CSV, Excel, JSON, Parquet, text) or folder of Parquet instead of the store; "
-        "repeatable. "
-        "`birdhouse data look FILE` shows how it is understood.",
+        "repeatable. `birdhouse data look FILE` shows how it is parsed.",
     ),
 ]
 FormatOption = Annotated[Format, typer.Option("--format", help="Format of the result.")]
@@ -81,9 +81,7 @@ PlotOption = Annotated[Path | None, typer.Option(help="Also plot the result to t
 PlotColumnOption = Annotated[
     list[str] | None, typer.Option(metavar="NAME", help="The column to plot; repeatable. Default: the mean.")
 ]
-PlotUnitOption = Annotated[
-    str, typer.Option(metavar="UNIT", help="The plot's unit, if the input names none.")
-]
+PlotUnitOption = Annotated[str, typer.Option(metavar="UNIT", help="The plot's unit, if the input has none.")]
 AT = "http://127.0.0.1:8080"
 
 
@@ -134,7 +132,7 @@ def run(
             token=read_token(token, token_file),
             workers=workers,
             scheduler=scheduler,
-            told=on_progress,
+            on_progress=on_progress,
         )
     _print_columns(paths, source)
     _output(outcome, form, out, rows)
@@ -185,10 +183,9 @@ def sql(
     quoted = job_runs.files_of_query(query)
     job_runs.check_output(out, form.value, [*inputs, *quoted])
     _check_plot(plot, plot_column, plot_unit)
-    outcome = job_runs.run_sql(
-        query, inputs or [], table, since=since, until=until, at=at, token=read_token(token, token_file)
-    )
-    _print_columns(inputs or [], table)
+    token = read_token(token, token_file)
+    outcome = job_runs.run_sql(query, inputs, table, since=since, until=until, at=at, token=token)
+    _print_columns(inputs, table)
     _output(outcome, form, out, rows)
     _plot(outcome, plot, plot_column, plot_unit)
 
@@ -268,9 +265,8 @@ def explain(
     from topologies.running import job_runs
 
     source = job_runs.source_of(job, _parameters(settings), table)
-    print_plan(
-        job_runs.explain_job(source, _files(inputs), at, read_token(token, token_file)), as_json=as_json
-    )
+    plan = job_runs.explain_job(source, _files(inputs), at, read_token(token, token_file))
+    print_plan(plan, as_json=as_json)
 
 
 def _print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:
@@ -278,25 +274,29 @@ def _print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:
     from gateway.mapreduce.model.job import expected_input
     from underlay.data.tables.series import summary
 
-    expected = (
-        ExpectedInput(job, records=True, missed_keys="add")
-        if isinstance(job, TableOptions)
-        else expected_input(job)
-    )
+    if isinstance(job, TableOptions):
+        expected = ExpectedInput(job, records=True, missed_keys="add")
+    else:
+        expected = expected_input(job)
     if line := summary(filter(None, expected.layouts_of(paths))):
         print(f"columns: {line}", file=sys.stderr)
 
 
 def _output(outcome: Outcome, form: Format, out: Path | None, rows: int) -> None:
-    from birdhouse.cli.job_tables import print_outcome, print_summary, summary_lines
+    from birdhouse.cli.job_tables import print_result, summary_lines
     from topologies.running import job_runs
 
     if out is None:
-        print_outcome(outcome, form.value, rows)
-    else:
-        print_summary(outcome)
+        print_result(outcome, form.value, rows)
+    summary, diagnostics = summary_lines(outcome), visible(outcome.diagnostics)
+    summary += [each.labelled() for each in diagnostics if each.severity != "warning"]
+    warnings = [each for each in diagnostics if each.severity == "warning"]
+    print("\n".join(summary), file=sys.stderr)
+    report(warnings)
+    if out is not None:
+        summary += [each.labelled() for each in warnings]
         with owned_by_caller(out):
-            written = job_runs.write(outcome.result, out, form.value, summary_lines(outcome))
+            written = job_runs.write(outcome.result, out, form.value, summary)
         print(f"result: {written}", file=sys.stderr)
 
 
@@ -323,9 +323,7 @@ def _plot(
     if plot is None:
         return
     with owned_by_caller(plot):
-        warning = job_runs.draw(outcome, plot, columns or (), unit, source)
-    if warning:
-        print(f"warning: {warning}", file=sys.stderr)
+        job_runs.draw(outcome, plot, columns or (), unit, source)
     print(f"plot: {plot}", file=sys.stderr)
 
 

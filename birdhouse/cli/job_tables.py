@@ -14,10 +14,12 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway.mapreduce import jobs as ready
-from gateway.mapreduce.compute.columns import SLOW
-from gateway.mapreduce.model.counters import MISUSE, UNIT, WARNING
 from gateway.mapreduce.model.sorted_runs import pairs_of
-from topologies.formats import size
+from gateway.mapreduce.output.results import Table
+from gateway.mapreduce.output.task_diagnostics import task_diagnostics, user_counters
+from topologies.formats import cell_text, size
+from underlay.diagnostics import report
+from underlay.wording import counted
 
 if TYPE_CHECKING:
     from rich.table import Table as RichTable
@@ -27,6 +29,8 @@ if TYPE_CHECKING:
     from topologies.running.job_runs import JobPlan, Outcome
 
 PREVIEW_ROWS = 12
+_TRAFFIC_COLUMNS = ("read", "from other hosts", "between workers", "result", "saved")
+_RUN_COLUMNS = ("records", "rows", *_TRAFFIC_COLUMNS, "maps", "took", "in network")
 
 
 @contextmanager
@@ -43,63 +47,39 @@ def live_progress(*, quiet: bool) -> Iterator[Callable[[JobState], None]]:
         yield lambda state: live.update(_progress(state))
 
 
-def print_outcome(outcome: Outcome, form: str, rows_max: int) -> None:
-    """Print the result to stdout and its summary to stderr."""
+def print_result(outcome: Outcome, form: str, rows_max: int) -> None:
     table = outcome.result.table()
     if form == "csv":
         sys.stdout.write(table.csv())
     elif form == "jsonl":
         sys.stdout.write(table.json_lines())
     else:
-        from rich.markup import escape
-
-        from topologies.reporting.html.jobs import plain
-
-        shown = [
-            dict(zip(map(escape, table.columns), map(plain, row), strict=True))
-            for row in table.rows[:rows_max]
-        ]
-        _print_rows(shown)
-        if len(table.rows) > rows_max:
-            print(f"... and {len(table.rows) - rows_max} more rows (--rows, --format csv, --out FILE)")
-    print_summary(outcome)
+        _print_preview(table, rows_max, "--rows, --format csv, --out FILE")
 
 
-def print_summary(outcome: Outcome) -> None:
-    """Print counts, checksum and warnings to stderr."""
-    for line in summary_lines(outcome):
-        print(line, file=sys.stderr)
+def _print_preview(table: Table, rows_max: int, rest_hint: str, title: str = "") -> None:
+    from rich.markup import escape
+
+    names = list(map(escape, table.columns))
+    _print_rows([dict(zip(names, map(cell_text, row), strict=True)) for row in table.rows[:rows_max]], title)
+    if len(table.rows) > rows_max:
+        print(f"... and {counted(len(table.rows) - rows_max, 'more row')} ({rest_hint})")
 
 
 def summary_lines(outcome: Outcome) -> list[str]:
     result, state = outcome.result, outcome.state
     rows = sum(1 for part in result.parts for _ in pairs_of(part))
-    lines = [f"{result.records} records, {rows} rows; sha256 {result.digest[:16]}"]
+    lines = [f"{counted(result.records, 'record')}, {counted(rows, 'row')}; sha256 {result.digest[:16]}"]
     if state is not None:
-        lines.append(
-            f"{state.maps} maps ({state.local_maps} data-local), {state.reduces} reduces, "
-            f"{state.seconds:.1f} s"
-        )
+        maps, reduces = counted(state.maps, "map"), counted(state.reduces, "reduce")
+        lines.append(f"{maps} ({state.local_maps} data-local), {reduces}, {state.seconds:.1f} s")
         lines.append(
             f"read {size(state.read_bytes)}, of which {size(state.read_far_bytes)} from other hosts; "
             f"{size(state.shuffled_bytes)} between workers; result {size(state.result_bytes)}"
         )
-    counters = [
-        f"{name} {by}"
-        for name, by in result.counters.items()
-        if not name.startswith((SLOW, WARNING, MISUSE, UNIT))
-    ]
-    if counters:
-        lines.append("counters: " + ", ".join(counters))
-    lines += [f"{by:,} {name}" for name, by in result.counters.items() if name.startswith(SLOW)]
-    if result.bad_records:
-        lines.append(f"{result.bad_records} records were skipped, such as:")
-        lines += [f"  {bad.error}" for bad in result.bad[:3]]
-    lines += [
-        f"{name} (readings: {by:,})" for name, by in result.counters.items() if name.startswith(WARNING)
-    ]
-    lines += [f"{name} (times: {by:,})" for name, by in result.counters.items() if name.startswith(MISUSE)]
-    return lines + [f"warning: {warning}" for warning in outcome.warnings]
+    if counters := user_counters(result):
+        lines.append("counters: " + ", ".join(f"{name} {total}" for name, total in counters.items()))
+    return lines
 
 
 def print_jobs(listed: dict[str, Any], *, as_json: bool) -> None:
@@ -135,6 +115,7 @@ def print_jobs(listed: dict[str, Any], *, as_json: bool) -> None:
 def print_state(state: JobState, *, as_json: bool) -> None:
     from birdhouse.cli.tables import console, print_json
 
+    report(task_diagnostics(state.result(())))
     if as_json:
         print_json(msgspec.to_builtins(state))
         return
@@ -166,8 +147,8 @@ def print_plan(plan: JobPlan, *, as_json: bool) -> None:
         return
     print(f"{plan.name}: {plan.does}")
     print(f"reads   {plan.reads}")
-    print(f"key     {', '.join(plan.key)}; {plan.reduces} reducers")
-    print(f"crosses {plan.crosses}")
+    print(f"key     {', '.join(plan.key)}; {counted(plan.reduces, 'reducer')}")
+    print(f"sends   {plan.crosses}")
     splits = [
         {"split": each.split, "size": f"{each.size} {each.unit}", "read by": each.read_by}
         for each in plan.splits
@@ -177,62 +158,37 @@ def print_plan(plan: JobPlan, *, as_json: bool) -> None:
 
 def print_run_jobs(runs: Sequence[tuple[Path, str, Sequence[JobResult]]]) -> None:
     """Print each job's figures in every run, and the first rows of its first non-empty result."""
-    from birdhouse.cli.tables import console, rows_table
     from topologies.job_results import file_name
-    from topologies.reporting.html.jobs import job_cells, plain
 
-    names = dict.fromkeys(job.name for _, _, found in runs for job in found)
-    heads = (
-        "records",
-        "rows",
-        "read",
-        "from other hosts",
-        "between workers",
-        "result",
-        "saved",
-        "maps",
-        "took",
-        "in network",
-    )
-    for name in names:
-        entries = [
-            (run, job, folder / file_name(found, n, ".svg"))
-            for folder, run, found in runs
-            for n, job in enumerate(found)
-            if job.name == name
-        ]
-        cells = [job_cells(job) for _, job, _ in entries]
-        used = [at for at, _ in enumerate(heads) if any(row[at] for row in cells)]
-        rows = [
-            {"": run, **{heads[at]: row[at] for at in used}}
-            for (run, _, _), row in zip(entries, cells, strict=True)
-        ]
-        table = rows_table(rows)
-        table.title = f"job {name}, run on the storage hosts"
-        console().print(table)
-        for run, job, _ in entries:
-            if job.problem:
-                print(f"job {name} in {run}: {job.state}, {job.problem}")
-            elif job.missed:
-                print(f"job {name} in {run}: {job.shortfall}")
-        shown = next((each for each in entries if each[1].table.rows), None)
-        if shown is not None:
-            run, job, plot = shown
-            columns = job.table.columns
-            first = rows_table(
-                dict(zip(columns, map(plain, row), strict=True)) for row in job.table.rows[:PREVIEW_ROWS]
-            )
-            more = len(job.table.rows) - PREVIEW_ROWS
-            first.title = f"{name} in {run}" + (f", {more} more rows in its CSV" if more > 0 else "")
-            console().print(first)
-            print(f"plot: {plot}")
+    by_name: dict[str, list[tuple[str, JobResult, Path]]] = {}
+    for folder, run, jobs in runs:
+        for n, job in enumerate(jobs):
+            by_name.setdefault(job.name, []).append((run, job, folder / file_name(jobs, n, ".svg")))
+    for name, entries in by_name.items():
+        _print_statistics(name, [(run, job) for run, job, _ in entries])
+        for run, job, plot in entries:
+            if job.table.rows:
+                _print_preview(job.table, PREVIEW_ROWS, "see its CSV file", f"{name} in {run}")
+                print(f"plot: {plot}")
+                break
 
 
-def _print_rows(rows: Sequence[dict[str, Any]]) -> None:
+def _print_statistics(name: str, runs: Sequence[tuple[str, JobResult]]) -> None:
+    from topologies.reporting.html.jobs import job_cells
+
+    rows = [{"": run, **dict(zip(_RUN_COLUMNS, job_cells(job), strict=True))} for run, job in runs]
+    filled = [column for column in rows[0] if any(row[column] for row in rows)]
+    title = f"job {name}, run on the storage hosts"
+    _print_rows([{column: row[column] for column in filled} for row in rows], title)
+
+
+def _print_rows(rows: Sequence[dict[str, Any]], title: str = "") -> None:
     from birdhouse.cli.tables import console, rows_table
 
     if rows:
-        console().print(rows_table(rows))
+        table = rows_table(rows)
+        table.title = title
+        console().print(table)
 
 
 def _defaults(job: str) -> str:
@@ -254,11 +210,9 @@ def _progress(state: JobState) -> RichTable:
     if running:
         table.add_row("now", ", ".join(map(_task_text, running[:6])))
     if state.backups or state.lost_attempts:
-        table.add_row(
-            "retries", f"{state.lost_attempts} attempts lost, {state.backups} backups of stragglers"
-        )
+        table.add_row("retries", f"lost attempts: {state.lost_attempts}, backup attempts: {state.backups}")
     if state.bad_records:
-        table.add_row("bad", f"{state.bad_records} records skipped")
+        table.add_row("skipped", counted(state.bad_records, "bad record"))
     return table
 
 

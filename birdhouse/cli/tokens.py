@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import re
 import stat
-import sys
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from gateway.rules import TOKEN_READABLE
+from underlay.diagnostics import report
 from underlay.errors import InputError
 from underlay.kernel.system import POSIX
 
@@ -20,7 +21,7 @@ TokenOption = Annotated[
     typer.Option(
         "--token",
         envvar="BIRDHOUSE_TOKEN",
-        help="The token that all but the network's owner need for HTTP and Redis. Prefer --token-file.",
+        help="Access token for HTTP and Redis; the network's owner needs none. Prefer --token-file.",
     ),
 ]
 TokenFileOption = Annotated[
@@ -50,9 +51,9 @@ def read_token(token: str, file: Path | None) -> str:
         raise InputError(problem, file=file, key="--token-file")
     if token and token != found:
         problem = "differs from the token in --token or BIRDHOUSE_TOKEN"
-        raise InputError(problem, file=file, key="--token-file", hint="give only one of them")
+        raise InputError(problem, file=file, key="--token-file", hint="use only one of them")
     if POSIX and _is_public(file.resolve()):
-        print(f"birdhouse: warning: every user can read the token in {file}; use chmod 600", file=sys.stderr)
+        report([TOKEN_READABLE("every user can read the token", "Use chmod 600.", file=file)])
     return found
 
 

@@ -84,7 +84,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
                     raise InputError(f"invalid kind {kind!r}", key=f"{key}.{table}", hint=hint)
         for name in ("fields", "time", "timezone") if self.format == "senml" else ():
             if getattr(self, name):
-                raise InputError("has no effect on SenML", key=f"{key}.{name}", hint="leave it out")
+                raise InputError("has no effect on SenML", key=f"{key}.{name}", hint="remove it")
         try:
             zone_of(self.timezone)
         except ValueError as error:
@@ -93,7 +93,7 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     def _check_templates(self, key: str) -> None:
         count = len(wildcard_values(self.filter, self.filter))
         if not count and not self.device and self.format != "senml":
-            hint = 'give a name, or a field such as "{id}"'
+            hint = 'use a name, or a field such as "{id}"'
             raise InputError("is required if the topic has no wildcard", key=f"{key}.device", hint=hint)
         for name in ("device", "kind"):
             for placeholder in _PLACEHOLDER.findall(getattr(self, name)):

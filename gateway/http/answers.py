@@ -6,9 +6,11 @@ from typing import Any, Literal
 
 import msgspec
 
-from gateway.mapreduce.engine.messages import JobState
+from gateway.mapreduce.engine import messages
 from gateway.mapreduce.output.results import Table
+from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.messages import DestinationState, OutcomeName, RouteState
+from underlay.diagnostics import Diagnostic
 from underlay.faults import AnyFault
 
 
@@ -181,6 +183,16 @@ class InjectedFault(msgspec.Struct):
     number: int | None
     for_s: float | None
     warning: str
+
+
+class JobState(messages.JobState, frozen=True):
+    """The status, statistics and diagnostics of a job."""
+
+    diagnostics: tuple[Diagnostic, ...] = ()
+
+    @classmethod
+    def of(cls, state: messages.JobState) -> JobState:
+        return cls(**msgspec.structs.asdict(state), diagnostics=tuple(task_diagnostics(state.result(()))))
 
 
 class DashboardDevice(Device):

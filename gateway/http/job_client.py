@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from gateway.http.answers import JobState
 from gateway.http.node_client import NodeUnavailable, RequestTracker
 from gateway.mapreduce.engine.messages import (
     AskJobs,
     AskOne,
     AskPlan,
     AskRows,
-    JobState,
     JobsTold,
     JobTold,
     NotThere,
@@ -65,4 +65,4 @@ class JobClient(RequestTracker):
 
 def _state(reply: JobTold) -> JobState:
     assert reply.state is not None  # or else it had a problem
-    return reply.state
+    return JobState.of(reply.state)

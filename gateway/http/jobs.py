@@ -7,12 +7,12 @@ from typing import Annotated
 import msgspec
 from fastapi import FastAPI, Query, Request, Response
 
+from gateway.http.answers import JobState
 from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.job_client import JobClient
 from gateway.http.node_client import NodeError
 from gateway.mapreduce import jobs as ready
-from gateway.mapreduce.engine.messages import JobState
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain
 from gateway.mapreduce.output.results import Result
@@ -62,9 +62,8 @@ def add_jobs(app: FastAPI, coordinator: JobClient, bodies: BodyReader) -> None:
     async def jobs() -> Response:
         """List the jobs (newest first), the workers and the ready-made jobs."""
         reply = await coordinator.jobs()
-        return json_response(
-            {"jobs": reply.jobs, "workers": reply.workers, "ready_made": ready.descriptions()}
-        )
+        states = list(map(JobState.of, reply.jobs))
+        return json_response({"jobs": states, "workers": reply.workers, "ready_made": ready.descriptions()})
 
     @app.get("/api/v1/splits")
     async def splits(

@@ -15,8 +15,9 @@ from gateway.formats.decoder import JSON, MSGPACK, SENML_CBOR, SENML_JSON
 from gateway.formats.documents import Document
 from gateway.formats.senml import SenmlRecord
 from gateway.http import answers
+from gateway.http.answers import JobState
 from gateway.http.jobs import JobRequest
-from gateway.mapreduce.engine.messages import JobState, SplitPlan
+from gateway.mapreduce.engine.messages import SplitPlan
 from gateway.messages import DeadLetter, DestinationState, RouteState
 from underlay.faults import KINDS
 from underlay.faults.requests import FaultRequest

@@ -122,7 +122,7 @@ async def _device(node: NodeClient, name: str) -> DeviceState:
     for device in heard:
         if device.name == name:
             return device
-    raise Problem(404, f"nothing has come from {name!r} {_SINCE_START}")
+    raise Problem(404, f"no data received from {name!r} {_SINCE_START}")
 
 
 async def _latest(node: NodeClient, device: str, kind: str) -> Observation:

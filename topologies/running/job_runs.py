@@ -7,13 +7,14 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
+from gateway import rules
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, Sum
 from gateway.mapreduce.engine.messages import JobState
@@ -34,11 +35,13 @@ from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import TIMED, VALUE, select
 from gateway.mapreduce.output.diagnosis import blaming_files, diagnose, units_of
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.sql.export import export_source
 from topologies.running.folders import writing
 from underlay.data.tables import times
 from underlay.data.tables.options import TableOptions
 from underlay.data.times import zone_of
+from underlay.diagnostics import Diagnostic, report
 from underlay.errors import InputError
 from underlay.node import device_of
 from underlay.support.files import replacing
@@ -56,7 +59,7 @@ class Outcome(msgspec.Struct, frozen=True):
     name: str
     result: Result
     state: JobState | None = None
-    warnings: tuple[str, ...] = ()
+    diagnostics: tuple[Diagnostic, ...] = ()
     from_files: bool = False
     units: dict[str, str] = {}
     """The units in the files' headers, by kind or field."""
@@ -104,7 +107,7 @@ def run(
     token: str = "",
     workers: int = 2,
     scheduler: str = "",
-    told: OnProgress = lambda _: None,
+    on_progress: OnProgress = lambda _: None,
 ) -> Outcome:
     """Run a job and wait for its result. Raises InputError or JobFailed.
 
@@ -112,7 +115,7 @@ def run(
         executor: "birdhouse" runs on a live network, over its store or files. "local" and "dask" read files.
         at, token: the gateway's URL and token.
         workers, scheduler: settings for Dask.
-        told: called repeatedly with the job's state.
+        on_progress: called repeatedly with the job's state.
     """
     _check_paths(paths)
     if not paths and executor != "birdhouse":
@@ -125,13 +128,13 @@ def run(
         raise InputError(
             "the options for reading tables need a file",
             key="--input",
-            hint="over the store, select with --set, and give the zone of windows as --set timezone=ZONE",
+            hint="for stored data, select with --set, and set the time zone with --set timezone=ZONE",
         )
     units = units_of(source, paths)  # also rejects an unreadable file before anything starts
     state = None
     with blaming_files(paths, source):
         if executor == "birdhouse":
-            state, result = run_deployed(gateway(at, token), source, paths, told)
+            state, result = run_deployed(gateway(at, token), source, paths, on_progress)
         elif executor == "local":
             result = run_local(source, paths)
         else:
@@ -173,12 +176,8 @@ def run_sql(
     )
     exported = run(source, "local" if paths else "birdhouse", paths, at=at, token=token)
     result = run_query(query, exported.result, table.timezone)
-    warnings = (
-        *exported.warnings,
-        *_about_buckets(usage, table.timezone),
-        *_about_kinds(usage, exported.result),
-    )
-    return msgspec.structs.replace(exported, result=result, warnings=warnings)
+    found = (*exported.diagnostics, *_about_query(usage, exported.result, table.timezone))
+    return msgspec.structs.replace(exported, result=result, diagnostics=found)
 
 
 def files_of_query(query: str) -> list[Path]:
@@ -190,33 +189,28 @@ def files_of_query(query: str) -> list[Path]:
     return [Path(name) for name in sorted(QueryUsage(query).strings) if os.path.isfile(name)]
 
 
-def _about_kinds(usage: QueryUsage, exported: Result) -> list[str]:
-    tallies = exported.findings.tallies if exported.findings else ()
-    kinds = sorted({kind for _, tally in tallies for kind in tally.kinds})
-    if len(kinds) < 2 or "kind" in usage.names or not usage.computes_with("value"):
-        return []
-    return [
-        f"`value` has several kinds, such as {kinds[0]!r} and {kinds[1]!r}, and the query never names `kind`"
-    ]
-
-
-def _about_buckets(usage: QueryUsage, zone: str) -> list[str]:
+def _about_query(usage: QueryUsage, exported: Result, timezone: str) -> Iterator[Diagnostic]:
     from gateway.mapreduce.sql.database import sql_zone
 
-    zone = sql_zone(zone)
-    if zone == "UTC" or not usage.calls("time_bucket") or zone in usage.strings:
-        return []
-    return [f"time_bucket follows UTC; for local days and hours, give it {zone!r} as a third argument"]
+    zone = sql_zone(timezone)
+    if zone != "UTC" and usage.calls("time_bucket") and zone not in usage.strings:
+        yield rules.UTC_WINDOWS("time_bucket follows UTC", f"Pass {zone!r} as its third argument.")
+    tallies = exported.findings.tallies if exported.findings else ()
+    kinds = sorted({kind for _, tally in tallies for kind in tally.kinds})
+    if len(kinds) > 1 and "kind" not in usage.names and usage.computes_with("value"):
+        problem = f"`value` mixes several kinds, such as {kinds[0]!r} and {kinds[1]!r}"
+        yield rules.MIXED_KINDS(problem, "Filter or group by `kind`.")
 
 
 def fetch_result(id_: str, at: str, token: str = "") -> Outcome:
     """Fetch the result of a finished job. Raises JobFailed if there is none."""
-    there = gateway(at, token)
-    state = there.job(id_)
+    client = gateway(at, token)
+    state = client.job(id_)
     if state.state != "done":
         because = f": {state.problem}" if state.problem else ""
         raise JobFailed(f"there is no result: job {id_} is {state.state}{because}")
-    return Outcome(state.name, there.result(state), state)
+    result = client.result(state)
+    return Outcome(state.name, result, state, tuple(task_diagnostics(result)))
 
 
 def list_jobs(at: str, token: str = "") -> dict[str, Any]:
@@ -278,11 +272,8 @@ def check_plot(path: Path) -> None:
 
 def draw(
     outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = "", source: JobSource | None = None
-) -> str:
-    """Plot a result as lines over time or bars by key. Returns a warning or an empty string.
-
-    The job's `source` tells which columns have the unit of the readings.
-    """
+) -> None:
+    """Plot a result as lines over time or bars by key. `source` shows which columns have a unit."""
     check_plot(path)
     from edge.datasets import SENSOR_UNITS
     from topologies.reporting.charts.job_chart import job_figure, save_figure
@@ -310,7 +301,8 @@ def draw(
     if figure is None:
         raise InputError(f"the result of {outcome.name} has no numbers to plot", file=path)
     with writing(path):
-        return save_figure(figure, path)
+        if problem := save_figure(figure, path):
+            report([rules.MISSING_FONT(problem)])
 
 
 class PlannedSplit(msgspec.Struct, frozen=True):
@@ -346,20 +338,19 @@ def explain_job(source: JobSource, paths: Sequence[Path], at: str, token: str = 
         )
     else:
         splits = _store_splits(gateway(at, token), job)
-    operator = job.does
     return JobPlan(
         name=source.name,
-        does=_does(job),
+        does=_computation(job),
         reads=_reads(job, paths),
         key=job.key_names,
         reduces=job.reduces,
-        combines=operator.combines,
-        crosses=_crosses(job, paths),
+        combines=job.does.combines,
+        crosses=_network_traffic(job, paths),
         splits=splits,
     )
 
 
-def _does(job: Job) -> str:
+def _computation(job: Job) -> str:
     columns = getattr(job.operator, "columns", None)
     if columns is None:
         combiner = "a combiner" if job.combiner else "no combiner"
@@ -374,8 +365,8 @@ def _reads(job: Job, paths: Sequence[Path]) -> str:
     return f"observations of kind {selection.kind!r} of devices {selection.device!r}"
 
 
-def _crosses(job: Job, paths: Sequence[Path]) -> str:
-    share = "one pair for each key of a split" if job.does.combines else "every pair that the mapper emits"
+def _network_traffic(job: Job, paths: Sequence[Path]) -> str:
+    share = "one pair per key and split" if job.does.combines else "every pair that the mapper emits"
     if paths:
         return f"nothing on the local executor; on the others, {share} to the {job.reduces} reducers"
     return (
@@ -385,14 +376,14 @@ def _crosses(job: Job, paths: Sequence[Path]) -> str:
     )
 
 
-def _store_splits(there: JobApiClient, job: Job) -> tuple[PlannedSplit, ...]:
+def _store_splits(client: JobApiClient, job: Job) -> tuple[PlannedSplit, ...]:
     """The splits that the coordinator would make now."""
     return tuple(
         PlannedSplit(
             each.split, each.keys, "keys", " or ".join(map(device_of, each.readers)) or "any worker, remotely"
         )
         for first, last in job.source.slots
-        for each in there.splits(first, last)
+        for each in client.splits(first, last)
     )
 
 

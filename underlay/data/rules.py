@@ -1,1 +1,24 @@
-"""Diagnostics about data files."""
+"""The diagnostics of tables of readings."""
+
+from underlay.diagnostics import Rule
+
+ENCODING_GUESSED = Rule("encoding-guessed", "assumption", "The file is not UTF-8; its encoding was guessed.")
+COLUMN_GUESSED = Rule("column-guessed", "assumption", "The header does not identify the value or the kind.")
+TIME_FORMAT_GUESSED = Rule("time-format-guessed", "assumption", "Plain numbers are interpreted as times.")
+UTC_ASSUMED = Rule("utc-assumed", "assumption", "The times have no time zone and are read as UTC.")
+REPEATED_HOUR = Rule("repeated-hour", "assumption", "A local time occurs twice when the clocks go back.")
+
+AMBIGUOUS_ZONE = Rule("ambiguous-timezone", "warning", "The table names a zone, but times are read as UTC.")
+AMBIGUOUS_TIME = Rule("ambiguous-time", "warning", "The times may be in another format or another column.")
+AMBIGUOUS_NUMBER = Rule("ambiguous-number", "warning", "A cell such as `1,234` can be read in two ways.")
+OPTION_IGNORED = Rule("table-option-ignored", "warning", "A table option does not apply to this file.")
+DATA_SKIPPED = Rule("data-skipped", "warning", "A sheet, line or column that may hold data is not read.")
+MALFORMED_ROW = Rule("malformed-row", "warning", "A row is truncated, has a stray quote or lacks a name.")
+SINGLE_DEVICE = Rule("single-device", "warning", "All rows form one device, but a column may name several.")
+MIXED_SERIES = Rule("mixed-series", "warning", "One series seems to hold the readings of several sensors.")
+MIXED_UNITS = Rule("mixed-units", "warning", "Values that may differ in unit are used without conversion.")
+SIMILAR_NAMES = Rule("similar-names", "warning", "Two devices or kinds have almost the same name.")
+SENTINEL_VALUE = Rule("sentinel-value", "warning", "An error code such as -999 is counted as a reading.")
+NON_NUMERIC = Rule("non-numeric-values", "warning", "Some values cannot be read as numbers.")
+DUPLICATES = Rule("duplicate-readings", "warning", "Identical readings are counted more than once.")
+CONFLICTS = Rule("conflicting-readings", "warning", "A series has different values at the same time.")

@@ -112,12 +112,10 @@ def _check_terms(route: Route, key: str) -> None:
     }
     for term, there in given.items():
         if there and route.to == DROP:
-            raise InputError(
-                f"has no effect on a route to {DROP!r}", key=f"{key}.{term}", hint="leave it out"
-            )
+            raise InputError(f"has no effect on a route to {DROP!r}", key=f"{key}.{term}", hint="remove it")
     if route.rate_burst is not None and route.rate_limit_per_s is None:
         raise InputError(
-            "requires a rate limit", key=f"{key}.rate_burst", hint="give rate_limit_per_s, or leave it out"
+            "requires a rate limit", key=f"{key}.rate_burst", hint="set rate_limit_per_s, or remove it"
         )
     if route.overflow == "drop-oldest" and route.spool_max_observations is None:
         raise InputError(

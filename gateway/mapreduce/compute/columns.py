@@ -42,8 +42,6 @@ from gateway.mapreduce.model.sorted_runs import Pair
 from underlay.data.tables.blocks import Block
 from underlay.data.tables.layout import Layout
 
-SLOW = "records read one by one, several times slower, because "
-"""The counters that report the slow path begin with this."""
 _CELL_BYTES, _DISTINCT_BYTES, _NAME_BYTES, _STATE_BYTES = 12, 64, 250, 100
 """Approximate memory use of a batch, with its temporary arrays."""
 

@@ -1,4 +1,4 @@
-"""Reads the records of a file split: readings if it is a table (`underlay.data.tables`), and otherwise lines."""
+"""Reads the records of a file split: readings if it is a table, and otherwise lines."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def _with_payload(
         payload = _packed(msgspec.json.decode(cell) if cell[:1] in ("{", "[") else cell)
     except (ValueError, msgspec.DecodeError):
         raise ValueError(
-            "the payload is neither JSON nor base64; for a number, give --columns value=payload"
+            "the payload is neither JSON nor base64; for a number, use --columns value=payload"
         ) from None
     record = Record(device, sequence, kind, t_event, t_gen, payload)
     record.numbered = numbered

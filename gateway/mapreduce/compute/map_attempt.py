@@ -20,7 +20,7 @@ from math import inf
 
 from gateway.mapreduce.compute.batches import columnar_layout, records_by_column
 from gateway.mapreduce.compute.check import SAMPLE_RECORDS, find_violation
-from gateway.mapreduce.compute.columns import SLOW, BatchOperator, ColumnCollector, ColumnReader, block_bytes
+from gateway.mapreduce.compute.columns import BatchOperator, ColumnCollector, ColumnReader, block_bytes
 from gateway.mapreduce.compute.files import OnSkipped
 from gateway.mapreduce.compute.fingerprints import Fingerprints
 from gateway.mapreduce.compute.job_globals import JobGlobals
@@ -29,7 +29,7 @@ from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, M
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.counters import Counters
+from gateway.mapreduce.model.counters import SLOW, Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.inputs import FileSplit, Selection, records_of
 from gateway.mapreduce.model.job import Job

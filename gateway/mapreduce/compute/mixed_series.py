@@ -111,7 +111,9 @@ class MixedSeries:
         if self._mixes_kinds and len(kinds := sorted({key[1] for key in self._series})) > 1:
             found.append((WARNING + about_kinds(kinds), sum(each.readings for each in self._series.values())))
         found += list(self._stated.items())[:_FIELDS_MAX]
-        return dict(found + [(f"{WARNING}some records have no value", self._empty)] * bool(self._empty))
+        if self._empty:
+            found.append((f"{WARNING}some records have no value", self._empty))
+        return dict(found)
 
     def _add(self, record: Record) -> None:
         fields, value = record.fields, record.value

@@ -11,12 +11,14 @@ from gateway.mapreduce.model.errors import JobFailed
 
 COUNTERS_MAX, NAME_MAX = 200, 100
 """Limits on counters per task and characters per name, so that they fit in one message."""
+
+# Tasks report problems as counters, because every executor sums those. A tag starts such a counter's name.
+# The tags are stored in job logs, so they must not change. `output/task_diagnostics.py` decodes them.
 WARNING = "warning: "
-"""A counter whose name begins with this is shown as a warning about so many readings."""
-UNIT = "readings that state a unit, of "
-"""One that begins with this goes on with a kind, ` in ` and the unit."""
 MISUSE = "warning about the job: "
-"""One that begins with this counts how often the job's own code made a likely mistake."""
+SLOW = "records read one by one, several times slower, because "
+UNIT = "readings that state a unit, of "
+"""Followed by a kind, ` in ` and the unit."""
 _staged: ContextVar[dict[str, int] | None] = ContextVar("staged", default=None)
 
 

@@ -12,10 +12,12 @@ from itertools import chain, islice
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
+from gateway import rules
 from gateway.mapreduce.aggregates import Distinct, Gaps, Quantile
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.model.counters import UNIT
 from gateway.mapreduce.model.errors import NO_OUTPUT, JobFailed
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, Selection
 from gateway.mapreduce.model.job import JobSource, expected_input, load, takes_parameter, usage_of
@@ -25,9 +27,12 @@ from gateway.mapreduce.model.query import SEQUENCE
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.output.input_check import check_input
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import EVENT_S_MAX
-from underlay.data.tables.survey import NOT_NUMBERS, sample_blocks, survey, without_zone
+from underlay.data.rules import NON_NUMERIC, SENTINEL_VALUE
+from underlay.data.tables.survey import sample_blocks, survey, without_zone
 from underlay.data.tables.times import table_zone
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, nearest, suggestion
 from underlay.wording import abridged_list
 
@@ -38,23 +43,21 @@ _FLAGS = ("true", "false", "yes", "no")
 _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
 
 
-def diagnose(source: JobSource, paths: Sequence[Path], result: Result) -> tuple[str, ...]:
-    """Return warnings about a result. `paths` is empty if the job read the store.
+def diagnose(source: JobSource, paths: Sequence[Path], result: Result) -> tuple[Diagnostic, ...]:
+    """Return the diagnostics of a result. `paths` is empty if the job read the store.
 
     Raises InputError if the job groups by a field that no record has, or if its files mix two series.
     """
     tables = _tables(source, paths)
-    notes = [f"{table.name}: {note}" for table in tables for note in _notes(table)]
-    checked = (
-        check_input(source, result.findings or examine(source, paths), " ".join(notes)) if tables else ()
-    )
+    sampled = list(_about_tables(tables))
+    checked = list(check_input(source, result.findings or examine(source, paths))) if tables else []
+    if any(each.code == SENTINEL_VALUE.code for each in sampled):
+        checked = [each for each in checked if each.code != SENTINEL_VALUE.code]
     return (
-        *notes,
-        *_about_bounds(source, tables),
-        *_about_years(source),
+        *sampled,
+        *_about_times(source, tables),
         *_about_estimates(source),
-        *_about_units(result),
-        *_about_days(source, tables),
+        *task_diagnostics(result),
         *_about_names(source, tables, result),
         *_about_asked_fields(source, tables),
         *_about_flags(source, tables),
@@ -79,26 +82,20 @@ def blaming_files(paths: Sequence[Path], source: JobSource | None = None) -> Ite
     try:
         yield
     except JobFailed as error:
-        if str(error).endswith(NO_OUTPUT) and source and (problem := _nothing_selected(source, paths)):
-            raise BadFile(f"{error}; {problem}") from error
-        if str(error).endswith(NO_OUTPUT) and source and (problem := _not_numbers(source, paths)):
+        if source and str(error).endswith(NO_OUTPUT) and (problem := _why_no_output(source, paths)):
             raise BadFile(f"{error}; {problem}") from error
         if any(re.search(rf"(^|[ /]){re.escape(path.name)}( line \d+)?: ", str(error)) for path in paths):
             raise BadFile(str(error)) from error
         raise
 
 
-def _nothing_selected(source: JobSource, paths: Sequence[Path]) -> str:
+def _why_no_output(source: JobSource, paths: Sequence[Path]) -> Diagnostic | None:
     """A single bad row, such as a footer, fails a job that selects none of the good ones."""
     tables, selection = _tables(source, paths), load(source).source
     sample = list(_sample(tables))
-    is_missed = sample and not any(map(selection.takes(), sample))
-    return _no_match(selection, tables, _kind_parameter(source)) if is_missed else ""
-
-
-def _not_numbers(source: JobSource, paths: Sequence[Path]) -> str:
-    notes = (note for table in _tables(source, paths) for note in _notes(table))
-    return next((note for note in notes if note.startswith(NOT_NUMBERS)), "")
+    if sample and not any(map(selection.takes(), sample)):
+        return rules.NO_MATCH(_no_match(selection, tables, _kind_parameter(source)))
+    return next((each for each in _about_tables(tables) if each.code == NON_NUMERIC.code), None)
 
 
 def _tables(source: JobSource, paths: Sequence[Path]) -> list[FileSplit]:
@@ -110,81 +107,68 @@ def _tables(source: JobSource, paths: Sequence[Path]) -> list[FileSplit]:
     ]
 
 
-def _notes(table: FileSplit) -> list[str]:
-    layout = table.layout
-    assert layout is not None
-    if layout.native or layout.payload >= 0:
-        return list(layout.notes)
-    sample, _ = sample_blocks(Path(table.path), layout)
-    return [*layout.notes, *survey(layout, sample).warnings, *without_zone(layout, sample)]
+def _about_tables(tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
+    """The files are subjects, so that a problem of many files is shown once."""
+    for table in tables:
+        layout = table.layout
+        assert layout is not None
+        found = list(layout.diagnostics)
+        if not layout.has_payloads:
+            sample, _ = sample_blocks(Path(table.path), layout)
+            found += [*survey(layout, sample).diagnostics, *without_zone(layout, sample)]
+        yield from (replace(each, subjects=(table.name,)) for each in found)
 
 
-def _about_bounds(source: JobSource, tables: Sequence[FileSplit]) -> list[str]:
-    """A time that is copied from a table in local time means another instant in `since` or `until`."""
-    zone = next((each.layout.timezone for each in tables if each.layout and each.layout.timezone), "")
-    if table_zone(zone) is UTC or (job := load(source)).timezone or not isinstance(job.operator, Grouping):
-        return []
-    bounds = {"since": job.source.since_s, "until": job.source.until_s}
-    return [
-        f"{name} is {datetime.fromtimestamp(time_s, table_zone(zone)).isoformat()} in the table's zone; "
-        "a bound without an offset is read as UTC"
-        for name, time_s in bounds.items()
-        if 0 <= time_s <= EVENT_S_MAX
-    ]
-
-
-def _about_years(source: JobSource) -> Iterator[str]:
-    selection = load(source).source
-    for name, time_s in (("since", selection.since_s), ("until", selection.until_s)):
-        if time_s in range(1970, 2100):
-            yield f"{name} is read as {time_s:.0f} seconds after 1970; for the year, write {time_s:.0f}-01-01"
-
-
-def _about_units(result: Result) -> Iterator[str]:
-    units: dict[str, list[str]] = {}
-    for name in (name for name in result.counters if name.startswith(UNIT)):
-        kind, _, unit = name.removeprefix(UNIT).partition(" in ")
-        units.setdefault(kind, []).append(unit)
-    for kind, found in units.items():
-        if len(found) > 1:
-            yield f"readings of {kind!r} are in {_listed(found)}; their values are taken as they are"
-
-
-def _about_days(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[str]:
+def _about_times(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
+    """A job's bounds and windows are in UTC by default, even if its tables are in local time."""
     job = load(source)
     zone = next((each.layout.timezone for each in tables if each.layout and each.layout.timezone), "")
-    if job.window_s > 3600 and not job.timezone and table_zone(zone) is not UTC:
-        yield f"the windows follow UTC; for those of the table's zone, write .window(..., timezone={zone!r})"
+    zones_differ = not job.timezone and table_zone(zone) is not UTC
+    for name, time_s in (("since", job.source.since_s), ("until", job.source.until_s)):
+        if time_s in range(1970, 2100):
+            hint = f"For the year, write {time_s:.0f}-01-01."
+            yield rules.TIME_BOUND(f"{name} is read as {time_s:.0f} seconds after 1970", hint)
+        elif zones_differ and isinstance(job.operator, Grouping) and 0 <= time_s <= EVENT_S_MAX:
+            local = datetime.fromtimestamp(time_s, table_zone(zone)).isoformat()
+            yield rules.TIME_BOUND(f"{name} is {local} in local time", "A bound without an offset is in UTC.")
+    if zones_differ and job.window_s > 3600:
+        hint = f"For local time, write .window(..., timezone={zone!r})."
+        yield rules.UTC_WINDOWS("the windows follow UTC", hint)
 
 
-def _about_estimates(source: JobSource) -> Iterator[str]:
+def _about_estimates(source: JobSource) -> Iterator[Diagnostic]:
     """An estimate is printed with as many digits as an exact figure."""
     grouping = load(source).operator
     found: dict[str, list[str]] = {}
     for column in grouping.columns if isinstance(grouping, Grouping) else ():
         if isinstance(each := column.aggregate, Quantile):
-            accuracy = f"within {100 * each.relative_error:g} % of the reading of that rank"
+            accuracy = f"within {100 * each.relative_error:g} % of the exact value"
         elif isinstance(each, Distinct):
             accuracy = f"with a standard error of {100 * each.standard_error:.1f} %"
         else:
             continue
         found.setdefault(accuracy, []).append(column.name)
-    yield from (f"{', '.join(names)}: estimated, {accuracy}" for accuracy, names in found.items())
+    for accuracy, names in found.items():
+        yield rules.ESTIMATE(f"{', '.join(names)}: estimated, {accuracy}")
 
 
-def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result) -> tuple[str, ...]:
+def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result) -> Iterator[Diagnostic]:
     job = load(source)
     if not result.records:
-        return (_no_match(job.source, tables, _kind_parameter(source)),)
-    if isinstance(join := job.mapper, NearestJoin):
+        yield rules.NO_MATCH(_no_match(job.source, tables, _kind_parameter(source)))
+    elif isinstance(join := job.mapper, NearestJoin):
         if not any(result.parts):
-            return (_no_match(join.left.selection, tables, "left"),)
-        if all(row["offset_s"] is None for _, row in result.rows()):
+            yield rules.NO_MATCH(_no_match(join.left.selection, tables, "left"))
+        elif all(row["offset_s"] is None for _, row in result.rows()):
             problem = _no_match(join.right.selection, tables, "right")
-            return (f"with the same key and near enough in time, {problem}",)
-    grouping = job.operator
-    if not isinstance(grouping, Grouping):
-        return ()
+            yield rules.NO_MATCH(f"with the same key and near enough in time, {problem}")
+    elif isinstance(grouping := job.operator, Grouping):
+        _check_key(source, grouping, tables, result)
+        yield from map(rules.UNRELIABLE_GAPS, _sequence_problems(grouping, tables, result))
+        yield from _missing_fields(grouping, tables, result)
+
+
+def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> None:
     for at, part in enumerate(grouping.key_parts):
         if not isinstance(part, Field) or not any(result.parts):
             continue
@@ -192,19 +176,18 @@ def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result)
         if all(key[at] is None for key, _ in result.rows()) and name not in (known := _names(tables)):
             problem = f"no record has the field {name!r}"
             raise InputError(problem, file=source.file, key="key", hint=_field_hint(name, tables, known))
-    missing = _missing_fields(grouping, tables, result)
-    return (*_unnumbered(grouping, tables), *_without_numbers(grouping, result), *missing)
 
 
-def _about_asked_fields(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[str]:
-    """`record.fields.get("status")` gives None without a word, and so a filter on it does nothing."""
+def _about_asked_fields(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
+    """`record.fields.get("status")` silently returns None, so a filter on it does nothing."""
     asked = usage_of(source).optional_fields
     known = _names(tables) if asked and tables else asked
     for name in (name for name in asked if name not in known):
-        yield f"the job asks for the field {name!r}, which was not found ({_field_hint(name, tables, known)})"
+        hint = _field_hint(name, tables, known)
+        yield rules.FIELD_MISSING(f"the job reads the field {name!r}, which was not found ({hint})")
 
 
-def _about_flags(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[str]:
+def _about_flags(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
     """A table's cells are numbers or text, and to Python the text "false" is true."""
     usage = usage_of(source)
     if any(string.lower() in _FLAGS for string in usage.strings):
@@ -217,25 +200,22 @@ def _about_flags(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[str
             if isinstance(cell, str) and cell.lower() in _FLAGS:
                 flags.setdefault(name, cell)
     for name, cell in flags.items():
-        yield (
-            f"the field {name!r} is text such as {cell!r}, which Python always takes for true; "
-            f"write record.fields[{name!r}].lower() == {cell.lower()!r}"
-        )
+        hint = f"Write record.fields[{name!r}].lower() == {cell.lower()!r}."
+        yield rules.TEXT_FLAG(f"the field {name!r} is text such as {cell!r}, which is always true", hint)
 
 
-def _missing_fields(grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> Iterator[str]:
-    """A sum or a count of nothing is 0. The store's fields are not known, so there that is only a doubt."""
+def _missing_fields(grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> Iterator[Diagnostic]:
+    """A sum or a count of nothing is 0. The store's fields are not known, so a 0 there may be correct."""
     for column in grouping.columns:
         if not isinstance(column.value, Field):
             continue
         name, cells = column.value.name, (row[column.name] for _, row in result.rows())
         if any(map(_is_something, cells)) or name in (known := _names(tables)):
             continue
+        cause = f"check that the readings have the field {name!r}"
         if tables:
-            hint = _field_hint(name, tables, known)
-            yield f"the column {column.name} holds nothing: the field {name!r} was not found ({hint})"
-        else:
-            yield f"the column {column.name} is empty or 0 in every row; check that readings have {name!r}"
+            cause = f"the field {name!r} was not found ({_field_hint(name, tables, known)})"
+        yield rules.FIELD_MISSING(f"the column {column.name} is empty or 0 in every row: {cause}")
 
 
 def _is_something(cell: Any) -> bool:
@@ -249,40 +229,28 @@ def _field_hint(name: str, tables: Sequence[FileSplit], known: Collection[str]) 
         at = layout.names.index(name)
         if at in layout.tags:
             option = shlex.quote(f"device={layout.names[layout.device]}")
-            return f"it is a part of `device`; to keep it apart, give --columns {option}"
+            return f"it is part of `device`; to keep it separate, use --columns {option}"
         if at in (layout.device, layout.kind):
             return f"that column is called {'device' if at == layout.device else 'kind'!r} in a job"
         if field := next((field for field in layout.fields if field.at == at), None):
-            selection = f", of Observations({field.name!r})" * layout.wide
+            selection = f", of Observations({field.name!r})" if layout.wide else ""
             return f"that column is the {'value' if layout.wide else field.name!r}{selection}"
         if layout.wide:
-            return "that column is not used; the others become fields if you give --columns value=NAME"
-    return _hint(name, known)
+            return "that column is not used; the others become fields with --columns value=NAME"
+    return suggestion(name, known, f"records have {_listed(known)}")
 
 
-def _without_numbers(grouping: Grouping, result: Result) -> tuple[str, ...]:
+def _sequence_problems(grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> Iterator[str]:
+    for table in tables if any(column.value is SEQUENCE for column in grouping.columns) else ():
+        if table.layout and table.layout.wide:
+            yield f"{table.name} has a column for each kind, so a row's sequence number counts once per value"
+        if not all(record.numbered for record in islice(_sample([table]), 1)):
+            yield f"{table.name} has no column 'sequence', so line numbers were used; gaps are not losses"
     names = [column.name for column in grouping.columns if isinstance(column.aggregate, Gaps)]
     rows = result.rows() if names else ()
     keys = ["/".join(map(str, key)) for key, row in rows if any(row[name] is None for name in names)]
-    return (f"no gaps are counted for {_listed(keys)}, whose readings have no sequence numbers",) * bool(keys)
-
-
-def _unnumbered(grouping: Grouping, tables: Sequence[FileSplit]) -> tuple[str, ...]:
-    """This is only a warning, for compatibility with existing jobs over such files."""
-    if not any(column.value is SEQUENCE for column in grouping.columns):
-        return ()
-    wide = tuple(
-        f"{table.name} has a column for each kind, so a row's sequence number counts once for each of its "
-        "values: several make it repeated, and none makes it missing"
-        for table in tables
-        if table.layout and table.layout.wide
-    )
-    return wide + tuple(
-        f"{table.name} has no column 'sequence', so line numbers were used: "
-        "gaps in them are other rows of the file, not lost readings"
-        for table in tables
-        if not all(record.numbered for record in islice(_sample([table]), 1))
-    )
+    if keys:
+        yield f"no gaps are counted for {_listed(keys)}, whose readings have no sequence numbers"
 
 
 def _kind_parameter(source: JobSource) -> str:
@@ -318,10 +286,5 @@ def _names(tables: Sequence[FileSplit]) -> Collection[str]:
     return dict.fromkeys(chain((name for record in _sample(tables) for name in record.fields), _ATTRIBUTES))
 
 
-def _hint(name: str, known: Collection[str]) -> str:
-    return suggestion(name, known, f"records have {_listed(known)}")
-
-
 def _listed(names: Collection[str]) -> str:
-    shown = list(map(repr, dict.fromkeys(names)))
-    return ", ".join(shown) if len(shown) <= _SHOWN_MAX else abridged_list(shown, _SHOWN_MAX)
+    return abridged_list(list(map(repr, dict.fromkeys(names))), _SHOWN_MAX)

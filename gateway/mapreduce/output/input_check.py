@@ -1,4 +1,4 @@
-"""Says what the fingerprints of a job's whole input show, and stops a job that would mix two series."""
+"""Checks the fingerprints of a job's whole input, and stops a job that would mix two series."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 import numpy as np
 
+from gateway import rules
 from gateway.mapreduce.compute.files import blocks_of, records_of_block, records_of_file
 from gateway.mapreduce.compute.fingerprints import Findings, Fingerprints, starts_again
 from gateway.mapreduce.compute.mixed_series import about_kinds, aggregates_across_kinds
@@ -25,11 +26,13 @@ from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.usage import Usage, is_same_code
 from gateway.mapreduce.output.results import iso_time
 from underlay.data.meaning import QUANTITIES, is_one_of
+from underlay.data.rules import CONFLICTS, NON_NUMERIC
 from underlay.data.tables.cells import name_of
 from underlay.data.tables.roles import ROW_COUNTER, heading_of
 from underlay.data.tables.rows import aligned_cells
-from underlay.data.tables.survey import about_outliers
-from underlay.wording import abridged_list
+from underlay.data.tables.survey import about_duplicates, about_outliers
+from underlay.diagnostics import Diagnostic
+from underlay.wording import abridged_list, counted
 
 _BLOCK_BYTES = 1 << 16
 _ROW_CHARACTERS_MAX = 200
@@ -50,58 +53,51 @@ class _Place(NamedTuple):
         return f"{self.split.name} line {self.line}: {row[:_ROW_CHARACTERS_MAX]!r}"
 
 
-def check_input(source: JobSource, findings: Findings, said: str = "") -> Iterator[str]:
-    """Yield warnings that a sample has not `said`. Raises BadFile if a series has two values at one instant.
-
-    That is only a warning if nothing separates the rows, or if the job's own code reads a record's other
-    fields, since it may use them to tell the rows apart.
-    """
+def check_input(source: JobSource, findings: Findings) -> Iterator[Diagnostic]:
+    """Raises BadFile if a series has two values at one instant, and a column or a file separates them."""
     job, tallies = load(source), [tally for _, tally in findings.tallies]
     if findings.conflicting:
-        count = f"{_counted(findings.conflicting, 'reading')} at an instant that already has another value"
-        if source.parameters.get(SAME_INSTANT_PARAMETER):
-            yield f"{count}; all of them count"
-        elif pair := _conflict(job, findings):
-            record = pair[0].record
-            time = iso_time(datetime.fromtimestamp(record.t_event, UTC), job.timezone)
-            candidates = _candidates(*pair)
-            problem = (
-                f"the series {record.device!r}, {record.kind!r} has two values at {time} (in all, {count}):\n"
-                f"  {pair[0]}\n  {pair[1]}\n"
-            )
-            if not candidates:
-                yield f"{problem}Nothing tells the rows apart, so all count; the times may be too coarse."
-            elif "fields" in usage_of(source).attributes:
-                yield problem + candidates
-            else:
-                keep = f"If all values should count, give --set {SAME_INSTANT_PARAMETER}=keep."
-                raise BadFile(f"{problem}{candidates} {keep}")
-        else:
-            yield count
+        yield _about_conflicts(source, findings)
     if findings.repeated:
-        repeated = _counted(findings.repeated, "repeated reading")
-        yield f"{repeated} (same series, time and value); every copy counts"
+        yield about_duplicates(findings.repeated)
     selected = sum(sum(tally.eras.values()) for tally in tallies)
     if 0 < (empty := sum(tally.empty for tally in tallies)) < selected and not job.counts_rows:
-        yield f"{empty:,} of {selected:,} rows have no value"
+        yield rules.ROWS_UNUSED(f"no value in {empty:,} of {selected:,} rows")
     if (unselected := sum(tally.unselected for tally in tallies)) and selected:
-        yield f"{_counted(unselected, 'row')} of other kinds, devices or times not used"
+        yield rules.ROWS_UNUSED(f"skipped {counted(unselected, 'row')} of other kinds, devices or times")
     kinds = sorted({kind for tally in tallies for kind in tally.kinds})
     if len(kinds) > 1 and _ignores_kinds(job, usage_of(source)):
-        yield about_kinds(kinds)
+        yield rules.MIXED_KINDS(about_kinds(kinds))
     if (texts := sum(tally.texts for tally in tallies)) and source.name == "sql":
-        yield f"{texts:,} of {selected:,} values are text: they are in the column `text`, and `value` is NULL"
-    if (odd := {each for tally in tallies for each in tally.sentinels}) and "stands out" not in said:
+        hint = "They are in the column `text`, and `value` is NULL."
+        yield NON_NUMERIC(f"{texts:,} of {selected:,} values are text", hint)
+    if odd := {each for tally in tallies for each in tally.sentinels}:
         yield about_outliers(sorted(odd))
     yield from _unused_files(findings)
     yield from _odd_times(findings)
     yield from _restarted_counters(findings)
     zeros = sum(tally.zeros for tally in tallies)
     if zeros and source.name in OF_EVENTS and is_same_code(source.text, ready_made(source.name).text):
-        yield (
-            f"{source.name} takes each row as one event, also the {zeros:,} with the value 0; "
-            "if 0 means that nothing happened, give --missing=0"
-        )
+        problem = f"{source.name} counts every row as an event, including {zeros:,} with the value 0"
+        yield rules.ZERO_EVENTS(problem, "Use --missing=0 if 0 means that nothing happened.")
+
+
+def _about_conflicts(source: JobSource, findings: Findings) -> Diagnostic:
+    job = load(source)
+    count = f"{counted(findings.conflicting, 'reading')} at an instant that already has another value"
+    if source.parameters.get(SAME_INSTANT_PARAMETER) or not (pair := _conflict(job, findings)):
+        return CONFLICTS(f"{count}; all of them count")
+    record = pair[0].record
+    time = iso_time(datetime.fromtimestamp(record.t_event, UTC), job.timezone)
+    problem = (
+        f"the series {record.device!r}, {record.kind!r} has two values at {time} (in all, {count}):\n"
+        f"  {pair[0]}\n  {pair[1]}"
+    )
+    if not (hint := _candidates(*pair)):
+        return CONFLICTS(problem, "No column separates the rows, so all count. The times may be too coarse.")
+    if "fields" in usage_of(source).attributes:  # the job's own code may separate the rows
+        return CONFLICTS(problem, hint)
+    raise BadFile(f"{problem}\n{hint} To count all values, use --set {SAME_INSTANT_PARAMETER}=keep.")
 
 
 def _ignores_kinds(job: Job, usage: Usage) -> bool:
@@ -113,40 +109,38 @@ def _ignores_kinds(job: Job, usage: Usage) -> bool:
     return "value" in usage.attributes and not isinstance(job.mapper, NearestJoin)
 
 
-def _unused_files(findings: Findings) -> Iterator[str]:
+def _unused_files(findings: Findings) -> Iterator[Diagnostic]:
     """A table with a column for each kind has no unselected rows, even if it lacks the job's kind."""
     used = {split.path for split, tally in findings.tallies if tally.eras or tally.unselected}
     unused = {split.name: split.layout for split, _ in findings.tallies if split.path not in used}
     if used and (wide := {name: layout for name, layout in unused.items() if layout and layout.wide}):
         kinds = dict.fromkeys(repr(field.name) for layout in wide.values() for field in layout.fields)
-        yield (
-            f"no reading of {abridged_list(list(wide), 3)} is of the job's kind, devices and times; "
+        yield rules.NO_MATCH(
+            f"the job selects no reading from {abridged_list(list(wide), 3)}; "
             f"the kinds there are {abridged_list(list(kinds), 8)}"
         )
 
 
-def _restarted_counters(findings: Findings) -> Iterator[str]:
+def _restarted_counters(findings: Findings) -> Iterator[Diagnostic]:
     ends = sorted(end for _, tally in findings.tallies for end in tally.numbering)
     if restarts := [pair for pair in pairwise(ends) if starts_again(*pair)]:
         (device, _, before), (_, time_s, after) = restarts[0]
-        yield (
-            f"the sequence numbers start again {_counted(len(restarts), 'time')}, such as those of "
+        yield rules.UNRELIABLE_GAPS(
+            f"the sequence numbers restart {counted(len(restarts), 'time')}, for example those of "
             f"{device!r} from {before} to {after} at {iso_time(datetime.fromtimestamp(time_s, UTC), '')}; "
             "the counts of missing and repeated numbers are wrong for such a device"
         )
 
 
-def _odd_times(findings: Findings) -> Iterator[str]:
+def _odd_times(findings: Findings) -> Iterator[Diagnostic]:
     """Times from 0 on are usual in a simulation, so 1970 is odd only if the other times are much later."""
     eras = sum((Counter(tally.eras) for _, tally in findings.tallies), Counter[int]())
     odd = {0: "before 1800", 5: "after 2099"} | ({2: "in 1970"} if eras[4] and not eras[3] else {})
     for era, when in odd.items():
         if eras[era]:
             name = next(split.name for split, tally in findings.tallies if tally.eras.get(era))
-            yield (
-                f"{name}: {eras[era]:,} of {eras.total():,} times are {when}; "
-                "a clock was not set, or they have another scale (--time-format)"
-            )
+            problem = f"{eras[era]:,} of {eras.total():,} times are {when}"
+            yield rules.IMPLAUSIBLE_TIMES(problem, "Check the device's clock and --time-format.", file=name)
 
 
 def _conflict(job: Job, findings: Findings) -> tuple[_Place, _Place] | None:
@@ -212,7 +206,7 @@ def _candidates(one: _Place, other: _Place) -> str:
         option = shlex.quote(f"device={'+'.join([*device, columns[0]])}")
         found.append(
             f"The rows differ in {', '.join(map(repr, columns))}. "
-            f"If that tells devices apart, give for example --columns {option}."
+            f"If that identifies devices, use --columns {option}."
         )
     if one.split.path != other.split.path:
         common = os.path.commonpath([one.split.path, other.split.path])
@@ -228,7 +222,3 @@ def _candidates(one: _Place, other: _Place) -> str:
 def _names_nothing(heading: str) -> bool:
     """Whether a column counts rows or holds another measurement, and so differs between any two rows."""
     return bool(ROW_COUNTER.fullmatch(heading)) or is_one_of(heading_of(heading)[0], QUANTITIES)
-
-
-def _counted(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"

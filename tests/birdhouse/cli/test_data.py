@@ -8,6 +8,7 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
+from tests.underlay.data.diagnosed import text_of
 from topologies.running import job_runs
 from underlay.errors import InputError
 
@@ -36,6 +37,11 @@ def test_look_says_what_was_understood():
         (600, 1, 9600)
     ]
     assert found["examples"][0].startswith("garden.csv line 8: the time 'Summe'")
+    assert [each["code"] for each in found["diagnostics"]] == [
+        "encoding-guessed",
+        "utc-assumed",
+        "sentinel-value",
+    ]
     for option in ("--encoding", "--timezone", "--missing=-999"):
         assert option in " ".join(found["warnings"])
 
@@ -77,6 +83,7 @@ def test_a_file_that_fails_in_a_task_is_invalid_input():
 def test_a_job_warns_of_doubtful_cells_far_into_a_file():
     rows = f"{'a' * 200},temperature,45000,1\n" * 10_000 + "a,Temperature,45001,-999\n"
     Path("a.csv").write_text("device,kind,t_event,value\n" + rows)
-    warnings = " ".join(job_runs.run(job_runs.source_of("hourly"), "local", [Path("a.csv")]).warnings)
-    for hint in ("--missing=-999", "'Temperature' and 'temperature'", "--time-format excel"):
-        assert hint in warnings
+    outcome = job_runs.run(job_runs.source_of("hourly"), "local", [Path("a.csv")])
+    assert "--missing=-999" in text_of(outcome, "sentinel-value")
+    assert "'Temperature' and 'temperature'" in text_of(outcome, "similar-names")
+    assert "--time-format excel" in text_of(outcome, "ambiguous-time")

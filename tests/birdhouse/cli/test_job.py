@@ -70,7 +70,7 @@ def test_a_plot_that_cannot_be_drawn_is_refused_before_the_job_runs() -> None:
 )
 def test_a_result_is_written_into_a_file(options: tuple[str, ...], name: str) -> None:
     said = run(*options)
-    assert (said.exit_code, "2 records, 1 rows; sha256" in said.stderr) == (0, True)
+    assert (said.exit_code, "2 records, 1 row; sha256" in said.stderr) == (0, True)
     assert Path(name).stat().st_size > 0
 
 

@@ -6,17 +6,18 @@ from tempfile import NamedTemporaryFile
 import pytest
 
 from birdhouse.cli.tokens import read_token
+from underlay.diagnostics import collecting
 from underlay.errors import InputError
 
 
-@pytest.mark.parametrize(("mode", "warned"), [(0o644, True), (0o640, False)])
-def test_warns_if_every_user_can_read_the_token(capsys, mode, warned):
-    with NamedTemporaryFile(dir="/tmp") as file:
+@pytest.mark.parametrize(("mode", "codes"), [(0o644, ["token-file-readable"]), (0o640, [])])
+def test_warns_if_every_user_can_read_the_token(mode, codes):
+    with NamedTemporaryFile(dir="/tmp") as file, collecting() as found:
         path = Path(file.name)
         path.write_text("s3cret")
         path.chmod(mode)
         assert read_token("", path) == "s3cret"
-    assert ("chmod 600" in capsys.readouterr().err) == warned
+    assert [each.code for each in found.diagnostics] == codes
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16"])

@@ -40,7 +40,7 @@ def outcome_of(name, text, path):
         outcome = job_runs.run(JobSource(name, "job.py", text), "local", [path])
     except BirdhouseError as error:
         return str(error)
-    return list(outcome.result.rows()), outcome.warnings
+    return list(outcome.result.rows()), outcome.diagnostics
 
 
 def with_remarks(text, random):
@@ -105,8 +105,8 @@ def test_sql_comments_change_nothing(query, warnings, seed, tmp_path):
     plain, other = (
         job_runs.run_sql(q, [path], TableOptions(timezone="Asia/Tokyo")) for q in (query, commented)
     )
-    assert sum("time_bucket" in each or "`kind`" in each for each in plain.warnings) == warnings
-    assert (other.result.digest, other.warnings) == (plain.result.digest, plain.warnings)
+    assert sum(each.code in ("utc-windows", "mixed-kinds") for each in plain.diagnostics) == warnings
+    assert (other.result.digest, other.diagnostics) == (plain.result.digest, plain.diagnostics)
 
 
 @pytest.mark.parametrize("query", ["select 1 -- readings", "select 1 as readings", "select 'no readings'"])

@@ -139,7 +139,10 @@ def test_open_windows_are_held_back(tmp_path: Path) -> None:
     [
         pytest.param("a.csv", "x,y\n1,2\n", "no column of times among 'x', 'y'", id="no column"),
         pytest.param(
-            "a.csv", "device,kind,t_event,value\na,t,x,1\n", "'x' is not a known form of date", id="no number"
+            "a.csv",
+            "device,kind,t_event,value\na,t,x,1\n",
+            "'x' is not a known date and time format",
+            id="no number",
         ),
         pytest.param(
             "a.csv", "device,kind,t_event,value\na,t\n", "2 columns, but the header has 4", id="a short row"

@@ -12,6 +12,7 @@ from gateway.mapreduce.executors.on_dask import run_on_dask
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import with_table
 from tests.gateway.mapreduce.scene import Scene
+from tests.underlay.data.diagnosed import text_of
 from tests.underlay.data.forms import PLAIN, RIGHT, json_list, parquet, workbook
 from topologies.running import job_runs
 from underlay.data.tables.options import TableOptions
@@ -49,24 +50,25 @@ def test_the_files_that_a_gateway_writes_are_read(tmp_path):
     assert [row[3:5] for row in result.table().rows] == [(2, 3.9)]
 
 
-def warnings_of(tmp_path, job, values, **options):
+def warnings_of(tmp_path, job, values, code, **options):
     rows = "".join(f"2024-06-02 10:{n:02},a,{value}\n" for n, value in enumerate(values))
     (tmp_path / "t.csv").write_text(f"time,device,rain\n{rows}")
     (tmp_path / "job.py").write_text(
         f"from birdhouse import *\njob = {job}.key('device').aggregate(n=Count())"
     )
     source = job_runs.source_of(str(tmp_path / "job.py"), table=TableOptions(**options))
-    return " ".join(job_runs.run(source, "local", [tmp_path / "t.csv"]).warnings)
+    return text_of(job_runs.run(source, "local", [tmp_path / "t.csv"]), code)
 
 
 def test_a_bound_is_shown_in_the_zone_of_a_table_in_local_time(tmp_path):
     job = "Observations('rain', since='2024-06-02T00:00')"
-    assert "since is 2024-06-02T02:00:00+02:00" in warnings_of(tmp_path, job, [1], timezone="Europe/Berlin")
-    assert "since" not in warnings_of(tmp_path, job, [1])
+    code = "ambiguous-time-bound"
+    assert "2024-06-02T02:00:00+02:00" in warnings_of(tmp_path, job, [1], code, timezone="Europe/Berlin")
+    assert not warnings_of(tmp_path, job, [1], code)
 
 
 def test_the_error_value_of_a_campbell_logger_stands_out(tmp_path):
-    assert "-7999" in warnings_of(tmp_path, "Observations('rain')", [20] * 9 + [-7999])
+    assert "-7999" in warnings_of(tmp_path, "Observations('rain')", [20] * 9 + [-7999], "sentinel-value")
 
 
 def outcome_of(tmp_path, job, text, **options):
@@ -76,14 +78,14 @@ def outcome_of(tmp_path, job, text, **options):
 
 def test_the_zeros_of_a_polled_motion_sensor_are_named_with_a_remedy_that_works(tmp_path):
     text = "time,device,motion\n" + "".join(f"2024-06-02 10:0{n},a,{int(n == 1)}\n" for n in range(4))
-    assert "--missing=0" in " ".join(outcome_of(tmp_path, "motion", text).warnings)
+    assert "--missing=0" in text_of(outcome_of(tmp_path, "motion", text), "zero-as-event")
     mended = outcome_of(tmp_path, "motion", text, missing=(0,))
     assert [row["events"] for _, row in mended.result.rows()] == [1]
 
 
 def test_zeros_are_found_anywhere_in_a_file(tmp_path):
     text = "time,device,motion\n" + "".join(f"{1717322400 + n},a,{int(n < 12_000)}\n" for n in range(12_003))
-    assert "also the 3 with the value 0" in " ".join(outcome_of(tmp_path, "motion", text).warnings)
+    assert "including 3 with the value 0" in text_of(outcome_of(tmp_path, "motion", text), "zero-as-event")
 
 
 def test_gaps_counts_a_row_once_however_many_values_it_has(tmp_path):
@@ -93,31 +95,31 @@ def test_gaps_counts_a_row_once_however_many_values_it_has(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("numbers", "is_said"), [((254, 255, 0, 1), True), ((40, 41, 1), True), ((1, 3, 2, 4), False)]
+    ("numbers", "warns"), [((254, 255, 0, 1), True), ((40, 41, 1), True), ((1, 3, 2, 4), False)]
 )
-def test_gaps_names_a_counter_that_starts_again(tmp_path, numbers, is_said):
+def test_gaps_names_a_counter_that_starts_again(tmp_path, numbers, warns):
     text = "device,time,seq,value\n" + "".join(f"a,171732240{t},{n},20\n" for t, n in enumerate(numbers))
-    assert ("start again 1 time," in " ".join(outcome_of(tmp_path, "gaps", text).warnings)) == is_said
+    assert ("restart 1 time," in text_of(outcome_of(tmp_path, "gaps", text), "unreliable-gaps")) == warns
 
 
 def test_an_estimate_is_called_one(tmp_path):
-    warnings = outcome_of(tmp_path, "percentiles", "device,time,temperature\na,1717322400,20\n").warnings
-    assert "p50, p90, p99: estimated, within 1 % of the reading of that rank" in warnings
+    outcome = outcome_of(tmp_path, "percentiles", "device,time,temperature\na,1717322400,20\n")
+    assert "p50, p90, p99: estimated, within 1 %" in text_of(outcome, "approximate-result")
 
 
 def test_a_stated_device_does_not_hide_a_second_identifier(tmp_path):
     text = "time,site,sensor,temperature\n" + "".join(
         f"171732240{n},a,{'xy'[n % 2]},2{n}\n" for n in range(4)
     )
-    warnings = outcome_of(tmp_path, "hourly", text, columns={"device": "site"}).warnings
-    assert "--columns 'device=site+sensor'" in " ".join(warnings)
+    outcome = outcome_of(tmp_path, "hourly", text, columns={"device": "site"})
+    assert "--columns 'device=site+sensor'" in text_of(outcome, "mixed-series")
 
 
 def test_an_empty_value_is_counted_although_another_field_is_there(tmp_path):
     job = "Observations().key('device').aggregate(total=Sum(), battery=('battery', Mean()))"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
     text = "device,time,kind,value,battery\na,2024-06-02 10:00,t,1,3.1\na,2024-06-02 10:01,t,,3.0\n"
-    assert "1 of 2 rows have no value" in outcome_of(tmp_path, str(tmp_path / "job.py"), text).warnings
+    assert "1 of 2 rows" in text_of(outcome_of(tmp_path, str(tmp_path / "job.py"), text), "rows-unused")
 
 
 @pytest.mark.parametrize(
@@ -126,9 +128,8 @@ def test_an_empty_value_is_counted_although_another_field_is_there(tmp_path):
 )
 def test_a_short_year_in_front_is_named_with_a_remedy_that_works(tmp_path, cell, option):
     text = "time,temperature\n" + "".join(f"{cell.format(n)},20\n" for n in (3, 4, 5))
-    assert f"13 March 2024, give --time-format {option}" in " ".join(
-        outcome_of(tmp_path, "hourly", text).warnings
-    )
+    outcome = outcome_of(tmp_path, "hourly", text)
+    assert f"13 March 2024, use --time-format {option}" in text_of(outcome, "ambiguous-time")
     assert (
         "2024-03-13T10:00:00Z"
         in outcome_of(tmp_path, "hourly", text, time_format=option).result.table().csv()
@@ -138,7 +139,7 @@ def test_a_short_year_in_front_is_named_with_a_remedy_that_works(tmp_path, cell,
 @pytest.mark.parametrize("cell", ["1{}/03/24 10:00", "17040672{}0"])
 def test_ordinary_times_are_not_doubted(tmp_path, cell):
     text = "time,temperature\n" + "".join(f"{cell.format(n)},20\n" for n in (3, 4, 5))
-    assert "--time-format" not in " ".join(outcome_of(tmp_path, "hourly", text).warnings)
+    assert not any("--time-format" in each.hint for each in outcome_of(tmp_path, "hourly", text).diagnostics)
 
 
 @pytest.mark.parametrize(
@@ -155,7 +156,7 @@ def test_the_time_is_that_of_the_reading(tmp_path, text):
 
 
 @pytest.mark.parametrize(("second", "times"), [("0", 0), ("sum(1 for _ in values)", 1)])
-def test_a_second_pass_over_a_reducers_values_is_said(tmp_path, second, times):
+def test_a_second_pass_over_a_reducers_values_is_reported(tmp_path, second, times):
     job = f"Job(lambda record: [(record.device, 1)], lambda key, values: sum(values) + {second})"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
     outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "device,time,value\na,1717322400,20\n")
@@ -163,7 +164,7 @@ def test_a_second_pass_over_a_reducers_values_is_said(tmp_path, second, times):
 
 
 @pytest.mark.parametrize(
-    ("header", "rows", "is_said"),
+    ("header", "rows", "warns"),
     [
         ("temperature,humidity", ["21.5,50\n", "22.5,52\n", "2"], True),
         ("temperature,humidity", ["21.5,50\n", "2\n", "22.5,52\n"], True),
@@ -173,9 +174,9 @@ def test_a_second_pass_over_a_reducers_values_is_said(tmp_path, second, times):
         ("temperature,remark", ["21.5\n", "22.5\n", "23.5,door open\n"], False),
     ],
 )
-def test_a_row_that_a_power_cut_ended_is_named(tmp_path, header, rows, is_said):
+def test_a_row_that_a_power_cut_ended_is_named(tmp_path, header, rows, warns):
     text = f"time,{header}\n" + "".join(f"171732240{n},{row}" for n, row in enumerate(rows))
-    assert (",2' ends early" in " ".join(outcome_of(tmp_path, "hourly", text).warnings)) == is_said
+    assert (",2' ends early" in text_of(outcome_of(tmp_path, "hourly", text), "malformed-row")) == warns
 
 
 def test_a_footer_does_not_hide_that_the_kind_is_another(tmp_path):
@@ -184,12 +185,12 @@ def test_a_footer_does_not_hide_that_the_kind_is_another(tmp_path):
         outcome_of(tmp_path, "hourly", text)
 
 
-def test_days_in_utc_over_a_table_in_local_time_are_said(tmp_path):
+def test_days_in_utc_over_a_table_in_local_time_are_reported(tmp_path):
     job = "Observations().key('device').window('1d').aggregate(mean=Mean())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
     text = "time,temperature\n2024-06-01 00:30,20\n"
     outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), text, timezone="Europe/Berlin")
-    assert "the windows follow UTC" in " ".join(outcome.warnings)
+    assert "the windows follow UTC" in text_of(outcome, "utc-windows")
 
 
 def test_the_zone_in_a_heading_holds_and_the_option_gives_the_days(tmp_path):
@@ -197,7 +198,7 @@ def test_the_zone_in_a_heading_holds_and_the_option_gives_the_days(tmp_path):
     source = job_runs.source_of("hourly", {"window": "1d"}, TableOptions(timezone="Europe/Berlin"))
     outcome = job_runs.run(source, "local", [tmp_path / "t.csv"])
     assert "2024-06-02T00:00:00+02:00" in outcome.result.table().csv()
-    assert "as their heading says" in " ".join(outcome.warnings)
+    assert "as their heading says" in text_of(outcome, "table-option-ignored")
 
 
 @pytest.mark.parametrize(
@@ -207,9 +208,10 @@ def test_a_sum_of_a_field_that_no_record_has_is_not_just_0(tmp_path, field, hint
     job = f"Observations().key('device').aggregate(total=({field!r}, Sum()), n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
     outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,device,rain\n1717322400,a,2\n")
-    (warning,) = outcome.warnings
-    assert "total holds nothing" in warning
-    assert hint in warning
+    (warning,) = outcome.diagnostics
+    assert warning.code == "field-missing"
+    assert "total" in warning.message
+    assert hint in warning.message
 
 
 def test_sql_says_that_its_buckets_follow_utc_with_a_remedy_that_works(tmp_path):
@@ -219,14 +221,14 @@ def test_sql_says_that_its_buckets_follow_utc_with_a_remedy_that_works(tmp_path)
         job_runs.run_sql(query.format(zone), [tmp_path / "t.csv"], TableOptions(timezone="Europe/Berlin"))
         for zone in ("", ", 'Europe/Berlin'")
     )
-    assert "time_bucket follows UTC" in " ".join(utc.warnings)
-    assert (local.warnings, [row["n"] for _, row in local.result.rows()]) == ((), [2])
+    assert "time_bucket follows UTC" in text_of(utc, "utc-windows")
+    assert (local.diagnostics, [row["n"] for _, row in local.result.rows()]) == ((), [2])
 
 
 def test_a_cell_that_fails_a_job_is_named_with_its_remedy(tmp_path):
     job = "Observations().where(lambda record: record.value < 0).key('device').aggregate(n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
-    with pytest.raises(InputError, match="'err' are not numbers; if they mean no reading, give --missing"):
+    with pytest.raises(InputError, match=r"'err' are not numbers.* use --missing"):
         outcome_of(tmp_path, str(tmp_path / "job.py"), "time,value\n1717322400,3\n1717322401,err\n")
 
 
@@ -237,8 +239,8 @@ def test_sensors_that_share_an_id_are_named_although_the_id_separates_others(tmp
         for n in range(30)
         for k, (model, id_, value) in enumerate(sensors)
     )
-    warnings = outcome_of(tmp_path, "hourly", "time,model,id,temperature\n" + "".join(rows)).warnings
-    assert "--columns 'device=id+model'" in " ".join(warnings)
+    outcome = outcome_of(tmp_path, "hourly", "time,model,id,temperature\n" + "".join(rows))
+    assert "--columns 'device=id+model'" in text_of(outcome, "mixed-series")
 
 
 def test_a_row_that_lost_its_century_is_left_out(tmp_path):
@@ -250,31 +252,29 @@ def test_a_row_that_lost_its_century_is_left_out(tmp_path):
 def test_rows_between_two_stray_quotes_are_named(tmp_path):
     notes = ('"6 inch', "ok", 'pipe 6"', "ok")
     text = "time,temperature,note\n" + "".join(f"171732240{n},20,{note}\n" for n, note in enumerate(notes))
-    assert "'1717322401,20,ok' is inside a quoted cell" in " ".join(
-        outcome_of(tmp_path, "hourly", text).warnings
-    )
+    assert "'1717322401,20,ok'" in text_of(outcome_of(tmp_path, "hourly", text), "malformed-row")
 
 
 def test_a_job_without_parameters_is_not_advised_to_set_one(tmp_path):
     job = "Observations('temperature').key('device').aggregate(n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
     outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,temp\n1717322400,3\n")
-    assert "did you mean Observations('temp')?" in " ".join(outcome.warnings)
+    assert "did you mean Observations('temp')?" in text_of(outcome, "no-matching-records")
 
 
-def test_a_file_without_a_unit_beside_one_with_a_unit_is_said(tmp_path):
+def test_a_file_without_a_unit_beside_one_with_a_unit_is_reported(tmp_path):
     paths = [tmp_path / "a.csv", tmp_path / "b.csv"]
     paths[0].write_text("time,temperature (°F)\n1717322400,68\n", encoding="utf-8")
     paths[1].write_text("time,temperature\n1717322460,20\n")
-    warnings = job_runs.run(ready_made("hourly"), "local", paths).warnings
-    assert "b.csv: temperature has no unit here, and counts beside values in °F" in " ".join(warnings)
+    outcome = job_runs.run(ready_made("hourly"), "local", paths)
+    assert f"mixed with values in °F ({paths[1]})" in text_of(outcome, "mixed-units")
 
 
-def test_stored_devices_with_different_units_are_said(tmp_path):
+def test_stored_devices_with_different_units_are_reported(tmp_path):
     row = '{{"device":"{}","sequence":1,"kind":"power","t_event":9,"payload":{{"value":1,"unit":"{}"}}}}\n'
     (tmp_path / "t.jsonl").write_text(row.format("a", "W") + row.format("b", "kW"))
     outcome = job_runs.run(ready_made("hourly", {"kind": "power"}), "local", [tmp_path / "t.jsonl"])
-    assert "readings of 'power' are in 'W', 'kW'" in " ".join(outcome.warnings)
+    assert "readings of 'power' are in 'W', 'kW'" in text_of(outcome, "mixed-units")
 
 
 def outcome_of_two(tmp_path, job, headings, values, **options):
@@ -291,17 +291,19 @@ def test_a_unit_of_temperature_may_end_a_heading(tmp_path, headings, options):
     assert [(row["n"], row["mean"]) for _, row in outcome.result.rows()] == [(2, 20)]
 
 
-def test_one_kind_from_unlike_headings_is_said(tmp_path):
+def test_one_kind_from_unlike_headings_is_reported(tmp_path):
     job = ready_made("hourly", {"kind": "power"})
     outcome = outcome_of_two(tmp_path, job, ("power_w", "power_kw"), (1500, 1.5), columns="power=2")
-    assert "b.csv: power comes from 'power_kw' here and from 'power_w'" in " ".join(outcome.warnings)
+    assert f"'power_kw' here and from 'power_w' in another file ({tmp_path / 'b.csv'})" in text_of(
+        outcome, "mixed-units"
+    )
 
 
 def test_a_file_that_gives_no_reading_is_named(tmp_path):
     outcome = outcome_of_two(tmp_path, ready_made("hourly"), ("temperature", "temp"), (20, 30))
-    (warning,) = outcome.warnings
-    assert "b.csv is of the job's kind" in warning
-    assert warning.endswith("the kinds there are 'temp'")
+    (warning,) = outcome.diagnostics
+    assert warning.code == "no-matching-records"
+    assert warning.message.endswith("b.csv; the kinds there are 'temp'")
 
 
 @pytest.mark.parametrize(
@@ -314,13 +316,13 @@ def test_a_file_that_gives_no_reading_is_named(tmp_path):
     ],
 )
 @pytest.mark.parametrize("stored", [False, True])
-def test_a_mean_over_several_kinds_is_said(tmp_path, query, is_mixed, stored):
+def test_a_mean_over_several_kinds_is_reported(tmp_path, query, is_mixed, stored):
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {query}.aggregate(mean=Mean())")
     row = '{{"device":"a","sequence":1,"kind":"{}","t_event":9,"payload":{{"value":1}}}}\n'
     text = "device,kind,time,value\na,temperature,9,20\na,humidity,9,60\n"
     text = row.format("temperature") + row.format("humidity") if stored else text
     outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), text)
-    said = " ".join(outcome.result.counters if stored else outcome.warnings)
+    said = text_of(outcome, "suspect-series" if stored else "mixed-kinds")
     assert ("the kinds 'humidity', 'temperature' without" in said) == is_mixed
 
 
@@ -330,12 +332,12 @@ def test_an_underscore_makes_no_number(tmp_path):
     assert outcome.result.bad_records == 1
 
 
-@pytest.mark.parametrize(("time", "is_said"), [("2024-06-01 10:00:00", True), ("2024-06-01T10:00Z", False)])
-def test_a_stored_time_without_a_zone_is_said(tmp_path, time, is_said):
+@pytest.mark.parametrize(("time", "warns"), [("2024-06-01 10:00:00", True), ("2024-06-01T10:00Z", False)])
+def test_a_stored_time_without_a_zone_is_reported(tmp_path, time, warns):
     row = '{"device":"a","sequence":9999999999,"kind":"temperature","t_event":9,"payload":%s}\n'
     (tmp_path / "t.jsonl").write_text(row % f'{{"time":"{time}","temperature":5}}')
     outcome = job_runs.run(ready_made("hourly"), "local", [tmp_path / "t.jsonl"])
-    assert ("times without a zone in 'time'" in " ".join(outcome.result.counters)) == is_said
+    assert ("times without a zone in 'time'" in " ".join(outcome.result.counters)) == warns
 
 
 def test_a_file_that_begins_in_the_repeated_hour_and_goes_on_is_in_its_second_pass(tmp_path):
@@ -345,25 +347,29 @@ def test_a_file_that_begins_in_the_repeated_hour_and_goes_on_is_in_its_second_pa
         ("2024-10-27T02:00:00+01:00", 2),
         ("2024-10-27T03:00:00+01:00", 1),
     ]
-    assert "only one pass of it; they are read as the second" in " ".join(outcome.warnings)
+    assert "read as the second" in text_of(outcome, "repeated-hour")
 
 
 @pytest.mark.parametrize(
-    ("text", "warning"),
+    ("text", "code", "warning"),
     [
-        ("Unit: Fahrenheit\n\ntime,temperature\n1717322400,50\n", "line 1, 'Unit: Fahrenheit', is not used"),
-        ("T1,temperature,T2,rh\n2024-06-01T10:00Z,1,2024-06-01T13:00Z,5\n", "those that go with 'T2'"),
+        (
+            "Unit: Fahrenheit\n\ntime,temperature\n1717322400,50\n",
+            "data-skipped",
+            "line 1, 'Unit: Fahrenheit'",
+        ),
+        ("T1,temperature,T2,rh\n2024-06-01T10:00Z,1,2024-06-01T13:00Z,5\n", "ambiguous-time", "'T2'"),
     ],
 )
-def test_a_unit_or_a_time_that_is_passed_over_is_said(tmp_path, text, warning):
-    assert warning in " ".join(outcome_of(tmp_path, "hourly", text).warnings)
+def test_a_unit_or_a_time_that_is_passed_over_is_reported(tmp_path, text, code, warning):
+    assert warning in text_of(outcome_of(tmp_path, "hourly", text), code)
 
 
 def test_rows_between_stray_quotes_are_found_anywhere_in_a_large_file(tmp_path):
     notes = {31_000: '"lid open', 31_002: 'pipe 2"'}
     rows = (f"{1717322400 + n},20,{notes.get(n, 'nothing to say')}\n" for n in range(60_000))
     outcome = outcome_of(tmp_path, "hourly", "time,temperature,note\n" + "".join(rows))
-    assert "'1717353401,20,nothing to say' is inside a quoted cell" in " ".join(outcome.warnings)
+    assert "'1717353401,20,nothing to say' is inside a quoted cell" in text_of(outcome, "malformed-row")
 
 
 MEANS = """
@@ -376,12 +382,12 @@ job = Observations().map(lambda record: [(record.kind, record.value)], summary, 
 """
 
 
-@pytest.mark.parametrize(("function", "is_said"), [("fmean", True), ("sum", False), ("max", False)])
-def test_a_mean_of_means_is_noticed_where_the_splits_meet(tmp_path, function, is_said):
+@pytest.mark.parametrize(("function", "warns"), [("fmean", True), ("sum", False), ("max", False)])
+def test_a_mean_of_means_is_noticed_where_the_splits_meet(tmp_path, function, warns):
     (tmp_path / "job.py").write_text(MEANS.format(function))
     outcome = outcome_of_two(tmp_path, job_runs.source_of(str(tmp_path / "job.py")), ("t", "t"), (0, 100))
     counters = outcome.result.counters
-    assert any("its combiner makes the result depend" in name for name in counters) == is_said
+    assert any("its combiner makes the result depend" in name for name in counters) == warns
     assert counters["calls"] <= 3
 
 
@@ -398,11 +404,13 @@ def test_a_later_header_in_another_zone_or_below_its_own_preamble_is_not_passed_
     with pytest.raises(InputError, match="line 32 starts another table"):
         outcome_of(tmp_path, "hourly", "".join(part(f"Time GMT-0{n}:00,temperature\n", n) for n in (4, 5)))
     text = "".join(part(f"Logger: {n}\ntime,temperature\n", n) for n in (4, 5))
-    assert "the header comes again in line 34" in " ".join(outcome_of(tmp_path, "hourly", text).warnings)
+    assert "the header is repeated in line 34" in text_of(
+        outcome_of(tmp_path, "hourly", text), "mixed-series"
+    )
 
 
 @pytest.mark.parametrize("call", ["", ".key('kind')", ".window('1h')", ".value('x')"])
-def test_what_map_ignores_is_said(tmp_path, call):
+def test_what_map_ignores_is_reported(tmp_path, call):
     job = f"Observations(){call}.map(lambda record: [(record.kind, 1)], lambda key, values: sum(values))"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
     counters = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,t\n9,1\n").result.counters
@@ -420,10 +428,11 @@ def test_what_map_ignores_is_said(tmp_path, call):
         (["3.301;1", "998,5;1"], ""),
     ],
 )
-def test_thousands_that_their_own_column_does_not_show_are_said(tmp_path, rows, warning):
+def test_thousands_that_their_own_column_does_not_show_are_reported(tmp_path, rows, warning):
     text = "time;temperature;humidity\n" + "".join(f"{1717322400 + n};{row}\n" for n, row in enumerate(rows))
-    found = [each for each in outcome_of(tmp_path, "hourly", text).warnings if "in the column" in each]
-    assert [each.partition(": ")[2].partition(";")[0] for each in found] == [warning] * bool(warning)
+    found = outcome_of(tmp_path, "hourly", text).diagnostics
+    messages = [each.message for each in found if each.code == "ambiguous-number"]
+    assert [each for each in messages if "in the column" in each] == [warning] * bool(warning)
 
 
 def test_sql_takes_an_offset_and_a_date_of_javascript(tmp_path):
@@ -436,17 +445,19 @@ def test_sql_takes_an_offset_and_a_date_of_javascript(tmp_path):
 
 
 @pytest.mark.parametrize("heading", ["Time (UTC+5.5)", "Time (UTC+05.30)", "time_utc_plus_2", "Time (CET)"])
-def test_an_unclear_zone_in_a_heading_is_said_and_yields_to_the_option(tmp_path, heading):
+def test_an_unclear_zone_in_a_heading_warns_and_yields_to_the_option(tmp_path, heading):
     text = f"{heading},temperature\n2024-06-01 10:00,1\n"
-    assert f"the zone in {heading!r} is unclear" in " ".join(outcome_of(tmp_path, "hourly", text).warnings)
+    assert f"the zone in {heading!r} is unclear" in text_of(
+        outcome_of(tmp_path, "hourly", text), "ambiguous-timezone"
+    )
     (row,) = outcome_of(tmp_path, "hourly", text, timezone="Asia/Kolkata").result.table().rows
     assert row[2] == "2024-06-01T10:00:00+05:30"
 
 
 def test_a_column_of_zones_gets_advice_that_works(tmp_path):
     text = "time,tz,temperature\n2024-11-03 01:30,EDT,1\n2024-11-03 01:40,EST,2\n"
-    (warning,) = outcome_of(tmp_path, "hourly", text).warnings
-    assert "--columns 't_event=time+tz'" in warning
+    (warning,) = outcome_of(tmp_path, "hourly", text).diagnostics
+    assert "--columns 't_event=time+tz'" in warning.hint
     rows = outcome_of(tmp_path, "hourly", text, columns="t_event=time+tz").result.table().rows
     assert [row[2] for row in rows] == ["2024-11-03T05:00:00Z", "2024-11-03T06:00:00Z"]
 
@@ -460,33 +471,35 @@ def test_names_in_digits_stay_apart_or_are_said_to_merge(tmp_path):
         tmp_path, str(tmp_path / "job.py"), "device,kind,t_event,value,sim,fw\n" + "".join(rows)
     )
     assert outcome.result.table().rows == (("a", "89490200001234567891", 1), ("a", "89490200001234567892", 1))
-    assert "'1.1' and '1.10' in the column 'fw' are read as one number" in " ".join(outcome.warnings)
+    assert "'1.1' and '1.10' in the column 'fw' are read as one number" in text_of(
+        outcome, "ambiguous-number"
+    )
     query = "select value from readings where sim = '89490200001234567891'"
     assert len(job_runs.run_sql(query, [tmp_path / "t.csv"], TableOptions()).result.table().rows) == 1
 
 
-def test_a_filter_on_a_field_that_no_record_has_is_said(tmp_path):
+def test_a_filter_on_a_field_that_no_record_has_is_reported(tmp_path):
     job = "Observations().where(lambda r: r.fields.get('status') != 'fail').key('kind').aggregate(n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
     outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,depth,status\n9,1,fail\n")
-    assert "asks for the field 'status', which was not found (that column" in " ".join(outcome.warnings)
+    assert "the field 'status', which was not found (that column" in text_of(outcome, "field-missing")
 
 
-def test_one_odd_value_anywhere_in_a_large_file_is_said(tmp_path):
+def test_one_odd_value_anywhere_in_a_large_file_is_reported(tmp_path):
     odd = {70_001: "-999", 70_003: "ERR"}
     text = "time,temperature\n" + "".join(f"{1717322400 + n},{odd.get(n, 20.5)}\n" for n in range(120_000))
-    assert "--missing=-999" in " ".join(outcome_of(tmp_path, "hourly", text).warnings)
+    assert "--missing=-999" in text_of(outcome_of(tmp_path, "hourly", text), "sentinel-value")
     outcome = job_runs.run_sql("select avg(value) from readings", [tmp_path / "t.csv"], TableOptions())
-    assert "1 of 120,000 values are text" in " ".join(outcome.warnings)
+    assert "1 of 120,000 values are text" in text_of(outcome, "non-numeric-values")
 
 
-@pytest.mark.parametrize(("step", "is_said"), [("last[0] = record.value", True), ("last.get(0)", False)])
-def test_a_mapper_that_keeps_state_is_said(tmp_path, step, is_said):
+@pytest.mark.parametrize(("step", "warns"), [("last[0] = record.value", True), ("last.get(0)", False)])
+def test_a_mapper_that_keeps_state_is_reported(tmp_path, step, warns):
     mapper = f"last = {{}}\ndef mapper(record):\n    {step}\n    yield record.kind, 1\n"
     job = "job = Observations().map(mapper, lambda key, values: sum(values))"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\n{mapper}{job}")
     counters = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,t\n9,1\n").result.counters
-    assert any("changes the variable 'last'" in name for name in counters) == is_said
+    assert any("changes the variable 'last'" in name for name in counters) == warns
 
 
 @pytest.mark.parametrize(("kind", "field"), [("level", "humidity"), ("temperature", "retries")])
@@ -497,29 +510,29 @@ def test_a_guessed_field_is_named(tmp_path, kind, field):
     assert f"takes a value from the field {field!r}" in " ".join(outcome.result.counters)
 
 
-def test_a_blank_among_several_units_and_a_bare_year_are_said(tmp_path):
+def test_a_blank_among_several_units_and_a_bare_year_are_reported(tmp_path):
     rows = "a,temperature,1717322400,68,F\na,temperature,1717322460,68,\nb,temperature,1717322400,20,C\n"
     outcome = outcome_of(tmp_path, "hourly", f"device,kind,time,value,unit\n{rows}")
-    assert "rows of temperature without a unit are not converted" in " ".join(outcome.warnings)
+    assert "rows of temperature without a unit are not converted" in text_of(outcome, "mixed-units")
     outcome = job_runs.run_sql("from readings", [tmp_path / "t.csv"], TableOptions(), since="2025")
-    assert "for the year, write 2025-01-01" in " ".join(outcome.warnings)
+    assert "write 2025-01-01" in text_of(outcome, "ambiguous-time-bound")
 
 
-@pytest.mark.parametrize(("test", "is_said"), [("", True), (".lower() == 'true'", False)])
-def test_a_flag_that_is_text_is_said(tmp_path, test, is_said):
+@pytest.mark.parametrize(("test", "warns"), [("", True), (".lower() == 'true'", False)])
+def test_a_flag_that_is_text_is_reported(tmp_path, test, warns):
     job = f"Observations().where(lambda r: r.fields['valid']{test}).key('kind').aggregate(n=Count())"
     (tmp_path / "job.py").write_text(f"from birdhouse import *\njob = {job}")
     outcome = outcome_of(tmp_path, str(tmp_path / "job.py"), "time,value,valid\n8,1,True\n9,1,False\n")
-    assert ("the field 'valid' is text such as 'True'" in " ".join(outcome.warnings)) == is_said
+    assert ("the field 'valid' is text such as 'True'" in text_of(outcome, "text-as-boolean")) == warns
 
 
-def test_a_late_time_without_the_zone_of_the_others_is_said(tmp_path):
+def test_a_late_time_without_the_zone_of_the_others_is_reported(tmp_path):
     rows = (f"2024-06-01T{n // 60 % 24:02}:{n % 60:02}{'+02:00' * (n != 1200)},1\n" for n in range(1400))
     outcome = outcome_of(tmp_path, "hourly", "time,temperature\n" + "".join(rows))
-    assert "'2024-06-01T20:00' has no zone" in " ".join(outcome.warnings)
+    assert "'2024-06-01T20:00' has no zone" in text_of(outcome, "ambiguous-timezone")
 
 
-def test_a_stored_sentinel_is_said(tmp_path):
+def test_a_stored_sentinel_is_reported(tmp_path):
     (tmp_path / "t.jsonl").write_text(
         '{"device":"a","sequence":1,"kind":"temperature","t_event":9,"payload":-127}'
     )
@@ -527,24 +540,24 @@ def test_a_stored_sentinel_is_said(tmp_path):
     assert "has the value -127" in " ".join(outcome.result.counters)
 
 
-@pytest.mark.parametrize(("shift_s", "is_said"), [(7, True), (120, False), (600, False)])
-def test_files_whose_readings_take_turns_are_said(tmp_path, shift_s, is_said):
+@pytest.mark.parametrize(("shift_s", "warns"), [(7, True), (120, False), (600, False)])
+def test_files_whose_readings_take_turns_are_reported(tmp_path, shift_s, warns):
     paths = [tmp_path / "a.csv", tmp_path / "b.csv"]
     for path, start_s in zip(paths, (1717322400, 1717322400 + shift_s), strict=True):
         path.write_text("device,time,temperature\n" + "".join(f"p,{start_s + 60 * n},1\n" for n in range(5)))
-    warnings = job_runs.run(ready_made("hourly"), "local", paths).warnings
-    assert ("lie between those of" in " ".join(warnings)) == is_said
+    outcome = job_runs.run(ready_made("hourly"), "local", paths)
+    assert ("interleaved" in text_of(outcome, "mixed-series")) == warns
 
 
 @pytest.mark.parametrize("key", ["device", "kind"])
-def test_sql_over_several_kinds_is_said(tmp_path, key):
+def test_sql_over_several_kinds_is_reported(tmp_path, key):
     (tmp_path / "t.csv").write_text("time,temperature,humidity\n1717322400,20,50\n")
     query = f"select {key}, avg(value) from readings group by all"
-    warnings = job_runs.run_sql(query, [tmp_path / "t.csv"], TableOptions()).warnings
-    assert ("never names `kind`" in " ".join(warnings)) == (key == "device")
+    outcome = job_runs.run_sql(query, [tmp_path / "t.csv"], TableOptions())
+    assert bool(text_of(outcome, "mixed-kinds")) == (key == "device")
 
 
-def test_a_stored_temperature_in_fahrenheit_is_said(tmp_path):
+def test_a_stored_temperature_in_fahrenheit_is_reported(tmp_path):
     row = '{"device":"a","sequence":1,"kind":"temperature","t_event":9,"payload":{"value":68,"unit":"F"}}'
     (tmp_path / "t.jsonl").write_text(row)
     outcome = job_runs.run(ready_made("hourly"), "local", [tmp_path / "t.jsonl"])

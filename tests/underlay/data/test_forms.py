@@ -13,6 +13,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
+from tests.underlay.data.diagnosed import text_of
 from tests.underlay.data.forms import (
     HEADER,
     NAMES,
@@ -126,7 +127,7 @@ def test_untidy_text(text):
 def test_a_code_page_is_recognised_and_said_even_if_it_shows_late(name, encoding):
     text = HEADER + f"{'a' * 300},t,1,1\n" * 1000 + f"{name},t,1,1\n"
     assert read(text.encode(encoding))[-1][0] == name
-    assert name in sniff(Path("garden.CSV"), TableOptions()).notes[0]
+    assert name in text_of(sniff(Path("garden.CSV"), TableOptions()), "encoding-guessed")
 
 
 @pytest.mark.parametrize(
@@ -199,7 +200,7 @@ def test_a_bad_row_is_reported_and_spoils_no_other(row, why):
         ("time,t\n01/02/2024,1\n", {}, "1 February 2024 or 2 January 2024 .*--time-format"),
         ("time\tt\n1\t1,234\n", {}, r"1234 or 1\.234 .*--decimal"),
         ("time,t\n1.71846E+09,1\n1.71846E+09,2\n", {}, "rounded the times"),
-        ("time,t\n13:30,1\n", {}, "not a known form of date"),
+        ("time,t\n13:30,1\n", {}, "not a known date and time format"),
         ("a,b\n1,2\n", {}, "no column of times"),
         (PLAIN.removeprefix(HEADER), {}, "no header"),
         (PLAIN, {"columns": "value=valeu"}, "did you mean 'value'"),

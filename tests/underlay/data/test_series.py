@@ -8,6 +8,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from tests.underlay.data.diagnosed import text_of
 from tests.underlay.data.forms import T
 from underlay.data.tables.blocks import blocks, parts
 from underlay.data.tables.options import TableOptions
@@ -156,7 +157,7 @@ DEPTHS = csv("device,time,depth,temperature", [("d", T + n // 2, 10 + n % 2, n) 
         (DEPTHS, {}, r"several values .*device=device\+depth"),
         (DEPTHS.replace("depth", "sensor"), {"columns": "device=device"}, r"device=device\+sensor"),
         (f"time,value,unit\n{T},1,W\n{T + 1},1,kWh\n", {}, "in W and in kWh"),
-        (f"time,t,h,unit\n{T},1,2,°C\n{T + 1},1,2,°F\n", {}, "not clear for which column"),
+        (f"time,t,h,unit\n{T},1,2,°C\n{T + 1},1,2,°F\n", {}, "several value columns"),
         ({f"{n}.csv": f"time,t\n{T},{n}\n" for n in "12"}, {"device": "d"}, "leave out --device"),
         (f"device,time,t\nd,{T},1\ntime,t,h\n{T},1,2\n", {}, "line 3 starts another table"),
     ],
@@ -174,17 +175,22 @@ def test_the_choice_that_an_error_names_works():
     assert {row[0] for row in read(DEPTHS, columns="device=device+depth")} == {"d/10", "d/11"}
 
 
-def test_columns_and_repeated_rows_are_said(tmp_path):
+def test_columns_and_repeated_rows_are_reported(tmp_path):
     (path,) = written(tmp_path, {"a.csv": csv("#,time,t", [(1, T, 5), (2, T, 5), (3, T, 6)])})
     (layout,) = layouts_of([path], TableOptions())
     assert summary([layout]) == "device is 'a'; time from 'time'; value from 't'; not used: '#'"
-    repeated, conflicting = survey(layout, blocks(path, layout)).doubts()
-    assert repeated.startswith("1 readings repeat")
-    assert conflicting.startswith("1 readings differ")
+    repeated, conflicting = survey(layout, blocks(path, layout)).duplicates()
+    assert (repeated.code, conflicting.code) == ("duplicate-readings", "conflicting-readings")
+    assert repeated.message.startswith("1 repeated reading ")
+    assert conflicting.message.startswith("1 reading ")
 
 
-def notes(tmp_path, text):
-    return "\n".join(layouts_of(written(tmp_path, {"a.csv": text}), TableOptions())[0].notes)
+def layout_from(tmp_path, text):
+    return layouts_of(written(tmp_path, {"a.csv": text}), TableOptions())[0]
+
+
+def notes(tmp_path, text, code="mixed-series"):
+    return text_of(layout_from(tmp_path, text), code)
 
 
 @pytest.mark.parametrize("labels", [(111, 222), ("north", "south")])
@@ -198,15 +204,15 @@ def test_series_that_alternate_without_sharing_an_instant_are_noticed(tmp_path, 
 
 
 @pytest.mark.parametrize(
-    ("text", "note"),
+    ("text", "code", "note"),
     [
-        (f",Indoor,Outdoor\nTime,T,T\n{NOON},1,2\n", "column 3 is 't_2'"),
-        (f",Temp,Hi\nTime,Out,Temp\n{NOON},1,2\n", "line 1, ',Temp,Hi', is not used"),
-        (f'time,lat,t,d\n{NOON},40.77,"+0200,5","+0100,1"\n', "'40.77' has a point"),
+        (f",Indoor,Outdoor\nTime,T,T\n{NOON},1,2\n", "column-guessed", "column 3 is 't_2'"),
+        (f",Temp,Hi\nTime,Out,Temp\n{NOON},1,2\n", "data-skipped", "line 1, ',Temp,Hi', is not used"),
+        (f'time,lat,t,d\n{NOON},40.77,"+0200,5","+0100,1"\n', "ambiguous-number", "'40.77' has a point"),
     ],
 )
-def test_doubtful_headings_and_numbers_are_said(tmp_path, text, note):
-    assert note in notes(tmp_path, text)
+def test_doubtful_headings_and_numbers_are_reported(tmp_path, text, code, note):
+    assert note in notes(tmp_path, text, code)
 
 
 def test_a_time_stamp_beats_its_date_and_units_need_no_known_heading():
@@ -232,4 +238,4 @@ def test_names_that_take_turns_are_noticed_even_if_the_values_are_alike(tmp_path
     rows = [("hp", ("flow", "return")[n % 2], T + n, 20) for n in range(12)]
     assert "'device=device+was'" in notes(tmp_path, csv("device,was,time,temperature", rows))
     rows = [("hp", "NWWSNESSWNEN"[n], T + n, 20) for n in range(12)]
-    assert not notes(tmp_path, csv("device,wind,time,temperature", rows))
+    assert not layout_from(tmp_path, csv("device,wind,time,temperature", rows)).diagnostics

@@ -18,7 +18,7 @@ from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import MISSING_WORDS, name_of, value_parser
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.roles import heading_of
+from underlay.data.tables.roles import NoTimeColumn, heading_of
 from underlay.data.tables.rows import cells_of, fitted, readings
 from underlay.data.tables.sniffing import column_names, sniff
 from underlay.data.tables.times import PER_SECOND
@@ -58,8 +58,8 @@ def read_table(path: Path, columns: dict[str, str], options: TableOptions) -> Re
     untimed, units = _below_units(path, untimed)
     try:
         layout = _layout(path, replace(options, columns=_with_t_event(stated)))
-    except InputError as error:
-        if "time" in stated or not error.problem.startswith(("found no column of times", "found no header")):
+    except NoTimeColumn as error:
+        if "time" in stated:
             raise
         return _places(path, untimed, axes, error)
     layout = replace(layout, first_line=untimed.first_line, fields=untimed.fields)

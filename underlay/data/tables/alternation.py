@@ -11,11 +11,13 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
+from underlay.data import rules
 from underlay.data.tables.cells import QUANTITY, number_of
 from underlay.data.tables.keys import Rows, is_label
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import time_cell
 from underlay.data.tables.times import time_parser
+from underlay.diagnostics import Diagnostic
 
 _ROWS_MAX, _COLUMNS_MAX, _VALUES_MAX = 400, 12, 4
 _SMOOTHER = 3
@@ -23,7 +25,7 @@ _SMOOTHER = 3
 _STEPS_MIN = 4
 
 
-def alternation(layout: Layout, rows: Rows) -> Iterator[str]:
+def alternation(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
     """Yield a warning if a column that is not part of the series explains the jumps of the values."""
     known = [at for at in (layout.device, *layout.tags, layout.kind) if at >= 0]
     taken = {*known, *layout.time, layout.unit, layout.sequence, layout.t_gen}
@@ -40,12 +42,12 @@ def alternation(layout: Layout, rows: Rows) -> Iterator[str]:
         if jumping := [each for each in others if _smooths(layout, rows, known, at, each)]:
             sign = f"the values of {layout.names[jumping[0]]!r} jump back and forth with"
         elif at not in values and _takes_turns(rows, known, at):
-            sign = "the rows of a series take turns in"
+            sign = "the rows of a series cycle through the names in"
         else:
             continue
         device = "+".join(layout.names[each] or str(each + 1) for each in (*known, at) if each != layout.kind)
-        advice = f"if it tells devices apart, give --columns 'device={device}'"
-        yield f"{sign} the column {layout.names[at]!r}; {advice}"
+        hint = f"If it identifies devices, use --columns 'device={device}'."
+        yield rules.MIXED_SERIES(f"{sign} the column {layout.names[at]!r}", hint)
         return
 
 

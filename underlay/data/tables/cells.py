@@ -141,5 +141,5 @@ def decimal_sign(cells: Iterable[str], separator: str) -> str:
         return usual
     raise InputError(
         f"{unclear!r} can be {number_of(unclear, '.')} or {number_of(unclear, ',')}",
-        hint="give --decimal . for the first or --decimal , for the second",
+        hint="use --decimal . for the first or --decimal , for the second",
     )

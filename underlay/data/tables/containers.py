@@ -41,7 +41,7 @@ def packing_of(path: Path) -> str:
         for magic, name in _UNSUPPORTED.items():
             if head.startswith(magic):
                 raise InputError(
-                    f"is packed with {name}", file=path, hint="unpack it, or use gzip, xz or zip"
+                    f"is compressed with {name}", file=path, hint="unpack it, or use gzip, xz or zip"
                 )
         packing = next((name for magic, name in _PACKINGS.items() if head.startswith(magic)), "")
         if packing == "zip" and {"[Content_Types].xml", "mimetype"} & set(zipfile.ZipFile(file).namelist()):
@@ -157,8 +157,8 @@ def table_files(paths: Iterable[Path]) -> list[Path]:
         for file in files:
             with unpacked(file, "") as content:
                 if content.read(4) != b"PAR1":
-                    problem = f"is not Parquet, but lies in the folder {path}"
-                    raise InputError(problem, file=file, hint="give each file with an --input of its own")
+                    problem = f"is not Parquet, but is in the folder {path}"
+                    raise InputError(problem, file=file, hint="pass each file with its own --input")
         if not files:
             raise InputError("the folder holds no Parquet files", file=path)
         found += files

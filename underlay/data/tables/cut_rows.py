@@ -9,16 +9,18 @@ from functools import partial
 from itertools import chain
 from pathlib import Path
 
+from underlay.data import rules
 from underlay.data.tables.blocks import BLOCK_BYTES, blocks
 from underlay.data.tables.keys import Rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import cells_of, fitted
+from underlay.diagnostics import Diagnostic
 
 _ROW_CHARACTERS_MAX = 80
 _OTHER_BYTES = bytes(byte for byte in range(256) if byte not in b'"\n')
 
 
-def cut_rows(path: Path, layout: Layout, rows: Rows, *, whole: bool) -> Iterator[str]:
+def cut_rows(path: Path, layout: Layout, rows: Rows, *, whole: bool) -> Iterator[Diagnostic]:
     """Yield a warning. The rows stay, because some programs leave out empty cells at the end of a row."""
     if layout.container != "text" or not rows:
         return
@@ -36,8 +38,9 @@ def cut_rows(path: Path, layout: Layout, rows: Rows, *, whole: bool) -> Iterator
         suspects = [rows[-1]]
     if suspects:
         shown = layout.separator.join(suspects[0])[-_ROW_CHARACTERS_MAX:]
-        more = f", like {len(suspects) - 1:,} more," * (len(suspects) > 1)
-        yield f"the row {shown!r}{more} ends early but counts; if its last value was cut short, remove it"
+        more = f", like {len(suspects) - 1:,} more," if len(suspects) > 1 else ""
+        hint = "Remove it if its last value is truncated."
+        yield rules.MALFORMED_ROW(f"the row {shown!r}{more} ends early but is used", hint)
 
 
 def _rarely_quoted(path: Path, layout: Layout) -> Iterator[list[str]]:
@@ -53,11 +56,12 @@ def _rarely_quoted(path: Path, layout: Layout) -> Iterator[list[str]]:
             yield from (cells for _, cells in cells_of(block, layout.separator))
 
 
-def _swallowed(layout: Layout, rows: Iterable[list[str]]) -> Iterator[str]:
+def _swallowed(layout: Layout, rows: Iterable[list[str]]) -> Iterator[Diagnostic]:
     """Two stray quotes, as in `6" pipe`, turn the rows between them into one cell."""
     lines = (line for row in rows for cell in row if "\n" in cell for line in cell.split("\n")[1:])
     if row := next((line for line in lines if line.count(layout.separator) == len(layout.names) - 1), ""):
-        yield f"{row[:_ROW_CHARACTERS_MAX]!r} is inside a quoted cell; if it is a row, remove the quotes"
+        hint = "If it is a row, remove the quotes."
+        yield rules.MALFORMED_ROW(f"{row[:_ROW_CHARACTERS_MAX]!r} is inside a quoted cell", hint)
 
 
 def _ends_early(path: Path, layout: Layout, rows: Rows) -> bool:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data import rules
 from underlay.data.tables.blocks import BLOCK_BYTES, blocks
 from underlay.data.tables.cells import MISSING_WORDS, QUANTITY, name_of
 from underlay.data.tables.layout import Layout
@@ -64,16 +65,13 @@ def with_sections(path: Path, layout: Layout) -> Layout:
             places = tuple(names.index(name) if name in names else -1 for name in layout.names)
             sections.append((line, len(names), places))
             unused = {name: line for name in names if name and name not in layout.names} | unused
-    notes = [
-        f"the column {name!r} of the header in line {line} is not used; split the file there to read it"
-        for name, line in unused.items()
-    ]
+    for name, line in unused.items():
+        problem = f"the column {name!r} of the header in line {line} is not used"
+        layout = layout.noting(rules.DATA_SKIPPED(problem, "Split the file there to read it."))
     if repeated and layout.first_line - layout.unit_lines > 2:
-        notes.append(
-            f"the header comes again in line {repeated}; if the lines above it name another device, "
-            "split the file there"
-        )
-    return replace(layout, sections=tuple(sections), notes=(*layout.notes, *notes))
+        hint = "If the lines above it name another device, split the file there."
+        layout = layout.noting(rules.MIXED_SERIES(f"the header is repeated in line {repeated}", hint))
+    return replace(layout, sections=tuple(sections))
 
 
 def _may_recur(path: Path, layout: Layout, heading: str) -> bool:

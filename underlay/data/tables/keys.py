@@ -12,12 +12,14 @@ from itertools import combinations, pairwise
 
 from msgspec.structs import replace
 
+from underlay.data import rules
 from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, is_one_of
 from underlay.data.tables.cells import QUANTITY
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.roles import ROW_COUNTER, platform_of
 from underlay.data.tables.rows import time_cell
 from underlay.data.tables.times import time_parser
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 Rows = Sequence[list[str]]
@@ -78,24 +80,20 @@ def missed_keys(layout: Layout, rows: Rows, *, stated: bool, strict: bool = True
     options = ("+".join(layout.names[at] or str(at + 1) for at in (*device, *each)) for each in choices[:4])
     raise InputError(
         f"a series has several values at {time_cell(clashes[0][0], layout)}",
-        hint="to tell them apart, give " + " or ".join(f"--columns 'device={each}'" for each in options),
+        hint="to separate them, use " + " or ".join(f"--columns 'device={each}'" for each in options),
     )
 
 
-def unused_identifiers(layout: Layout, rows: Rows) -> Iterator[str]:
+def unused_identifiers(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
     """Yield a warning if a column such as `sensor` varies within the devices that the user has stated."""
     known = [at for at in (layout.device, *layout.tags, layout.kind) if at >= 0]
     taken = {*known, *layout.time, layout.unit, layout.sequence, layout.t_gen}
     for at, name in enumerate(layout.names):
-        if (
-            at not in taken
-            and _is_identifier(layout, at)
-            and is_label(layout, rows, at)
-            and _splits(rows, known, at)
-        ):
+        is_candidate = at not in taken and _is_identifier(layout, at)
+        if is_candidate and is_label(layout, rows, at) and _splits(rows, known, at):
             device = "+".join(layout.names[each] for each in (*known, at) if each != layout.kind)
-            advice = f"to tell them apart, give --columns 'device={device}'"
-            yield f"a device has several values of {name!r}; {advice}"
+            hint = f"To separate them, use --columns 'device={device}'."
+            yield rules.MIXED_SERIES(f"a device has several values of {name!r}", hint)
             return
 
 
@@ -113,19 +111,9 @@ def with_keys(layout: Layout, keys: Sequence[int]) -> Layout:
     if not keys:
         return layout
     device, *tags = (at for at in (layout.device, *layout.tags, *keys) if at >= 0)
-    return replace(
-        layout,
-        device=device,
-        tags=tuple(tags),
-        device_name="",
-        fields=tuple(field for field in layout.fields if not layout.wide or field.at not in keys),
-        notes=without_one_device(layout.notes),
-    )
-
-
-def without_one_device(notes: Sequence[str]) -> tuple[str, ...]:
-    """Remove the first guess at a column of devices, once the data has given a better one."""
-    return tuple(note for note in notes if not note.startswith("all rows count as one device"))
+    fields = tuple(field for field in layout.fields if not layout.wide or field.at not in keys)
+    keyed = replace(layout, device=device, tags=tuple(tags), device_name="", fields=fields)
+    return keyed.noting(replacing=rules.SINGLE_DEVICE)
 
 
 def _is_identifier(layout: Layout, at: int) -> bool:

@@ -6,6 +6,8 @@ from typing import Literal
 
 import msgspec
 
+from underlay.diagnostics import Diagnostic, Rule
+
 Container = Literal["text", "json", "jsonl", "workbook", "parquet"]
 
 
@@ -52,8 +54,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     timezone: str = ""
     second_pass: tuple[tuple[int, int], ...] = ()
     """Inclusive ranges of lines in which a repeated local time means the later moment."""
-    notes: tuple[str, ...] = ()
-    """Assumptions that the user should know."""
+    diagnostics: tuple[Diagnostic, ...] = ()
+    """Guesses and suspected problems. They do not name the file."""
 
     tags: tuple[int, ...] = ()
     """Columns whose cells are appended to the device's name, as in `north/soil`."""
@@ -71,6 +73,11 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """Later headers with other columns: the line, the width, and where each of `names` is from there on."""
     time_range_s: tuple[float, float] | None = None
     """A row with a time outside this range is bad: its number has another scale than the column."""
+
+    def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
+        """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""
+        kept = [each for each in self.diagnostics if not replacing or each.code != replacing.code]
+        return msgspec.structs.replace(self, diagnostics=tuple(dict.fromkeys((*kept, *found))))
 
     def is_plain(self) -> bool:
         """Whether cells can be taken as they are. If not, only `rows.readings` knows what a row means.

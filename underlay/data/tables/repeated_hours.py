@@ -12,16 +12,14 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data import rules
 from underlay.data.tables.blocks import Block, blocks
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import aligned_cells, fitted, time_cell
 from underlay.data.tables.times import RepeatedTime, table_zone, time_parser
 
 _WEEK_S, _YEAR_2100_S = 604_800, 4_102_444_800
-_ONE_PASS_NOTE = (
-    "some times lie in the hour that a clock change repeats, and the rows show only one pass of it; "
-    "they are read as the "
-)
+_ONE_PASS_NOTE = "an hour occurs twice when the clocks go back, but rows cover it once; it is read as the "
 _SORTED_NOTE = "where the clocks go back, the first of two rows with the same time is read as the earlier one"
 
 
@@ -53,9 +51,7 @@ def with_second_pass(path: Path, layout: Layout) -> Layout:
             last_s, before_s[series] = before_s.get(series, time_s), time_s
             trend += (time_s > last_s) - (time_s < last_s)
     later: dict[int, bool] = {}
-    notes = dict.fromkeys(
-        note for note in layout.notes if not note.startswith((_ONE_PASS_NOTE, _SORTED_NOTE))
-    )
+    notes = []
     for key, found in repeated.items():
         for hour in _hours(found if trend >= 0 else found[::-1]):
             # The clock steps back. With one reading per hour, it shows the same time twice instead.
@@ -64,13 +60,14 @@ def with_second_pass(path: Path, layout: Layout) -> Layout:
             later |= {line: n >= turn for n, (line, _) in enumerate(hour)}
             if turn == len(hour) and (twice := [b[0] for a, b in pairwise(hour) if a[1] == b[1]]):
                 later |= dict.fromkeys(twice, True)  # sorted by local time: 02:00, 02:00, 02:30, 02:30
-                notes[_SORTED_NOTE] = None
+                notes.append(_SORTED_NOTE)
             elif turn == len(hour):
                 begins = trend > 0 and hour[0][0] == first_lines[key] and before_s[key] > hour[-1][1]
                 later |= {line: begins for line, _ in hour}
-                notes[_ONE_PASS_NOTE + ("second" if begins else "first")] = None
+                notes.append(_ONE_PASS_NOTE + ("second" if begins else "first"))
     runs = (list(lines) for second, lines in groupby(sorted(later), later.get) if second)
-    return replace(layout, second_pass=tuple((lines[0], lines[-1]) for lines in runs), notes=tuple(notes))
+    layout = layout.noting(*map(rules.REPEATED_HOUR, notes), replacing=rules.REPEATED_HOUR)
+    return replace(layout, second_pass=tuple((lines[0], lines[-1]) for lines in runs))
 
 
 def _hours(found: list[tuple[int, float]]) -> list[list[tuple[int, float]]]:

@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from difflib import get_close_matches
 from itertools import chain
 
 from msgspec.structs import replace
 
-from underlay.data import meaning
+from underlay.data import meaning, rules
 from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
 from underlay.data.tables.cells import QUANTITY, name_of, quantities
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.times import ZONE_COLUMN, is_date
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, nearest, suggestion
 
 _SPELLINGS = {
@@ -37,6 +38,10 @@ _OF_HANDLING = re.compile(r"receiv|insert|upload|ingest|updat|stored|export", re
 """Such a column says when a reading was handled, not when it was taken."""
 
 Columns = Sequence[Sequence[str]]
+
+
+class NoTimeColumn(InputError):
+    """Neither the header nor the options identify a column of times."""
 
 
 def heading_of(name: str) -> tuple[str, str]:
@@ -80,12 +85,10 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
     table.take_usual_headings()
     if not layout.native:
         table.take_plain_payload(is_json=layout.container in ("json", "jsonl"))
-    roles, notes = table.roles, list(layout.notes)
+    roles, notes = table.roles, list(layout.diagnostics)
     if "device" not in roles and not options.device and (column := table.possible_device()):
-        notes.append(
-            f"all rows count as one device, {stem!r}; to tell devices apart, "
-            f"give for example --columns 'device={column}'"
-        )
+        hint = f"If {column!r} identifies devices, use --columns 'device={column}'."
+        notes.append(rules.SINGLE_DEVICE(f"all rows count as one device, {stem!r}", hint))
     fields = table.wide_fields() if table.wide else table.long_fields(notes)
     if table.wide:
         notes += table.other_times(fields)
@@ -93,7 +96,8 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
     if table.wide and len({field.name for field in fields}) < len(fields):
         same = [each for each in distinct if each not in fields][:3]
         listed = ", ".join(f"column {each.at + 1} is {each.name!r}" for each in same)
-        notes.append(f"several columns have one name, so {listed}; name them with --columns KIND=NUMBER")
+        hint = "Name them with --columns KIND=NUMBER."
+        notes.append(rules.COLUMN_GUESSED(f"several columns have the same name, so {listed}", hint))
     return replace(
         layout,
         **{role: at for role, at in roles.items() if role != "value"},
@@ -104,7 +108,7 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
         wide=table.wide,
         device_name="" if "device" in roles else options.device or stem,
         kind_name=options.kind or table.common_kind(wanted_kind, notes),
-        notes=tuple(notes),
+        diagnostics=tuple(notes),
     )
 
 
@@ -197,47 +201,39 @@ class _Table:
         places = [at for at in places if not ROW_COUNTER.fullmatch(names[at])] or places
         found = [(self._kind_of(at), at) for at in places]
         if not self.kinds and not found:
-            hint = "give --columns value=NAME"
+            hint = "use --columns value=NAME"
             raise InputError(f"found no column of numbers among {_listed(names)}", hint=hint)
         return [replace(self._field(kind, at), numeric=True) for kind, at in found if not self.kinds] or [
             self._field(kind, at) for kind, at in self.kinds.items()
         ]
 
-    def other_times(self, fields: Sequence[Field]) -> list[str]:
-        """A note if further times stand between the columns of values, as with a clock for each channel."""
+    def other_times(self, fields: Sequence[Field]) -> Iterator[Diagnostic]:
+        """Warn if there are more times between the columns of values, as with a clock for each channel."""
         places, time = [field.at for field in fields], self.time[0]
-        others = [
-            at
-            for at in self.free
-            if min(places) < at < max(places)
-            and at not in places
-            and _has_dates(self._sample[at])
-            and self._sample[at] != self._sample[time]
-        ]
-        return [
-            f"all values get their time from {self._names[time]!r}; for those that go with "
-            f"{self._names[at]!r}, give --columns t_event={at + 1},KIND=NUMBER"
-            for at in others[:1]
-        ]
+        for at in self.free:
+            is_between = min(places) < at < max(places) and at not in places
+            if is_between and _has_dates(self._sample[at]) and self._sample[at] != self._sample[time]:
+                hint = f"For those timed by {self._names[at]!r}, use --columns t_event={at + 1},KIND=NUMBER."
+                yield rules.AMBIGUOUS_TIME(f"all values get their time from {self._names[time]!r}", hint)
+                return
 
-    def long_fields(self, notes: list[str]) -> list[Field]:
+    def long_fields(self, notes: list[Diagnostic]) -> list[Field]:
         """The value, then every free column with a heading. Adds a note if the value is a guess."""
         fields = [self._field("value", self.roles["value"])] if "value" in self.roles else []
         fields += [self._field(self._names[at], at) for at in self.free if self._names[at]]
         if not self.roles.keys() & {"value", "payload"} and len(fields) > 1:
-            notes.append(
-                f"the value is column {fields[0].at + 1}, {fields[0].name!r}; "
-                "change it with --columns value=NAME"
-            )
+            guess = f"the value is column {fields[0].at + 1}, {fields[0].name!r}"
+            notes.append(rules.COLUMN_GUESSED(guess, "Change that with --columns value=NAME."))
         return fields
 
-    def common_kind(self, wanted: str, notes: list[str]) -> str:
+    def common_kind(self, wanted: str, notes: list[Diagnostic]) -> str:
         """The kind of all rows, if no column gives one. Adds a note if it is not the value's heading."""
         if self.wide or "kind" in self.roles:
             return ""
         heading, _ = heading_of(self._names[self.roles["value"]] if "value" in self.roles else "value")
         if wanted and wanted != heading:
-            notes.append(f"no column gives the kind, so all rows count as {wanted!r}; change it with --kind")
+            guess = f"there is no kind column, so all rows count as {wanted!r}"
+            notes.append(rules.COLUMN_GUESSED(guess, "Change that with --kind."))
         return wanted or heading
 
     def _takes_named_value(self, usual: int) -> bool:
@@ -337,11 +333,7 @@ def _check_kinds(kinds: dict[str, int], roles: dict[str, int], numeric: Sequence
         close = get_close_matches(kind.lower(), list(_SPELLINGS), 1, 0.8 if numeric[at] else 0.6)
         close += [role for role in ("t_event", "device") if kind.lower() in _SPELLINGS[role].split()]
         if close or roles.keys() & {"kind", "value"}:
-            hint = (
-                f"did you mean {close[0]}?"
-                if close
-                else "give either value=COLUMN, or KIND=COLUMN for each kind"
-            )
+            hint = f"did you mean {close[0]}?" if close else "use value=COLUMN, or KIND=COLUMN for each kind"
             raise InputError(f"{kind!r} is not one of {', '.join(_SPELLINGS)}", key="--columns", hint=hint)
 
 
@@ -366,9 +358,8 @@ def _time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) ->
     at = named if named >= 0 else next(iter(dates + compact + clocks), -1)
     if at < 0:
         close = nearest("t_event", names) or nearest("time", names) or "NAME"
-        raise InputError(
-            f"found no column of times among {_listed(names)}", hint=f"give --columns t_event={close}"
-        )
+        hint = f"use --columns t_event={close}"
+        raise NoTimeColumn(f"found no column of times among {_listed(names)}", hint=hint)
     if all(is_date(cell) and ":" not in cell for cell in cells[at][1:3] or cells[at]):
         # A whole time stamp beats its own date, which a data set repeats as a partition.
         for each in (each for each in dates if each != at and each not in clocks):

@@ -204,7 +204,7 @@ def _quoted(
 @lru_cache(maxsize=1 << 14)
 def _checked_name(cell: str) -> str:
     if _UNDECODED.search(cell):
-        raise ValueError("its device or kind is not in the encoding of the lines above; give --encoding")
+        raise ValueError("its device or kind is not in the encoding of the lines above; use --encoding")
     return name_of(cell)
 
 

@@ -17,20 +17,14 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from underlay.data import rules
 from underlay.data.meaning import UNIX_S_MAX
 from underlay.data.tables.alternation import alternation
 from underlay.data.tables.blocks import BLOCK_BYTES, blocks
 from underlay.data.tables.cells import QUANTITY, doubtful_thousands, may_identify, number_of, value_parser
 from underlay.data.tables.cut_rows import cut_rows
 from underlay.data.tables.headers import below_units, with_sections
-from underlay.data.tables.keys import (
-    Rows,
-    missed_keys,
-    unsettled_identifiers,
-    unused_identifiers,
-    with_keys,
-    without_one_device,
-)
+from underlay.data.tables.keys import Rows, missed_keys, unsettled_identifiers, unused_identifiers, with_keys
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.repeated_hours import with_second_pass
@@ -40,6 +34,7 @@ from underlay.data.tables.sniffing import SAMPLE_ROWS, sniff
 from underlay.data.tables.survey import sample_blocks
 from underlay.data.tables.times import PER_SECOND, time_parser
 from underlay.data.tables.units import Usage, units_in, with_one_unit
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 _WRONG_SCALE_S = 1e7
@@ -135,12 +130,12 @@ def _cached_examined(
     rows = [cells for cells in sample if len(cells) == len(layout.names)]
     if layout.separator == " " and 2 * sum(bool(QUANTITY.fullmatch(row[-1])) for row in rows) > len(sample):
         layout = replace(layout, strict_width=True)
-    notes = (*layout.notes, *cut_rows(path, layout, sample, whole=whole))
-    layout = replace(layout, time_range_s=_time_range_s(layout, rows), notes=notes)
+    layout = layout.noting(*cut_rows(path, layout, sample, whole=whole))
+    layout = replace(layout, time_range_s=_time_range_s(layout, rows))
     if not options.decimal:
         layout = _without_lists(layout, rows)
-        layout = replace(layout, notes=(*layout.notes, *_about_thousands(layout, rows)))
-    layout = replace(layout, notes=(*layout.notes, *_about_spellings(layout, rows)))
+        layout = layout.noting(*_about_thousands(layout, rows))
+    layout = layout.noting(*_about_spellings(layout, rows))
     if missed == "leave":
         return layout, ()
     stated = bool(options.device) or "device" in options.column_map()
@@ -149,7 +144,7 @@ def _cached_examined(
     keys = missed_keys(layout, rows, stated=stated, strict=missed == "add-or-stop")
     doubts = tuple(alternation(with_keys(layout, keys), rows))
     if doubts := doubts or (tuple(unused_identifiers(layout, rows)) if stated else ()):
-        layout = replace(layout, notes=(*without_one_device(layout.notes), *doubts))
+        layout = layout.noting(*doubts, replacing=rules.SINGLE_DEVICE)
     return layout, keys
 
 
@@ -199,33 +194,33 @@ def _without_lists(layout: Layout, rows: Rows) -> Layout:
         if not _LIST.fullmatch(first := next(cells, "")) or not all(map(_LIST.fullmatch, cells)):
             continue
         problem = f"{first!r:.40} in the column {layout.names[field.at]!r} can be a list or one number"
-        hint = "for one number, give --decimal ."
         if len(layout.fields) == 1 or (field is layout.value and not layout.wide):
-            raise InputError(problem, hint=hint)
+            raise InputError(problem, hint="for one number, use --decimal .")
+        skipped = rules.DATA_SKIPPED(f"{problem} and is not used", "Use --decimal . to read one number.")
         fields = tuple(each for each in layout.fields if each is not field)
-        layout = replace(layout, fields=fields, notes=(*layout.notes, f"{problem} and is not used; {hint}"))
+        layout = replace(layout, fields=fields).noting(skipped)
     return layout
 
 
-def _about_thousands(layout: Layout, rows: Rows) -> Iterator[str]:
+def _about_thousands(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
     """The decimal sign holds for the whole file, but the columns or parts of a file may differ in it."""
     other = "," if layout.decimal == "." else "."
     for field in (field for field in layout.fields if field.numeric):
         cells = dict.fromkeys(map(itemgetter(field.at), rows))
         if other in "".join(cells) and (number := doubtful_thousands(cells, layout.decimal)):
-            yield (
-                f"{number!r} in the column {layout.names[field.at]!r} is read as "
-                f"{number_of(number, layout.decimal)}; if it is a fraction, give --decimal {other}"
-            )
+            value = number_of(number, layout.decimal)
+            problem = f"{number!r} in the column {layout.names[field.at]!r} is read as {value}"
+            yield rules.AMBIGUOUS_NUMBER(problem, f"Use --decimal {other} if it is a fraction.")
 
 
-def _about_spellings(layout: Layout, rows: Rows) -> Iterator[str]:
+def _about_spellings(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
     """The firmware versions 1.1 and 1.10 are one number."""
     for field in (field for field in layout.fields if may_identify(layout, field)):
         parse, first = value_parser(layout, field), dict[object, str]()
         for cell in islice(dict.fromkeys(row[field.at].strip() for row in rows), SAMPLE_ROWS):
             if isinstance(number := parse(cell), int | float) and first.setdefault(number, cell) != cell:
-                yield f"{first[number]!r} and {cell!r} in the column {field.name!r} are read as one number"
+                cells = f"{first[number]!r} and {cell!r} in the column {field.name!r}"
+                yield rules.AMBIGUOUS_NUMBER(f"{cells} are read as one number")
                 break
 
 

@@ -10,11 +10,13 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data import rules
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.sniffing import SAMPLE_ROWS, SUFFIXES
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 _Point = tuple[str, str, float, object]
@@ -39,13 +41,15 @@ def apart(
         return layouts
     samples = _first_readings(whole, layouts)
     if not (pairs := _rivals(whole, samples)):
-        for n, note in _taking_turns(paths, samples):
-            layouts[n] = replace(layouts[n], notes=(*layouts[n].notes, note))
+        for n, warning in _taking_turns(paths, samples):
+            layouts[n] = layouts[n].noting(warning)
         return layouts
     if options.device:
         one, other = (paths[n] for n in pairs[0])
         hint = "leave out --device, so that each file is a device"
-        raise InputError(f"has other values than {one} at the same times", file=other, hint=hint)
+        raise InputError(
+            f"has values that differ from those of {one} at the same times", file=other, hint=hint
+        )
     root = os.path.commonpath([path.parent for path in whole])
     labels = [path.parent.relative_to(root).as_posix() for path in whole]
     for label_of in (lambda path: SUFFIXES.sub("", path), str):
@@ -76,7 +80,7 @@ def _first_readings(paths: Sequence[Path], layouts: Sequence[Layout]) -> list[li
     return list(map(of, paths, layouts))
 
 
-def _taking_turns(paths: Sequence[Path], samples: Sequence[list[_Point]]) -> Iterator[tuple[int, str]]:
+def _taking_turns(paths: Sequence[Path], samples: Sequence[list[_Point]]) -> Iterator[tuple[int, Diagnostic]]:
     """The first file that has a series in the same period as another file, but at instants of its own."""
     first: dict[tuple[str, str], tuple[int, set[float]]] = {}
     for n, points in enumerate(samples):
@@ -87,13 +91,9 @@ def _taking_turns(paths: Sequence[Path], samples: Sequence[list[_Point]]) -> Ite
             other, others_s = first.setdefault(series, (n, own_s))
             start_s, end_s = min(others_s), max(others_s)
             if sum(start_s < each < end_s for each in own_s - others_s) > len(own_s & others_s):
-                yield (
-                    n,
-                    (
-                        f"its readings of {series[0]!r} lie between those of {paths[other]}, and count "
-                        "as the same series; if the files hold different devices, run the job on each"
-                    ),
-                )
+                problem = f"its readings of {series[0]!r} are interleaved with those of {paths[other]}"
+                hint = "They form one series. If the files hold different devices, run the job on each."
+                yield n, rules.MIXED_SERIES(problem, hint)
                 return
 
 

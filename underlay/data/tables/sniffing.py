@@ -8,8 +8,8 @@ its line number and the layout.
 The steps build on each other: packing, container and encoding; separator and header; the columns' roles; the
 decimal sign; the time format. Most look at the first `SAMPLE_ROWS` rows. Some read on until there is
 evidence, such as a `13/04/2024` that puts the day first. An option that the user gives replaces its step. A
-likely guess is recorded in `Layout.notes`. Where a wrong guess would silently change numbers or dates, the
-error names the option that decides.
+likely guess is recorded in `Layout.diagnostics`. Where a wrong guess would silently change numbers or dates,
+the error names the option that decides.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 from msgspec.structs import replace
 
+from underlay.data import rules
 from underlay.data.tables import containers, roles, times
 from underlay.data.tables.blocks import BLOCK_BYTES, blocks, json_objects, text_blocks
 from underlay.data.tables.cells import QUANTITY, decimal_sign, name_of
@@ -35,13 +36,12 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.repeated_hours import with_second_pass
 from underlay.data.tables.rows import aligned_cells, cells_of, time_cell
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 SAMPLE_ROWS = 1000
 ENCODING_BYTES = 64 << 20
 """How far to search for a character outside ASCII. A later invalid name is reported with its line."""
-LARGE_BYTES = 8 << 20
-"""From this size, a slow way of reading gets a note."""
 SUFFIXES = re.compile(
     r"(\.(csv|tsv|tab|json|jsonl|ndjson|parquet|xls[xmb]?|ods|gz|bz2|xz|zip))+$", re.IGNORECASE
 )
@@ -92,7 +92,7 @@ def _sniff(path: Path, options: TableOptions, wanted_kind: str) -> Layout:
             return _first_sheet(path, layout, options, wanted_kind)
         return _table(path, layout, options, wanted_kind)
     except InputError as error:
-        raise InputError(error.problem, file=path, key=error.key, hint=error.hint) from error
+        raise type(error)(error.problem, file=path, key=error.key, hint=error.hint) from error
     except UnicodeError as error:
         raise InputError(f"cannot be decoded: {error}", file=path, key="--encoding") from error
 
@@ -119,10 +119,6 @@ def _checked(options: TableOptions) -> TableOptions:
     )
 
 
-def _noted(layout: Layout, note: str) -> Layout:
-    return replace(layout, notes=(*layout.notes, note))
-
-
 # -- the file format
 
 
@@ -142,8 +138,8 @@ def _container(path: Path, options: TableOptions) -> Layout:
             unusual = [cell for cell in dict.fromkeys(cells) if not cell.isascii()][:SAMPLE_ROWS]
             encoding = encoding_of(b"\n".join(unusual))
             if encoding != "utf-8":
-                shown = unusual[0].decode(encoding)[:30]
-                layout = _noted(layout, f"read as {encoding}; if {shown!r} looks wrong, give --encoding")
+                hint = f"If {unusual[0].decode(encoding)[:30]!r} looks wrong, use --encoding."
+                layout = layout.noting(rules.ENCODING_GUESSED(f"the text is read as {encoding}", hint))
     text = head.decode(encoding, "replace").lstrip("\ufeff \t\r\n")
     if re.search("[\x01-\x08]|^\0|\x1a\n\0", text[:200]) or re.match(
         r"<[?!]|<html|<table|%PDF", text, re.IGNORECASE
@@ -170,8 +166,9 @@ def _first_sheet(path: Path, layout: Layout, options: TableOptions, wanted_kind:
         except InputError as error:
             problems.append(InputError(error.problem, key=f"sheet {sheet!r}", hint=error.hint))
             continue
-        note = f"only the sheet {sheet!r} of {', '.join(map(repr, sheets))} is read; choose with --sheet"
-        return _noted(found, note) if len(sheets) > 1 else found
+        problem = f"only the sheet {sheet!r} of {', '.join(map(repr, sheets))} is read"
+        skipped = rules.DATA_SKIPPED(problem, "Choose one with --sheet.")
+        return found.noting(skipped) if len(sheets) > 1 else found
     raise InputError("; ".join(map(str, problems)) or "has no visible sheet")
 
 
@@ -201,26 +198,15 @@ def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) 
     stem = name_of(SUFFIXES.sub("", path.name) if SUFFIXES.search(path.name) else path.stem)
     stem = (containers.parquet_device(path) if layout.container == "parquet" else "") or stem
     layout = roles.assign(layout, sample, options, stem, wanted_kind)
-    if layout.native or layout.payload >= 0:
-        layout = replace(layout, notes=("--missing does not apply to payloads",) if options.missing else ())
+    if layout.has_payloads:
+        ignored = rules.OPTION_IGNORED("--missing does not apply to payloads")
+        layout = replace(layout, diagnostics=(ignored,) if options.missing else ())
     decimal = options.decimal or _decimal(path, layout, rows)
     if not options.decimal and decimal == "," and (number := _with_point(layout, rows)):
-        layout = _noted(
-            layout,
-            f"the comma is read as the decimal sign, but {number!r} has a point; change it with --decimal .",
-        )
+        problem = f"the comma is read as the decimal separator, but {number!r} has a point"
+        layout = layout.noting(rules.AMBIGUOUS_NUMBER(problem, "Use --decimal . to change that."))
     layout = replace(layout, decimal=decimal, missing=tuple(map(str, options.missing)))
-    layout = _times(path, layout, options, [time_cell(row, layout) for row in rows])
-    direct = (
-        not layout.packing
-        if layout.container == "parquet"
-        else layout.container == "text" and layout.in_place
-    )
-    if path.stat().st_size > LARGE_BYTES and not direct:
-        layout = _noted(
-            layout, "is converted while it is read, which can be several times slower than plain CSV"
-        )
-    return layout
+    return _times(path, layout, options, [time_cell(row, layout) for row in rows])
 
 
 def _is_other_header(cells: list[str], layout: Layout) -> bool:
@@ -311,9 +297,9 @@ def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     line = _header_line(rows, options) if options.header_line is None else options.header_line
     if line == 0:
         if "t_event" not in options.column_map():
-            raise InputError(
+            raise roles.NoTimeColumn(
                 f"found no header above {layout.separator.join(rows[0][1])!r:.60}",
-                hint="give the columns' numbers, such as --columns t_event=1,value=2, or give --header-line",
+                hint="use column numbers, such as --columns t_event=1,value=2, or use --header-line",
             )
         return replace(layout, names=tuple(str(at + 1) for at in range(_usual_width(rows)[0])))
     header = dict(rows).get(line)
@@ -321,18 +307,17 @@ def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
         raise InputError(f"line {line} has no column names", key="--header-line")
     above = [at for at, cells in rows if at < line and len(cells) > 1 and times.is_date(cells[0])]
     if len(above) > 1 and options.header_line is None:
-        note = f"{len(above)} rows with a time above the header in line {line} are not used"
-        layout = _noted(layout, f"{note}; choose another header with --header-line")
+        problem = f"{len(above)} rows with a time above the header in line {line} are not used"
+        layout = layout.noting(rules.DATA_SKIPPED(problem, "Choose another header with --header-line."))
     if _is_upper_heading(upper := dict(rows).get(line - 1, []), header):
-        note = f"line {line - 1}, {layout.separator.join(upper)!r:.60}, is not used"
-        layout = _noted(
-            layout, f"{note}; if it is part of the headings, name columns with --columns KIND=NUMBER"
-        )
+        problem = f"line {line - 1}, {layout.separator.join(upper)!r:.60}, is not used"
+        hint = "If it is part of the header, name the columns with --columns KIND=NUMBER."
+        layout = layout.noting(rules.DATA_SKIPPED(problem, hint))
     skipped = ((at, layout.separator.join(filter(None, cells))) for at, cells in rows if at < line)
     if about_units := next((each for each in skipped if _ABOUT_UNITS.search(each[1])), None):
         at, text = about_units
-        remedy = "a unit counts only in a heading, as in 'temperature (°F)'"
-        layout = _noted(layout, f"line {at}, {text!r:.60}, is not used; {remedy}")
+        hint = "Put units in the column names, as in 'temperature (°F)'."
+        layout = layout.noting(rules.DATA_SKIPPED(f"line {at}, {text!r:.60}, is not used", hint))
     return replace(
         layout, names=tuple(map(name_of, header)), first_line=line + 1 + "".join(header).count("\n")
     )
@@ -396,26 +381,10 @@ def _times(path: Path, layout: Layout, options: TableOptions, sample: list[str])
     zone = times.zone_in_heading(heading) or options.timezone
     layout = replace(layout, time_format=form, timezone=zone)
     if options.timezone and times.table_zone(options.timezone) != times.table_zone(zone):
-        layout = _noted(
-            layout, f"the times are read in {zone}, as their heading says, not in {options.timezone}"
-        )
-    if form == "excel" and not options.time_format:
-        layout = _noted(
-            layout, "the times are read as a spreadsheet's day numbers; change it with --time-format"
-        )
-    if form == "iso" and not options.time_format and sample and re.fullmatch(r"\d{10}", sample[0].strip()):
-        layout = _noted(
-            layout, f"{sample[0]!r} is read as a date and an hour; for Unix seconds, give --time-format s"
-        )
-    if not options.time_format and (doubt := times.other_reading(sample, form)):
-        layout = _noted(layout, doubt)
-    if form == "s" and not options.time_format:
-        if times.detect_format(sample, (), unix=False) == "excel":
-            return _noted(
-                layout, "the times fall on 1 January 1970; if they count days, give --time-format excel"
-            )
-        if heading != "t_event" and sample and re.fullmatch(r"\d{1,8}([.,]\d*)?", sample[-1]):
-            return _noted(layout, f"{heading!r} is read as seconds since 1970; change it with --time-format")
+        problem = f"the times are read in {zone}, as their heading says, not in {options.timezone}"
+        layout = layout.noting(rules.OPTION_IGNORED(problem))
+    if not options.time_format:
+        layout = layout.noting(*times.other_reading(sample, form), *_about_format(form, heading, sample))
     if form in times.PER_SECOND:
         return layout
     local = False
@@ -423,16 +392,31 @@ def _times(path: Path, layout: Layout, options: TableOptions, sample: list[str])
         with suppress(ValueError, OverflowError):
             local = local or times.moment_of(cell, form).tzinfo is None
     if local and not zone:
-        return _noted(layout, _without_zone(layout, heading))
+        return layout.noting(_without_zone(layout, heading))
     if local and isinstance(times.table_zone(zone), ZoneInfo):
         return with_second_pass(path, layout)
     return layout
 
 
-def _without_zone(layout: Layout, heading: str) -> str:
+def _about_format(form: str, heading: str, sample: list[str]) -> Iterator[Diagnostic]:
+    guessed, hint = rules.TIME_FORMAT_GUESSED, "Change that with --time-format."
+    if form == "excel":
+        yield guessed("the times are read as a spreadsheet's day numbers", hint)
+    elif form == "iso" and sample and re.fullmatch(r"\d{10}", sample[0].strip()):
+        yield guessed(f"{sample[0]!r} is read as a date and an hour", "For Unix time, use --time-format s.")
+    elif form == "s" and times.detect_format(sample, (), unix=False) == "excel":
+        hint = "If they are day numbers, use --time-format excel."
+        yield rules.AMBIGUOUS_TIME("the times fall on 1 January 1970", hint)
+    elif form == "s" and heading != "t_event" and sample and re.fullmatch(r"\d{1,8}([.,]\d*)?", sample[-1]):
+        yield guessed(f"{heading!r} is read as seconds since 1970", hint)
+
+
+def _without_zone(layout: Layout, heading: str) -> Diagnostic:
+    hint = "Set the zone with --timezone."
     if column := next(filter(times.ZONE_COLUMN.fullmatch, layout.names), ""):
         joined = "+".join([*(layout.names[at] for at in layout.time), column])
-        return f"the times are read as UTC; to use the column {column!r}, give --columns 't_event={joined}'"
+        hint = f"To apply the column {column!r}, use --columns 't_event={joined}'."
+        return rules.AMBIGUOUS_ZONE("the times are read as UTC", hint)
     if re.search(r"(?i:UTC|GMT)|\([A-Z]{2,3}T\)", heading):
-        return f"the zone in {heading!r} is unclear, so the times are read as UTC; change it with --timezone"
-    return "the times have no zone and are read as UTC; change it with --timezone"
+        return rules.AMBIGUOUS_ZONE(f"the zone in {heading!r} is unclear, so the times are read as UTC", hint)
+    return rules.UTC_ASSUMED("the times have no zone and are read as UTC", hint)

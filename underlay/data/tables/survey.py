@@ -16,11 +16,14 @@ import msgspec
 import numpy as np
 from numpy.typing import NDArray
 
+from underlay.data import rules
 from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks
 from underlay.data.tables.cells import QUANTITY
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import Reading, aligned_cells, readings, time_cell
 from underlay.data.tables.times import PER_SECOND, moment_of
+from underlay.diagnostics import Diagnostic
+from underlay.wording import counted
 
 _LOW = (-99999, -32768, -9999, -7999, -6999, -999.9, -999, -200, -127, -99.9, -99)
 SENTINELS = (*_LOW, 999, 999.9, 6999, 7999, 9999, 9999.9, 32767, 65535, 99999)
@@ -29,8 +32,6 @@ SURE_SENTINEL_MAX = -127
 """Those up to this one are suspect even without other values to compare."""
 GAP_STEPS = 1.75
 """A pause is a gap if it is this many times as long as the usual one."""
-NOT_NUMBERS = "values such as"
-"""How a warning about cells that are not numbers begins."""
 _ZONED = re.compile(r"(Z|:\d\d(\.\d+)?[-+]\d\d(:?\d\d)?)$")
 EXAMPLES_MAX = 5
 PROBES, PROBE_BYTES_PER_COLUMN = 64, 512
@@ -67,18 +68,16 @@ class Survey(msgspec.Struct, frozen=True):
     left_out: int
     examples: list[str]
     """The first rows that are left out, with the reasons."""
-    warnings: list[str]
+    diagnostics: list[Diagnostic]
 
-    def doubts(self) -> Iterator[str]:
-        """Say how many readings share an instant with another one of their series."""
+    def duplicates(self) -> Iterator[Diagnostic]:
+        """Warn about readings that have the same time as another one of their series."""
         if repeated := sum(each.repeated for each in self.series):
-            yield f"{repeated:,} readings repeat an earlier one"
+            yield about_duplicates(repeated)
         if found := [each for each in self.series if each.conflicting]:
-            yield (
-                f"{sum(each.conflicting for each in found):,} readings differ from another one at the same "
-                f"instant, such as in {found[0].device!r}; "
-                "if a column separates them, give --columns device=A+B"
-            )
+            count = counted(sum(each.conflicting for each in found), "reading")
+            problem = f"{count} at a time that already has another value, for example in {found[0].device!r}"
+            yield rules.CONFLICTS(problem, "If a column separates them, use --columns device=A+B.")
 
 
 def survey(layout: Layout, found: Iterable[Block]) -> Survey:
@@ -114,22 +113,24 @@ def describe(read: Callable[[Callable[[str, str], None]], Iterable[Any]]) -> Sur
     columns = {key: np.frombuffer(points[key]) for key in sorted(points)}
     warnings = list(_warnings(columns, text))
     if counts["unnamed"]:
-        warnings.append("some rows have an empty device or kind; if cells were merged, fill them in")
+        warnings.append(rules.MALFORMED_ROW("some rows have no device or kind", "Fill in any merged cells."))
     series = [_series(*key, pairs[::2], pairs[1::2]) for key, pairs in columns.items()]
     return Survey(
         counts["readings"], series, counts["missing"], counts["texts"], counts["left out"], examples, warnings
     )
 
 
-def without_zone(layout: Layout, found: Iterable[Block]) -> Iterator[str]:
-    """Warn of a time without a zone, if the first rows have theirs and so nothing was said."""
-    if layout.timezone or layout.time_format in (*PER_SECOND, "excel") or "read as UTC" in str(layout.notes):
+def without_zone(layout: Layout, found: Iterable[Block]) -> Iterator[Diagnostic]:
+    """Warn about a time without a zone in a table whose first rows have one."""
+    known = {each.code for each in layout.diagnostics} & {rules.UTC_ASSUMED.code, rules.AMBIGUOUS_ZONE.code}
+    if known or layout.timezone or layout.time_format in (*PER_SECOND, "excel"):
         return
     rows = (cells for block in found for _, cells in aligned_cells(block, layout))
     for cell in (time_cell(cells, layout) for cells in rows if len(cells) == len(layout.names)):
         with suppress(ValueError, OverflowError):
             if not _ZONED.search(cell) and moment_of(cell, layout.time_format).tzinfo is None:
-                yield f"{cell!r:.40} has no zone, unlike the first times, and is read as UTC; see --timezone"
+                problem = f"{cell!r:.40} has no zone, unlike the first times, and is read as UTC"
+                yield rules.AMBIGUOUS_ZONE(problem, "Set the zone with --timezone.")
                 return
 
 
@@ -147,26 +148,33 @@ def sample_blocks(path: Path, layout: Layout) -> tuple[list[Block], bool]:
     return found, False
 
 
-def _warnings(columns: dict[tuple[str, str], NDArray[np.float64]], text: str) -> Iterator[str]:
+def _warnings(columns: dict[tuple[str, str], NDArray[np.float64]], text: str) -> Iterator[Diagnostic]:
     """`columns` holds time, value, time, value, ... of each series. `text` is a value that is no number."""
     if odd := sorted({each for pairs in columns.values() for each in outliers(pairs[1::2])}):
         yield about_outliers(odd)
     if QUANTITY.fullmatch(text):
-        yield f"{NOT_NUMBERS} {text!r:.40} are not read, because the units in their column's cells differ"
+        yield rules.NON_NUMERIC(f"values such as {text!r:.40} are not read, because their column mixes units")
     elif text and columns:
-        yield f"{NOT_NUMBERS} {text!r:.40} are not numbers; if they mean no reading, give --missing"
+        hint = "If they mark missing readings, use --missing."
+        yield rules.NON_NUMERIC(f"values such as {text!r:.40} are not numbers", hint)
     for names in zip(*columns, strict=True):  # the devices, then the kinds
         spellings: dict[str, str] = {}
         for name in dict.fromkeys(names):
             other = spellings.setdefault(normalize("NFKC", name).casefold().rstrip("."), name)
             if other != name:
-                yield f"{other!r} and {name!r} count as different names"
+                yield rules.SIMILAR_NAMES(f"{other!r} and {name!r} count as different names")
                 break
 
 
-def about_outliers(odd: Iterable[float]) -> str:
+def about_outliers(odd: Iterable[float]) -> Diagnostic:
     listed = ",".join(map(str, odd))
-    return f"{listed} stands out but counts as a reading; if it means none, give --missing={listed}"
+    hint = f"Use --missing={listed} to skip it."
+    return rules.SENTINEL_VALUE(f"{listed} looks like an error code but counts as a reading", hint)
+
+
+def about_duplicates(count: int) -> Diagnostic:
+    readings = counted(count, "repeated reading")
+    return rules.DUPLICATES(f"{readings} (same series, time and value); every copy counts")
 
 
 def _series(device: str, kind: str, times_s: NDArray[np.float64], values: NDArray[np.float64]) -> Series:

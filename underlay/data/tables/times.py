@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
 from math import inf
 from statistics import median_low
 
+from underlay.data import rules
 from underlay.data.tables.cells import number_of
 from underlay.data.times import OFFSET, parse_iso, zone_names, zone_of
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 PER_SECOND = {"s": 1.0, "ms": 1e3, "us": 1e6, "ns": 1e9}
@@ -158,8 +160,8 @@ def detect_format(sample: Sequence[str], column: Iterable[str], *, unix: bool) -
     dates = list(filter(is_date, cells))
     if not dates:
         raise InputError(
-            f"{cells[0]!r:.50} is not a known form of date and time",
-            hint="give --time-format, such as '%d %m %Y %Hh%M', "
+            f"{cells[0]!r:.50} is not a known date and time format",
+            hint="use --time-format, such as '%d %m %Y %Hh%M', "
             "or join two columns with --columns t_event=Date+Time",
         )
     numeric = list(filter(_NUMERIC_DATE.search, dates))
@@ -168,8 +170,8 @@ def detect_format(sample: Sequence[str], column: Iterable[str], *, unix: bool) -
     return _day_order(column) if numeric else "iso"
 
 
-def other_reading(sample: Sequence[str], form: str) -> str:
-    """A warning if the cells may as well begin with a year of two digits. Empty if not.
+def other_reading(sample: Sequence[str], form: str) -> Iterator[Diagnostic]:
+    """Warn if the cells could also begin with a two-digit year.
 
     `24/03/13` is a date in either order. The right one usually keeps a table's times closer together.
     """
@@ -178,17 +180,19 @@ def other_reading(sample: Sequence[str], form: str) -> str:
     if form in PER_SECOND:
         other = _SHORT_YEAR_FIRST.get(len(cells[0]), "") if cells and all(map(str.isdecimal, cells)) else ""
     if not other or form not in ("dmy", "mdy", "s", "ms"):
-        return ""
+        return
     try:
         ours, theirs = ([time_parser(each)(cell) for cell in cells] for each in (form, other))
     except ValueError:
-        return ""
+        return
     is_likely = max(theirs) - min(theirs) < max(ours) - min(ours)
     if form in PER_SECOND:  # one Unix time in fifty looks like this by chance
         is_likely = len(set(cells)) > 2 or not _LOGGING_S[0] < ours[0] < _LOGGING_S[1]
     at = next((n for n, time_s in enumerate(ours) if time_s != theirs[n]), 0)
     one, two = (f"{datetime.fromtimestamp(each[at], UTC):%d %B %Y}".lstrip("0") for each in (ours, theirs))
-    return f"{cells[at]!r} is read as {one}; if it is {two}, give --time-format {other}" * is_likely
+    if is_likely:
+        hint = f"If it means {two}, use --time-format {other}."
+        yield rules.AMBIGUOUS_TIME(f"{cells[at]!r} is read as {one}", hint)
 
 
 def zone_in_heading(heading: str) -> str:
@@ -236,7 +240,7 @@ def _day_order(column: Iterable[str]) -> str:
     one, other = (f"{moment_of(unclear, form):%d %B %Y}".lstrip("0") for form in ("dmy", "mdy"))
     raise InputError(
         f"{unclear!r} can be {one} or {other}",
-        hint="give --time-format dmy for the first or --time-format mdy for the second",
+        hint="use --time-format dmy for the first or --time-format mdy for the second",
     )
 
 

@@ -7,11 +7,13 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from underlay.data import rules
 from underlay.data.meaning import base_unit, key_of, plain_names, unit_name
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import name_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import aligned_cells, device_of
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 Usage = frozenset[tuple[str, str, str]]
@@ -47,7 +49,7 @@ def units_in(path: Path, layout: Layout) -> Usage:
     if layout.wide and len(layout.fields) > 1:
         if len({unit for _, _, unit in found if unit}) > 1:
             raise InputError(
-                f"the column {heading!r} has several units, and it is not clear for which column",
+                f"the column {heading!r} has several units, and several value columns could use them",
                 hint="name that column alone, such as --columns temperature=NAME",
             )
         return units_in(path, replace(layout, unit=-1))
@@ -73,10 +75,10 @@ def with_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], used: Sequen
     headings = dict(each for layout in reversed(layouts) for each in _bare_headings(layout).items())
     for layout, usage in zip(layouts, used, strict=True):
         units: dict[str, dict[str, str]] = {}
-        notes = []
+        problems: list[str] = []
         for kind, unit in sorted({each[1:] for each in usage}):
             if not unit:
-                notes += _about_bare_rows(kind, of_kind.get(kind, {}))
+                problems += _about_bare_rows(kind, of_kind.get(kind, {}))
                 continue
             base = base_unit(unit)
             target = base if base in of_kind[kind][base] else min(of_kind[kind][base])
@@ -84,22 +86,22 @@ def with_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], used: Sequen
                 units.setdefault(kind, {})[unit] = target
             if len(of_kind[kind]) > 1:
                 listed = ", ".join(sorted(min(each) for each in of_kind[kind].values()))
-                here = f" (here {unit})" * (len(layouts) > 1)
-                notes.append(f"the devices have {kind or 'values'} in different units: {listed}{here}")
+                here = f" (here {unit})" if len(layouts) > 1 else ""
+                problems.append(f"the devices have {kind or 'values'} in different units: {listed}{here}")
         kinds = [field.name for field in layout.fields] if layout.wide else [layout.kind_name]
         for kind in (kind for kind in kinds if kind in of_kind and kind not in {each[1] for each in usage}):
             base, others = min(of_kind[kind].items())
             target = base if base in others else min(others)
-            notes.append(f"{kind or 'the value'} has no unit here, and counts beside values in {target}")
-        notes += _about_headings(layout, headings)
-        found.append(replace(layout, units=units, notes=(*layout.notes, *dict.fromkeys(notes))))
+            problems.append(f"{kind or 'the value'} has no unit here, but is mixed with values in {target}")
+        layout = layout.noting(*map(rules.MIXED_UNITS, problems), *_about_headings(layout, headings))
+        found.append(replace(layout, units=units))
     return found
 
 
 def _about_bare_rows(kind: str, units: Mapping[str, Sequence[str]]) -> list[str]:
     stated = sorted({unit for each in units.values() for unit in each})
     note = f"rows of {kind or 'the value'} without a unit are not converted; others have {', '.join(stated)}"
-    return [note] * (len(stated) > 1)
+    return [note] if len(stated) > 1 else []
 
 
 def _bare_headings(layout: Layout) -> dict[str, str]:
@@ -114,12 +116,12 @@ def _bare_headings(layout: Layout) -> dict[str, str]:
     }
 
 
-def _about_headings(layout: Layout, first: Mapping[str, str]) -> Iterator[str]:
+def _about_headings(layout: Layout, first: Mapping[str, str]) -> Iterator[Diagnostic]:
     """Headings such as `power_w` and `power_kw` may differ in a unit that is not recognised as one."""
     for kind, heading in _bare_headings(layout).items():
         names = {key_of(heading), key_of(first[kind])}
         if len(names) > 1 and not names <= plain_names(kind):
-            yield (
-                f"{kind or 'the value'} comes from {heading!r} here and from {first[kind]!r} in another "
-                "file; if their units differ, put them in brackets in the headings, as in 'power (kW)'"
+            yield rules.MIXED_UNITS(
+                f"{kind or 'the value'} comes from {heading!r} here and from {first[kind]!r} in another file",
+                "If their units differ, add them to the column names, as in 'power (kW)'.",
             )

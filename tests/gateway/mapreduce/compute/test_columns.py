@@ -13,7 +13,6 @@ import pytest
 from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.compute import map_attempt, tasks
 from gateway.mapreduce.compute.batches import records_by_column
-from gateway.mapreduce.compute.columns import SLOW
 from gateway.mapreduce.compute.conversion import parsed, times_of
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.map_attempt import MapAttempt
@@ -21,6 +20,7 @@ from gateway.mapreduce.compute.scratch import MemoryScratch
 from gateway.mapreduce.compute.tokenizer import Tokens
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model import keys
+from gateway.mapreduce.model.counters import SLOW
 from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.sql import database, export
 from tests.gateway.mapreduce.scene import IMPORT

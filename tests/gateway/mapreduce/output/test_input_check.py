@@ -78,7 +78,7 @@ def test_two_values_at_one_instant_in_distant_splits_stop_the_job(tmp_path):
         "--set input.same_instant=keep",
     ):
         assert part in str(caught.value)
-    assert "all of them count" in warnings(job(**{"input.same_instant": "keep"}), path)[-1]
+    assert warnings(job(**{"input.same_instant": "keep"}), path)[-1].code == "conflicting-readings"
     assert not warnings(job(MEAN.replace('"device"', '"device", "probe"')), path)
 
 
@@ -90,22 +90,23 @@ def test_a_job_that_ran_elsewhere_is_checked_across_folders(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("row", "warning"),
+    ("row", "code", "text"),
     [
-        (CLEAN[0], "1 repeated reading "),
-        (f"d0,t,{START_S + 900},", "1 of 3,001 rows have no value"),
-        (f"d0,h,{START_S},1", "1 row of other kinds"),
+        (CLEAN[0], "duplicate-readings", "1 repeated reading "),
+        (f"d0,t,{START_S + 900},", "rows-unused", "no value in 1 of 3,001"),
+        (f"d0,h,{START_S},1", "rows-unused", "1 row of other kinds"),
     ],
 )
-def test_one_odd_row_at_the_end_is_said(row, warning, tmp_path):
-    (said,) = warnings(job(), write(tmp_path / "a.csv", [*CLEAN, row]))
-    assert warning in said
+def test_one_odd_row_at_the_end_is_reported(row, code, text, tmp_path):
+    (found,) = warnings(job(), write(tmp_path / "a.csv", [*CLEAN, row]))
+    assert found.code == code
+    assert text in found.message
 
 
 @pytest.mark.parametrize(("time", "when"), [("1970-01-01", "in 1970"), ("2106-02-07", "after 2099")])
 def test_a_clock_that_was_not_set_is_said(time, when, tmp_path):
     rows = [f"d{n},t,2024-06-01T00:00:00Z,1" for n in range(2000)] + [f"a,t,{time}T00:00:05Z,1"]
-    assert f"1 of 2,001 times are {when}" in warnings(job(), write(tmp_path / "a.csv", rows))[-1]
+    assert f"1 of 2,001 times are {when}" in warnings(job(), write(tmp_path / "a.csv", rows))[-1].message
 
 
 @pytest.mark.parametrize("query", [MEAN, MEAN.replace(".key", ".where(bool).key")])
@@ -172,7 +173,7 @@ def test_rows_that_nothing_separates_all_count_with_a_warning(tmp_path):
         tmp_path / "a.csv", [f"a,t,{START_S},1,7", f"a,t,{START_S},3,8"], HEADER[:-1] + ",sequence\n"
     )
     assert dict(run_local(job(), [path]).rows()) == {("a",): {"m": 2}}
-    assert "Nothing tells the rows apart" in warnings(job(), path)[-1]
+    assert "No column separates the rows" in warnings(job(), path)[-1].hint
 
 
 @pytest.mark.parametrize("cells", [("air", "soil"), ("10", "20")])

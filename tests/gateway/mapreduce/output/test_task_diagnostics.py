@@ -1,0 +1,33 @@
+"""What earlier releases stored about a job still opens, and becomes diagnostics."""
+
+import msgspec
+import pytest
+
+from gateway.http import answers
+from gateway.mapreduce.engine.messages import JobState
+from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.output.task_diagnostics import user_counters
+from underlay.data.tables.layout import Layout
+
+
+@pytest.mark.parametrize(
+    ("names", "codes"),
+    [
+        (["warning: some records have no value"], ["suspect-series"]),
+        (["warning about the job: its combiner is wrong"], ["job-api-misuse"]),
+        (["records read one by one, several times slower, because of quotes"], ["slow-read"]),
+        ([f"readings that state a unit, of power in {unit}" for unit in ("W", "kW")], ["mixed-units"]),
+        (["readings that state a unit, of power in W"], []),
+    ],
+)
+def test_released_counters_become_diagnostics_in_the_http_api(names, codes):
+    state = JobState("1", "hourly", "done", counters=dict.fromkeys([*names, "owls"], 2))
+    body = msgspec.to_builtins(answers.JobState.of(state))
+    assert [each["code"] for each in body["diagnostics"]] == codes
+    assert body["counters"] == state.counters
+    assert user_counters(state.result(())) == {"owls": 2}
+
+
+def test_a_logged_split_with_text_notes_still_decodes():
+    stored = msgspec.msgpack.encode(FileSplit("a.csv", 0, 9, layout={"decimal": ",", "notes": ["a guess"]}))
+    assert msgspec.msgpack.decode(stored, type=FileSplit).layout == Layout(decimal=",")
