@@ -8,9 +8,10 @@ from typing import Any
 
 import msgspec
 
-from topologies.checks.feasibility import expected_observations, warnings_of
+from topologies.checks.checked import Checked
+from topologies.checks.diagnose import diagnose
 from topologies.checks.static import unchecked_without, without_code
-from topologies.displayed import Displayed
+from topologies.checks.workload import expected_observations
 from topologies.faults.triggers import describe_triggers
 from topologies.given import AnySpec, Architectures, given, single
 from topologies.network.motion.reach import describe_motion
@@ -18,67 +19,23 @@ from topologies.network.topology import Topology, build_topology
 from topologies.planning.experiment import build_experiment
 from topologies.planning.factors import allowed_factors
 from topologies.planning.plan import build_plan
-from topologies.running.messages import Remark
-from topologies.spec.code import Code, code_of
+from topologies.spec.code import code_of
 from topologies.spec.graph import hops_from
 from topologies.spec.model import Spec
 from topologies.spec.reader import errors_in_file
+from underlay.diagnostics import grouped, texts
 from underlay.errors import InputError
 from underlay.faults import TimedFault
 from underlay.support.packages import require
 
-
-class Checked(Displayed, msgspec.Struct, frozen=True):
-    """The result of `birdhouse check`."""
-
-    name: str
-    architectures: tuple[str, ...]
-    birdhouses: int
-    relays: int
-    links: int
-    channels: int
-    hops_max: int
-    """Hops between the sink and the furthest birdhouse."""
-    observations: dict[str, int]
-    """Approximate number of counted observations, by kind."""
-    faults: tuple[dict[str, Any], ...]
-    """The fault timeline."""
-    single_points_of_failure: dict[str, int]
-    """Devices whose crash cuts birdhouses off from the sink, with the number cut off."""
-    warnings: tuple[str, ...]
-    """Overloaded links, and settings that have no effect."""
-    hub: str = ""
-    hub_reason: str = ""
-    sink: str = ""
-    sink_at: tuple[str, ...] = ()
-    """The devices that the sink is attached to, without storage hosts and other sinks."""
-    sink_reason: str = ""
-    taken: tuple[str, ...] = ()
-    """What was used of a network file."""
-    left: tuple[str, ...] = ()
-    """What was not used of it."""
-    labels: dict[str, str] = {}
-    """The names that a network file writes differently, by device."""
-    triggers: tuple[str, ...] = ()
-    """The faults whose times only a run shows."""
-    motion: tuple[str, ...] = ()
-    """The range of channels and the ways of devices. Hops count every pair that is ever in range."""
-    assumed: tuple[str, ...] = ()
-    """What the spec leaves open, and what was taken for it."""
-    code: tuple[Code, ...] = ()
-    """The user's Python that these architectures need, each with `kind`, `key`, `origin` and `name`."""
-    executed: bool = False
-    """Whether the check executed that code."""
-    unchecked: tuple[str, ...] = ()
-    """What could not be checked without executing it."""
-    network_known: bool = True
-    """False if a Mininet script was not executed. All counts are then 0, and say nothing."""
+Draw = Callable[[Topology, str], object]
+"""Plots a network with a title."""
 
 
 def check_spec(
     spec: AnySpec,
     settings: Mapping[str, Any] | None,
-    plot: Path | str | None,
+    draw: Draw | None,
     architectures: Architectures = (),
     *,
     execute: bool,
@@ -92,7 +49,7 @@ def check_spec(
             problem = f"the class {protocol.__name__} cannot be read without executing its source"
             raise InputError(problem, key="architectures", hint="name the protocol's file instead")
         classes.add(protocol.__name__)
-        say(Remark(f"executing the source of the Python class {protocol.__name__}"))
+        say(f"executing the source of the Python class {protocol.__name__}")
 
     source = given(spec, architectures, on_class)
     path, loaded = source.file, source.read(single(settings))
@@ -104,21 +61,21 @@ def check_spec(
             if each.kind == "mininet-script":  # Do not announce a script that cannot run on this machine.
                 require("underlay.emulation.mininet.upstream")
             if each.origin != "inline" or each.name not in classes:
-                say(Remark(f"executing {each}"))
-        checked, topology = _check_plans(loaded, path, plot)
+                say(f"executing {each}")
+        checked, topology = _check_plans(loaded, path, draw)
     else:
-        checked, topology = _check_without_code(loaded, path, plot)
+        checked, topology = _check_without_code(loaded, path, draw)
     return msgspec.structs.replace(checked, code=code, executed=execute and bool(code)), topology
 
 
-def _check_without_code(spec: Spec, path: Path, plot: Path | str | None) -> tuple[Checked, Topology | None]:
+def _check_without_code(spec: Spec, path: Path, draw: Draw | None) -> tuple[Checked, Topology | None]:
     code = code_of(spec)
     with errors_in_file(path):
         rest = without_code(spec, path.parent)
     topology = None
     if not any(each.kind == "mininet-script" for each in code):
-        checked, topology = _check_plans(rest, path, plot)
-    elif plot is None:
+        checked, topology = _check_plans(rest, path, draw)
+    elif draw is None:
         checked = Checked(spec.name, (), 0, 0, 0, 0, 0, {}, (), {}, (), network_known=False)
     else:
         problem = "the network cannot be drawn without executing its script"
@@ -127,7 +84,7 @@ def _check_without_code(spec: Spec, path: Path, plot: Path | str | None) -> tupl
     return msgspec.structs.replace(checked, architectures=spec.architectures, unchecked=unchecked), topology
 
 
-def _check_plans(loaded: Spec, path: Path, plot: Path | str | None) -> tuple[Checked, Topology]:
+def _check_plans(loaded: Spec, path: Path, draw: Draw | None) -> tuple[Checked, Topology]:
     with errors_in_file(path):
         topology = build_topology(loaded, path.parent)
         experiments = [build_experiment(loaded, name, path.parent, topology) for name in loaded.architectures]
@@ -135,12 +92,10 @@ def _check_plans(loaded: Spec, path: Path, plot: Path | str | None) -> tuple[Che
             allowed_factors(loaded, build_plan(experiment))
         # All architectures have the same workload and faults, and no spec can redefine the star.
         first = experiments[0] if experiments else build_experiment(loaded, "star", path.parent, topology)
-    warnings = [warning for experiment in experiments for warning in warnings_of(experiment)]
+    diagnostics = grouped(each for experiment in experiments for each in diagnose(experiment))
     hops = hops_from(topology.network.edges(), topology.sink)
-    if plot is not None:
-        from topologies.reporting.charts.network_plot import plot_network  # matplotlib is slow to import
-
-        plot_network(topology, loaded.name, Path(plot))
+    if draw is not None:
+        draw(topology, loaded.name)
     behind = {*topology.sinks, *topology.storage}
     checked = Checked(
         name=loaded.name,
@@ -153,7 +108,8 @@ def _check_plans(loaded: Spec, path: Path, plot: Path | str | None) -> tuple[Che
         observations=expected_observations(first),
         faults=tuple(_fault_row(timed) for timed in first.faults),
         single_points_of_failure=topology.single_points_of_failure(),
-        warnings=tuple(dict.fromkeys(warnings)),
+        warnings=texts(diagnostics),
+        diagnostics=diagnostics,
         hub=topology.hub,
         hub_reason=topology.provenance.hub_reason,
         sink=topology.sink,
@@ -161,7 +117,7 @@ def _check_plans(loaded: Spec, path: Path, plot: Path | str | None) -> tuple[Che
         sink_reason=_sink_reason(loaded, topology),
         taken=topology.provenance.taken,
         left=topology.provenance.left,
-        assumed=topology.provenance.assumed,
+        assumed=texts(diagnostics, "assumption"),
         labels=dict(topology.labels),
         triggers=describe_triggers(loaded),
         motion=tuple(describe_motion(topology.network, loaded.duration_s)),
@@ -172,9 +128,9 @@ def _check_plans(loaded: Spec, path: Path, plot: Path | str | None) -> tuple[Che
 def _sink_reason(spec: Spec, topology: Topology) -> str:
     reasons = [topology.provenance.sink_reason]
     if any(topology.sink in topology.devices(link.between, "link") for link in spec.link):
-        reasons.append("as [[link]] says")
+        reasons.append("set by [[link]]")
     if any(topology.sink in topology.devices(channel.members, "channel") for channel in spec.channel):
-        reasons.append("as [[channel]] says")
+        reasons.append("set by [[channel]]")
     return ", then ".join(filter(None, reasons))
 
 

@@ -1,27 +1,45 @@
-"""Warns of settings of radios and sensors that decide a result and are easy to overlook."""
+"""Checks medium access, and radio settings that are easy to overlook."""
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator
+from math import exp
 
-from topologies.planning.airtime import HEADER_BYTES
+from topologies.checks.first_hop import FirstHop, first_hops
+from topologies.planning.airtime import HEADER_BYTES, airtime_s, observation_bytes
 from topologies.planning.experiment import Experiment
+from topologies.rules import capacity as rules
 from topologies.spec.options import UnconfirmedOptions
 from topologies.spec.profiles import link_profiles, radio_of
-from underlay.wording import abridged_list
+from underlay.diagnostics import Diagnostic
+from underlay.network import Channel
+
+COLLISION_WARNING_RATIO = 0.1
 
 
-def radio_warnings(experiment: Experiment) -> Iterator[str]:
-    """Each names the key that ends it."""
-    yield from _always_listening(experiment)
-    yield from _downlinks(experiment)
-    yield from _lockstep(experiment)
-    yield from _compression(experiment)
+def contention(experiment: Experiment) -> Iterator[Diagnostic]:
+    """Warn of a crowded ALOHA channel, and of a rate that the timing of CSMA does not allow."""
+    hops = first_hops(experiment)
+    for channel in experiment.topology.network.channels:
+        if channel.access is None:
+            continue
+        spec, csma = channel.spec, channel.access.csma
+        if csma is not None:
+            rate_kbps = csma.net_rate_kbps(spec.frame_bytes, csma.byte_s(spec))
+            if rate_kbps < 0.99 * spec.rate_kbps:
+                message = f"CSMA overhead limits a {spec.rate_kbps:,.0f} kbit/s channel to {rate_kbps:,.0f}"
+                yield rules.CSMA_LIMIT(
+                    message, 'Use access = "queue" for the full rate.', subjects=[channel.name]
+                )
+        elif (
+            ratio := 1.0 - exp(-2.0 * _competing_load(experiment, channel, hops))
+        ) > COLLISION_WARNING_RATIO:
+            message = f"up to {ratio:.0%} of packets collide, because ALOHA does not listen before sending"
+            yield rules.ALOHA_COLLISIONS(message, subjects=[channel.name], magnitude=ratio)
 
 
-def _always_listening(experiment: Experiment) -> Iterator[str]:
-    """Whoever chooses LoRa expects years from a battery, and listening empties it in days."""
+def always_listening(experiment: Experiment) -> Iterator[Diagnostic]:
+    """LoRa users expect a battery to last years, but listening empties it in days."""
     topology = experiment.topology
     lora = {radio_of(profile) for profile in link_profiles().values() if profile.spreading_factor}
     chosen = {
@@ -30,52 +48,54 @@ def _always_listening(experiment: Experiment) -> Iterator[str]:
         if settings.listen_ratio is not None
         for device in topology.devices(settings.devices, "device")
     }
-    devices = topology.network.devices
-    if names := [
-        each.name for each in devices if each.battery_j and each.radio in lora and each.name not in chosen
-    ]:
-        yield (
-            "LoRa radios listen all the time, as in class C, and their batteries pay for it; class_a on a "
-            "shared channel lets them sleep, and device.listen_ratio = 1 ends this warning "
-            f"({abridged_list(names, 1)})"
+    on_battery = (each.name for each in topology.network.devices if each.battery_j and each.radio in lora)
+    if names := [name for name in on_battery if name not in chosen]:
+        message = "LoRa radios listen continuously (class C), which drains their batteries"
+        yield rules.LORA_LISTENING(
+            message, "Set class_a on a channel, or device.listen_ratio.", subjects=names
         )
 
 
-def _downlinks(experiment: Experiment) -> Iterator[str]:
+def downlinks(experiment: Experiment) -> Iterator[Diagnostic]:
     for channel in experiment.topology.network.channels:
         class_a = set(channel.access.class_a if channel.access else ())
         if class_a and (experiment.architecture != "unconfirmed" or class_a & set(experiment.subscribers)):
-            needs = "may need" if experiment.architecture in ("program", "protocol") else "needs"
-            yield (
-                f"this run {needs} downlinks, but on the channel {channel.name} a device in class_a receives "
-                "at most one frame after each that it sends, and no broadcast"
-            )
+            message = "class A devices receive no broadcasts and only one frame per uplink"
+            yield rules.CLASS_A_DOWNLINK(message, subjects=[channel.name])
 
 
-def _lockstep(experiment: Experiment) -> Iterator[str]:
-    """The other architectures repeat what collides, after waits of their own."""
-    if not isinstance(experiment.options, UnconfirmedOptions) or experiment.options.spread_s:
-        return
+def lockstep(experiment: Experiment, options: UnconfirmedOptions) -> Iterator[Diagnostic]:
+    """Only for `unconfirmed`: the other architectures retransmit after a collision."""
     for channel in experiment.topology.network.channels:
-        periods = Counter(
-            sensor.period_s
-            for member in channel.members
-            for sensor in experiment.sources.get(member, ())
-            if not sensor.jitter_s and not sensor.kind.startswith("motion")
-        )
-        if channel.access and not channel.access.csma and max(periods.values(), default=0) > 1:
-            yield (
-                f"sensors on the channel {channel.name} keep exactly the same period, so two that collide "
-                "once do so every time; sensor.jitter_s varies their times"
-            )
+        if options.spread_s or not channel.access or channel.access.csma:
+            continue
+        sensors = (sensor for member in channel.members for sensor in experiment.sources.get(member, ()))
+        periods = [s.period_s for s in sensors if not s.jitter_s and not s.kind.startswith("motion")]
+        if len(set(periods)) < len(periods):
+            message = "sensors share the same period, so two that collide once collide every time"
+            yield rules.SENSOR_LOCKSTEP(message, "Set sensor.jitter_s.", subjects=[channel.name])
 
 
-def _compression(experiment: Experiment) -> Iterator[str]:
+def elided_payload(experiment: Experiment) -> Iterator[Diagnostic]:
     network = experiment.topology.network
     specs = [*(link.forward for link in network.links), *(channel.spec for channel in network.channels)]
     elided_bytes = max((spec.elided_bytes for spec in specs), default=0)
     if elided_bytes > HEADER_BYTES and experiment.architecture != "unconfirmed":
-        yield (
-            f"{elided_bytes} bytes of each packet are not sent, which is more than its IP and UDP headers "
-            f"and suits only the architecture unconfirmed; elided_bytes = {HEADER_BYTES} sends the rest"
-        )
+        message = f"elided_bytes = {elided_bytes} removes more than the IP and UDP headers from each packet"
+        yield rules.PAYLOAD_ELIDED(message, f"Set it to {HEADER_BYTES}, or use the unconfirmed architecture.")
+
+
+def _competing_load(experiment: Experiment, channel: Channel, hops: dict[str, FirstHop]) -> float:
+    """The greatest share of the time for which a receiver hears other sources at a source's rate."""
+    loads = {
+        device: sum(airtime_s(hops[device].spec, observation_bytes(s)) / s.period_s for s in sensors)
+        for device, sensors in experiment.sources.items()
+        if hops[device].name == channel.name
+    }
+    heard: dict[tuple[str, float], list[float]] = {}
+    for pair in channel.pairs:
+        for source, receiver in (pair, pair[::-1]):
+            if source in loads:
+                load = min(loads[source], channel.duty_cycle_ratio)
+                heard.setdefault((receiver, hops[source].spec.rate_kbps), []).append(load)
+    return max((sum(each) - min(each) for each in heard.values()), default=0.0)

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from functools import cache
-from math import inf
 from statistics import fmean
 
 import msgspec
 
 from edge.datasets import KINDS, Pictures, track
 from edge.observation import Observation, ObservationId
+from edge.sensor import SensorConfig
 from underlay.link import LinkSpec
 from underlay.network import seeded
 
@@ -35,15 +35,11 @@ def typical_bytes(kind: str, pictures: Pictures = "small", payload_bytes: int | 
     return round(fmean(size(sample.t_event, sample.payload) for sample in samples))
 
 
+def observation_bytes(sensor: SensorConfig) -> int:
+    return typical_bytes(sensor.kind, sensor.pictures, sensor.payload_bytes)
+
+
 def airtime_s(spec: LinkSpec, size_bytes: int) -> float:
     """Time on air of an observation of that size, in packets of about a kilobyte, without retransmissions."""
     whole, rest = divmod(size_bytes, PACKET_BYTES - HEADER_BYTES)
     return whole * spec.airtime_s(PACKET_BYTES) + (spec.airtime_s(rest + HEADER_BYTES) if rest else 0.0)
-
-
-def shown_s(seconds: float) -> str:
-    if seconds == inf:
-        return "for ever"
-    if seconds < 1:
-        return f"{seconds * 1e3:.0f} ms"
-    return f"{seconds:.1f} s" if seconds < 600 else f"{seconds / 3600:.1f} h"

@@ -1,1 +1,44 @@
 """Diagnostics about whether a network can carry its workload."""
+
+from underlay.diagnostics import Rule
+
+LINK_OVERLOADED = Rule(
+    "link-overloaded",
+    "warning",
+    "Observations and `[[traffic]]` need over 80 % of a link, or more airtime than a source has.",
+)
+SLOW_TRANSMISSION = Rule("slow-transmission", "warning", "The first hop alone exceeds the deadline.")
+FRAGMENT_LOSS = Rule("fragment-loss", "warning", "Many packets are lost because one of their fragments is.")
+FRAGMENT_DELAY = Rule("fragment-delay", "warning", "A duty cycle forces pauses between a packet's frames.")
+DATAGRAM_TOO_LARGE = Rule("datagram-too-large", "warning", "`unconfirmed` discards what exceeds a datagram.")
+
+TCP_TIMEOUTS = Rule("tcp-timeouts", "warning", "A link is so slow that TCP's retransmissions can fill it.")
+TTL_EXCEEDED = Rule("ttl-exceeded", "warning", "IP packets expire before they reach the star's broker.")
+SLOW_CONNECT = Rule("slow-connect", "warning", "Connecting to the star's broker outlasts the warm-up.")
+GOSSIP_OVERLOAD = Rule("gossip-overload", "warning", "A channel cannot carry all of gossip's copies.")
+GOSSIP_CONTROL = Rule("gossip-control-load", "warning", "Control messages take over half of the capacity.")
+
+CSMA_LIMIT = Rule("csma-rate-limit", "warning", "CSMA's timing keeps a channel below its configured rate.")
+ALOHA_COLLISIONS = Rule("aloha-collisions", "warning", "Over 10 % of the packets on a channel may collide.")
+SENSOR_LOCKSTEP = Rule("sensor-lockstep", "warning", "Equal periods cause repeated collisions on ALOHA.")
+CLASS_A_DOWNLINK = Rule("class-a-downlink", "warning", "Class A devices cannot receive what the run sends.")
+PAYLOAD_ELIDED = Rule("payload-elided", "warning", "`elided_bytes` removes more than the headers.")
+LORA_LISTENING = Rule("lora-always-listening", "assumption", "LoRa radios never sleep unless configured to.")
+
+BUFFER_OVERFLOW = Rule(
+    "default-buffer-overflow",
+    "warning",
+    "A buffer fills during a fault. Default sizes differ between architectures, and can decide the winner.",
+)
+SLOW_BACKUP_LINK = Rule("slow-backup-link", "warning", "Default timeouts are too short for a backup link.")
+LINK_REVERSED = Rule("link-reversed", "warning", "An asymmetric link's uplink points away from the sink.")
+NEIGHBOUR_DETOUR = Rule("neighbour-detour", "warning", "`ctx.send` bypasses the link to a neighbour.")
+IDLE_HOSTS = Rule("idle-storage-hosts", "warning", "There are more storage hosts than replicas.")
+
+FEW_OBSERVATIONS = Rule("few-observations", "warning", "The measurement window may contain no observation.")
+NO_SENSOR = Rule("no-sensor", "warning", "The default `sensor.devices` matches only some of the birdhouses.")
+RANDOM_PAYLOAD = Rule("random-payload", "note", "`payload_bytes` gives jobs and routes no value to read.")
+SERIES_UNUSED = Rule("series-unused", "warning", "A sensor's file has more series than there are birdhouses.")
+SERIES_TRUNCATED = Rule("series-truncated", "note", "The run ends before a replayed series does.")
+SERIES_REPEATED = Rule("series-repeated", "note", "A replayed series is shorter than the run, so it repeats.")
+FILES_NOT_WRITTEN = Rule("files-not-written", "warning", "A simulated gateway destination writes no files.")

@@ -1,0 +1,37 @@
+"""The specs that a new user meets first give no warning."""
+
+import re
+from pathlib import Path
+
+import pytest
+from typer.testing import CliRunner
+
+import birdhouse
+from birdhouse.cli.app import app
+
+ROOT = Path(__file__).parents[3]
+TUTORIAL = (ROOT / "docs/tutorial.md").read_text(encoding="utf-8")
+FILES = dict(re.findall(r"```\w+ file=(\S+)\n(.*?)```", TUTORIAL, re.DOTALL))
+SPECS = [name for name in FILES if name.endswith(".toml")]
+assert SPECS
+
+
+def warnings(path):
+    return [each for each in birdhouse.check(path).diagnostics if each.severity == "warning"]
+
+
+def test_quickstart():
+    assert warnings(ROOT / "topologies/quickstart.toml") == []
+
+
+@pytest.mark.parametrize("name", SPECS)
+def test_tutorial(name, tmp_path):
+    for file, text in FILES.items():
+        (tmp_path / file).write_text(text, encoding="utf-8")
+    assert warnings(tmp_path / name) == []
+
+
+def test_new_spec(tmp_path):
+    path = tmp_path / "mine.toml"
+    assert CliRunner().invoke(app, ["new", str(path)]).exit_code == 0
+    assert warnings(path) == []

@@ -1,0 +1,131 @@
+"""The result of `birdhouse check`, and its rows for the terminal and notebooks."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import msgspec
+
+from topologies.notebook_view import Displayed, View
+from topologies.spec.code import Code
+from underlay.diagnostics import Diagnostic, texts
+from underlay.faults import AnyFault, describe
+from underlay.wording import abridged_list
+
+DEVICES_SHOWN = 8
+FAULTS_SHOWN = 12
+"""Random failures can make a timeline very long."""
+
+
+class Checked(Displayed, msgspec.Struct, frozen=True):
+    """The result of `birdhouse check`."""
+
+    name: str
+    architectures: tuple[str, ...]
+    birdhouses: int
+    relays: int
+    links: int
+    channels: int
+    hops_max: int
+    """Hops between the sink and the furthest birdhouse."""
+    observations: dict[str, int]
+    """Approximate number of counted observations, by kind."""
+    faults: tuple[dict[str, Any], ...]
+    """The fault timeline."""
+    single_points_of_failure: dict[str, int]
+    """Devices whose crash cuts birdhouses off from the sink, with the number cut off."""
+    warnings: tuple[str, ...]
+    """The texts of the warnings in `diagnostics`."""
+    hub: str = ""
+    hub_reason: str = ""
+    sink: str = ""
+    sink_at: tuple[str, ...] = ()
+    """The devices that the sink is attached to, without storage hosts and other sinks."""
+    sink_reason: str = ""
+    taken: tuple[str, ...] = ()
+    """The parts of a network file that were used."""
+    left: tuple[str, ...] = ()
+    """The parts that were ignored."""
+    labels: dict[str, str] = {}
+    """The names that a network file writes differently, by device."""
+    triggers: tuple[str, ...] = ()
+    """The faults whose times depend on the run."""
+    motion: tuple[str, ...] = ()
+    """The range of channels and the tracks of devices. Hops count every pair that is ever in range."""
+    assumed: tuple[str, ...] = ()
+    """The texts of the assumptions in `diagnostics`."""
+    code: tuple[Code, ...] = ()
+    """The user's Python that these architectures need, each with `kind`, `key`, `origin` and `name`."""
+    executed: bool = False
+    """Whether the check executed that code."""
+    unchecked: tuple[str, ...] = ()
+    """What could not be checked without executing it."""
+    network_known: bool = True
+    """False if a Mininet script was not executed. All counts are then 0."""
+    diagnostics: tuple[Diagnostic, ...] = ()
+    """Warnings, assumptions and notes, grouped over the architectures."""
+
+    def _view(self) -> View:
+        number = sum(each.severity == "warning" for each in self.diagnostics)
+        extent = " as far as it was checked" if self.unchecked else ""
+        answer = (
+            f"The spec is valid{extent}, with {number or 'no'} {'warning' if number == 1 else 'warnings'}."
+        )
+        rows = [(heading, "\n".join(lines)) for heading, lines in check_rows(self)]
+        return View(self.name, [answer], rows=rows, diagnostics=self.diagnostics)
+
+
+def check_rows(checked: Checked) -> list[tuple[str, Sequence[str]]]:
+    """Headings with their lines of plain text. Warnings are shown separately."""
+    rows: dict[str, Sequence[str]] = {
+        "architectures": [", ".join(checked.architectures)],
+        "executed" if checked.executed else "not executed": [str(each) for each in checked.code],
+        "not checked": checked.unchecked,
+    }
+    if checked.network_known:
+        rows |= _network_rows(checked)
+    return [(heading, lines) for heading, lines in rows.items() if lines]
+
+
+def _network_rows(checked: Checked) -> dict[str, Sequence[str]]:
+    sink_at = _listed([_device(checked, name) for name in checked.sink_at])
+    counts = ", ".join(f"{count:,} {kind}" for kind, count in checked.observations.items())
+    weak = [f"{_device(checked, name)} cuts off {n}" for name, n in checked.single_points_of_failure.items()]
+    faults = [f"{fault['at_s']:g} s  {_fault_text(fault)}" for fault in checked.faults[:FAULTS_SHOWN]]
+    if more := checked.faults[FAULTS_SHOWN:]:
+        faults.append(f"and {len(more)} more until {more[-1]['at_s']:g} s (--json lists all)")
+    return {
+        "network": [
+            f"{checked.birdhouses} birdhouses, {checked.relays} relays, hub, sink; {checked.links} links, "
+            f"{checked.channels} channels; up to {checked.hops_max} hops to the sink"
+        ],
+        "hub": [f"{_device(checked, checked.hub)}: {checked.hub_reason}"],
+        "sink": [f"{_device(checked, checked.sink)}, attached to {sink_at}: {checked.sink_reason}"],
+        "taken from the file": checked.taken,
+        "not used": checked.left,
+        "motion": checked.motion,
+        "assumed": texts(checked.diagnostics, "assumption"),
+        "notes": texts(checked.diagnostics, "note"),
+        "observations counted": [f"about {counts}" if counts else "none: the spec has no sensors"],
+        "faults": faults,
+        "triggered faults": checked.triggers,
+        "single points of failure": [_listed(weak) or "none"],
+    }
+
+
+def _device(checked: Checked, name: str) -> str:
+    """The name as written, and the device's own name if more than case and spaces differ."""
+    label = checked.labels.get(name, name)
+    return label if label.lower().replace(" ", "_") == name else f"{label} ({name})"
+
+
+def _listed(items: list[str]) -> str:
+    return abridged_list(items, DEVICES_SHOWN) + (" (--json lists all)" if len(items) > DEVICES_SHOWN else "")
+
+
+def _fault_text(fault: Mapping[str, Any]) -> str:
+    verb = msgspec.convert(fault, AnyFault)
+    if verb.graded and verb.is_neutral:
+        return f"end of {verb.kind} {' '.join(verb.devices)}"
+    return describe(verb) + " | the rest" * (verb.takes == "groups")

@@ -1,0 +1,75 @@
+"""Gathers the diagnostics that are known before a run.
+
+None of them is an error, because an overloaded network is a valid experiment.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from gateway.delivery.routing.targets import OnDisk
+from topologies.checks import defaults, first_hop, gossip_load, radio, routes, star, workload
+from topologies.faults.timeline import timeline_diagnostics
+from topologies.planning.commands import command_diagnostics
+from topologies.planning.experiment import Experiment
+from topologies.planning.replays import unit_diagnostics
+from topologies.rules import capacity as rules
+from topologies.spec.architectures.gossip import GossipOptions
+from topologies.spec.options import UnconfirmedOptions
+from underlay.diagnostics import Diagnostic, visible
+
+
+def diagnose(experiment: Experiment) -> tuple[Diagnostic, ...]:
+    """The experiment's diagnostics, grouped, without those that the spec ignores."""
+    specific = (replace(each, architectures=(experiment.name,)) for each in _of_architecture(experiment))
+    return visible((*_of_spec(experiment), *specific), experiment.spec.ignore)
+
+
+def unwritten_files(experiment: Experiment) -> list[Diagnostic]:
+    """For a simulated run: the destinations that would write files."""
+    message = "destinations write no files in the simulation"
+    return [
+        rules.FILES_NOT_WRITTEN(message, "Use --fabric mininet to get the files.", subjects=[name])
+        for routing in experiment.gateways.values()
+        for name, destination in routing.destination.items()
+        if isinstance(destination, OnDisk)
+    ]
+
+
+def _of_spec(experiment: Experiment) -> Iterator[Diagnostic]:
+    yield from experiment.topology.diagnostics
+    yield from timeline_diagnostics(experiment.spec, experiment.topology)
+    yield from unit_diagnostics(experiment.spec.sensor, experiment.replays)
+    yield from first_hop.airtime(experiment)
+    yield from routes.overloaded_links(experiment)
+    yield from routes.reversed_links(experiment)
+    yield from radio.contention(experiment)
+    yield from radio.always_listening(experiment)
+    yield from defaults.idle_hosts(experiment)
+    yield from workload.sensors(experiment)
+    yield from workload.replays(experiment)
+
+
+def _of_architecture(experiment: Experiment) -> Iterator[Diagnostic]:
+    yield from command_diagnostics(experiment.spec, experiment.options, experiment.folder)
+    yield from radio.downlinks(experiment)
+    yield from radio.elided_payload(experiment)
+    if not experiment.sources:
+        return
+    yield from first_hop.fragment_loss(experiment)
+    yield from defaults.buffer_overflow(experiment)
+    yield from defaults.slow_backup_link(experiment)
+    if experiment.architecture == "star":
+        yield from star.tcp_timeouts(experiment)
+        yield from star.distant_broker(experiment)
+        yield from star.segment_loss(experiment)
+    elif isinstance(experiment.options, GossipOptions):
+        yield from gossip_load.control_load(experiment, experiment.options)
+        yield from gossip_load.data_load(experiment, experiment.options)
+    elif isinstance(experiment.options, UnconfirmedOptions):
+        yield from workload.oversized_datagrams(experiment)
+        yield from radio.lockstep(experiment, experiment.options)
+    elif experiment.protocol:
+        yield from routes.neighbour_detours(experiment)

@@ -1,0 +1,112 @@
+"""Checks whether each source's own link or channel can carry its observations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+from msgspec.structs import replace
+
+from edge.sensor import SensorConfig
+from topologies.formats import seconds
+from topologies.planning.airtime import (
+    HEADER_BYTES,
+    PACKET_BYTES,
+    TYPICAL_DEVICE,
+    airtime_s,
+    observation_bytes,
+)
+from topologies.planning.architectures.gossip import PART_HEADER_BYTES, part_sizes
+from topologies.planning.experiment import Experiment
+from topologies.rules import capacity as rules
+from topologies.spec.architectures.gossip import GossipOptions
+from underlay.diagnostics import Diagnostic
+from underlay.link import LinkSpec
+from underlay.network import Channel, Link
+
+MESSAGE_BYTES = 2
+"""What the leanest architecture adds to an observation."""
+
+
+class FirstHop(msgspec.Struct, frozen=True):
+    """The link on which a source sends."""
+
+    name: str
+    profile: str
+    spec: LinkSpec
+
+
+def first_hops(experiment: Experiment) -> dict[str, FirstHop]:
+    """The fastest link of each source."""
+    network = experiment.topology.network
+    found: dict[str, FirstHop] = {}
+
+    def offer(device: str, medium: Link | Channel, spec: LinkSpec) -> None:
+        if device in experiment.sources and (
+            device not in found or spec.rate_kbps > found[device].spec.rate_kbps
+        ):
+            found[device] = FirstHop(medium.name, medium.profile, spec)
+
+    for link in network.links:
+        offer(link.a, link, link.forward)
+        offer(link.b, link, link.backward)
+    for channel in network.channels:
+        own = {device: each.spec for device, each in channel.access.spreading} if channel.access else {}
+        for device in channel.members:
+            offer(device, channel, own.get(device, channel.spec))
+    return found
+
+
+def airtime(experiment: Experiment) -> Iterator[Diagnostic]:
+    """Report the most serious problem of each sensor: overload, a missed deadline, or extra frames."""
+    for device, hop in first_hops(experiment).items():
+        for sensor in experiment.sources[device]:
+            if found := _too_slow(hop, sensor, experiment.spec.deadline_s) or _extra_frames(
+                hop, sensor, device
+            ):
+                yield replace(found, subjects=(hop.name,))
+
+
+def fragment_loss(experiment: Experiment) -> Iterator[Diagnostic]:
+    packet_bytes_max = PACKET_BYTES
+    if isinstance(experiment.options, GossipOptions):
+        packet_bytes_max = max(part_sizes(experiment.options, experiment).values()) + PART_HEADER_BYTES
+    for device, hop in first_hops(experiment).items():
+        for sensor in experiment.sources[device]:
+            size = min(observation_bytes(sensor) + HEADER_BYTES, packet_bytes_max)
+            fragments, lost = hop.spec.fragments(size), 1 - hop.spec.arrival_ratio(size)
+            if fragments > 1 and lost > 0.5:
+                message = f"{lost:.0%} of {sensor.kind} packets lose one of their {fragments} fragments"
+                yield rules.FRAGMENT_LOSS(f"{message} on {hop.profile}", subjects=[device], magnitude=lost)
+
+
+def _too_slow(hop: FirstHop, sensor: SensorConfig, deadline_s: float) -> Diagnostic | None:
+    size, duty_cycle = observation_bytes(sensor), hop.spec.duty_cycle_ratio
+    on_air_s = airtime_s(hop.spec, size)
+    message = f"a {size:,}-byte {sensor.kind} observation takes {seconds(on_air_s)} to send on {hop.profile}"
+    if (period_s_min := on_air_s / duty_cycle) > sensor.period_s:
+        if duty_cycle < 1:
+            message += f", so the {100 * duty_cycle:g}% duty cycle allows one every {seconds(period_s_min)}"
+        message += f", but period_s is {sensor.period_s:g}"
+        hint = "Raise period_s or use a faster link."
+        return rules.LINK_OVERLOADED(message, hint, magnitude=period_s_min / sensor.period_s)
+    pauses_s = hop.spec.silence_s(size + HEADER_BYTES)
+    if on_air_s + pauses_s <= deadline_s:
+        return None
+    if pauses_s:
+        message += f" plus {seconds(pauses_s)} of duty-cycle pauses"
+    return rules.SLOW_TRANSMISSION(
+        f"{message}, but deadline_s is {deadline_s:g}", magnitude=on_air_s + pauses_s
+    )
+
+
+def _extra_frames(hop: FirstHop, sensor: SensorConfig, device: str) -> Diagnostic | None:
+    """One more byte can cost minutes, and an observation carries the name of its device."""
+    size = observation_bytes(sensor) + len(device) - len(TYPICAL_DEVICE) + MESSAGE_BYTES + HEADER_BYTES
+    if size > PACKET_BYTES or not (pauses_s := hop.spec.silence_s(size)):
+        return None
+    message = (
+        f"each {sensor.kind} observation needs several frames, with {seconds(pauses_s)} of duty-cycle pauses"
+    )
+    hint = "Shorten the payload or the device's name, or raise elided_bytes."
+    return rules.FRAGMENT_DELAY(message, hint, magnitude=pauses_s)

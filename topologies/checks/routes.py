@@ -1,0 +1,71 @@
+"""Checks the load and the direction of the links that routes use."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import pairwise
+
+from topologies.planning.airtime import HEADER_BYTES, observation_bytes
+from topologies.planning.experiment import Experiment
+from topologies.rules import capacity as rules
+from topologies.spec.graph import hops_from
+from underlay.diagnostics import Diagnostic
+from underlay.routes import Router
+
+LOAD_WARNING_RATIO = 0.8
+
+
+def overloaded_links(experiment: Experiment) -> Iterator[Diagnostic]:
+    """Assume that each observation takes the shortest path to the sink once."""
+    topology, router = experiment.topology, Router(experiment.topology.network)
+    next_hop = {name: hop for name in topology.roles if (hop := router.next_hop(name, topology.sink))}
+    kbps = dict.fromkeys(topology.roles, 0.0)
+    for device, sensors in experiment.sources.items():
+        kbps[device] = sum((observation_bytes(s) + HEADER_BYTES) * 8e-3 / s.period_s for s in sensors)
+    for device in reversed(hops_from(next_hop.items(), topology.sink)):  # the furthest first
+        if device in next_hop:
+            kbps[next_hop[device]] += kbps[device]
+    background = _background_kbps(experiment, router)
+    for link in topology.network.links:
+        for a, b, spec in ((link.a, link.b, link.forward), (link.b, link.a, link.backward)):
+            load, rate = kbps[a] + background.get((a, b), 0.0), spec.rate_kbps * spec.duty_cycle_ratio
+            if next_hop.get(a) == b and kbps[a] and load > LOAD_WARNING_RATIO * rate:
+                what = "observations and [[traffic]]" if (a, b) in background else "observations"
+                needed = f"{load:.0f}" if rate >= 10 else f"{load:.3f}"
+                message = f"{what} need {needed} kbit/s, but the {link.profile} link has only {rate:g}"
+                hint = "Send less data or use a faster link."
+                yield rules.LINK_OVERLOADED(message, hint, subjects=[link.name], magnitude=load / rate)
+
+
+def reversed_links(experiment: Experiment) -> Iterator[Diagnostic]:
+    """An added link takes its direction from the order of its devices, which may not be the one meant."""
+    network, named = experiment.topology.network, [each.between for each in experiment.spec.link]
+    uneven = [each for each in network.links if each.forward != each.backward and (each.a, each.b) in named]
+    hops = hops_from(network.edges(), experiment.topology.sink) if uneven else {}
+    for link in uneven:
+        if experiment.sources and hops[link.a] < hops[link.b]:
+            message, hint = "the uplink points away from the sink", "Swap the two devices in `between`."
+            yield rules.LINK_REVERSED(message, hint, subjects=[link.name])
+
+
+def neighbour_detours(experiment: Experiment) -> Iterator[Diagnostic]:
+    """A protocol that works hop by hop expects its messages to take the link to the neighbour."""
+    network = experiment.topology.network
+    router = Router(network)
+    pairs = ((a, b, router.next_hop(a, b)) for a, peers in network.neighbours().items() for b in peers)
+    detours = [f"{a} → {b} through {via}" for a, b, via in pairs if via not in (b, None)]
+    if detours:
+        message = "ctx.send follows the routes, which bypass some direct links"
+        yield rules.NEIGHBOUR_DETOUR(message, "Use ctx.broadcast to send on every link.", subjects=detours)
+
+
+def _background_kbps(experiment: Experiment, router: Router) -> dict[tuple[str, str], float]:
+    """The mean rate of `[[traffic]]` over the run, by hop."""
+    kbps, end_s = defaultdict[tuple[str, str], float](float), experiment.spec.duration_s
+    for flow in experiment.spec.traffic:
+        active_s = max(0.0, min(flow.stop_s or end_s, end_s) - flow.start_s)
+        source, target = (experiment.topology.device(name, "traffic") for name in (flow.source, flow.target))
+        for hop in pairwise(router.path(source, target) or ()):
+            kbps[hop] += flow.rate_kbps * active_s / end_s
+    return kbps

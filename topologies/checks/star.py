@@ -1,0 +1,79 @@
+"""Checks whether the star's MQTT over TCP can work on the network."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise
+from math import prod
+
+from topologies.checks.first_hop import first_hops
+from topologies.formats import seconds
+from topologies.planning.airtime import observation_bytes
+from topologies.planning.experiment import Experiment
+from topologies.planning.pace import paces
+from topologies.rules import capacity as rules
+from topologies.spec.graph import hops_from
+from underlay.diagnostics import Diagnostic
+from underlay.routes import Router
+from underlay.simulation.forwarding import TTL
+
+PUBLISH_BYTES = 154 + 56
+"""A PUBLISH of 32 bytes at QoS 1, with its PUBACK and TCP's acknowledgements in both directions."""
+TCP_RTO_S = 1.0
+"""TCP's initial retransmission timeout (RFC 6298 §2)."""
+TCP_REPEATS_RATIO = 10
+"""A packet that waits for this many timeouts is retransmitted three times meanwhile."""
+NOTICEABLE_S = 1.0
+"""A shorter connection set-up is not worth a warning."""
+SEGMENT_BYTES = 1500
+SEGMENT_LOSS_RATIO = 0.2
+"""Above this loss, TCP spends most of its time in exponential back-off."""
+
+
+def tcp_timeouts(experiment: Experiment) -> Iterator[Diagnostic]:
+    for device, hop in first_hops(experiment).items():
+        on_air_s = hop.spec.airtime_s(PUBLISH_BYTES)
+        paced_s = on_air_s / hop.spec.duty_cycle_ratio
+        if on_air_s > TCP_RTO_S or paced_s > TCP_REPEATS_RATIO * TCP_RTO_S:
+            message = (
+                f"{hop.profile} carries one MQTT message every {seconds(paced_s)}, but TCP times out after "
+                f"{TCP_RTO_S:g} s, so retransmissions can block all delivery"
+            )
+            yield rules.TCP_TIMEOUTS(message, subjects=[device], magnitude=paced_s)
+
+
+def distant_broker(experiment: Experiment) -> Iterator[Diagnostic]:
+    network, hub = experiment.topology.network, experiment.topology.hub
+    hops = hops_from(network.edges(), hub)
+    if far := [device for device in experiment.sources if hops[device] > TTL]:
+        yield rules.TTL_EXCEEDED(f"the broker is over {TTL} hops away, so IP packets expire", subjects=far)
+    # The TCP and MQTT handshakes take a round trip each.
+    connect_s = 2 * max(
+        pace.round_trip_s for pace in paces(network, list(experiment.sources), [hub]).values()
+    )
+    if connect_s > max(experiment.spec.warmup_s, NOTICEABLE_S):
+        message = (
+            f"connecting to the broker takes at least {seconds(connect_s)}, which inflates early latencies"
+        )
+        yield rules.SLOW_CONNECT(message, "Raise warmup_s.", magnitude=connect_s)
+
+
+def segment_loss(experiment: Experiment) -> Iterator[Diagnostic]:
+    """TCP's segments are as large as on Ethernet. Gossip's parts shrink where fragments are lost."""
+    network, hub = experiment.topology.network, experiment.topology.hub
+    media = {(link.a, link.b): link.forward for link in network.links}
+    media |= {(link.b, link.a): link.backward for link in network.links}
+    for channel in network.channels:
+        media |= {
+            hop: channel.spec for pair in channel.pairs for hop in (pair, pair[::-1]) if hop not in media
+        }
+    if all(spec.mtu_bytes >= SEGMENT_BYTES for spec in media.values()):
+        return
+    router = Router(network)
+    for source, sensors in experiment.sources.items():
+        if any(observation_bytes(each) > SEGMENT_BYTES for each in sensors):
+            specs = (media[hop] for hop in pairwise(router.path(source, hub) or ()))
+            lost = 1 - prod(s.arrival_ratio(SEGMENT_BYTES) for s in specs if s.mtu_bytes < SEGMENT_BYTES)
+            if lost > SEGMENT_LOSS_RATIO:
+                message = f"{lost:.0%} of {SEGMENT_BYTES}-byte packets lose a fragment, which can stall TCP"
+                yield rules.FRAGMENT_LOSS(message, subjects=[source], magnitude=lost)
