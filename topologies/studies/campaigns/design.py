@@ -19,7 +19,7 @@ from typing import Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from topologies.checks.feasibility import remarks_on
+from topologies.checks.diagnose import diagnose
 from topologies.faults.victims import crashing
 from topologies.planning.commands import with_spec_dir
 from topologies.planning.plan import build_plan
@@ -30,6 +30,7 @@ from topologies.spec.inputs import digests, located, with_files
 from topologies.spec.model import Spec
 from topologies.spec.reader import Override, errors_in_file, parse_spec
 from topologies.studies.campaigns.trial import Trial
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 
@@ -109,8 +110,8 @@ class NumberedGrid(Grid):
         victims, weight = point.failures(condition.k, seed)
         return Trial(number, crashing(spec, victims), victims, weight, condition.k)
 
-    def check(self, *, here: bool = True) -> Iterator[str]:
-        """Build the first run of each architecture and setting, and yield its warnings. Raises InputError.
+    def check(self, *, here: bool = True) -> Iterator[Diagnostic]:
+        """Build the first run of each architecture and setting, and diagnose it. Raises InputError.
 
         `here` says that the runs are made on this machine, which must then have their fabric.
         """
@@ -122,7 +123,7 @@ class NumberedGrid(Grid):
                     self.protocols[source.name, point.spec.protocol[source.name].file] = source
                 if here:
                     choose_fabric(point.spec, self.design.fabric, len(experiment.topology.roles))
-                yield from remarks_on(experiment)
+                yield from diagnose(experiment)
 
     @cached_property
     def inputs(self) -> dict[str, str]:

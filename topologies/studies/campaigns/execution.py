@@ -1,4 +1,4 @@
-"""Starts or resumes a campaign: the missing runs, then shrinking, then the files for people."""
+"""Starts or resumes a campaign: the missing runs, then shrinking, then the report."""
 
 from __future__ import annotations
 
@@ -18,9 +18,8 @@ from topologies.formats import seconds
 from topologies.given import AnySpec, Architectures, Given, given, swept, whole
 from topologies.results import write_csv
 from topologies.running.grid import check_sweep
-from topologies.running.messages import Remark, log_remarks
 from topologies.running.parallel import dask_workers, local_workers, worker_count
-from topologies.running.runner import OnMessage
+from topologies.running.runner import OnMessage, quiet, warnings_to
 from topologies.spec.network_copy import with_network_copy
 from topologies.spec.reader import to_toml
 from topologies.studies.campaigns.coverage import record_coverage
@@ -61,41 +60,36 @@ def campaign(
     scheduler: str = "",
     timeout_s: float = TIMEOUT_S,
     out: Path | str | None = None,
-    say: OnMessage = log_remarks,
+    say: OnMessage = quiet,
     report: bool = True,
 ) -> Campaign:
     """Run a spec with many seeds, find its worst runs, and shrink those that fail.
 
-    After an interrupt, the same call makes only the missing runs. With more `seeds` and the same folder,
+    After an interrupt, the same call executes only the missing runs. With more `seeds` and the same folder,
     it extends the campaign.
 
     Args:
         spec: a spec, or the folder of a campaign to resume. Defaults to the bundled quickstart.
-        fabric: `mininet` makes one run at a time. The default is the simulation, unless the spec says so.
+        fabric: `mininet` executes one run at a time. The default is the simulation, unless the spec says so.
         seeds: runs for each architecture, swept setting and number of failures; 100 by default.
         shrink: how many different failures to shrink.
         figure: the share that the charts of a sweep show, such as `availability`.
         workers: simulations to run at once; by default one per core.
-        scheduler: the address of a Dask scheduler whose workers make the runs. For Mininet they need root.
-        timeout_s: a simulation that takes longer is an error. Resuming with more repeats those runs.
+        scheduler: the address of a Dask scheduler whose workers execute the runs. For Mininet they need root.
+        timeout_s: a longer simulation is an error. Resuming with a higher limit retries those runs.
 
     Other arguments and errors are as in `compare`. A run that raises is an outcome, not an error.
     """
     seed, seeds, kill = whole(seed, "seed"), whole(seeds, "seeds"), whole(kill, "kill")
-    if figure is not None and figure not in FIGURES:
-        raise unknown("figure", figure, FIGURES, "--figure")
-    if not 0 < timeout_s < inf:
-        raise InputError(
-            f"cannot limit a run to {timeout_s:g} s", key="--timeout", hint="use a positive number"
-        )
+    _check_options(figure, timeout_s)
     if not isinstance(spec, str | Path) or not Path(spec).is_dir():
         values, seeds = swept(settings), SEEDS if seeds is None else seeds
         check_sweep(values, seed, seeds, architectures)
         design = _design(given(spec, architectures), values, fabric, seeds)
         design = replace(design, seed=seed, kill=kill)
     elif architectures or settings or any(each is not None for each in (fabric, seed, kill, out)):
-        hint = "of the options that choose runs, give only --seeds; or name a spec"
-        raise InputError("a campaign resumes with the runs that it planned", file=spec, hint=hint)
+        hint = "only --seeds can change; name a spec to start a new campaign"
+        raise InputError("a resumed campaign cannot change its runs", file=spec, hint=hint)
     else:
         design, out = read_design(Path(spec)), spec
         if seeds is not None:
@@ -104,13 +98,12 @@ def campaign(
     emulated = design.fabric == "mininet"
     if emulated and (workers or 1) > 1:
         hint = "omit --workers, or use several machines with --scheduler"
-        raise InputError("Mininet makes one run at a time on a machine", hint=hint)
+        raise InputError("Mininet supports one run at a time on a machine", hint=hint)
     count = 1 if emulated else worker_count(workers)
     grid = NumberedGrid(design)
-    for warning in dict.fromkeys(grid.check(here=not scheduler)):
-        say(Remark(warning))
-    design = grid.design = replace(design, inputs=grid.inputs)
-    with ExitStack() as stack:
+    with warnings_to(say) as collector, ExitStack() as stack:
+        collector.add(grid.check(here=not scheduler))
+        design = grid.design = replace(design, inputs=grid.inputs)
         pool = stack.enter_context(
             dask_workers(scheduler, one_each=emulated) if scheduler else local_workers(count)
         )
@@ -131,13 +124,21 @@ def campaign(
                 _shrink(result, shrink, pool, run, say)
             except (KeyboardInterrupt, Exception):
                 with suppress(OSError):  # after SIGHUP the terminal is gone
-                    say(f"finished runs are kept; `birdhouse campaign {shlex.quote(str(folder))}` goes on")
+                    say(f"finished runs are kept; resume: `birdhouse campaign {shlex.quote(str(folder))}`")
                 raise
+            collector.add(result.diagnostics)
             if report:
                 from topologies.studies.campaigns.report import render  # imports matplotlib
 
                 (folder / "report.html").write_text(render(result, figure), encoding="utf-8")
     return result
+
+
+def _check_options(figure: str | None, timeout_s: float) -> None:
+    if figure is not None and figure not in FIGURES:
+        raise unknown("figure", figure, FIGURES, "--figure")
+    if not 0 < timeout_s < inf:
+        raise InputError(f"must be a positive number, not {timeout_s:g}", key="--timeout")
 
 
 def _design(source: Given, settings: Mapping[str, list[Any]], fabric: str | None, seeds: int) -> Design:

@@ -52,7 +52,7 @@ def _check_victims(folder: Path, grid: NumberedGrid, begun: int) -> None:
     sets = max(point.sets(k or 0) for point in grid.points for k in grid.kills)
     if sets > begun:
         raise InputError(
-            f"cannot be extended: its {begun} seeds are a sample of {sets:,} sets of victims, "
+            f"cannot be extended: its {begun} seeds are a sample of {sets:,} sets of failed machines, "
             "and a larger sample picks other sets",
             file=folder,
             key="--seeds",

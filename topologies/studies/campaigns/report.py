@@ -15,10 +15,10 @@ from topologies.studies.campaigns.results import Campaign
 from topologies.studies.campaigns.trial import FIGURES
 
 CHARTS_MAX = 24
-_BANDS = "Bands are 95 % intervals. A point has none if its runs are equal, or try every set of victims."
+_BANDS = "Bands show 95 % confidence intervals, except where runs are identical or exhaustive."
 _DEFINITIONS = {
     "availability": "Share of the time in which a source’s latest scheduled observation was on time.",
-    "storage_availability": "Share of the counted time in which no write was stalled.",
+    "storage_availability": "Share of the measurement window in which no write was stalled.",
 }
 
 
@@ -39,9 +39,9 @@ def render(campaign: Campaign, figure: str | None = None) -> str:
         design=campaign.grid.design,
         palette=_palette(campaign),
         answer=wording.answer(campaign),
-        warnings=list(wording.left_out(campaign)),
+        diagnostics=campaign.diagnostics,
         notes=wording.notes(campaign),
-        leads=wording.leads(campaign),
+        leads=list(wording.leads(campaign)),
         findings=list(wording.findings(campaign)),
         charts=[
             (each, each.draw(name=f"chart{n}", about=each.title)) for n, each in enumerate(found[:CHARTS_MAX])
@@ -80,13 +80,13 @@ def _curves(campaign: Campaign, title: str, figure: str, key: str, axis: str) ->
     for cell in campaign.cells:
         if figure in cell.figures:
             condition = cell.condition
-            others = condition.label(key).removeprefix(condition.architecture)
+            others = "".join(f", {each}" for each in condition.circumstances(key))
             x = condition.settings.get(key, condition.k or 0)
             panels[others].setdefault(condition.architecture, {})[x] = cell.figures[figure]
             if key == "k":
                 bounds[others][x] = cell.figures["reachable"]
     definition = _DEFINITIONS.get(figure, "") if campaign.has_ledger else ""
-    about = "Delivered in time among survivors; the dashed line is the share that still had a path."
+    about = "On-time rate among survivors; the dashed line is the share that still had a path."
     caption = f"{about if key == 'k' else definition} {_BANDS}"
     for others, lines in panels.items():
         draw = partial(charts.curves, lines, bounds[others], axis, palette)
@@ -102,7 +102,7 @@ def _heat_maps(campaign: Campaign, figure: str, x: charts.Axis, y: charts.Axis) 
             column, row = (values.index(cell.condition.settings[key]) for key, values in (x, y))
             maps[cell.condition.label(x[0], y[0])][column, row] = cell.figures[figure]
             lowest = min(lowest, cell.figures[figure].mean)
-    caption = "Mean and 95 % interval. Darker is worse; all maps share one scale."
+    caption = "Mean and 95 % confidence interval. Darker is worse; all maps share one scale."
     for label, cells in maps.items():
         yield _Chart(
             f"{FIGURES[figure].capitalize()}: {label}", caption, partial(charts.heat_map, cells, x, y, lowest)

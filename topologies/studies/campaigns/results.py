@@ -1,209 +1,31 @@
-"""Reads a campaign's folder. Outcomes are streamed, and only their figures stay in memory."""
+"""The result of `birdhouse.campaign`: its folder, with diagnostics and a notebook view."""
 
 from __future__ import annotations
 
-import heapq
-from array import array
-from collections import Counter, defaultdict
-from collections.abc import Iterator
-from functools import cached_property
-from pathlib import Path
+from topologies.notebook_view import Displayed, View, location_note
+from topologies.studies.campaigns import wording
+from topologies.studies.campaigns.folder import CampaignFolder, Cell, Lead, Shrunk
+from underlay.diagnostics import Diagnostic, visible
 
-import msgspec
-
-from topologies.displayed import Displayed
-from topologies.results import Row
-from topologies.running.grid import Condition
-from topologies.statistics.differences import Difference
-from topologies.statistics.estimates import Estimate
-from topologies.studies.campaigns.coverage import Coverage, read_coverage
-from topologies.studies.campaigns.design import NumberedGrid
-from topologies.studies.campaigns.journal import RUNS, SHRUNK, Journal, read_design
-from topologies.studies.campaigns.samples import Sample
-from topologies.studies.campaigns.shrinking import Schedule
-from topologies.studies.campaigns.trial import Outcome
-
-WORST_MAX = 5
-_REDEFINED = ("availability", "storage_availability")
+__all__ = ["Campaign", "Cell", "Lead", "Shrunk"]
 
 
-class Cell(msgspec.Struct, frozen=True):
-    """The runs of one condition."""
-
-    condition: Condition
-    counts: dict[str, int]
-    """The number of `runs`, of each state, and of runs that are `failed`, `promises_kept` and `invalid`."""
-    figures: dict[str, Estimate]
-    """Each leaves out the INVALID runs, and those that lack the figure. Its `runs` counts the others."""
-
-
-class Lead(msgspec.Struct, frozen=True):
-    """The architecture with the highest mean against another, with the same seeds and victims."""
-
-    best: Condition
-    other: Condition
-    figure: str
-    difference: Difference
-
-
-class Shrunk(msgspec.Struct, frozen=True):
-    """A failing run, reduced to the faults that matter."""
-
-    number: int
-    seed: int
-    faults_before: int
-    faults: Schedule
-    sentence: str
-    """The verdict on the reduced run."""
-    note: str
-    """Empty if no fault can be removed; otherwise why the search ended early."""
-    file: str
-    """A spec that replays it, relative to the campaign's folder."""
-
-
-class Campaign(Displayed):
-    """The folder of a campaign, finished or not. Raises InputError for another folder.
-
-    Runs that timed out under a lower limit than `timeout_s` count as missing.
-    """
-
-    def __init__(self, folder: Path | str, timeout_s: float = 0.0) -> None:
-        self.folder = Path(folder)
-        self.grid = NumberedGrid(read_design(self.folder))
-        self._journal = Journal(self.folder / RUNS, Outcome)
-        self._offsets = array("q", [-1]) * len(self.grid)
-        self._predates_ledger: set[bool] = set()
-        """Both values occur if an earlier release began the campaign and this one continued it."""
-        for offset, outcome in self._journal.scan():
-            if 0 <= outcome.number < len(self._offsets) and (outcome.timeout_s or timeout_s) >= timeout_s:
-                self._offsets[outcome.number] = offset
-                if outcome.row:
-                    self._predates_ledger.add(outcome.predates_ledger)
+class Campaign(CampaignFolder, Displayed):
+    """The folder of a campaign, finished or not. Raises InputError for another folder."""
 
     def __repr__(self) -> str:
         return f"Campaign({str(self.folder)!r})"
 
-    def outcomes(self) -> Iterator[Outcome]:
-        """The finished runs, in the order of their numbers.
-
-        If an earlier release began the campaign, its runs lack the figures whose definition has changed.
-        """
-        for outcome in (self._journal.at(offset) for offset in self._offsets if offset >= 0):
-            if outcome.predates_ledger and len(self._predates_ledger) > 1:
-                kept = {name: value for name, value in outcome.figures.items() if name not in _REDEFINED}
-                outcome = msgspec.structs.replace(outcome, figures=kept)
-            yield outcome
-
-    def missing(self) -> Iterator[int]:
-        """The numbers of the runs that have not finished."""
-        return (number for number, offset in enumerate(self._offsets) if offset < 0)
-
-    def rows(self) -> Iterator[Row]:
-        """Like `table`, one row at a time."""
-        for outcome in self.outcomes():
-            condition = self.grid.condition(outcome.number)
-            own = {
-                "architecture": condition.architecture,
-                **condition.settings,
-                "seed": outcome.seed,
-                "killed": " ".join(outcome.killed),
-                "weight": outcome.weight,
-                "verdict": outcome.state,
-                "failures": "; ".join(outcome.failures),
-                "sentence": outcome.sentence,
-                "availability": outcome.figures.get("availability"),
-                "storage_availability": outcome.figures.get("storage_availability"),
-            }
-            yield own | {key: value for key, value in outcome.row.items() if key not in own}
-
-    def table(self) -> list[Row]:
-        """One row per run, with its settings, victims, weight, verdict and headline metrics."""
-        return list(self.rows())
-
-    @cached_property
-    def cells(self) -> tuple[Cell, ...]:
-        """Counts and estimates for each architecture, swept setting and number of failures."""
-        return tuple(
-            Cell(condition, sample.counts, sample.estimates())
-            for condition, sample in zip(self.grid.conditions, self._samples, strict=True)
-        )
-
     @property
-    def has_ledger(self) -> bool:
-        """Whether any run has today's definitions of availability and of the verdict."""
-        return False in self._predates_ledger
+    def diagnostics(self) -> tuple[Diagnostic, ...]:
+        """Warnings about runs that the means exclude."""
+        return visible(wording.exclusions(self), self.grid.points[0].spec.ignore)
 
-    @property
-    def main_figure(self) -> str:
-        """The figure that ranks the architectures. Runs of earlier releases lack `scheduled`."""
-        if self.grid.design.kill:
-            return "survivability"
-        return "delivery" if True in self._predates_ledger else "scheduled"
-
-    @cached_property
-    def leads(self) -> tuple[Lead, ...]:
-        """For each swept setting and number of failures, the best architecture against each other one."""
-        figure, rivals = self.main_figure, defaultdict[str, list[tuple[Cell, Sample]]](list)
-        for cell, sample in zip(self.cells, self._samples, strict=True):
-            if figure in cell.figures:
-                rivals[repr((cell.condition.settings, cell.condition.k))].append((cell, sample))
-        leads = []
-        for group in rivals.values():
-            (best, its), *others = sorted(group, key=lambda pair: -pair[0].figures[figure].mean)
-            for other, theirs in others:
-                if found := its.minus(theirs, figure):
-                    leads.append(Lead(best.condition, other.condition, figure, found))
-        return tuple(leads)
-
-    def is_exact(self, number: int) -> bool:
-        """Whether the runs with this run's condition try every set of victims."""
-        k = self.grid.condition(number).k
-        return bool(k) and k in self._coverage[self.grid.point_index(number)].exact
-
-    @cached_property
-    def _coverage(self) -> list[Coverage]:
-        return read_coverage(self.folder, self.grid, self.outcomes())
-
-    @cached_property
-    def _samples(self) -> list[Sample]:
-        samples = [Sample(self.grid.seeds, self.is_exact(n)) for n in range(len(self.grid.conditions))]
-        for outcome in self.outcomes():
-            samples[outcome.number % len(samples)].add(outcome)
-        return samples
-
-    @property
-    def counts(self) -> dict[str, int]:
-        """The sums of the cells' counts."""
-        return {key: sum(cell.counts[key] for cell in self.cells) for key in self.cells[0].counts}
-
-    @cached_property
-    def worst(self) -> tuple[Outcome, ...]:
-        """The worst runs, including the worst of each architecture. `worst-1.toml` replays the first."""
-        by_name: defaultdict[str, list[Outcome]] = defaultdict(list)
-        for outcome in self.outcomes():
-            kept = by_name[self.grid.condition(outcome.number).architecture]
-            kept[:] = heapq.nlargest(WORST_MAX, [*kept, outcome], key=lambda each: each.badness)
-        firsts = [kept[0] for kept in by_name.values()]
-        others = (outcome for kept in by_name.values() for outcome in kept[1:])
-        firsts += heapq.nlargest(WORST_MAX - len(firsts), others, key=lambda each: each.badness)
-        return tuple(sorted(firsts, key=lambda each: each.badness, reverse=True))
-
-    @cached_property
-    def findings(self) -> list[tuple[Outcome, int]]:
-        """For each way in which an architecture failed: its worst run and the number of runs. Worst first."""
-        worst: dict[tuple[str, ...], Outcome] = {}
-        runs: Counter[tuple[str, ...]] = Counter()
-        for outcome in self.outcomes():
-            if outcome.failures:
-                key = (self.grid.condition(outcome.number).architecture, *outcome.failures)
-                worst[key] = max(worst.get(key, outcome), outcome, key=lambda each: each.badness)
-                runs[key] += 1
-        return sorted(
-            ((worst[key], runs[key]) for key in worst), key=lambda pair: pair[0].badness, reverse=True
-        )
-
-    @property
-    def shrunk(self) -> tuple[Shrunk, ...]:
-        """The smallest schedules of the first `findings`."""
-        path = self.folder / SHRUNK
-        return msgspec.json.decode(path.read_bytes(), type=tuple[Shrunk, ...]) if path.exists() else ()
+    def _view(self) -> View:
+        title = f"{self.grid.points[0].spec.name} · campaign"
+        if missing := sum(1 for _ in self.missing()):
+            answer = f"Unfinished: {missing:,} of {len(self.grid):,} runs are missing."
+            return View(title, [answer], notes=[f"Resume with `birdhouse campaign {self.folder}`."])
+        notes = [*wording.notes(self), location_note(self.folder)]
+        view = View(title, wording.answer(self), notes=notes, diagnostics=self.diagnostics)
+        return view.with_table(wording.cell_rows(self))

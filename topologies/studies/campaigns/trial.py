@@ -32,14 +32,14 @@ STATES: tuple[State, ...] = ("safe", "degraded", "broken", "error", "not judged"
 """The verdicts from best to worst, then that of INVALID runs. `error` is a run that raised or timed out."""
 TIMEOUT_S = 600.0
 FIGURES = {
-    "scheduled": "on time, of scheduled",
-    "delivery": "on time, of made",
+    "scheduled": "on-time rate",
+    "delivery": "on-time rate, of generated",
     "survivability": "delivered among survivors",
-    "reachable": "reachable at all",
+    "reachable": "reachable",
     "availability": "availability",
     "storage_availability": "storage availability",
     "safe": "safe runs",
-    "passed": "runs that did not fail",
+    "passed": "passed runs",
 }
 """The shares that a campaign estimates, with their headings."""
 FLAGS = ("safe", "passed")

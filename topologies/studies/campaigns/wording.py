@@ -9,18 +9,20 @@ from math import comb
 from typing import Any, NamedTuple
 
 from topologies.formats import percent
-from topologies.metrics.failed_machines import NAMES_MAX
 from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.answer.sentences import answer as answer_to
 from topologies.results import Row
+from topologies.rules import studies as rules
 from topologies.statistics.differences import in_words
 from topologies.statistics.estimates import unseen_share
 from topologies.studies.campaigns.coverage import read_coverage
-from topologies.studies.campaigns.results import Campaign
+from topologies.studies.campaigns.folder import CampaignFolder
 from topologies.studies.campaigns.trial import FIGURES, STATES, Outcome
+from underlay.diagnostics import Diagnostic, texts
 from underlay.wording import abridged_list
 
 FAULTS_SHOWN = 20
+NAMES_MAX = 20
 
 
 class Finding(NamedTuple):
@@ -31,13 +33,12 @@ class Finding(NamedTuple):
     traceback: str
 
 
-def answer(campaign: Campaign) -> list[str]:
+def answer(campaign: CampaignFolder) -> list[str]:
     """Whole sentences: who wins or what held everybody back, the verdicts, and then the details."""
     runs = []
-    grid, outcomes = campaign.grid, campaign.outcomes
-    failing = Counter(
-        grid.condition(each.number).architecture for each in outcomes() if each.state == "error"
-    )
+    grid = campaign.grid
+    crashed = (each for each in campaign.outcomes() if each.state == "error")
+    failing = Counter(grid.condition(each.number).architecture for each in crashed)
     if len(failing) == len({each.architecture for each in grid.conditions}):
         failing.clear()
     for outcome in campaign.outcomes():
@@ -54,49 +55,44 @@ def answer(campaign: Campaign) -> list[str]:
     first, *details = answer_to(runs) if runs else ["There is no answer: every run ended in an error."]
     if failing:
         ended = f"{_counted(failing.total(), 'run')} of {' and '.join(failing)} ended in an error"
-        first = f"{ended}, so only the rest is compared. {first}"
+        first = f"{ended}, so only the other architectures are compared. {first}"
     elif runs and (errors := campaign.counts["error"]):
-        first = f"{first[:-1]}; this leaves out {_counted(errors, 'run')} that ended in an error."
+        first = f"{first[:-1]}; this excludes {_counted(errors, 'run')} that ended in an error."
     return [first, verdicts(campaign), *details]
 
 
-def verdicts(campaign: Campaign) -> str:
+def verdicts(campaign: CampaignFolder) -> str:
     counts = campaign.counts
-    states = [
-        f"{counts[state]:,} {state.replace('error', 'ended in an error')}"
-        for state in STATES
-        if counts[state]
-    ]
+    labels = {"error": "ended in an error"}
+    states = [f"{counts[state]:,} {labels.get(state, state)}" for state in STATES if counts[state]]
     text = f"{_counted(counts['runs'], 'run')}: {', '.join(states)}."
     unmet = counts["failed"] - counts["broken"] - counts["error"]
     return f"{text} {unmet:,} missed an expectation." if unmet else text
 
 
-def left_out(campaign: Campaign) -> Iterator[str]:
-    """Sentences on the runs that are left out of some means, and why."""
+def left_out(campaign: CampaignFolder) -> tuple[str, ...]:
+    """The value of the JSON key `left_out`."""
+    return texts(exclusions(campaign))
+
+
+def exclusions(campaign: CampaignFolder) -> Iterator[Diagnostic]:
     counts, shown = campaign.counts, _shown_figures(campaign)
-    if counts["error"]:
-        yield f"Left out of the means: {_counted(counts['error'], 'run')} that ended in an error."
-    if counts["invalid"]:
-        invalid = _counted(counts["invalid"], "INVALID run")
-        yield f"Left out of the means: {invalid}, whose links did not behave as specified."
+    for state, reason in (("error", "that ended in an error"), ("invalid", "with an INVALID emulation")):
+        if counts[state]:
+            yield rules.RUNS_EXCLUDED(f"the means exclude {_counted(counts[state], 'run')} {reason}")
     old, lacking = 0, Counter[str]()
     for outcome in campaign.outcomes():
         old += outcome.predates_ledger
         if outcome.row and not outcome.invalid:
             lacking.update(name for name in shown if name not in outcome.figures)
-    for runs in dict.fromkeys(lacking.values()):
-        names = [f'"{FIGURES[name]}"' for name in lacking if lacking[name] == runs]
-        yield f"Left out of {' and '.join(names)}: {_counted(runs, 'run')} without that figure."
+    for name, runs in lacking.items():
+        yield rules.RUNS_EXCLUDED(f"a mean excludes {_counted(runs, 'run')} without a value", subjects=[name])
     if old:
-        mixed = " Those availabilities are left out." if campaign.has_ledger else ""
-        yield (
-            f"An earlier release made {_counted(old, 'run')}, with fewer checks, and with availability as "
-            f"the share of time in which the sink's newest data was younger than the deadline.{mixed}"
-        )
+        message = f"{_counted(old, 'run')} of an earlier release defined availability differently"
+        yield rules.OLD_RUNS(message, "The mean availability excludes them." if campaign.has_ledger else "")
 
 
-def notes(campaign: Campaign) -> Iterator[str]:
+def notes(campaign: CampaignFolder) -> Iterator[str]:
     """What limits the conclusions, the most important first."""
     counts, seeds = campaign.counts, campaign.grid.seeds
     bases = {
@@ -105,37 +101,34 @@ def notes(campaign: Campaign) -> Iterator[str]:
         for name in _shown_figures(campaign)
         if name in cell.figures
     }
-    text = "Brackets hold 95 % intervals from the spread of the runs. " * ("sample" in bases)
+    text = "Brackets show 95 % confidence intervals. " if "sample" in bases else ""
     if seeds == 1:
-        yield "One seed gives no interval."
+        yield "Single run. Use --seeds 10 for confidence intervals."
     else:
         rare = f"up to {percent(unseen_share(seeds))} of all seeds"
-        yield f"{text}{seeds:,} seeds can miss an outage or a broken promise that hits {rare}."
+        yield f"{text}{seeds:,} seeds can miss an outage or a guarantee violation that affects {rare}."
     if campaign.grid.design.fabric == "mininet":
         factors = [row.get("dilation") or 1 for row in campaign.rows()]
         if max(factors, default=1) > 1:
             yield f"Mininet ran with a dilation of up to {max(factors):g}; summary.csv has each run's."
     if "exact" in bases:
-        yield '"All sets" is exact over the victims. Another seed would still lose other packets.'
+        yield '"All sets" covers every set of failed machines. Packet loss still varies by seed.'
     if unchecked := counts["safe"] + counts["degraded"] - counts["promises_kept"]:
-        yield f"In {_counted(unchecked, 'run')}, a promise could not be checked; summary.csv says why."
+        yield f"In {_counted(unchecked, 'run')}, a guarantee could not be checked; summary.csv says why."
     if campaign.grid.design.kill:
         yield from _coverage(campaign)
 
 
-def leads(campaign: Campaign) -> list[str]:
+def leads(campaign: CampaignFolder) -> Iterator[str]:
     """One sentence for each paired difference."""
-    return [
-        f"{', '.join([FIGURES[lead.figure].capitalize(), *lead.best.circumstances()])}: "
-        f"{in_words(lead.difference, lead.best.architecture, lead.other.architecture)}"
-        + f", in the {lead.difference.pairs} seeds that both have"
-        * (lead.difference.pairs < campaign.grid.seeds)
-        + "."
-        for lead in campaign.leads
-    ]
+    for lead in campaign.leads:
+        text = in_words(lead.difference, lead.best.architecture, lead.other.architecture)
+        if lead.difference.pairs < campaign.grid.seeds:
+            text += f", over their {lead.difference.pairs} common seeds"
+        yield f"{', '.join([FIGURES[lead.figure].capitalize(), *lead.best.circumstances()])}: {text}."
 
 
-def cell_rows(campaign: Campaign) -> list[Row]:
+def cell_rows(campaign: CampaignFolder) -> list[Row]:
     """The most important columns come first."""
     counts, figures = campaign.counts, _shown_figures(campaign)
     return [
@@ -149,7 +142,7 @@ def cell_rows(campaign: Campaign) -> list[Row]:
     ]
 
 
-def worst_rows(campaign: Campaign) -> list[Row]:
+def worst_rows(campaign: CampaignFolder) -> list[Row]:
     figure = campaign.main_figure
     return [
         {
@@ -163,25 +156,26 @@ def worst_rows(campaign: Campaign) -> list[Row]:
     ]
 
 
-def findings(campaign: Campaign) -> Iterator[Finding]:
+def findings(campaign: CampaignFolder) -> Iterator[Finding]:
     by_number = {each.number: each for each in campaign.shrunk}
     for outcome, runs in campaign.findings:
         title = f"{', '.join(outcome.failures)} in {_counted(runs, 'run')}; worst: {_run(campaign, outcome)}"
         if (shrunk := by_number.get(outcome.number)) is None:
-            advice = "A larger --shrink shrinks it."
+            advice = "Raise --shrink to minimise this failure too."
             if outcome.timeout_s:
-                advice = "The report shows where it was. Resuming with a larger --timeout repeats it."
+                advice = "The report shows where it stopped. Resume with a larger --timeout to retry it."
             yield Finding(title, [outcome.sentence, advice], [], "", outcome.traceback)
             continue
         size = f"Shrunk from {_counted(shrunk.faults_before, 'fault')} to {len(shrunk.faults)}."
         faults = [_fault(**fault) for fault in shrunk.faults[:FAULTS_SHOWN]]
-        faults += [f"and {len(shrunk.faults) - FAULTS_SHOWN} more"] * (len(shrunk.faults) > FAULTS_SHOWN)
+        if more := shrunk.faults[FAULTS_SHOWN:]:
+            faults.append(f"and {len(more)} more")
         sentences = [shrunk.note or (size if faults else "It fails without any fault."), shrunk.sentence]
         command = f"birdhouse run {shlex.quote(str(campaign.folder / shrunk.file))}"
         yield Finding(title, sentences, faults, command, outcome.traceback)
 
 
-def _shown_figures(campaign: Campaign) -> list[str]:
+def _shown_figures(campaign: CampaignFolder) -> list[str]:
     others = (
         ("reachable",) if campaign.grid.design.kill else ("delivery", "availability", "storage_availability")
     )
@@ -189,40 +183,32 @@ def _shown_figures(campaign: Campaign) -> list[str]:
     return [name for name in names if any(name in cell.figures for cell in campaign.cells)]
 
 
-def _coverage(campaign: Campaign) -> Iterator[str]:
+def _coverage(campaign: CampaignFolder) -> Iterator[str]:
     grid = campaign.grid
     points = read_coverage(campaign.folder, grid, campaign.outcomes())
     lists = dict.fromkeys((each.machines, each.names) for each in points if each.machines)
     for machines, _ in lists:
         for k in range(1, (grid.design.kill or 0) + 1):
             total, seeds = comb(machines, k), grid.design.seeds
-            sets = (
-                f"all {total:,} sets"
-                if total <= seeds
-                else f"a weighted sample of {seeds:,} of {total:,} sets"
-            )
-            yield f"{k} of {machines} machines failed: {sets}."
+            tried = "all" if total <= seeds else f"a weighted sample of {seeds:,} of"
+            yield f"{k} of {machines} machines failed: {tried} {total:,} sets."
     failed = {device for outcome in campaign.outcomes() for device in outcome.killed}
     spared = list(dict.fromkeys(device for _, devices in lists for device in devices if device not in failed))
     if spared:
         yield f"Never failed: {abridged_list(spared, NAMES_MAX)}."
-    yield "summary.csv names the victims of every run."
+    yield "summary.csv lists the failed machines of every run."
 
 
-def _run(campaign: Campaign, outcome: Outcome) -> str:
+def _run(campaign: CampaignFolder, outcome: Outcome) -> str:
     victims = f", without {' + '.join(outcome.killed)}" if outcome.killed else ""
     return f"{campaign.grid.condition(outcome.number).label('k')}, seed {outcome.seed}{victims}"
 
 
 def _fault(at_s: float, kind: str, device: str = "", for_s: float | None = None, **keys: Any) -> str:
-    words = [
-        kind,
-        device,
-        *(f"{key}={value}" for key, value in keys.items() if key != "streams"),
-        f"for {for_s:g} s" if for_s else "",
-    ]
+    options = (f"{key}={value}" for key, value in keys.items() if key != "streams")
+    words = [kind, device, *options, f"for {for_s:g} s" if for_s else ""]
     return f"at {at_s:g} s: {' '.join(filter(None, words))}"
 
 
 def _counted(number: int, noun: str) -> str:
-    return f"{number:,} {noun}{'s' * (number != 1)}"
+    return f"1 {noun}" if number == 1 else f"{number:,} {noun}s"

@@ -21,7 +21,7 @@ from topologies.studies.lifetime.weather import Floats
 class Predictor:
     """The rule that predicts delivery in a state.
 
-    A source without a path to a sink delivers nothing. Any other delivers what it does with nobody down. But
+    A source without a path to a sink delivers nothing. Any other delivers what it does with no failures. But
     if a device is down whose failure was measured alone, such as the hub, the source delivers no more than it
     did in that measurement.
     """

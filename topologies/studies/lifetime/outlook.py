@@ -18,6 +18,7 @@ from topologies.statistics.differences import Difference, difference, difference
 from topologies.statistics.estimates import Estimate, mean_of, share_of_runs, sum_of
 from topologies.studies.lifetime.estimate import Predictor, corrected, corrections, draw_states
 from topologies.studies.lifetime.histories import HOURS_PER_YEAR, Histories
+from topologies.studies.lifetime.records import Lead, Outlook, StateCheck
 from topologies.studies.lifetime.renewal import (
     Part,
     draw_breakdowns,
@@ -26,7 +27,6 @@ from topologies.studies.lifetime.renewal import (
     parts_of,
     replica_sets,
 )
-from topologies.studies.lifetime.results import Lead, Outlook, StateCheck
 from topologies.studies.lifetime.states import Measurement, measure_state
 from underlay.support.pool import Workers
 
@@ -66,7 +66,7 @@ def leads_of(found: Sequence[Sampled]) -> list[Lead]:
 def outlook_of(experiment: Experiment, swept: dict[str, Any], folder: Path, workers: Workers) -> Sampled:
     """Study one architecture. `folder` is where the spec's file names start from. Raises InputError.
 
-    Runs with nobody down, and with the hub or one relay down, feed the prediction. Those with nobody down
+    Runs with no failures, and with the hub or one relay down, feed the prediction. Those with no failures
     also give the power and the disk writes, from which the histories are drawn. Then a sample of the
     histories' states is run, to correct the prediction.
     """
@@ -137,7 +137,7 @@ def outlook_of(experiment: Experiment, swept: dict[str, Any], folder: Path, work
 def _healthy_runs(
     spec: Spec, run: Callable[[tuple[int, tuple[str, ...]]], Measurement], workers: Workers
 ) -> list[Measurement]:
-    """Runs with nobody down. More follow if the first ones give a wide interval. Raises InputError."""
+    """Runs with no failures. More follow if the first ones give a wide interval. Raises InputError."""
     # The sampled states take the seeds after the spec's. Their errors must not depend on these runs.
     after = spec.seed + spec.lifetime.states + 1
     seeds = [spec.seed, *range(after, after + max(HEALTHY_RUNS_MORE, spec.lifetime.states) - 1)]

@@ -12,6 +12,7 @@ from topologies.reporting.html.templates import render_page
 from topologies.studies.lifetime import wording
 from topologies.studies.lifetime.results import LifetimeStudy, Outlook
 from topologies.studies.lifetime.table import main_rows, trust_rows, upkeep_rows, without_dashes
+from underlay.diagnostics import visible
 
 
 def render(study: LifetimeStudy) -> str:
@@ -22,7 +23,7 @@ def render(study: LifetimeStudy) -> str:
         study=study,
         palette=palette,
         answer=wording.answer(study),
-        warnings=list(wording.warnings(study)),
+        diagnostics=visible(study.diagnostics),
         comparisons=wording.comparisons(study),
         settings=msgspec.to_builtins(study.settings)
         | {key.removeprefix("lifetime."): ", ".join(map(str, each)) for key, each in study.sweep.items()},
@@ -61,4 +62,4 @@ def _checks(study: LifetimeStudy, palette: Palette) -> str:
         axes.plot(xs, ys, marker, color=palette[outlook.architecture], markersize=5, alpha=0.6, clip_on=False)
     axes.set_xlim(0, 1)
     axes.xaxis.set_major_formatter(lambda ratio, _: f"{100 * ratio:.0f} %")
-    return canvas.svg("checks", "Measured over predicted delivery", palette)
+    return canvas.svg("checks", "Measured versus predicted delivery", palette)

@@ -1,100 +1,43 @@
-"""The results of `birdhouse lifetime`, as stored in `lifetime.json`. Intervals have 95 % confidence."""
+"""The result of `birdhouse.lifetime`: its record, with a notebook view."""
 
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
-from topologies.displayed import Displayed
-from topologies.spec.lifetime import LifetimeSettings
-from topologies.statistics.differences import Difference
-from topologies.statistics.estimates import Estimate
+from topologies.notebook_view import Displayed, View, location_note
+from topologies.studies.lifetime import table, wording
+from topologies.studies.lifetime.records import Lead, Outlook, StateCheck, StudyRecord
+from underlay.diagnostics import grouped
 from underlay.errors import InputError
 
-
-class StateCheck(msgspec.Struct, frozen=True):
-    """The predicted and the measured delivery ratio of one network state."""
-
-    down: tuple[str, ...]
-    time_ratio: float
-    predicted: float
-    measured: float
+__all__ = ["Lead", "LifetimeStudy", "Outlook", "StateCheck"]
 
 
-class Outlook(msgspec.Struct, frozen=True, kw_only=True):
-    """The years of one architecture."""
-
-    architecture: str
-    healthy_ratio: float
-    """On-time delivery with nobody down: the mean of `healthy`."""
-    delivery_ratio: Estimate
-    """Observations that reach a sink on time, of those that the whole colony would make."""
-    periods: tuple[Estimate, ...]
-    """The same in equal parts of the time, with the range of the middle 80 % of the histories."""
-    down_ratio: dict[str, float]
-    """A birdhouse's share of time down, by cause."""
-    replaced_per_year: dict[str, float]
-    data_loss: Estimate
-    """The probability that all disks with some stored data are ever broken together."""
-    history_margin: float
-    sampling_margin: float
-    """The parts of the interval of `delivery_ratio`: from the number of histories, and of states run."""
-    power_shift_ratio: float
-    """The largest rise of a battery's load in any state that ran. The model assumes none."""
-    states: int
-    """Distinct network states in all histories."""
-    runs: int
-    checks: tuple[StateCheck, ...]
-    settings: dict[str, Any] = {}
-    """The values of the swept keys."""
-    years: float | None = None
-    healthy: Estimate | None = None
-    """On-time delivery with nobody down, over several seeds. None in studies that ran one."""
-    majority_loss: Estimate | None = None
-    """The probability that a Paxos group ever lacks a majority of its disks. None for other stores."""
-    observations: int | None = None
-    """The number that one short run counts."""
-    healthy_by_kind: dict[str, float] = {}
-    """On-time delivery of each kind of data with nobody down."""
-
-
-class Lead(msgspec.Struct, frozen=True, kw_only=True):
-    """The architecture with the highest mean against another, in the same histories and seeds."""
-
-    settings: dict[str, Any]
-    best: str
-    other: str
-    delivery: Difference
-    """Over the years."""
-    healthy: Difference
-    """With nobody down. This part of the lead comes from the links and the protocols, not from age."""
-
-
-class LifetimeStudy(Displayed, msgspec.Struct, frozen=True, kw_only=True):
+class LifetimeStudy(Displayed, StudyRecord, frozen=True, kw_only=True):
     """A colony over years. `folder` has `lifetime.json`, `spec.toml` and the report."""
-
-    name: str
-    folder: Path
-    seed: int
-    birdhouses: int
-    settings: LifetimeSettings
-    outlooks: tuple[Outlook, ...]
-    command: str = ""
-    format: int = 1
-    leads: tuple[Lead, ...] = ()
-    sweep: dict[str, tuple[Any, ...]] = {}
-    """The swept keys. `settings`, `birdhouses` and `spec.toml` have their first values."""
 
     @staticmethod
     def read(folder: Path) -> LifetimeStudy:
         """Raises InputError."""
         path = folder / "lifetime.json"
         try:
-            return msgspec.json.decode(path.read_bytes(), type=LifetimeStudy, dec_hook=lambda *_: folder)
+            data = path.read_bytes()
+            study = msgspec.json.decode(data, type=LifetimeStudy, dec_hook=lambda *_: folder)
         except (OSError, ValueError, msgspec.DecodeError) as error:
             raise InputError(f"cannot be read: {error}", file=path) from error
+        if "diagnostics" in msgspec.json.decode(data):  # Earlier releases did not store them.
+            return study
+        return msgspec.structs.replace(study, diagnostics=grouped(wording.poor_predictions(study.outlooks)))
 
     def json(self) -> bytes:
         return msgspec.json.format(msgspec.json.encode(self, enc_hook=str)) + b"\n"
+
+    def _view(self) -> View:
+        title, notes = (
+            f"{self.name} · lifetime, MODELLED",
+            [wording.INTERVALS_NOTE, location_note(self.folder)],
+        )
+        view = View(title, wording.answer(self), notes=notes, diagnostics=self.diagnostics)
+        return view.with_table(table.short_rows(self.outlooks))

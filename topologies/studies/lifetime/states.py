@@ -88,7 +88,7 @@ def _rephased(experiment: Experiment, seed: int) -> Experiment:
         found = replace(experiment, resumed_sources=replace(experiment, spec=spec).sources)
         if _scheduled(found):
             return found
-    raise InputError("a run counts no observation", key="duration_s", hint="make the run longer")
+    raise InputError("the measurement window has no observations", key="duration_s", hint="raise it")
 
 
 def _scheduled(experiment: Experiment) -> Counter[str]:

@@ -8,16 +8,18 @@ from typing import Any
 
 from topologies.given import AnySpec, Architectures, given, single, swept, whole
 from topologies.planning.experiment import Experiment
+from topologies.rules import studies as rules
 from topologies.running.folders import atomic_folder, new_folder
 from topologies.running.grid import Condition, Grid, check_sweep
-from topologies.running.messages import Remark, log_remarks
 from topologies.running.parallel import local_workers
-from topologies.running.runner import OnMessage
+from topologies.running.runner import OnMessage, quiet, warnings_to
 from topologies.spec.profiles import device_profiles, disk_profiles
 from topologies.spec.reader import errors_in_file, to_toml
 from topologies.studies.lifetime.histories import HOURS_PER_YEAR
 from topologies.studies.lifetime.outlook import leads_of, outlook_of
 from topologies.studies.lifetime.results import Lead, LifetimeStudy, Outlook
+from topologies.studies.lifetime.wording import poor_predictions
+from underlay.diagnostics import visible
 from underlay.errors import InputError, unknown
 
 DEVICE_HISTORIES_MAX = 25_000
@@ -35,7 +37,7 @@ def lifetime(
     workers: int | None = None,
     out: Path | str | None = None,
     command: str = "",
-    say: OnMessage = log_remarks,
+    say: OnMessage = quiet,
     report: bool = True,
 ) -> LifetimeStudy:
     """Estimate delivery, repairs and data loss over the years in the spec's `[lifetime]` table.
@@ -53,13 +55,13 @@ def lifetime(
     with errors_in_file(path):
         for _, experiments in planned:
             _check(experiments[0])
-    for remark in dict.fromkeys(each for point in grid.points for each in point.topology.provenance.remarks):
-        say(Remark(remark))
     loaded = grid.points[0].spec
+    known = [each for point in grid.points for each in point.topology.diagnostics]
     if loaded.fault or loaded.random_fault:
-        say("the spec's faults are left out; devices fail by their profiles and [lifetime]")
+        known.append(rules.FAULTS_IGNORED("the spec's faults are ignored: devices fail as set in [lifetime]"))
     folder = new_folder(loaded.name, None if out is None else Path(out))
-    with atomic_folder(folder) as unfinished, local_workers(workers) as pool:
+    with atomic_folder(folder) as unfinished, local_workers(workers) as pool, warnings_to(say) as collector:
+        collector.add(visible(known, loaded.ignore))
         outlooks: list[Outlook] = []
         leads: list[Lead] = []
         total = sum(len(experiments) for _, experiments in planned)
@@ -82,7 +84,9 @@ def lifetime(
             command=command,
             leads=tuple(leads),
             sweep={key: tuple(values[key]) for key in grid.points[0].settings},
+            diagnostics=visible((*known, *poor_predictions(outlooks)), loaded.ignore),
         )
+        collector.add(study.diagnostics)
         (unfinished / "spec.toml").write_text(to_toml(loaded), encoding="utf-8")
         (unfinished / "lifetime.json").write_bytes(study.json())
         if report:
@@ -119,7 +123,7 @@ def _check(experiment: Experiment) -> None:
     period_s = max(sensor.period_s for sensor in spec.sensor)
     if stop_s - start_s < period_s:
         raise InputError(
-            f"a run counts {stop_s - start_s:g} s, less than a sensor's period of {period_s:g} s",
+            f"a run measures {stop_s - start_s:g} s, less than a sensor's period of {period_s:g} s",
             key="duration_s",
             hint=f"use at least {start_s + period_s + spec.effective_cooldown_s:g}",
         )

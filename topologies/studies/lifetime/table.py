@@ -8,7 +8,7 @@ from itertools import islice
 from topologies.formats import percent
 from topologies.running.grid import Condition
 from topologies.statistics.estimates import Estimate, share_of_runs
-from topologies.studies.lifetime.results import Outlook
+from topologies.studies.lifetime.records import Outlook
 
 MISS_RATIO = 0.05
 """A prediction that is further off counts as missed."""
@@ -40,20 +40,20 @@ def all_rows(outlooks: Sequence[Outlook]) -> list[dict[str, str]]:
 def main_rows(outlook: Outlook) -> dict[str, str]:
     """A figure that the outlook does not have is a dash."""
     return {
-        "delivered on time": str(outlook.delivery_ratio),
-        "with nobody down": str(outlook.healthy or f"{percent(outlook.healthy_ratio)} (one run)"),
+        "on-time rate": str(outlook.delivery_ratio),
+        "with no failures": str(outlook.healthy or f"{percent(outlook.healthy_ratio)} (one run)"),
         "chance of losing a majority of disks": str(outlook.majority_loss or "–"),
         "chance of losing all disks": str(outlook.data_loss),
     }
 
 
 def upkeep_rows(outlook: Outlook) -> dict[str, str]:
-    rows = {f"time down: {_CAUSES[cause]}": percent(ratio) for cause, ratio in outlook.down_ratio.items()}
+    rows = {f"downtime: {_CAUSES[cause]}": percent(ratio) for cause, ratio in outlook.down_ratio.items()}
     if len(outlook.healthy_by_kind) > 1:
         kinds = outlook.healthy_by_kind.items()
-        rows = {f"with nobody down, {kind} data": percent(ratio) for kind, ratio in kinds} | rows
+        rows = {f"with no failures, {kind} data": percent(ratio) for kind, ratio in kinds} | rows
     return rows | {
-        f"new {_PLURALS[kind]} a year": f"{n:,.1f}" for kind, n in outlook.replaced_per_year.items()
+        f"new {_PLURALS[kind]} per year": f"{n:,.1f}" for kind, n in outlook.replaced_per_year.items()
     }
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from math import inf
 from pathlib import Path
 from statistics import fmean
 from textwrap import wrap
@@ -11,17 +12,18 @@ from typing import Any
 
 import msgspec
 
+from topologies.checks.diagnose import diagnose
 from topologies.given import AnySpec, single, whole
 from topologies.reporting.answer.contenders import Contender, RunRow
 from topologies.results import Comparison, Run
 from topologies.running.comparison import run_comparison
 from topologies.running.folders import hand_over, writing
-from topologies.running.messages import Remark, log_remarks
-from topologies.running.runner import OnMessage
+from topologies.running.runner import OnMessage, quiet, warnings_to
 from topologies.studies.questions import file_of, wording
 from topologies.studies.questions.cautions import cautions
 from topologies.studies.questions.findings import criteria, tally
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan, plan_question
+from underlay.diagnostics import Diagnostic
 from underlay.errors import RunFailed
 
 TEXT, PICTURE = "answer.txt", "answer.svg"
@@ -39,20 +41,22 @@ class Answer(msgspec.Struct, frozen=True):
     means: dict[str, dict[str, dict[str, float | None]]]
     """By case, choice and figure."""
     leaders: dict[str, list[str]]
-    """By case: the choices that are not shown to be worse, or for which every answer is yes."""
+    """By case: the choices that are not significantly worse, or for which every answer is yes."""
     folder: str
     """The comparison that holds all runs."""
+    diagnostics: tuple[Diagnostic, ...] = ()
+    """Warnings and assumptions about the specs and the runs."""
 
     @property
     def picture(self) -> Path:
         return Path(self.folder, PICTURE)
 
     def text(self, width: int = 100, *, with_table: bool = True) -> str:
-        parts = [*wrap(self.asks, width), *wrap(f"{self.about}." * bool(self.about), width), ""]
+        parts = [*wrap(self.asks, width), *wrap(f"{self.about}." if self.about else "", width), ""]
         for heading, sentences in self.lines:
             room = max(width - _HEADING_LETTERS, 30)
             rows = [row for each in sentences.splitlines() for row in _wrapped(each, room)]
-            parts += [f"{heading * (not n):{_HEADING_LETTERS}}{row}" for n, row in enumerate(rows)]
+            parts += [f"{'' if n else heading:{_HEADING_LETTERS}}{row}" for n, row in enumerate(rows)]
         return "\n".join(parts + (["", *_aligned(self.table)] if with_table else []))
 
     def __str__(self) -> str:
@@ -70,12 +74,12 @@ def question(
     out: Path | str | None = None,
     workers: int | None = None,
     command: str = "",
-    say: OnMessage = log_remarks,
+    say: OnMessage = quiet,
 ) -> Answer:
     """Answer a bundled question, or the one in a spec's `[question]` table (docs/course.md).
 
     Args:
-        spec: ask it of this network instead of its own.
+        spec: a network to use instead of the question's own.
         settings: overrides of the spec, by dotted key. The question's choices and cases come after them.
         seeds: default: the question's own number, and 1 on Mininet.
         cases: the further cases to run. Default: all, and none on Mininet.
@@ -86,25 +90,27 @@ def question(
         seeds, cases = seeds or 1, cases or ()
     plan = plan_question(file_of(name), spec, single(settings), seeds=whole(seeds, "seeds"), cases=cases)
     if fabric != "simulation":
-        say(f"{len(plan.runs)} runs, of {sum(each.spec.duration_s for each in plan.runs):g} s together")
-
-    warnings: list[str] = []
-    tell = _naming_cases(plan, say, warnings, with_progress=fabric != "simulation")
-    comparison = run_comparison(
-        plan.runs,
-        fabric=fabric,
-        out=out,
-        command=command,
-        say=tell,
-        report=False,
-        repeat_late=True,
-        workers=workers,
-    )
+        say(f"{len(plan.runs)} runs, {sum(each.spec.duration_s for each in plan.runs):g} s in total")
+    with warnings_to(say) as collector:
+        collector.add(_diagnose_cases(plan))
+        comparison = run_comparison(
+            plan.runs,
+            fabric=fabric,
+            out=out,
+            command=command,
+            say=say,
+            report=False,
+            repeat_late=True,
+            workers=workers,
+            announce=fabric != "simulation",
+        )
     found = _contenders(plan, comparison)
-    answer = _answer(plan, found, comparison)
+    answer = msgspec.structs.replace(_answer(plan, found, comparison), diagnostics=collector.diagnostics)
     with writing(comparison.folder):
-        said = "".join(f"\nWhile running: {each}\n" for each in warnings)
-        (comparison.folder / TEXT).write_text(f"{answer}\n{said}", encoding="utf-8")
+        warnings = "".join(
+            f"\n{each.labelled()}\n" for each in answer.diagnostics if each.severity == "warning"
+        )
+        (comparison.folder / TEXT).write_text(f"{answer}\n{warnings}", encoding="utf-8")
         _draw(plan, found, comparison)
     hand_over(comparison.folder)
     return answer
@@ -133,18 +139,7 @@ def _contenders(plan: QuestionPlan, comparison: Comparison) -> dict[str, list[Co
 
 def _answer(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) -> Answer:
     settings, figures = plan.settings, criteria(plan.settings)
-    notes = [
-        f"Of the unchanged question: {settings.note}" if settings.note and plan.is_changed else settings.note
-    ]
-    notes += plan.remarks
     first, *others = wording.lines(settings, cases)
-    table = wording.table(settings, cases)
-    if any("∞" in text for row in (first, *others, *table) for text in row):
-        notes.append("∞ means that too little arrived or was answered in some run.")
-    if any(name.startswith("propagation") for name in figures):
-        notes += _unpropagated(plan, comparison)
-    if invalid := sum(run.summary.run.validity == "invalid" for run in comparison.runs):
-        notes.append(f"{invalid} of {len(comparison.runs)} runs were INVALID, and are left out.")
     leaders = {case: each.leaders for case, each in wording.rankings(settings, cases).items()}
     if tests := settings.yes_if.values():
         leaders = {
@@ -153,12 +148,14 @@ def _answer(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) ->
         }
     if plan.is_changed and plan.changes:  # their names were chosen for another spec
         others.append(("Cases", "\n".join(f"With {case}: {text}." for case, text in plan.changes.items())))
+    if notes := " ".join(_notes(plan, cases, comparison)):
+        others.append(("Note", notes))
     warned = [("Caution", each) for each in cautions(plan, cases, leaders, comparison)]
     return Answer(
         settings.asks,
         plan.about,
-        [first, *warned, *others] + [("Note", " ".join(filter(None, notes)))] * any(notes),
-        table,
+        [first, *warned, *others],
+        wording.table(settings, cases),
         {
             case: {each.name: {name: each.mean(one) for name, one in figures.items()} for each in choices}
             for case, choices in cases.items()
@@ -166,6 +163,21 @@ def _answer(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) ->
         leaders,
         str(comparison.folder),
     )
+
+
+def _notes(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) -> Iterator[str]:
+    figures = criteria(plan.settings)
+    if note := plan.settings.note:
+        yield f"For the original question: {note}" if plan.is_changed else note
+    yield from plan.remarks
+    deciding = wording.deciding_figures(plan.settings)
+    shown = [(name, case) for name in figures for case in cases if case == AS_WRITTEN or name in deciding]
+    if any(each.mean(figures[name]) == inf for name, case in shown for each in cases[case]):
+        yield "∞ means that too few observations or replies arrived in some run."
+    if any(name.startswith("propagation") for name in figures):
+        yield from _unpropagated(plan, comparison)
+    if invalid := sum(run.summary.run.validity == "invalid" for run in comparison.runs):
+        yield f"{invalid} of {len(comparison.runs)} runs were INVALID and are excluded."
 
 
 def _unpropagated(plan: QuestionPlan, comparison: Comparison) -> Iterator[str]:
@@ -188,12 +200,11 @@ def _draw(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) -> N
         if settings.over_time and (curve := _throughput([comparison.runs[n] for n in indexes]))
     }
     if curves:
-        picture.draw_over_time(settings.asks, "calls a second", curves, target)
+        picture.draw_over_time(settings.asks, "calls per second", curves, target)
         return
-    tested = {name for conditions in settings.yes_if.values() for name in conditions}
-    figures = criteria(settings)
-    deciding = [each for name, each in figures.items() if name in settings.figures or name in tested]
-    picture.draw_cases(settings.asks, cases, deciding or list(figures.values()), target, ranks=not tested)
+    figures, ranks = criteria(settings), not settings.yes_if
+    deciding = [each for name, each in figures.items() if name in wording.deciding_figures(settings)]
+    picture.draw_cases(settings.asks, cases, deciding or list(figures.values()), target, ranks=ranks)
 
 
 def _throughput(runs: Sequence[Run]) -> tuple[list[float], list[float]] | None:
@@ -211,30 +222,18 @@ def _wrapped(text: str, width: int) -> list[str]:
     return [row.replace("\0", " ") for row in wrap(glued, width, break_on_hyphens=False)]
 
 
-def _naming_cases(
-    plan: QuestionPlan, say: OnMessage, warnings: list[str], *, with_progress: bool
-) -> OnMessage:
-    """A warning follows the line that announces its run, and may hold only in that run's case.
-
-    Warnings are also added to `warnings`.
-    """
-    case = AS_WRITTEN
-
-    def tell(text: str) -> None:
-        nonlocal case
-        if announced := re.match(r"\[(\d+)/\d+\] ", text):
-            index = int(announced[1]) - 1
-            case = next(
-                name for name, cells in plan.cells.items() if any(index in each for each in cells.values())
-            )
-        if announced or text.startswith("simulation ("):
-            if with_progress:
-                say(text)
-        else:
-            warnings.append(text if case == AS_WRITTEN else f"with {case}: {text}")
-            say(Remark(warnings[-1]) if isinstance(text, Remark) else warnings[-1])
-
-    return tell
+def _diagnose_cases(plan: QuestionPlan) -> Iterator[Diagnostic]:
+    """A diagnostic that the unchanged spec does not have names its case."""
+    found = {
+        case: [each for runs in cells.values() for each in diagnose(plan.runs[runs[0]].experiment)]
+        for case, cells in plan.cells.items()
+    }
+    yield from (base := found.pop(AS_WRITTEN))
+    known = {(each.code, each.message) for each in base}
+    for case, diagnostics in found.items():
+        for each in diagnostics:
+            if (each.code, each.message) not in known:
+                yield msgspec.structs.replace(each, subjects=(f"case {case!r}", *each.subjects))
 
 
 def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:

@@ -6,13 +6,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 
 from topologies import figures
-from topologies.metrics.summary import NEVER_STARTED
 from topologies.reporting.answer.contenders import SCHEDULED, Contender, Criterion, compared
 from topologies.results import Comparison
+from topologies.rules.runs import GROUP_NOT_STARTED
 from topologies.studies.questions.plan import QuestionPlan
 from topologies.studies.questions.wording import Cases, rankings
 
-_AVAILABLE = compared(figures.Clients.client_availability, "share of the time available")
+_AVAILABLE = compared(figures.Clients.client_availability, "availability")
 _SHOWING_DELIVERY = {"scheduled_ratio", "survivors_delivery_ratio"}
 
 
@@ -33,7 +33,7 @@ def cautions(
         favoured = [share for name, share in on_time.items() if name in leaders[case] and settings.figures]
         is_behind = any(SCHEDULED.differs([share, max(on_time.values())]) for share in favoured)
         if is_behind and _SHOWING_DELIVERY.isdisjoint(deciding):
-            yield _unseen(case, SCHEDULED._replace(noun="share on time"), on_time)
+            yield _unseen(case, SCHEDULED._replace(noun="on-time rate"), on_time)
 
 
 def _means(choices: Sequence[Contender], figure: Criterion) -> dict[str, float]:
@@ -42,7 +42,7 @@ def _means(choices: Sequence[Contender], figure: Criterion) -> dict[str, float]:
 
 def _unseen(case: str, figure: Criterion, means: Mapping[str, float]) -> str:
     values = ", ".join(f"{name} {figure.format(mean)}" for name, mean in means.items())
-    return f"In the case {case!r}, the figures that decide leave out the {figure.noun}: {values}."
+    return f"In the case {case!r}, the ranking ignores the {figure.noun}: {values}."
 
 
 def _troubled_before_faults(plan: QuestionPlan, comparison: Comparison) -> Iterator[str]:
@@ -59,14 +59,14 @@ def _troubled_before_faults(plan: QuestionPlan, comparison: Comparison) -> Itera
         if names := [name for name, indexes in cells.items() if any(map(is_troubled, indexes))]:
             yield (
                 f"In the case {case!r}, calls to {', '.join(names)} stalled or failed before any fault or "
-                "change. That is an overload, unless the store was still starting or needs longer than the "
-                "deadline. A larger warmup_s, deadline_s and duration_s tell which."
+                "change. The store was overloaded, still starting, or slower than the "
+                "deadline. Raise warmup_s, deadline_s and duration_s to find out which."
             )
 
 
 def _never_started(plan: QuestionPlan, comparison: Comparison) -> Iterator[str]:
     for case, cells in plan.cells.items():
         runs = [comparison.runs[n] for indexes in cells.values() for n in indexes]
-        if count := sum(any(NEVER_STARTED in each for each in run.summary.health.warnings) for run in runs):
-            where = f"In {count} of {len(runs)} runs of the case {case!r}"
-            yield f"{where}, {NEVER_STARTED}. Let the faults come later."
+        codes = ([each.code for each in run.summary.diagnostics] for run in runs)
+        if count := sum(GROUP_NOT_STARTED.code in each for each in codes):
+            yield f"In {count} of {len(runs)} runs of the case {case!r}, a replica group never started."

@@ -78,7 +78,9 @@ class Tally(NamedTuple):
 
     @property
     def word(self) -> str:
-        return "no" if self.failed else "unknown" if self.unknown or not self.met else "yes"
+        if self.failed:
+            return "no"
+        return "unknown" if self.unknown or not self.met else "yes"
 
 
 def criteria(question: QuestionSettings) -> dict[str, Criterion]:

@@ -36,7 +36,7 @@ def draw_cases(title: str, cases: Cases, figures: Sequence[Criterion], target: P
         panels = drawing.subplots(1, len(figures), sharey=True, squeeze=False)[0]
         for axes, figure in zip(panels, figures, strict=True):
             _bars(axes, cases, figure)
-            better = f"\n({'more' if figure.more_is_better else 'less'} is better)" * ranks
+            better = f"\n({'higher' if figure.more_is_better else 'lower'} is better)" if ranks else ""
             axes.set_title(fill(figure.noun, 32) + better, fontsize=10, loc="left", color=MUTED)
         panels[0].set_yticks(range(len(cases)), [fill(case, 26) for case in cases])
         panels[0].set_ylim(len(cases) - 0.5, -0.5)
@@ -49,7 +49,7 @@ def draw_over_time(title: str, noun: str, curves: Mapping[str, Curve], target: P
         axes = drawing.subplots()
         for colour, (times_s, values) in zip(SERIES_COLOURS, curves.values(), strict=False):
             axes.plot(times_s, values, color=colour, linewidth=2)
-        axes.set(xlabel="seconds of the run", ylabel=noun, ylim=(0, None))
+        axes.set(xlabel="time (s)", ylabel=noun, ylim=(0, None))
         axes.grid(axis="y", color=GRID)
         axes.spines[["top", "right"]].set_visible(False)
         _finish(drawing, title, list(curves), target)

@@ -65,54 +65,60 @@ def plan_question(
     specs = _Specs(source, written, None if own is None else given(own), overrides)
     plan = QuestionPlan(question, specs.about, is_changed=own is not None or bool(overrides))
     if seeds < question.seeds:
-        fewer = f"With only {seeds} of the question's {question.seeds} seeds, chance may decide the answer"
+        fewer = f"With only {seeds} of the question's {question.seeds} seeds, the answer is less reliable"
         plan.about = ". ".join(filter(None, (plan.about, fewer)))
     if stretch := specs.stretch():
+        length = f"{stretch.factor:.3g} times the question's"
         plan.remarks.append(
-            "The question's faults replace yours. Those in the counted time keep their share of it: "
-            f"its length is {stretch.factor:.3g} times the question's."
+            f"The question's faults replace yours, scaled to your measurement window ({length})."
         )
-    further = _cases(question)
-    for name in cases or ():
-        if name not in further:
-            raise unknown("case", name, further, "--case")
-    chosen = {name: changes for name, changes in further.items() if cases is None or name in cases}
+    chosen = _cases(question, cases)
     if not 1 <= seeds <= RUNS_MAX // 1000:
         raise InputError(f"cannot run {seeds} seeds", key="--seeds", hint=f"use 1 to {RUNS_MAX // 1000}")
     plan.remarks += _overruled(question, chosen, overrides)
-    try:
-        base = specs.of_choices([])
-        _add(plan, AS_WRITTEN, base, seeds, specs.file)
-        if (counted_s := plan.runs[0].spec.counted_s) != source.read().counted_s:
-            counted = "Counted from {:g} to {:g} s, the end of the run less the cool-down".format(*counted_s)
-            plan.about += f". {counted}"
-    except InputError as error:
-        chosen_keys = (_top(key) for changes in question.choice.values() for key in changes)
-        if own is None or _top(error.key or "") not in (*brought_keys(question.brings), *chosen_keys):
-            raise
-        problem = f"does not fit the question's own {_top(error.key or '')} ({error.key}: {error.problem})"
-        needs = f"it needs {question.needs}; " * bool(question.needs)
-        hint = f"{needs}change the network, or adapt the file that --copy writes"
-        raise InputError(problem, file=specs.file, hint=hint) from error
+    base = _add_base_case(plan, specs, seeds, own_network=own is not None)
+    if (counted_s := plan.runs[0].spec.counted_s) != source.read().counted_s:
+        plan.about += ". Measured from {:g} to {:g} s".format(*counted_s)
     for name, changes in chosen.items():
         try:
-            found = specs.of_choices(changes)
-            if list(found) != list(base):
-                raise InputError("it changes the choices", hint="list them under [question.choice]")
-            if all(_alike(found[each], base[each], specs.file.parent) for each in base):
-                plan.remarks.append(f"The case {name!r} is left out, because it changes nothing.")
-            else:
-                _add(plan, name, found, seeds, specs.file)
-                plan.changes[name] = changed_keys(base, found)
-                if _distinct(plan.cells[name]) < _distinct(plan.cells[AS_WRITTEN]):
-                    plan.remarks.append(f"The case {name!r} replaces the keys in which choices differ.")
+            _add_further_case(plan, name, specs.of_choices(changes), base, seeds, specs.file)
         except InputError as error:
-            if own is None and not overrides:
+            if not plan.is_changed:
                 problem = f"in the case {name!r}: {error.problem}"
                 raise InputError(problem, file=file, key=error.key, hint=error.hint) from error
             problem = ": ".join(filter(None, (error.key, error.problem)))
-            plan.remarks.append(f"The case {name!r} does not fit this spec, and is left out ({problem}).")
+            plan.remarks.append(f"The case {name!r} does not fit this spec and is skipped ({problem}).")
     return plan
+
+
+def _add_base_case(plan: QuestionPlan, specs: _Specs, seeds: int, *, own_network: bool) -> dict[str, Spec]:
+    question = plan.settings
+    try:
+        base = specs.of_choices([])
+        _add(plan, AS_WRITTEN, base, seeds, specs.file)
+    except InputError as error:
+        chosen_keys = (_top(key) for changes in question.choice.values() for key in changes)
+        if not own_network or _top(error.key or "") not in (*brought_keys(question.brings), *chosen_keys):
+            raise
+        problem = f"does not fit the question's own {_top(error.key or '')} ({error.key}: {error.problem})"
+        needs = f"it needs {question.needs}; " if question.needs else ""
+        hint = f"{needs}change the network, or adapt the file that --copy writes"
+        raise InputError(problem, file=specs.file, hint=hint) from error
+    return base
+
+
+def _add_further_case(
+    plan: QuestionPlan, name: str, specs: dict[str, Spec], base: dict[str, Spec], seeds: int, file: Path
+) -> None:
+    if list(specs) != list(base):
+        raise InputError("it changes the choices", hint="list them under [question.choice]")
+    if all(_alike(specs[each], base[each], file.parent) for each in base):
+        plan.remarks.append(f"The case {name!r} is skipped, because it changes nothing.")
+        return
+    _add(plan, name, specs, seeds, file)
+    plan.changes[name] = changed_keys(base, specs)
+    if _distinct(plan.cells[name]) < _distinct(plan.cells[AS_WRITTEN]):
+        plan.remarks.append(f"The case {name!r} replaces the keys in which choices differ.")
 
 
 class _Specs:
@@ -133,7 +139,7 @@ class _Specs:
         self._relays = [name for name, role in roles.items() if role == "relay"]
         self._brings = brought_keys(self._question.brings)
         self.file = (own or source).file
-        self.about = written.description if own is None else f"Asked of {own.file.name}"
+        self.about = written.description if own is None else f"Applied to {own.file.name}"
         if own is not None and self._question.brings:
             self.about += f", with the question's {', '.join(self._question.brings)}"
         if self._overrides:
@@ -141,7 +147,7 @@ class _Specs:
             if own is not None:
                 self.about += f"; changed by {changed}"
             else:
-                self.about = f"Changed by {changed}" + f". Before that: {self.about}" * bool(self.about)
+                self.about = f"Changed by {changed}" + (f". Originally: {self.about}" if self.about else "")
 
     def of_choices(self, changes: Sequence[Override]) -> dict[str, Spec]:
         """Each spec has one architecture. Raises InputError."""
@@ -245,14 +251,18 @@ def _add(plan: QuestionPlan, case: str, specs: Mapping[str, Spec], seeds: int, f
     plan.cells[case] = cells
 
 
-def _cases(question: QuestionSettings) -> dict[str, list[Override]]:
+def _cases(question: QuestionSettings, selected: Sequence[str] | None) -> dict[str, list[Override]]:
     named = {name: list(_flat(changes)) for name, changes in question.case.items()}
     varied = {
         _setting(key, value): [(key, value)] for key, values in question.vary.items() for value in values
     }
     if AS_WRITTEN in named:
-        raise InputError("this name is that of the spec itself", key=f"question.case.{AS_WRITTEN}")
-    return named | varied
+        raise InputError("this name is reserved for the unchanged spec", key=f"question.case.{AS_WRITTEN}")
+    named |= varied
+    for name in selected or ():
+        if name not in named:
+            raise unknown("case", name, named, "--case")
+    return {name: changes for name, changes in named.items() if selected is None or name in selected}
 
 
 def _flat(changes: Mapping[str, Any], above: str = "") -> Iterator[Override]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from enum import StrEnum
 
 from topologies.formats import percent
 from topologies.reporting.answer.contenders import (
@@ -27,6 +28,8 @@ Cases = Mapping[str, Sequence[Contender]]
 """The choices with their runs, by case."""
 Line = tuple[str, str]
 """A heading such as `Answer`, and its sentences."""
+Tallies = Mapping[str, Mapping[str, Tally]]
+"""By yes-or-no question and choice."""
 _DELIVERY = {
     "scheduled_ratio": SCHEDULED,
     "delivery_ratio": SCHEDULED,
@@ -34,34 +37,39 @@ _DELIVERY = {
     "undelivered": SCHEDULED,
     "survivors_delivery_ratio": SURVIVORS,
 }
-"""A question that one of these figures decides is told the reasons for the misses of this share."""
+"""If one of these figures decides a question, the answer explains the misses of this rate."""
+
+
+class Effect(StrEnum):
+    """What a case does to the answer. The values are headings."""
+
+    FLIPS = "Answer flips"
+    CHANGES = "Changes"
+    UNDECIDED = "Undecided"
 
 
 def lines(question: QuestionSettings, cases: Cases) -> list[Line]:
     """The answer, how sure it is, its reasons, and the cases in which it changes."""
-    answer, *others = (_yes_or_no if question.yes_if else _best)(question, cases)
-    deciding = [*question.figures, *(name for conditions in question.yes_if.values() for name in conditions)]
-    delivery = next((_DELIVERY[name] for name in deciding if name in _DELIVERY), None)
+    answer, confidence, *others = (_yes_or_no if question.yes_if else _best)(question, cases)
+    delivery = next((_DELIVERY[name] for name in deciding_figures(question) if name in _DELIVERY), None)
     reasons = list(_reasons(cases[AS_WRITTEN], delivery))
     known = {main_limit(each.runs).partition(",")[0] for each in cases[AS_WRITTEN]}
     for case, choices in cases.items():
         limits = [(each.name, text) for each in choices if (text := main_limit(each.runs))]
         if new := [(name, text) for name, text in limits if text.partition(",")[0] not in known]:
             name, text = new[-1]
-            reasons.append(f"At its limit in {name}, with {case}: {text}.")
+            reasons.append(f"Bottleneck in {name}, with {case}: {text}.")
     shown = [
         f"{noun[0].upper()}{noun[1:]}: {_means(cases[AS_WRITTEN], figure)}."
         for name, figure in criteria(question).items()
         if name not in question.figures and (noun := figure.noun)
     ]
-    return [
-        answer,
-        *[("Also", " ".join(shown))] * bool(shown),
-        *others[:1],
-        *[("Why", " ".join(reasons))] * bool(reasons),
-        *others[1:],
-        *_broken(cases),
-    ]
+    found = [answer, ("Also", " ".join(shown)), confidence, ("Why", " ".join(reasons)), *others]
+    return [(heading, text) for heading, text in (*found, *_broken(cases)) if text]
+
+
+def deciding_figures(question: QuestionSettings) -> list[str]:
+    return [*question.figures, *(name for conditions in question.yes_if.values() for name in conditions)]
 
 
 def rankings(question: QuestionSettings, cases: Cases) -> dict[str, Ranking]:
@@ -70,12 +78,11 @@ def rankings(question: QuestionSettings, cases: Cases) -> dict[str, Ranking]:
 
 
 def table(question: QuestionSettings, cases: Cases) -> list[list[str]]:
-    """Rows of cells. Each figure that decides has a row for each case. `*` marks whom it keeps."""
+    """Rows of cells. Each figure that decides has a row for each case. `*` marks its leaders."""
     base, found = cases[AS_WRITTEN], rankings(question, cases)
-    tested = {name for conditions in question.yes_if.values() for name in conditions}
     rows = [["", *(f"{each.name}  " for each in base)]]
     for name, figure in criteria(question).items():
-        if name not in question.figures and name not in tested:
+        if name not in deciding_figures(question):
             continue
         rows.append([figure.noun])
         for case, choices in cases.items():
@@ -92,14 +99,13 @@ def _cell(choice: Contender, figure: Criterion) -> str:
 
 
 def _means(choices: Sequence[Contender], figure: Criterion) -> str:
-    cells = {
-        each.name: _cell(each, figure)
-        + f" (only {runs} of {len(each.runs)} runs have it)" * (runs < len(each.runs))
-        for each in choices
-        if (runs := len(each.having(figure)))
-    }
+    cells = {}
+    for each in choices:
+        if runs := len(each.having(figure)):
+            partial = f" (measured in {runs} of {len(each.runs)} runs)" if runs < len(each.runs) else ""
+            cells[each.name] = _cell(each, figure) + partial
     if len(set(cells.values())) == 1 and len(cells) == len(choices):
-        return min(cells.values()) + " in each" * (len(choices) > 1)
+        return min(cells.values()) + (" in each" if len(choices) > 1 else "")
     return ", ".join(f"{name} {cell}" for name, cell in cells.items()) or "not measured"
 
 
@@ -107,36 +113,38 @@ def _best(question: QuestionSettings, cases: Cases) -> Iterator[Line]:
     found = rankings(question, cases)
     base = found.pop(AS_WRITTEN)
     yield "Answer", _sentences(base)
-    yield "How sure", _certainty(base, max(len(each.runs) for each in cases[AS_WRITTEN]))
-    headings = {case: _heading(base, each) for case, each in found.items()}
-    for heading in ("Turns round", "Changes", "Undecided"):
-        for case in (case for case in found if headings[case] == heading):
-            yield heading, f"With {case}: {_sentences(found[case], base)}"
-    for case in (case for case in found if not headings[case]):
+    yield "Confidence", _certainty(base, max(len(each.runs) for each in cases[AS_WRITTEN]))
+    effects = {case: _effect(base, each) for case, each in found.items()}
+    for effect in Effect:
+        for case in (case for case in found if effects[case] is effect):
+            yield effect.value, f"With {case}: {_sentences(found[case], base)}"
+    same = "Same winner" if len(base.leaders) == 1 else "Same answer"
+    for case in (case for case in found if effects[case] is None):
         first = found[case].steps[0].figure
-        yield (
-            "Same winner" if len(base.leaders) == 1 else "Same answer",
-            f"With {case}. In {first.noun}: {_means(cases[case], first)}.",
-        )
+        yield same, f"With {case}. In {first.noun}: {_means(cases[case], first)}."
     if base.is_open and found:
-        yield "Turns round", "That cannot be said while the answer itself is in doubt; give more --seeds."
+        yield Effect.FLIPS.value, "Unknown, because the answer itself is undecided. Use more --seeds."
     elif base.unmeasured and found:
-        yield "Turns round", "That cannot be said while the answer itself is not measured."
-    elif "Turns round" not in headings.values() and "Undecided" in headings.values():
-        yield "Turns round", "Perhaps in an undecided case."
-    elif "Turns round" not in headings.values():
-        yield "Turns round", "In none of these cases." if found else "No other case was tried."
+        yield Effect.FLIPS.value, "Unknown, because the answer itself was not measured."
+    else:
+        yield from _without_flip(list(effects.values()))
 
 
-def _heading(base: Ranking, other: Ranking) -> str:
-    """The answer turns round if no former leader is left, or if a draw of all choices comes or goes."""
+def _without_flip(effects: Sequence[Effect | None]) -> Iterator[Line]:
+    if Effect.FLIPS not in effects:
+        text = "Perhaps in an undecided case." if Effect.UNDECIDED in effects else "In none of these cases."
+        yield Effect.FLIPS.value, text if effects else "No other case was tried."
+
+
+def _effect(base: Ranking, other: Ranking) -> Effect | None:
+    """The answer flips if no former leader is left, or if a draw of all choices comes or goes."""
     if not base.is_open and not set(base.leaders) & set(other.leaders):
-        return "Turns round"
+        return Effect.FLIPS
     if other.is_open or other.unmeasured:
-        return "Undecided"
+        return Effect.UNDECIDED
     if base.is_draw != other.is_draw and not (base.is_open or base.unmeasured):
-        return "Turns round"
-    return "Changes" if list(map(_outcome, other.steps)) != list(map(_outcome, base.steps)) else ""
+        return Effect.FLIPS
+    return Effect.CHANGES if list(map(_outcome, other.steps)) != list(map(_outcome, base.steps)) else None
 
 
 def _outcome(step: Step) -> tuple[str, set[str], bool]:
@@ -145,67 +153,61 @@ def _outcome(step: Step) -> tuple[str, set[str], bool]:
 
 def _sentences(found: Ranking, base: Ranking | None = None) -> str:
     """Figures whose outcome is the same as in `base` are left out, except the last, which decides."""
-    names = listed(found.leaders, CASES_MAX)
-    if found.is_open:
-        said = [f"The seeds do not decide between {names}."]
-    elif len(found.leaders) > 1:
-        said = [
-            f"Nothing here decides between {names}." if found.unmeasured else f"It is a draw between {names}."
-        ]
-    else:
-        said = [
-            f"The best is {names}." if found.steps and found.steps[-1].rival else f"There is only {names}."
-        ]
+    parts = [_conclusion(found)]
     narrowed = False
     known = [_outcome(step) for step in base.steps] if base else []
     shown = [step for step in found.steps if _outcome(step) not in known]
     for step in found.steps:
         if step in shown or step is found.steps[-1]:
             among = "Among the leaders, in" if narrowed else "In"
-            said.append(f"{among} {step.figure.noun}, {_clause(step)}.")
+            parts.append(f"{among} {step.figure.noun}, {_clause(step)}.")
         narrowed |= bool(step.rival)
     for noun in found.unmeasured:
-        whose = listed(found.lacking, CASES_MAX) if found.lacking else "all"
-        said.append(
-            f"They cannot be compared in {noun}, which is not measured in every run of {whose}; "
-            "docs/reference/figures.md says when a figure is empty."
-        )
-    return " ".join(said)
+        whose = listed(found.lacking, CASES_MAX) if found.lacking else "each choice"
+        parts.append(f"They cannot be compared in {noun}, which is not measured in every run of {whose}.")
+    return " ".join(parts)
+
+
+def _conclusion(found: Ranking) -> str:
+    names = listed(found.leaders, CASES_MAX)
+    if found.is_open:
+        return f"There is no significant difference between {names}."
+    if len(found.leaders) > 1:
+        return f"Too little data to rank {names}." if found.unmeasured else f"It is a draw between {names}."
+    return f"The best is {names}." if found.steps and found.steps[-1].rival else f"There is only {names}."
 
 
 def _clause(step: Step) -> str:
     names, several = _names(step.best), len(step.best) > 1
     amount = span([rank.mean for rank in step.best], step.figure)
     if not step.rival:
-        return f"{names} {'are alike, with' if several else 'has'} {amount}"
+        return f"{names} {'tie at' if several else 'has'} {amount}"
     others = ", ".join(f"{rank.name} {step.figure.format(rank.mean)}" for rank in (*step.open, *step.worse))
     text = f"{names} {'lead' if several else 'leads'} with {amount} ({others})"
     lag = {rank.name: abs(rank.mean - step.best[0].mean) for rank in (*step.open, *step.worse)}
     steady = [rank for rank in step.worse if any(lag[rank.name] < lag[each.name] for each in step.open)]
-    return (
-        f"{text}; {_names(steady)}, though nearer, is certain to trail, as it varies less" if steady else text
-    )
+    return f"{text}; the smaller lead over {_names(steady)} is significant" if steady else text
 
 
 def _certainty(found: Ranking, seeds: int) -> str:
     if seeds == 1:
-        return "This is one seed, which cannot tell chance from design; give --seeds N."
-    said = [_lead(step) for step in found.steps if step.lead and (step.rival or found.is_draw)]
+        return "Single run. Use --seeds 10 for confidence intervals."
+    parts = [_lead(step) for step in found.steps if step.lead and (step.rival or found.is_draw)]
     for step in found.steps[:-1]:
         if step.figure.share and len(step.best) > 1 and all(rank.mean == 1 for rank in step.best):
             missed = percent(round(unseen_share(seeds), 2))
-            doubt = f"trouble in up to {missed} of all seeds could be missed"
-            said.append(f"A perfect {step.figure.noun} is no proof: {doubt}.")
+            doubt = f"a problem that affects up to {missed} of all seeds could go unnoticed"
+            parts.append(f"A perfect {step.figure.noun} is not a proof: {doubt}.")
     having = {step.figure.noun: len(step.best[0].contender.having(step.figure)) for step in found.steps}
-    said += [
+    parts += [
         f"Only {runs} runs of each have a value for {noun}." for noun, runs in having.items() if runs < seeds
     ]
-    return " ".join([*said, f"Means of {seeds} seeds; intervals have 95 % confidence."])
+    return " ".join([*parts, f"Means of {seeds} seeds, with 95 % confidence intervals."])
 
 
 def _lead(step: Step) -> str:
     def signed(amount: float) -> str:
-        return "-" * (amount < 0) + step.figure.format(abs(amount))
+        return ("-" if amount < 0 else "") + step.figure.format(abs(amount))
 
     assert step.lead is not None
     a, b = step.best[0].name, (step.rival or step.best[-1]).name
@@ -213,56 +215,41 @@ def _lead(step: Step) -> str:
     words = in_words(step.lead, a, b, show)
     if not step.rival and step.lead.conclusion == "undecided":
         possible = f"a difference of up to {show(step.lead.bound)} is possible"
-        words = f"the means of {a} and {b} are alike, but {possible}"
+        words = f"the means of {a} and {b} are similar, but {possible}"
     return f"In {step.figure.noun}, {words}."
 
 
 def _yes_or_no(question: QuestionSettings, cases: Cases) -> Iterator[Line]:
-    found = {
-        case: {
-            asked: {each.name: tally(each, conditions) for each in choices}
-            for asked, conditions in question.yes_if.items()
-        }
-        for case, choices in cases.items()
-    }
+    found = {case: _tallies(question, choices) for case, choices in cases.items()}
+    tallied = [each for answers in found.values() for one in answers.values() for each in one.values()]
     base = found.pop(AS_WRITTEN)
     yield "Answer", "\n".join(f"{asked} {_votes(tallies)}" for asked, tallies in base.items())
     seeds = max(len(each.runs) for each in cases[AS_WRITTEN])
-    runs = "the one run" if seeds == 1 else f"any of {seeds} runs"
-    sure = f"One run is enough for a no. A yes means no exception in {runs}, and is no proof."
-    tallied = (
-        each for answers in (base, *found.values()) for one in answers.values() for each in one.values()
-    )
+    runs = "a single run" if seeds == 1 else f"{seeds} runs"
+    confidence = f"One counterexample gives a no. A yes means that {runs} found none, which is not a proof."
     if any(each.word == "unknown" for each in tallied):
-        sure += (
-            " Unknown means that a run could not measure it, as when nothing arrived or no store was left."
-        )
-    yield "How sure", sure
-    same, turned = [], False
-    for case, answers in found.items():
-        changed = [
-            f"{asked} {_votes(differing)}"
-            for asked, tallies in answers.items()
-            if (
-                differing := {
-                    name: each for name, each in tallies.items() if each.word != base[asked][name].word
-                }
-            )
-        ]
-        turns = any(
-            {each.word, base[asked][name].word} == {"yes", "no"}
-            for asked, tallies in answers.items()
-            for name, each in tallies.items()
-        )
-        turned |= turns
-        if changed:
-            yield "Turns round" if turns else "Changes", f"With {case}: {' '.join(changed)}"
-        else:
-            same.append(case)
-    if same:
+        confidence += " Unknown means that a run could not measure it, for example because nothing arrived."
+    yield "Confidence", confidence
+    changes = {case: _changed_votes(base, answers) for case, answers in found.items()}
+    yield from ((effect.value, f"With {case}: {text}") for case, (effect, text) in changes.items() if effect)
+    if same := [case for case, (effect, _) in changes.items() if effect is None]:
         yield "Same answer", f"With {'; with '.join(same)}."
-    if not turned:
-        yield "Turns round", "In none of these cases." if found else "No other case was tried."
+    yield from _without_flip([effect for effect, _ in changes.values()])
+
+
+def _tallies(question: QuestionSettings, choices: Sequence[Contender]) -> Tallies:
+    tests = question.yes_if.items()
+    return {asked: {each.name: tally(each, test) for each in choices} for asked, test in tests}
+
+
+def _changed_votes(base: Tallies, other: Tallies) -> tuple[Effect | None, str]:
+    sentences, flips = [], False
+    for asked, before in base.items():
+        if changed := {name: each for name, each in other[asked].items() if each.word != before[name].word}:
+            sentences.append(f"{asked} {_votes(changed)}")
+            flips |= any({each.word, before[name].word} == {"yes", "no"} for name, each in changed.items())
+    effect = Effect.FLIPS if flips else Effect.CHANGES
+    return effect if sentences else None, " ".join(sentences)
 
 
 def _votes(tallies: Mapping[str, Tally]) -> str:
@@ -286,8 +273,8 @@ def _reasons(choices: Sequence[Contender], delivery: Criterion | None) -> Iterat
 
     for opening, reason_of in (
         ("Survivors' misses in" if delivery is SURVIVORS else "Misses in", of_misses),
-        ("Delays in storage in", lambda choice: main_storage_reason(choice.runs)),
-        ("At its limit in", lambda choice: main_limit(choice.runs)),
+        ("Storage delays in", lambda choice: main_storage_reason(choice.runs)),
+        ("Bottleneck in", lambda choice: main_limit(choice.runs)),
     ):
         sharing: dict[str, list[str]] = {}
         for each in choices:
@@ -312,15 +299,13 @@ def _of_misses(choice: Contender, choices: Sequence[Contender], delivery: Criter
 
 
 def _broken(cases: Cases) -> Iterator[Line]:
-    """A broken promise is a bug of the protocol, so it is said whichever figures the question has."""
+    """A violated guarantee is a protocol bug, so it is reported for every question."""
     for case, choices in cases.items():
         for each in choices:
             if rows := [run.row for run in each.runs if run.row.get("verdict") == "broken"]:
                 what = [text for key, text in BROKEN_PROMISES.items() if any(row.get(key) for row in rows)]
-                yield (
-                    "Broken",
-                    f"{each.name} broke a promise in {len(rows)} runs of {case!r}: {'; '.join(what)}.",
-                )
+                where = f"{len(rows)} runs of {case!r}"
+                yield "Broken", f"{each.name} violated a guarantee in {where}: {'; '.join(what)}."
 
 
 def _names(ranks: Sequence[Rank]) -> str:

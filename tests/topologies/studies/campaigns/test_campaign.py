@@ -89,25 +89,31 @@ def edited(result, edit):
 
 
 @pytest.mark.parametrize(
-    ("edit", "line"),
+    ("edit", "code", "text"),
     [
-        (lambda run: run.update(state="error", figures={}, row={}), "1 run that ended in an error"),
+        (lambda run: run.update(state="error", figures={}, row={}), "runs-excluded", "1 run that ended"),
         (
             lambda run: run.update(state="not judged") or run["row"].update(validity="invalid"),
-            "1 INVALID run",
+            "runs-excluded",
+            "1 run with an INVALID",
         ),
-        (lambda run: run["figures"].pop("availability"), '"availability": 1 run without'),
-        (lambda run: run["row"].pop("scheduled"), "Those availabilities are left out"),
+        (
+            lambda run: run["figures"].pop("availability"),
+            "runs-excluded",
+            "1 run without a value (availability)",
+        ),
+        (lambda run: run["row"].pop("scheduled"), "old-campaign-runs", "availability excludes them"),
     ],
     ids=["an error", "invalid", "no figure", "an earlier definition"],
 )
-def test_a_run_that_is_left_out_of_a_mean_is_reported(edit, line):
+def test_a_run_that_is_left_out_of_a_mean_is_reported(edit, code, text):
     whole = campaign(CALM)
-    assert not list(wording.left_out(whole))
+    assert not whole.diagnostics
     result = edited(whole, edit)
     found = result.cells[0].figures["availability"]
     assert (found.mean, found.runs, result.counts["runs"]) == (1, 2, 3)
-    assert line in " ".join(wording.left_out(result))
+    assert code in [each.code for each in result.diagnostics]
+    assert text in " ".join(wording.left_out(result))
 
 
 def test_availability_counts_birdhouses_that_died_before_their_first_reading():
@@ -139,7 +145,7 @@ def test_a_sweep_gives_a_heat_map_and_availability_against_mtbf():
     assert often < 0.8 < 0.99 < never
     page = (result.folder / "report.html").read_text()
     assert page.count('aria-label="Availability against MTBF') == 2
-    assert page.count('aria-label="On time, of scheduled: star') == 1
+    assert page.count('aria-label="On-time rate: star') == 1
     assert "<i>" not in page
 
 

@@ -108,7 +108,7 @@ NEVER_BREAKS = {"esp32-cam": 1e12, "raspberry-pi": 1e12, "laptop": 1e12}
         (
             ["unconfirmed", "star"],
             {"lifetime.mtbf_h": NEVER_BREAKS, "links.radio.loss_ratio": 0.1, "sensor.0.period_s": 10},
-            ("star is better than unconfirmed", "comes from the links, and no part from age"),
+            ("star is better than unconfirmed", "comes from the links, with no significant effect"),
         ),
         (["star", "gossip"], {"lifetime.histories": 40}, ("gossip is better than star", "comes from age")),
     ],
@@ -129,7 +129,8 @@ def test_poor_predictions_are_announced(path):
     for loss_ratio, warned in ((0, False), (0.2, True)):
         settings["links.radio.loss_ratio"] = loss_ratio
         study = lifetime(path, architectures=["unconfirmed"], settings=settings, workers=1)
-        assert ("WARNING" in (study.folder / "report.html").read_text(encoding="utf-8")) == warned
+        assert ("poor-predictions" in [each.code for each in study.diagnostics]) == warned
+        assert ("poor-predictions" in (study.folder / "report.html").read_text(encoding="utf-8")) == warned
 
 
 @pytest.mark.parametrize(
@@ -161,4 +162,4 @@ def test_kinds_count_by_their_rates_and_not_by_one_runs_phases(path, seed):
     (found,) = study.outlooks
     assert found.healthy.basis == "sample"
     assert found.healthy.mean == pytest.approx(0.5, abs=0.03)
-    assert "for photograph data with nobody down, caching 0 %" in wording.answer(study)[0]
+    assert "for photograph data with no failures, caching 0 %" in wording.answer(study)[0]

@@ -137,7 +137,7 @@ def test_the_answer(name, tmp_path):
     answer, page = birdhouse.question(name, out=tmp_path / name, workers=1), PAGE.read_text(encoding="utf-8")
     assert with_answer(page, name, answer) == page, f"python -m tools.make_course {name}"
     assert texts(answer.picture) == texts(picture_of(name))
-    assert any(heading == "Turns round" and text.startswith("With ") for heading, text in answer.lines)
+    assert any(heading == "Answer flips" and text.startswith("With ") for heading, text in answer.lines)
     assert "Broken" not in dict(answer.lines)
     globals()[name.replace("-", "_")](answer.means)
 
@@ -192,16 +192,17 @@ def test_new_hosts_get_no_credit_for_clients_that_came_later(tmp_path):
 def test_an_outage_that_the_deciding_figures_hide_gets_a_caution(tmp_path):
     settings = {"fault": [{"at_s": 8, "kind": "crash", "devices": ["store1", "store2"]}]}
     answer = birdhouse.question("propagation", settings=settings, seeds=1, cases=[], out=tmp_path)
-    shares = re.search(r"time available: leader (\d+) %", dict(answer.lines)["Caution"])
+    shares = re.search(r"availability: leader (\d+) %", dict(answer.lines)["Caution"])
     assert int(shares[1]) == approx(50, abs=3)  # until 8 s, of the time from 3 to 13 s
 
 
 def test_the_saved_answer_has_the_warnings(tmp_path):
     said = []
-    birdhouse.question(
+    answer = birdhouse.question(
         "one-failure", settings={"fault.0.at_s": 24}, seeds=1, cases=[], out=tmp_path, say=said.append
     )
-    assert any("counted" in each for each in said)
+    (late,) = (each for each in answer.diagnostics if each.code == "fault-too-late")
+    assert late.labelled() in said
     assert all(each in (tmp_path / "answer.txt").read_text() for each in said)
 
 

@@ -30,9 +30,9 @@ def test_a_later_figure_decides_only_between_equals():
         RANKS, cheap_and_dear([1.0] * 4), loss=cheap_and_dear([0.5] * 4), calm=cheap_and_dear([1.0] * 4)
     )
     assert found["Answer"].startswith("The best is cheap.")
-    assert "up to 53 % of all seeds" in found["How sure"]  # 1 - 0.05 ** (1 / 4)
+    assert "up to 53 % of all seeds" in found["Confidence"]  # 1 - 0.05 ** (1 / 4)
     assert "100 B (dear 900 B)" in found["Answer"]
-    assert found["Turns round"].startswith("With loss: The best is dear.")
+    assert found["Answer flips"].startswith("With loss: The best is dear.")
     assert found["Same winner"] == "With calm. In delivery: 100 % in each."
 
 
@@ -40,7 +40,9 @@ def test_cost_does_not_decide_while_delivery_is_in_doubt():
     far_but_unsure = cheap_and_dear([1.0, 1.0, 1.0, 0.2])
     alike_by_chance = cheap_and_dear([1.0, 0.2, 1.0, 0.2], [0.2, 1.0, 0.2, 1.0])
     for choices in (far_but_unsure, alike_by_chance):
-        assert said(RANKS, choices)["Answer"].startswith("The seeds do not decide between cheap and dear.")
+        assert said(RANKS, choices)["Answer"].startswith(
+            "There is no significant difference between cheap and dear."
+        )
 
 
 def test_nobody_wins_by_cost_if_nothing_is_delivered():
@@ -49,7 +51,7 @@ def test_nobody_wins_by_cost_if_nothing_is_delivered():
 
 def test_a_choice_does_not_win_by_lacking_the_figure_in_its_bad_runs():
     answer = said(RANKS, cheap_and_dear([1.0, None, None, 1.0], [0.9] * 4))["Answer"]
-    assert answer.startswith("Nothing here decides")
+    assert answer.startswith("Too little data to rank")
     assert "not measured in every run of cheap" in answer
 
 
@@ -66,7 +68,7 @@ def test_one_run_is_enough_for_no_and_a_missing_figure_is_no_yes():
     choices = [choice(name, reordered=values) for name, values in columns.items()]
     found = said(ORDER, choices, calm=[choice(name, reordered=[0] * 3) for name in columns])
     assert found["Answer"] == "In order? Yes for a. No for b (in 1 of 3 runs, else yes). Unknown for c."
-    assert found["Turns round"] == "With calm: In order? Yes for b and c."
+    assert found["Answer flips"] == "With calm: In order? Yes for b and c."
 
 
 def test_an_infinite_latency_is_not_below_a_bound():
@@ -76,9 +78,9 @@ def test_an_infinite_latency_is_not_below_a_bound():
 
 def test_nothing_is_said_to_turn_round_from_an_answer_in_doubt():
     found = said(RANKS, cheap_and_dear([1.0, 1.0, 1.0, 0.2]), loss=cheap_and_dear([0.5] * 4))
-    assert "cannot be said" in found["Turns round"]
+    assert "the answer itself is undecided" in found["Answer flips"]
     found = said(RANKS, cheap_and_dear([1.0] * 4), loss=cheap_and_dear([1.0, 1.0, 1.0, 0.2]))
-    assert found["Turns round"].startswith("Perhaps")
+    assert found["Answer flips"].startswith("Perhaps")
 
 
 def test_a_broken_promise_is_said_whatever_was_asked():
@@ -92,10 +94,10 @@ def test_order_is_unknown_if_nothing_arrives_and_that_turns_nothing_round():
 
     found = said(ORDER, arriving(1.0), silence=arriving(0.0))
     assert found["Changes"] == "With silence: In order? Unknown for a."
-    assert found["Turns round"] == "In none of these cases."
+    assert found["Answer flips"] == "In none of these cases."
 
 
 def test_a_choice_that_is_ruled_out_before_a_worse_one_is_explained():
     shares = {"best": [0.9, 0.8], "steady": [0.8, 0.7], "erratic": [0.9, 0.1]}
     choices = [choice(name, scheduled_ratio=values) for name, values in shares.items()]
-    assert "steady, though nearer, is certain to trail" in said(RANKS, choices)["Answer"]
+    assert "the smaller lead over steady is significant" in said(RANKS, choices)["Answer"]

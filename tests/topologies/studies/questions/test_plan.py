@@ -120,7 +120,7 @@ def test_every_change_that_the_course_suggests_is_valid():
     [
         ("", "either `figures` or `yes_if`"),
         ('figures = { sheduled_ratio = "x" }', "did you mean 'scheduled_ratio'"),
-        ('figures = { handovers = "x" }', "neither more nor less"),
+        ('figures = { handovers = "x" }', "neither higher nor lower"),
         ('yes_if = { a = { lost = "few" } }', "question.yes_if.a.lost"),
         (FIGURES + "case.x = { network.birdhouse = 3 }", "in the case 'x': unknown key"),
         (FIGURES + 'case.x = { architectures = ["star"] }', "changes the choices"),
@@ -155,7 +155,7 @@ def test_what_a_case_changes_is_said_with_the_values_of_this_network():
 
 
 def test_a_bad_setting_is_not_blamed_on_the_file():
-    with pytest.raises(InputError, match="as set outside the file: unknown key"):
+    with pytest.raises(InputError, match="invalid override: unknown key"):
         plan_question(questions.file_of("connect"), OWN, [("network.birdhouse", 3)])
 
 
@@ -165,15 +165,15 @@ def test_a_choice_that_is_cheap_because_it_delivers_less_gets_a_caution(tmp_path
         file, settings={"links.radio.loss_ratio": 0.3}, out=tmp_path / "out", workers=1
     )
     assert "unconfirmed" in answer.leaders[AS_WRITTEN]
-    assert "leave out the share on time: unconfirmed" in dict(answer.lines)["Caution"]
+    assert "ignores the on-time rate: unconfirmed" in dict(answer.lines)["Caution"]
 
 
 def test_a_deadline_that_shortens_the_counted_time_is_said():
     plan = plan_question(questions.file_of("one-failure"), overrides=[("deadline_s", 20)], seeds=1, cases=[])
-    assert "Counted from 3 to 8 s" in plan.about
+    assert "Measured from 3 to 8 s" in plan.about
 
 
 def test_a_case_that_spells_the_same_network_differently_is_left_out():
     own = {"network": {"shape": "line", "birdhouses": 3}}
     plan = plan_question(questions.file_of("one-failure"), own, seeds=1)
-    assert "The case 'no second uplink' is left out, because it changes nothing." in plan.remarks
+    assert "The case 'no second uplink' is skipped, because it changes nothing." in plan.remarks

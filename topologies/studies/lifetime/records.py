@@ -1,0 +1,89 @@
+"""The results of `birdhouse lifetime`, as stored in `lifetime.json`. Intervals have 95 % confidence."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from topologies.spec.lifetime import LifetimeSettings
+from topologies.statistics.differences import Difference
+from topologies.statistics.estimates import Estimate
+from underlay.diagnostics import Diagnostic
+
+
+class StateCheck(msgspec.Struct, frozen=True):
+    """The predicted and the measured delivery ratio of one network state."""
+
+    down: tuple[str, ...]
+    time_ratio: float
+    predicted: float
+    measured: float
+
+
+class Outlook(msgspec.Struct, frozen=True, kw_only=True):
+    """The projection for one architecture."""
+
+    architecture: str
+    healthy_ratio: float
+    """On-time delivery with no failures: the mean of `healthy`."""
+    delivery_ratio: Estimate
+    """Observations that reach a sink on time, of those that the whole colony would generate."""
+    periods: tuple[Estimate, ...]
+    """The same in equal parts of the time, with the range of the middle 80 % of the histories."""
+    down_ratio: dict[str, float]
+    """A birdhouse's share of time down, by cause."""
+    replaced_per_year: dict[str, float]
+    data_loss: Estimate
+    """The probability that all disks with some stored data are ever broken together."""
+    history_margin: float
+    sampling_margin: float
+    """The parts of the interval of `delivery_ratio`: from the number of histories, and of states run."""
+    power_shift_ratio: float
+    """The largest rise of a battery's load in any state that ran. The model assumes none."""
+    states: int
+    """Distinct network states in all histories."""
+    runs: int
+    checks: tuple[StateCheck, ...]
+    settings: dict[str, Any] = {}
+    """The values of the swept keys."""
+    years: float | None = None
+    healthy: Estimate | None = None
+    """On-time delivery with no failures, over several seeds. None in studies that ran one."""
+    majority_loss: Estimate | None = None
+    """The probability that a Paxos group ever lacks a majority of its disks. None for other stores."""
+    observations: int | None = None
+    """The number of observations in one short run."""
+    healthy_by_kind: dict[str, float] = {}
+    """On-time delivery of each kind of data with no failures."""
+
+
+class Lead(msgspec.Struct, frozen=True, kw_only=True):
+    """The architecture with the highest mean against another, in the same histories and seeds."""
+
+    settings: dict[str, Any]
+    best: str
+    other: str
+    delivery: Difference
+    """Over the years."""
+    healthy: Difference
+    """With no failures. This part of the lead comes from the links and the protocols, not from age."""
+
+
+class StudyRecord(msgspec.Struct, frozen=True, kw_only=True):
+    """The contents of `lifetime.json`."""
+
+    name: str
+    folder: Path
+    seed: int
+    birdhouses: int
+    settings: LifetimeSettings
+    outlooks: tuple[Outlook, ...]
+    command: str = ""
+    format: int = 1
+    leads: tuple[Lead, ...] = ()
+    sweep: dict[str, tuple[Any, ...]] = {}
+    """The swept keys. `settings`, `birdhouses` and `spec.toml` have their first values."""
+    diagnostics: tuple[Diagnostic, ...] = ()
+    """Warnings and assumptions about the spec and the predictions."""
