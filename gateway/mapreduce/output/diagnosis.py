@@ -164,7 +164,7 @@ def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result)
             yield rules.NO_MATCH(f"with the same key and near enough in time, {problem}")
     elif isinstance(grouping := job.operator, Grouping):
         _check_key(source, grouping, tables, result)
-        yield from map(rules.UNRELIABLE_GAPS, _sequence_problems(grouping, tables, result))
+        yield from (rules.UNRELIABLE_GAPS(each) for each in _sequence_problems(grouping, tables, result))
         yield from _missing_fields(grouping, tables, result)
 
 

@@ -66,7 +66,8 @@ def with_second_pass(path: Path, layout: Layout) -> Layout:
                 later |= {line: begins for line, _ in hour}
                 notes.append(_ONE_PASS_NOTE + ("second" if begins else "first"))
     runs = (list(lines) for second, lines in groupby(sorted(later), later.get) if second)
-    layout = layout.noting(*map(rules.REPEATED_HOUR, notes), replacing=rules.REPEATED_HOUR)
+    diagnostics = [rules.REPEATED_HOUR(each) for each in notes]
+    layout = layout.noting(*diagnostics, replacing=rules.REPEATED_HOUR)
     return replace(layout, second_pass=tuple((lines[0], lines[-1]) for lines in runs))
 
 

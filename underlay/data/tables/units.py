@@ -93,7 +93,8 @@ def with_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], used: Sequen
             base, others = min(of_kind[kind].items())
             target = base if base in others else min(others)
             problems.append(f"{kind or 'the value'} has no unit here, but is mixed with values in {target}")
-        layout = layout.noting(*map(rules.MIXED_UNITS, problems), *_about_headings(layout, headings))
+        diagnostics = [rules.MIXED_UNITS(each) for each in problems]
+        layout = layout.noting(*diagnostics, *_about_headings(layout, headings))
         found.append(replace(layout, units=units))
     return found
 
