@@ -194,7 +194,7 @@ def _diagnostics(books: Books) -> Iterator[Diagnostic]:
     yield from books.trace.programs.diagnostics()
     if not books.trace.complete:
         yield rules.TRUNCATED_TRACE("the trace ends before the run did")
-    yield from map(rules.UNCERTAIN_REASON, _uncertainties(books))
+    yield from (rules.UNCERTAIN_REASON(each) for each in _uncertainties(books))
 
 
 def _uncertainties(books: Books) -> Iterator[str]:

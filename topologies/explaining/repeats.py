@@ -76,7 +76,7 @@ def repeats(
         notes.append(f"only the first {SUSPECTS_MAX} of {len(groups)} suspects were tested individually")
     if len(groups) != 1 or not all(_is_among(*each, *groups.values()) for each in tables):
         found.append(repeat("any fault", ()))
-    return tuple(found), list(map(rules.PARTIAL_TEST, notes))
+    return tuple(found), [rules.PARTIAL_TEST(each) for each in notes]
 
 
 def stored_experiment(spec: Spec, folder: Path, manifest: Manifest, *, trust: bool) -> Experiment:

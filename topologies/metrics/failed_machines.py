@@ -12,7 +12,6 @@ from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list
 
 SETS_MAX = 10
-NAMES_MAX = 20
 
 
 def failed_machine_diagnostics(runs: Sequence[tuple[Manifest, Summary]]) -> Iterator[Diagnostic]:

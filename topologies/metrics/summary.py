@@ -45,6 +45,7 @@ from topologies.rules import runs as rules
 from underlay.diagnostics import Diagnostic, grouped, report, texts
 from underlay.errors import InputError
 from underlay.simulation.collector import rare_collections
+from underlay.wording import counted
 
 SCHEMA_VERSION = 3
 
@@ -200,7 +201,8 @@ def read_summary(folder: Path) -> Summary:
         if summary.schema == SCHEMA_VERSION:
             stored, is_fresh = summary, path.stat().st_mtime_ns >= newer
     if stored and not stored.diagnostics:  # Earlier releases stored only texts.
-        stored = _diagnosed(stored, Manifest.read(folder), map(rules.LEGACY_WARNING, stored.health.warnings))
+        legacy = [rules.LEGACY_WARNING(each) for each in stored.health.warnings]
+        stored = _diagnosed(stored, Manifest.read(folder), legacy)
     current = stored if stored and is_fresh and stored.revision >= figures.REVISION else None
     if current and has_end_record(folder):
         return current
@@ -305,10 +307,8 @@ def _diagnosed(summary: Summary, manifest: Manifest, in_trace: Iterable[Diagnost
         *incidents.first_of(rules.PROCESS_DIED, [f"on {each}" for each in summary.health.ended_processes]),
         *(rules.RUN_REPEATED(f"an earlier attempt was discarded: {why}") for why in manifest.set_aside),
     ]
-    found = [
-        *manifest.validity_diagnostics(),
-        *(manifest.diagnostics or map(rules.LEGACY_NOTE, manifest.notes)),
-    ]
+    found = manifest.validity_diagnostics()
+    found += manifest.diagnostics or [rules.LEGACY_NOTE(each) for each in manifest.notes]
     found += (replace(each, architectures=(manifest.architecture,)) for each in during)
     return replace(summary, diagnostics=grouped(each for each in found if each.code not in manifest.ignore))
 
@@ -321,9 +321,7 @@ def _storage_diagnostics(summary: Summary) -> Iterator[Diagnostic]:
         what = "a disk was lost" if loss.kind == "lose-disk" else "a disk was corrupted"
         yield rules.DATA_LOST(what, subjects=[f"{loss.device} at {loss.at_s:.0f} s"])
     if summary.clients and (writes := summary.clients.unpropagated):
-        message = (
-            f"a live replica still lacked {writes} writes at the end, so propagation is slower than shown"
-        )
+        message = f"propagation times omit {counted(writes, 'write')} that a live replica lacked at the end"
         yield rules.REPLICA_BEHIND(message, magnitude=writes)
     if summary.clients and summary.tier_cost and not summary.changes:
         for name, host in summary.tier_cost.hosts.items():

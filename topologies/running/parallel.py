@@ -16,17 +16,9 @@ from typing import Any
 from underlay.errors import InputError, Unavailable
 from underlay.kernel.system import LINUX, cores
 from underlay.simulation.collector import rare_collections
-from underlay.support.pool import Item, Result, Workers, process_pool
+from underlay.support.pool import Workers, process_pool
 
 WORKERS_MAX = 1024
-
-
-def parallel_map(
-    function: Callable[[Item], Result], items: Iterable[Item], workers: int | None = None
-) -> Iterator[Result]:
-    """`map` over `workers` processes, by default one per core."""
-    with local_workers(workers) as pool:
-        yield from pool.map(function, items)
 
 
 def worker_count(asked: int | None = None) -> int:

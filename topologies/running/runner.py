@@ -144,7 +144,8 @@ def record_run(
 
         audit(experiment.protocol, folder / "trace.jsonl")
     fields = {"dilation": made.factor, "set_aside": made.set_aside, "ports": plan.ports(), **fields}
-    found = [*made.diagnostics, *map(rules.EMULATOR_LIMIT, made.validity.health.get("findings", ()))]
+    found = [rules.EMULATOR_LIMIT(each) for each in made.validity.health.get("findings", ())]
+    found += made.diagnostics
     if made.factor > 1 and experiment.architecture == "star":
         found.append(rules.DILATED_ACKS("delayed ACKs are not dilated, so TCP may send a third more bytes"))
     manifest = _with_diagnostics(replace(manifest_of(experiment, chosen, made.validity), **fields), found)

@@ -332,7 +332,8 @@ def test_a_report_pools_only_like_runs_and_each_once(tmp_path):
     assert combined([one, two])[1:] == (["unconfirmed"] * 2, [])
     assert combined([one, lossy]).names == ["unconfirmed in one", "unconfirmed in lossy"]
     page = topologies.report([one, lossy], tmp_path / "page.html").read_text()
-    assert "The folders differ in links.radio.loss_ratio." in page
+    assert "folders-differ" in page
+    assert "(links.radio.loss_ratio)" in page
     swept = compared("swept", settings={"seed": [2, 3]})
     assert combined([two, swept])[1:] == (["unconfirmed"] * 3, [])
 

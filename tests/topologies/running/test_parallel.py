@@ -7,8 +7,13 @@ from itertools import count, islice
 
 import pytest
 
-from topologies.running.parallel import local_workers, parallel_map, worker_count
+from topologies.running.parallel import local_workers, worker_count
 from underlay.errors import InputError, RunFailed
+
+
+def parallel_map(function, items, workers):
+    with local_workers(workers) as pool:
+        yield from pool.map(function, items)
 
 
 @pytest.mark.parametrize("workers", [1, 2])
@@ -35,10 +40,10 @@ def test_a_worker_that_dies_is_an_error():
 def test_a_script_needs_no_main_guard_and_its_workers_die_with_it(tmp_path):
     script = tmp_path / "mine.py"
     script.write_text(
-        "from topologies.running.parallel import parallel_map\n"
+        "from topologies.running.parallel import local_workers\n"
         "print('once', flush=True)\n"
         "busy = 'import os, time; os.write(2, b\"busy\"); time.sleep(1e6)'\n"
-        "list(parallel_map(exec, [busy, busy], workers=2))\n"
+        "with local_workers(2) as pool: list(pool.map(exec, [busy, busy]))\n"
     )
     with subprocess.Popen([sys.executable, script], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as parent:
         assert parent.stderr.read(8) == b"busybusy"

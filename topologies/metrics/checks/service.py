@@ -191,7 +191,7 @@ def ran_ahead(trace: TraceData) -> str:
         return ""
     return (
         f"The fast clock of {source} generated its observations up to {ahead_s:.1f} s early, "
-        "so they say nothing about the end of the measurement window."
+        "so they do not cover the end of the measurement window."
     )
 
 

@@ -10,6 +10,7 @@ from topologies.rules import runs as rules
 from underlay.diagnostics import Diagnostic
 from underlay.support.intervals import Period
 from underlay.trace import Record
+from underlay.wording import counted
 
 
 class ProgramRecords:
@@ -22,7 +23,7 @@ class ProgramRecords:
 
     def diagnostics(self) -> list[Diagnostic]:
         kinds = "; ".join(
-            f"{count:,} {'line' if count == 1 else 'lines'} ({problem}), "
+            f"{counted(count, 'line')} ({problem}), "
             f"first on {self._first[problem]['device']}: {self._first[problem]['example']!r}"
             for problem, count in self._ignored.items()
         )

@@ -415,7 +415,7 @@ def test_one_fault_is_one_reason_for_its_own_source_and_those_behind_it(run):
 
 def test_a_lost_disk_is_told_as_a_loss(run):
     why = run(fault=[fault("lose-disk", 10, "sink"), fault("crash", 10, "sink", for_s=1)]).why()
-    assert "storage lost 20, because the disk of the sink was lost" in why.answer
+    assert "20 were lost in storage, because the disk of the sink was lost" in why.answer
     assert why.storage_reasons[0].faults == ("lose-disk sink at 10.0 s",)
 
 
