@@ -183,7 +183,7 @@ def test_a_comparison_speaks_of_the_clients(tmp_path, capsys):
         ("client = [{ zipf_exponent = 1 }]", {}, "no effect on uniform keys"),
         ("client = [{ start_s = 9 }]", {}, "would start at 9 s and stop at 8 s"),
         ("client = [{ rate_per_s = 1e5, count = 1000 }]", {}, "calls are too many"),
-        ('change = [{ at_s = 5, kind = "join" }]', {}, "cannot join"),
+        ('change = [{ at_s = 5, kind = "join" }]', {}, "not support join"),
         ('change = [{ at_s = 5, kind = "join", hosts = ["store1", "store2", "store9"] }]', SHARDED, "store9"),
         (
             'change = [{ at_s = 5, kind = "leave", group = "g1" }]',

@@ -148,7 +148,7 @@ def test_check_refuses_a_program_that_cannot_start(source, message, tmp_path):
 )
 def test_check_warns_of_a_missing_file_of_any_program(argv, warned, tmp_path):
     path = spec_with(tmp_path, more=f'program = [{{ name = "p", devices = "hub", argv = {argv} }}]')
-    assert any("program[0].argv" in each for each in topologies.check(path).warnings) == warned
+    assert any(each.key == "program[0].argv" for each in topologies.check(path).diagnostics) == warned
 
 
 def test_programs_are_placed_by_role_and_find_the_specs_folder(tmp_path):
@@ -200,5 +200,5 @@ def test_auto_does_not_fall_back_to_the_simulation(tmp_path, monkeypatch):
 def test_a_dilation_that_the_programs_may_ignore_is_warned_of(tmp_path):
     path = spec_with(tmp_path)
     for factor, warned in (("auto", False), (4, True)):
-        warnings = topologies.check(path, settings={"fabric.dilation": factor}).warnings
-        assert any("BIRDHOUSE_DILATION" in each for each in warnings) == warned
+        warnings = topologies.check(path, settings={"fabric.dilation": factor}).diagnostics
+        assert any(each.code == "program-clock" for each in warnings) == warned

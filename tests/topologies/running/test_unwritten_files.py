@@ -20,5 +20,5 @@ def test_a_simulated_lines_destination_says_that_it_writes_no_file(tmp_path):
     (tmp_path / "lines.toml").write_text(SPEC)
     command = [*COMMAND, "run", "lines.toml", "-a", "star", "--fabric", "simulation"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True)
-    assert "the destination copy writes no files in the simulation" in done.stderr
+    assert "[files-not-written]" in done.stderr
     assert not list(tmp_path.rglob("copy*.jsonl"))
