@@ -19,7 +19,7 @@ from topologies.studies.campaigns.coverage import read_coverage
 from topologies.studies.campaigns.folder import CampaignFolder
 from topologies.studies.campaigns.trial import FIGURES, STATES, Outcome
 from underlay.diagnostics import Diagnostic, texts
-from underlay.wording import abridged_list
+from underlay.wording import abridged_list, counted
 
 FAULTS_SHOWN = 20
 NAMES_MAX = 20
@@ -54,10 +54,10 @@ def answer(campaign: CampaignFolder) -> list[str]:
             runs.append(run._replace(exact=whole and campaign.is_exact(outcome.number)))
     first, *details = answer_to(runs) if runs else ["There is no answer: every run ended in an error."]
     if failing:
-        ended = f"{_counted(failing.total(), 'run')} of {' and '.join(failing)} ended in an error"
+        ended = f"{counted(failing.total(), 'run')} of {' and '.join(failing)} ended in an error"
         first = f"{ended}, so only the other architectures are compared. {first}"
     elif runs and (errors := campaign.counts["error"]):
-        first = f"{first[:-1]}; this excludes {_counted(errors, 'run')} that ended in an error."
+        first = f"{first[:-1]}; this excludes {counted(errors, 'run')} that ended in an error."
     return [first, verdicts(campaign), *details]
 
 
@@ -65,7 +65,7 @@ def verdicts(campaign: CampaignFolder) -> str:
     counts = campaign.counts
     labels = {"error": "ended in an error"}
     states = [f"{counts[state]:,} {labels.get(state, state)}" for state in STATES if counts[state]]
-    text = f"{_counted(counts['runs'], 'run')}: {', '.join(states)}."
+    text = f"{counted(counts['runs'], 'run')}: {', '.join(states)}."
     unmet = counts["failed"] - counts["broken"] - counts["error"]
     return f"{text} {unmet:,} missed an expectation." if unmet else text
 
@@ -79,16 +79,16 @@ def exclusions(campaign: CampaignFolder) -> Iterator[Diagnostic]:
     counts, shown = campaign.counts, _shown_figures(campaign)
     for state, reason in (("error", "that ended in an error"), ("invalid", "with an INVALID emulation")):
         if counts[state]:
-            yield rules.RUNS_EXCLUDED(f"the means exclude {_counted(counts[state], 'run')} {reason}")
+            yield rules.RUNS_EXCLUDED(f"the means exclude {counted(counts[state], 'run')} {reason}")
     old, lacking = 0, Counter[str]()
     for outcome in campaign.outcomes():
         old += outcome.predates_ledger
         if outcome.row and not outcome.invalid:
             lacking.update(name for name in shown if name not in outcome.figures)
     for name, runs in lacking.items():
-        yield rules.RUNS_EXCLUDED(f"a mean excludes {_counted(runs, 'run')} without a value", subjects=[name])
+        yield rules.RUNS_EXCLUDED(f"a mean excludes {counted(runs, 'run')} without a value", subjects=[name])
     if old:
-        message = f"{_counted(old, 'run')} of an earlier release defined availability differently"
+        message = f"{counted(old, 'run')} of an earlier release defined availability differently"
         yield rules.OLD_RUNS(message, "The mean availability excludes them." if campaign.has_ledger else "")
 
 
@@ -114,7 +114,7 @@ def notes(campaign: CampaignFolder) -> Iterator[str]:
     if "exact" in bases:
         yield '"All sets" covers every set of failed machines. Packet loss still varies by seed.'
     if unchecked := counts["safe"] + counts["degraded"] - counts["promises_kept"]:
-        yield f"In {_counted(unchecked, 'run')}, a guarantee could not be checked; summary.csv says why."
+        yield f"In {counted(unchecked, 'run')}, a guarantee could not be checked; summary.csv says why."
     if campaign.grid.design.kill:
         yield from _coverage(campaign)
 
@@ -159,14 +159,14 @@ def worst_rows(campaign: CampaignFolder) -> list[Row]:
 def findings(campaign: CampaignFolder) -> Iterator[Finding]:
     by_number = {each.number: each for each in campaign.shrunk}
     for outcome, runs in campaign.findings:
-        title = f"{', '.join(outcome.failures)} in {_counted(runs, 'run')}; worst: {_run(campaign, outcome)}"
+        title = f"{', '.join(outcome.failures)} in {counted(runs, 'run')}; worst: {_run(campaign, outcome)}"
         if (shrunk := by_number.get(outcome.number)) is None:
             advice = "Raise --shrink to minimise this failure too."
             if outcome.timeout_s:
                 advice = "The report shows where it stopped. Resume with a larger --timeout to retry it."
             yield Finding(title, [outcome.sentence, advice], [], "", outcome.traceback)
             continue
-        size = f"Shrunk from {_counted(shrunk.faults_before, 'fault')} to {len(shrunk.faults)}."
+        size = f"Shrunk from {counted(shrunk.faults_before, 'fault')} to {len(shrunk.faults)}."
         faults = [_fault(**fault) for fault in shrunk.faults[:FAULTS_SHOWN]]
         if more := shrunk.faults[FAULTS_SHOWN:]:
             faults.append(f"and {len(more)} more")
@@ -208,7 +208,3 @@ def _fault(at_s: float, kind: str, device: str = "", for_s: float | None = None,
     options = (f"{key}={value}" for key, value in keys.items() if key != "streams")
     words = [kind, device, *options, f"for {for_s:g} s" if for_s else ""]
     return f"at {at_s:g} s: {' '.join(filter(None, words))}"
-
-
-def _counted(number: int, noun: str) -> str:
-    return f"1 {noun}" if number == 1 else f"{number:,} {noun}s"
