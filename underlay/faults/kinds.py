@@ -85,7 +85,7 @@ class Degrade(LinkFault, frozen=True, tag="degrade"):
         whole = {name: value for name, value in self.changes.items() if name in WHOLE_LINK_KEYS}
         for name, value in whole.items():
             if value % 1:
-                raise ValueError(f"{name} = {value} is not a whole number")
+                raise ValueError(f"{name} = {value} is not an integer")
         return replace(spec, **self.changes | {name: int(value) for name, value in whole.items()})
 
 
@@ -158,9 +158,9 @@ class SlowDisk(DeviceFault, frozen=True, tag="slow-disk"):
     clause = "the disk of {} was slow"
     graded = True
     no_effect = "the disk is not slow"
-    factor: Annotated[float, Key("a commit's time, as a multiple of this disk's", Meta(ge=0, le=1e6))] = 1.0
+    factor: Annotated[float, Key("commit latency, as a multiple of normal", Meta(ge=0, le=1e6))] = 1.0
     commit_ms: Annotated[
-        float | UnsetType, Key("a commit's time, in place of `factor`", Meta(gt=0, le=600_000))
+        float | UnsetType, Key("commit latency, instead of `factor`", Meta(gt=0, le=600_000))
     ] = UNSET
 
     @property
@@ -232,7 +232,7 @@ class SkewClock(DeviceFault, frozen=True, tag="skew-clock"):
     clause = "the clock of {} was wrong"
     graded = True
     offset_s: Annotated[float, Key("how far the clock is ahead", Meta(ge=-1e9, le=1e9))] = 0.0
-    drift_ppm: Annotated[float, Key("how much too fast the clock runs", Meta(ge=-5e5, le=1e6))] = 0.0
+    drift_ppm: Annotated[float, Key("the clock's drift; positive is fast", Meta(ge=-5e5, le=1e6))] = 0.0
 
     @classmethod
     def check_keys(cls, given: Collection[str]) -> None:
@@ -274,7 +274,7 @@ class FrameFault(LinkFault, frozen=True):
     """Hits some of the frames between two neighbours. A `ratio` of 0 ends it."""
 
     graded = True
-    ratio: Annotated[float, Key("the share of the frames that is hit", Meta(ge=0, le=1), "0.2")] = 0.0
+    ratio: Annotated[float, Key("the fraction of frames affected", Meta(ge=0, le=1), "0.2")] = 0.0
 
     @property
     def is_neutral(self) -> bool:
@@ -291,7 +291,7 @@ class ReorderFrames(FrameFault, frozen=True, tag="reorder-frames"):
     """The share `ratio` of the frames is `delay_ms` late, so that later ones overtake it."""
 
     clause = "the link {} reordered frames"
-    delay_ms: Annotated[float, Key("how late a frame is, by default 100", Meta(gt=0, le=60_000))] = 100.0
+    delay_ms: Annotated[float, Key("a frame's extra delay, by default 100", Meta(gt=0, le=60_000))] = 100.0
 
 
 class CorruptFrames(FrameFault, frozen=True, tag="corrupt-frames"):

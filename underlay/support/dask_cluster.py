@@ -1,10 +1,10 @@
 """Runs calls on Dask, and reports the loss of the scheduler or of all workers as one error.
 
-Dask itself waits for ever for a new worker, and reports a lost scheduler in a different way for each call.
+Dask itself waits forever for a new worker, and reports a lost scheduler in a different way for each call.
 So every wait for a result also waits for a watchdog, which runs on the event loop of Dask's client.
 """
 
-# This is no node, so it may use threads and clocks; Dask is an extra.
+# This is not a node, so it may use threads and clocks; Dask is an extra.
 # ruff: noqa: TID251, PLC0415
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ class DaskCluster:
 
         if self._watchdog is None:
             self._watchdog = asyncio.create_task(self._watch())
-        # As a result instead of an exception, an error that comes after the watchdog's is not logged.
+        # With return_exceptions, asyncio does not log an error that arrives after the watchdog fired.
         fetch = asyncio.gather(self._client.gather(list(tasks), asynchronous=True), return_exceptions=True)
         either: list[asyncio.Future[Any]] = [fetch, self._watchdog]
         await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)

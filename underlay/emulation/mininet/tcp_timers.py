@@ -51,7 +51,7 @@ def slow_down_handshakes(run: str, record: Callable[[Path], None]) -> list[str]:
         set_syn_timeout(cgroups.enter_run(run, record), dilation.real_s(SYN_TIMEOUT_S))
     except OSError as error:
         return [
-            f"TCP repeats a SYN after {SYN_TIMEOUT_S / dilation.factor():.2g} s instead of 1 s, "
+            f"TCP resends a SYN after {SYN_TIMEOUT_S / dilation.factor():.2g} s instead of 1 s, "
             f"because a BPF program cannot be attached to a control group here: {error.strerror}"
         ]
     return []

@@ -21,7 +21,7 @@ from underlay.plan import DevicePlan, Plan
 Hops = Mapping[str, Mapping[str, int]]
 """`hops[source][destination]`."""
 
-_TOO_FAST = "cannot create control groups, so the devices' processors are not slowed down with the clock"
+_NO_CGROUPS = "cannot create control groups, so CPU shares, memory limits and CPU dilation are off"
 
 
 class Assembly:
@@ -112,10 +112,7 @@ class Assembly:
         made = Processor(
             device.cpu_share, lambda share: limit(run, device.name, share, device.memory_mb, record)
         )
-        if made.cgroup is None and (device.cpu_share or device.memory_mb):
-            findings.append(
-                f"{device.name}: cannot create a control group, so CPU share and memory are not limited"
-            )
-        elif made.cgroup is None and made.planned and _TOO_FAST not in findings:
-            findings.append(_TOO_FAST)
+        is_limited = device.cpu_share or device.memory_mb or made.planned
+        if is_limited and made.cgroup is None and _NO_CGROUPS not in findings:
+            findings.append(_NO_CGROUPS)
         return made

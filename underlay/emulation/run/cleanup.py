@@ -21,6 +21,7 @@ import msgspec
 
 from underlay.errors import InputError
 from underlay.kernel.processes import Identity
+from underlay.kernel.users import sudo_caller
 
 FAILED = "FAILED"
 """Name of the file in a run's folder that says why the run failed."""
@@ -188,14 +189,12 @@ def remove(directory: Path, *, keep_logs: bool = False) -> list[str]:
 
 def chown_to_sudo_user(path: Path) -> None:
     """Under sudo, recursively give `path` to the user who called sudo."""
-    user = os.environ.get("SUDO_UID")
-    if user is None or os.geteuid() != 0:
+    if (caller := sudo_caller()) is None:
         return
-    group = os.environ.get("SUDO_GID", "-1")
     paths = [path, *path.rglob("*")] if path.is_dir() and not path.is_symlink() else [path]
     for each in paths:
         with suppress(OSError):
-            os.chown(each, int(user), int(group), follow_symlinks=False)
+            os.chown(each, caller.uid, caller.gid, follow_symlinks=False)
 
 
 def in_use(directory: Path) -> bool:
@@ -240,7 +239,7 @@ def _is_own(entries: list[Entry]) -> bool:
 
 
 def _user() -> int:
-    return int(os.environ.get("SUDO_UID", os.getuid()))
+    return caller.uid if (caller := sudo_caller()) else os.getuid()
 
 
 def _working_directory() -> str:

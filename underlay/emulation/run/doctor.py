@@ -10,6 +10,7 @@ import struct
 import subprocess
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Literal
 
 import msgspec
@@ -21,10 +22,14 @@ from underlay.kernel.namespace import Namespace
 from underlay.kernel.processes import FORBIDDEN_HINT, fork, fork_init, open_pidfd, wait_for_exit
 from underlay.kernel.realtime import become_realtime
 from underlay.kernel.rtnetlink import LOOPBACK, NetlinkError, Request, attribute
+from underlay.kernel.system import is_root
 from underlay.kernel.tap import DEVICE as TUN
 from underlay.kernel.tap import open_tap
+from underlay.wording import counted
 
 Need = Literal["emulation", "star", "extra"]
+RARELY_NEEDED = ("netem", "HTB", "mnexec")
+"""No run needs these by default, so their remedies are not worth showing."""
 
 
 class Finding(msgspec.Struct, frozen=True):
@@ -76,33 +81,20 @@ def require_netem() -> None:
 
 
 def _root() -> Finding:
-    good = _is_root()
+    good = is_root()
     detail = "running as root" if good else f"running as user {os.geteuid()}"
     return Finding("root", good, detail, "emulation", "run it with sudo")
 
 
-def _is_root() -> bool:
-    return os.geteuid() == 0
-
-
-def _mininet() -> Finding:
-    good = importlib.util.find_spec("mininet") is not None
+def _package(name: str) -> Finding:
+    good = importlib.util.find_spec(name.lower()) is not None
     detail = "the Python package is installed" if good else "the Python package is not installed"
-    return Finding("Mininet", good, detail, "emulation", "pip install mininet")
-
-
-def _uvloop() -> Finding:
-    good = importlib.util.find_spec("uvloop") is not None
-    detail = "the Python package is installed" if good else "the Python package is not installed"
-    return Finding("uvloop", good, detail, "emulation", "pip install uvloop")
+    return Finding(name, good, detail, "emulation", f"pip install {name.lower()}")
 
 
 def _pidfds() -> Finding:
-    def probe() -> str:
-        os.close(open_pidfd(os.getpid()))
-        return ""
-
-    return _tried("pidfd", probe, "the end of a process can be awaited", "use Linux 5.3 or later")
+    detail = "process exits can be monitored"
+    return _tried("pidfd", lambda: os.close(open_pidfd(os.getpid())), detail, "use Linux 5.3 or later")
 
 
 def _namespaces() -> Finding:
@@ -116,23 +108,22 @@ def _namespaces() -> Finding:
 
 
 def _taps() -> Finding:
-    def probe() -> str:
+    def probe() -> None:
         namespace = Namespace.open()
         os.close(open_tap(namespace, "probe"))
         namespace.close()
-        return ""
 
     return _tried(
         "TUN/TAP", probe, f"{TUN} can create interfaces", "modprobe tun; in a container, pass /dev/net/tun"
     )
 
 
-def _tried(name: str, probe: Callable[[], str], detail: str, remedy: str) -> Finding:
+def _tried(name: str, probe: Callable[[], str | None], detail: str, remedy: str) -> Finding:
     try:
         problem = probe()
     except (OSError, BirdhouseError) as error:
         problem = error.problem if isinstance(error, Unavailable) else str(error)
-    remedy = remedy if _is_root() else "run it with sudo"  # Other causes show only as root.
+    remedy = remedy if is_root() else "run it with sudo"  # Other causes show only as root.
     return Finding(name, not problem, problem or detail, "emulation", remedy)
 
 
@@ -193,35 +184,27 @@ def _mnexec() -> Finding:
 
 def _control_groups() -> Finding:
     hierarchies = [CGROUPS / name for name in ("cpu", "memory") if (CGROUPS / name).is_dir()] or [CGROUPS]
-    good = _is_root() and all(os.access(path, os.W_OK) for path in hierarchies)
-    detail = (
-        "CPU share and memory of a device can be limited" if good else "control groups are read-only here"
-    )
+    good = is_root() and all(os.access(path, os.W_OK) for path in hierarchies)
+    detail = "CPU and memory limits are available" if good else "control groups are read-only here"
     return Finding("control groups", good, detail, "extra", "mount them writable to enable limits")
 
 
 def _realtime() -> Finding:
     """Check in a child, so that this process keeps its priority."""
-
-    def probe() -> None:
-        os._exit(0 if become_realtime(1) else 1)
-
-    good = wait_for_exit(fork(probe)) == 0
-    detail = "SCHED_FIFO is allowed" if good else "refused: on a busy machine links will be late"
+    good = wait_for_exit(fork(lambda: os._exit(0 if become_realtime(1) else 1))) == 0
+    detail = "SCHED_FIFO is allowed" if good else "not allowed; a busy machine will add link delay"
     return Finding("real-time priority", good, detail, "extra", "allow SCHED_FIFO (ulimit -r, CAP_SYS_NICE)")
 
 
 def _cores() -> Finding:
     cores = len(os.sched_getaffinity(0))
-    detail = f"{cores} core{'s' if cores != 1 else ''}"
-    return Finding(
-        "processors", cores >= 2, detail, "extra", "use 2 or more, so that the ether does not delay the nodes"
-    )
+    detail = counted(cores, "core")
+    return Finding("processors", cores >= 2, detail, "extra", "use 2 or more cores for accurate timing")
 
 
-_PROBES = (
-    _root, _mininet, _uvloop, _namespaces, _taps, _pidfds, _mosquitto, _cores, _realtime, _control_groups,
-    _mnexec, _netem, _htb,
+_PROBES: tuple[Callable[[], Finding], ...] = (
+    _root, partial(_package, "Mininet"), partial(_package, "uvloop"), _namespaces, _taps, _pidfds, _mosquitto,
+    _cores, _realtime, _control_groups, _mnexec, _netem, _htb,
 )  # fmt: skip
 
 _RTM_NEWQDISC = 36

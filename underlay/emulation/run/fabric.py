@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, NoReturn
 import msgspec
 
 from underlay.emulation.run.cleanup import Journal
+from underlay.emulation.run.messages import Ended, Notice, Started
 from underlay.errors import BirdhouseError, InputError, RunFailed, Unavailable
 from underlay.hosting.logs import last_lines
 from underlay.kernel.dilation import dilate
@@ -133,16 +134,16 @@ def _await_end(
         data = channel.recv(1 << 20)
         if not data:
             raise RunFailed("\n".join(("the supervisor exited unexpectedly:", *last_lines(log))))
-        if data.startswith(b"{"):
-            break
-        if data.startswith(b"!"):
-            with suppress(OSError):  # a closed terminal must not end the network
-                on_notice(data[1:].decode(errors="replace"))
-        else:
-            on_start()
-    outcome = msgspec.json.decode(data, type=dict[str, str])
-    if "failed" in outcome:
-        raise _KINDS.get(outcome["kind"], RunFailed)(outcome["failed"])
+        match msgspec.json.decode(data, type=Started | Notice | Ended):
+            case Started():
+                on_start()
+            case Notice(text):
+                with suppress(OSError):  # a closed terminal must not end the network
+                    on_notice(text)
+            case Ended(str(error_class), problem):
+                raise _KINDS.get(error_class, RunFailed)(problem)
+            case Ended():
+                return
 
 
 def _ended_by_sigterm() -> AbstractContextManager[None]:

@@ -158,7 +158,7 @@ class Failures:
         """Why the fault can have no effect in this run, or nothing."""
         if isinstance(fault, SlowDevice) and (machine := self._machines.get(fault.device)):
             if fault.cpu_share < (least := SHARE_MIN * dilation.factor()):
-                return f"{describe(fault)} is not possible: the least share at this dilation is {least:g}"
+                return f"{describe(fault)} is not possible: the minimum share at this dilation is {least:g}"
             able = machine.processor.prepare(machine.host.namespace)
             return "" if able else f"{describe(fault)} has no effect: cannot create a control group"
         return absence(fault, self._plan)

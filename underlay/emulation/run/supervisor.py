@@ -39,6 +39,7 @@ from underlay.emulation.run.layout import Layout
 from underlay.emulation.run.link_emulators import LinkEmulator
 from underlay.emulation.run.machine import Machine
 from underlay.emulation.run.medium import Medium, hop_counts
+from underlay.emulation.run.messages import Ended, Notice, Started
 from underlay.emulation.run.network_builder import addresses, build_network
 from underlay.emulation.run.trace_follower import TraceFollower
 from underlay.emulation.verify.health import CpuMonitor, assess_validity
@@ -57,13 +58,7 @@ from underlay.kernel.reactor import Reactor
 from underlay.plan import Plan
 from underlay.routes import Routes, shortest_paths
 from underlay.routing import RoutedRun, Routing
-from underlay.trace import (
-    NODES,
-    Event,
-    ProcessEnded,
-    RunStarted,
-    TraceWriter,
-)
+from underlay.trace import NODES, Event, ProcessEnded, RunStarted, TraceWriter
 
 FABRIC = "mininet"
 START_DELAY_S = 0.1
@@ -72,8 +67,6 @@ BOOT_TIMEOUT_S = 60.0
 STOP_TIMEOUT_S = 5.0
 ROOM_BYTES_MIN = 64 * 1024
 NOTICE_CHARS_MAX = 2000
-PREPARED = "prepared"
-"""Sent to the runner when the run's clock starts."""
 
 
 class Options(msgspec.Struct, frozen=True):
@@ -122,13 +115,13 @@ class Supervisor:
         with network, trace_file(self._layout.run_shard, self._layout.shard_bytes_max) as shard:
             self._trace = TraceWriter(shard)
             try:
-                before = self._start(network)
-                assert self._t0_s is not None
-                self._reactor.run(self._over, self._t0_s + self._plan.duration_s)
+                before = self._prepare(network)
+                t0_s = self._start_clock()
+                self._start_monitors(before)
+                self._open_to_user(network)
+                self._wait(self._over, t0_s + self._plan.duration_s)
                 for pidfd in self._emulator_pidfds:
                     self._reactor.unwatch(pidfd)
-                if self._problem is not None:
-                    raise self._problem
                 after = self._emulator.finish(network)
                 t_s = self.t()
                 self._stop_devices()
@@ -136,13 +129,13 @@ class Supervisor:
                 self._stop_forwarder()
                 self._emulator.kill()
             self._trace.flush()
-        health = (
+        cpu, wake_lag, wait_ms = (
             self._cpu.summary(),
             self._wake_lag.summary(),
-            self._findings,
             self._failures.core_waits.mean_ms,
         )
-        self._layout.finish(t_s, assess_validity(before, after, *health, self._given_up_s))
+        validity = assess_validity(before, after, cpu, wake_lag, self._findings, wait_ms, self._given_up_s)
+        self._layout.finish(t_s, validity)
 
     def t(self) -> float:
         """Seconds since the run's start, 0 before."""
@@ -183,21 +176,22 @@ class Supervisor:
 
     # ------------------------------------------------------------------------------------------------ the run
 
-    def _start(self, network: Network) -> LinkVerification | None:
+    def _prepare(self, network: Network) -> LinkVerification | None:
+        """Start the programs, probe the links if requested, and boot the nodes."""
         control = ControlServer(self._journal.directory, self._answer)
         self._reactor.watch(control.fileno(), control.serve)
         if self._layout.shard_bytes_max is not None:
             rotate_logs(self._layout.logs, self._layout.shard_bytes_max, self._reactor)
-        self._boot(
-            self._machines, lambda machine: machine.start_programs(lambda: self._booting.pop(machine.name))
-        )
-        before = None
-        if self._options.verify:
-            before = self._emulator.verify_links(self._plan.network, network)
+        self._boot(self._machines, lambda each: each.start_programs(lambda: self._booting.pop(each.name)))
+        before = self._emulator.verify_links(self._plan.network, network) if self._options.verify else None
         if self._options.pcap:
             self._layout.captures.mkdir()
             self._emulator.capture(self._layout.captures)
         self._boot_nodes()
+        return before
+
+    def _start_clock(self) -> float:
+        """Choose t = 0, and start the links, routes, nodes and faults from it."""
         self._t0_s = monotonic() + START_DELAY_S
         self._emulator.start(self._t0_s)
         self._trace.write(0.0, RunStarted(FABRIC, self._plan.seed))
@@ -210,19 +204,23 @@ class Supervisor:
             run = WatchedRun(self._state, self.t, self.at, self._failures.schedule, self.write)
             TraceFollower(self._layout.shards, self._plan.watcher(run)).follow(run)
         self._failures.start()
+        return self._t0_s
+
+    def _start_monitors(self, before: LinkVerification | None) -> None:
         self._cpu.start(self._reactor)
         self.at(self._options.warmup_s, self._watch_lateness)
         if self._options.stop_if_late and before is not None and before.late:
             self._stopped, self._given_up_s = True, 0.0
-        self._send(PREPARED)
+
+    def _open_to_user(self, network: Network) -> None:
+        self._channel.send(msgspec.json.encode(Started()))
         if self._options.forwards:
             self._start_forwarder()
         if self._options.cli:
             self._open_cli(network)
-        return before
 
     def _watch_lateness(self) -> None:
-        """All nodes start at once, and so wait for each other. No figure depends on that."""
+        """Called after the warm-up, because nodes that start together delay each other harmlessly."""
         self._wake_lag.start(self._reactor)
         self._failures.core_waits = CoreWaits()
         if self._options.stop_if_late:
@@ -248,10 +246,7 @@ class Supervisor:
 
     def _start_forwarder(self) -> None:
         forwards = self._options.forwards
-        namespaces = {
-            port_forward.device: self._machines[port_forward.device].host.namespace.fd
-            for port_forward in forwards
-        }
+        namespaces = {each.device: self._machines[each.device].host.namespace.fd for each in forwards}
         self._forwarder = fork(lambda: forward(forwards, namespaces, self._addresses))
         for port_forward in forwards:
             port_forward.close()
@@ -282,16 +277,15 @@ class Supervisor:
         self._booting.update(dict.fromkeys(names))
         for name in list(self._booting):
             step(self._machines[name])
-        done = self._reactor.run(
-            lambda: not self._booting or self._problem is not None or self._stopped,
-            monotonic() + BOOT_TIMEOUT_S,
-        )
-        if not done:
-            raise RunFailed(
-                f"after {BOOT_TIMEOUT_S:.0f} s these devices are not up: {', '.join(self._booting)}"
-            )
+        if not self._wait(lambda: not self._booting or self._stopped, monotonic() + BOOT_TIMEOUT_S):
+            raise RunFailed(f"{', '.join(self._booting)} did not start within {BOOT_TIMEOUT_S:.0f} s")
+
+    def _wait(self, condition: Callable[[], bool], deadline_s: float) -> bool:
+        """Handle events until the condition holds. Returns False at the deadline. Raises RunFailed."""
+        done = self._reactor.run(lambda: self._problem is not None or condition(), deadline_s)
         if self._problem is not None:
             raise self._problem
+        return done
 
     def _over(self) -> bool:
         return self._stopped or self._problem is not None or self.t() >= self._plan.duration_s
@@ -373,7 +367,7 @@ class Supervisor:
             case "enter":
                 return Answer(problem=f"there is no device {request.device!r}"), ()
             case "fault" if self._t0_s is None or self._over():
-                return Answer(problem="the network is starting or stopping, and takes no faults now"), ()
+                return Answer(problem="cannot inject a fault while the network is starting or stopping"), ()
             case "fault" if (wanted := request.fault or request.unresolved) is not None:
                 try:
                     return Answer(injected=self._failures.inject(wanted, request.for_s)), ()
@@ -405,21 +399,16 @@ class Supervisor:
     def _notify(self, line: str) -> None:
         """Show a line on the runner's terminal. A blocked terminal must not stop the run."""
         with suppress(BlockingIOError):
-            self._send(f"!{line[:NOTICE_CHARS_MAX]}")
-
-    def _send(self, message: str) -> None:
-        self._channel.send(message.encode())
+            self._channel.send(msgspec.json.encode(Notice(line[:NOTICE_CHARS_MAX])))
 
     # ------------------------------------------------------------------------------------------------ the end
 
     def _stop_devices(self) -> None:
         self._stopped = True
-        for machine in self._machines.values():
+        machines = self._machines.values()
+        for machine in machines:
             machine.stop()
-        self._reactor.run(
-            lambda: not any(machine.running for machine in self._machines.values()),
-            monotonic() + STOP_TIMEOUT_S,
-        )
+        self._reactor.run(lambda: not any(each.running for each in machines), monotonic() + STOP_TIMEOUT_S)
 
 
 def supervise(supervisor: Supervisor, layout: Layout, channel: socket.socket) -> None:
@@ -428,13 +417,13 @@ def supervise(supervisor: Supervisor, layout: Layout, channel: socket.socket) ->
     prepare_log(layout.logs / "supervisor.log")
     try:
         supervisor.run()
-        outcome: dict[str, str] = {"done": ""}
+        outcome = Ended()
     except Exception as error:
         with suppress(OSError):
             traceback.print_exc()
-        outcome = {"kind": type(error).__name__, "failed": str(error)}
+        outcome = Ended(type(error).__name__, str(error))
         if _is_full(layout.folder):
-            outcome["failed"] = f"the disk is full: {layout.folder} has no room for the trace"
+            outcome.problem = f"the disk is full: {layout.folder} has no room for the trace"
     channel.setblocking(True)
     channel.send(msgspec.json.encode(outcome))
 

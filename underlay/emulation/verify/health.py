@@ -65,43 +65,28 @@ def assess_validity(
     `before` is None if the links were not probed. `wake_lag` is the supervisor's and stands for the nodes'.
     `core_wait_ms` is that of `CoreWaits`. `stopped_s` is when the run was given up because it was late.
     """
-    found: list[Finding] = [
-        (before.validity, before.reason)
-        if before
-        else ("not verified", "links were not probed before the run"),
-        (after.validity, after.reason),
-    ]
-    woke_late = wake_lag.p99_ms > WAKE_LAG_MAX_MS
-    if woke_late:
+    probed: Finding = ("not verified", "links were not probed before the run")
+    if before:
+        probed = before.validity, before.reason
+    too_late: list[Finding] = []
+    if wake_lag.p99_ms > WAKE_LAG_MAX_MS:
         lag = f"the nodes woke up late: p99 {wake_lag.p99_ms:.1f} ms, at most {WAKE_LAG_MAX_MS} ms allowed"
-        found.append(("invalid", f"{lag}; the machine was {cpu.mean_ratio:.0%} busy"))
-    queued = core_wait_ms is not None and core_wait_ms > MEAN_WAIT_MAX_MS
-    if queued:
+        too_late.append(("invalid", f"{lag}; the machine was {cpu.mean_ratio:.0%} busy"))
+    if core_wait_ms is not None and core_wait_ms > MEAN_WAIT_MAX_MS:
         wait = f"{core_wait_ms:.2f} ms on average, at most {MEAN_WAIT_MAX_MS} ms allowed"
-        found.append(("invalid", f"the nodes waited for a core: {wait}"))
+        too_late.append(("invalid", f"the nodes waited for a core: {wait}"))
     if stopped_s is not None:
-        found.append(("invalid", f"stopped at {stopped_s:.0f} s"))
-    if before is not None and len(before.directions) < len(after.directions):
-        sample = (
-            f"probes measured a sample of {len(before.directions):,} of {len(after.directions):,} directions"
-        )
-        findings = [*findings, f"{sample}; frames were counted on all"]
+        too_late.append(("invalid", f"stopped at {stopped_s:.0f} s"))
     lateness = (
         max(after.lag.p99_ms, (before and before.delay_error_ms_p99) or 0.0) / DELAY_ERROR_MAX_MS,
         wake_lag.p99_ms / WAKE_LAG_MAX_MS,
         (core_wait_ms or 0.0) / MEAN_WAIT_MAX_MS,
     )
-    validity, reason = overall(found)
-    rows: dict[tuple[str, str, str], dict[str, Any]] = {}
-    for direction in before.directions if before else ():
-        rows[direction.medium, direction.source, direction.target] = msgspec.to_builtins(direction)
-    for count in after.directions:
-        row = rows.setdefault((count.medium, count.source, count.target), {})
-        row |= {_AFTER.get(key, key): value for key, value in msgspec.to_builtins(count).items()}
+    validity, reason = overall([probed, (after.validity, after.reason), *too_late])
     return ValidityReport(
         validity=validity,
         reason=reason,
-        links=list(rows.values()),
+        links=_link_rows(before, after),
         health={
             # The lag is unknown with netem, or if no frame was carried.
             "lag_p50_ms": after.lag.p50_ms if after.lag.frames else None,
@@ -116,12 +101,18 @@ def assess_validity(
             "cpu": msgspec.to_builtins(cpu),
             "findings": findings,
         },
-        late=woke_late
-        or queued
-        or stopped_s is not None
-        or after.late
-        or (before is not None and before.late),
+        late=bool(too_late) or after.late or (before is not None and before.late),
     )
+
+
+def _link_rows(before: LinkVerification | None, after: RunVerification) -> list[dict[str, Any]]:
+    rows: dict[tuple[str, str, str], dict[str, Any]] = {}
+    for direction in before.directions if before else ():
+        rows[direction.medium, direction.source, direction.target] = msgspec.to_builtins(direction)
+    for count in after.directions:
+        row = rows.setdefault((count.medium, count.source, count.target), {})
+        row |= {_AFTER.get(key, key): value for key, value in msgspec.to_builtins(count).items()}
+    return list(rows.values())
 
 
 _AFTER = {"status": "run_status", "reason": "run_reason"}

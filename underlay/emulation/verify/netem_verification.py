@@ -105,7 +105,7 @@ def check_stream(stream: Stream, place: int, seen: Observations, dropped: Droppe
     wrong: list[Condition] = [
         (
             missing != dropped.lost + dropped.full,
-            f"{missing} frames are missing, the kernel says it dropped {dropped.lost + dropped.full}",
+            f"{missing} frames are missing, but the kernel dropped {dropped.lost + dropped.full}",
         ),
         (dropped.full, f"{dropped.full} frames found the queue full"),
         (
@@ -115,7 +115,7 @@ def check_stream(stream: Stream, place: int, seen: Observations, dropped: Droppe
         (late, f"delay error p99 {late_ms} ms, at most {DELAY_ERROR_MAX_MS} ms allowed"),
         (
             abs(shift_ms) > DELAY_ERROR_MAX_MS + DEVIATIONS_MAX * chance_ms,
-            f"the mean delay is off by {shift_ms:.3f} ms, {chance_ms:.3f} ms of which may be chance",
+            f"the mean delay is off by {shift_ms:.3f} ms, {chance_ms:.3f} ms of which may be noise",
         ),
         (
             kbps is not None and abs(kbps / (asked_kbps * scale) - 1.0) > RATE_ERROR_MAX_RATIO,

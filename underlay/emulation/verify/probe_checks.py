@@ -274,12 +274,8 @@ def _check_direction(
     unclear: list[Condition] = []
     if rate is not None and rate.window_s >= _rate_window_s(stream.probe_spec):
         off = abs(rate.kbps / rate.kbps_asked - 1.0)
-        wrong.append(
-            (
-                off > RATE_ERROR_MAX_RATIO,
-                f"rate {rate.kbps:.4g} kbit/s instead of {rate.kbps_asked:.4g}",
-            )
-        )
+        problem = f"rate {rate.kbps:.4g} kbit/s instead of {rate.kbps_asked:.4g}"
+        wrong.append((off > RATE_ERROR_MAX_RATIO, problem))
     elif stream.limited:
         unclear.append((True, "the link was not saturated long enough to measure its rate"))
     status, reason = direction_status(seen, len(errors_ms), wrong, unclear)

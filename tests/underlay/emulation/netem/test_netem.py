@@ -236,7 +236,7 @@ def test_missing_frames_that_the_kernel_did_not_count_are_invalid() -> None:
     del seen.received_s[0][100, "b"]
     check = check_stream(stream, 0, seen, dropped)
     assert check.status == "invalid"
-    assert "1 frames are missing, the kernel says it dropped 0" in check.reason
+    assert "1 frames are missing, but the kernel dropped 0" in check.reason
 
 
 def test_too_few_frames_or_a_clock_step_are_not_verified() -> None:
