@@ -12,9 +12,11 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
+from topologies.rules.workloads import PROGRAM_CLOCK, PROGRAM_COMMAND
 from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.model import Spec
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.plan import SYSTEM_PATH, ProgramPlan
 
@@ -61,19 +63,17 @@ def check_commands(name: str, options: Options, folder: Path) -> None:
                 raise InputError(problem.text, key=key, hint=problem.hint)
 
 
-def command_warnings(spec: Spec, options: Options, folder: Path) -> Iterator[str]:
+def command_diagnostics(spec: Spec, options: Options, folder: Path) -> Iterator[Diagnostic]:
     """A `[[program]]` only gets warnings, because a spec that has one can also be simulated without it."""
     commands = {f"program[{n}].argv": each.argv for n, each in enumerate(spec.program)}
     if isinstance(options, ProgramOptions):
         commands |= options.commands()
     for key, argv in commands.items():
-        yield from (f"{key}: {each.text}; {each.hint}" for each in _problems(argv, folder))
+        yield from (PROGRAM_COMMAND(f"{each.text}; {each.hint}", key=key) for each in _problems(argv, folder))
     factor = spec.fabric.dilation
     if commands and factor != "auto" and factor > 1:
-        yield (
-            f"dilation {factor:g} does not slow the clock of your programs: their timers are "
-            f"{factor:g} times too short, unless they multiply them by BIRDHOUSE_DILATION"
-        )
+        message = f"the timers of your programs are {factor:g} times too short"
+        yield PROGRAM_CLOCK(message, "Multiply them by BIRDHOUSE_DILATION.", key="fabric.dilation")
 
 
 class _Problem(msgspec.Struct, frozen=True):
@@ -85,38 +85,41 @@ class _Problem(msgspec.Struct, frozen=True):
 
 def _problems(argv: Sequence[str], folder: Path) -> Iterator[_Problem]:
     for n, word in enumerate(argv):
-        is_run = n == 0 or (
-            all(each.startswith("-") for each in argv[1:n]) and bool(_SCRIPT.fullmatch(Path(word).name))
-        )
-        path = Path(_expanded(word, folder))
         if "\0" in word:
-            yield _Problem("a command cannot hold a null character", "remove it")
-        elif "{dir}" in word or "{ip}" in word:
-            continue
-        elif (word.startswith(SPEC_DIR) and (is_run or " " not in word)) or (is_run and path.is_absolute()):
-            if not os.path.exists(path):
-                yield _Problem(f"there is no file {path}", f"{SPEC_DIR} is {folder.absolute()}", is_run)
-            elif n == 0 and not (path.is_file() and os.access(path, os.X_OK)):
-                yield _Problem(f"{path} is not executable", "use chmod +x, or name its interpreter first")
-        elif SPEC_DIR in word:
-            for missing in (each for each in _IN_TEXT.findall(word) if not os.path.exists(folder / each)):
-                yield _Problem(f"there is no file {missing}", f"{SPEC_DIR} is {folder.absolute()}", False)
-        elif n == 0 and _is_installed(word):
-            continue
-        elif not path.is_absolute() and (os.path.isfile(folder / word) or (is_run and n > 0)):
-            hint = f'write "{SPEC_DIR}/{path}" for a file beside the spec'
-            yield _Problem(f"a program starts in an empty folder, which has no {word}", hint, is_run)
-        elif n == 0:
-            hint = 'give each word of the command separately, as in ["sh", "-c", "..."]'
-            yield _Problem(
-                f"there is no command {word!r}", hint if " " in word else "install it, or give its path"
-            )
+            yield _Problem("a command cannot contain a null character", "remove it")
+        elif "{dir}" not in word and "{ip}" not in word:  # those are only known during the run
+            follows_flags = all(each.startswith("-") for each in argv[1:n])
+            is_script = n > 0 and follows_flags and bool(_SCRIPT.fullmatch(Path(word).name))
+            yield from _word_problems(word, folder, is_command=n == 0, is_script=is_script)
+
+
+def _word_problems(word: str, folder: Path, *, is_command: bool, is_script: bool) -> Iterator[_Problem]:
+    path, is_run = Path(_expanded(word, folder)), is_command or is_script
+    is_full_path = path.is_absolute() if is_run else word.startswith(SPEC_DIR) and " " not in word
+    if is_full_path:
+        if not os.path.exists(path):
+            yield _Problem(f"there is no file {path}", f"{SPEC_DIR} is {folder.absolute()}", is_run)
+        elif is_command and not (path.is_file() and os.access(path, os.X_OK)):
+            yield _Problem(f"{path} is not executable", "use chmod +x, or name its interpreter first")
+    elif SPEC_DIR in word:
+        for name in _IN_TEXT.findall(word):
+            if not os.path.exists(folder / name):
+                yield _Problem(f"there is no file {name}", f"{SPEC_DIR} is {folder.absolute()}", False)
+    elif path.is_absolute() or (is_command and _is_installed(word)):
+        return
+    elif is_script or os.path.isfile(folder / word):
+        hint = f'write "{SPEC_DIR}/{path}" for a file beside the spec'
+        yield _Problem(f"a program starts in an empty folder, which has no {word}", hint, is_run)
+    elif is_command:
+        hint = 'give each word of the command separately, as in ["sh", "-c", "..."]'
+        yield _Problem(
+            f"there is no command {word!r}", hint if " " in word else "install it, or give its path"
+        )
 
 
 def _is_installed(command: str) -> bool:
-    return "/" not in command and bool(
-        shutil.which(command, path=f"{os.environ.get('PATH', '')}:{SYSTEM_PATH}")
-    )
+    search_path = f"{os.environ.get('PATH', '')}:{SYSTEM_PATH}"
+    return "/" not in command and bool(shutil.which(command, path=search_path))
 
 
 def _expanded(value: Any, folder: Path) -> Any:

@@ -5,13 +5,14 @@ The workload (sensors, sink or gateways, background traffic, programs) is the sa
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
+from msgspec.structs import replace
 
 from edge.dissemination import Placement
 from edge.sensor import SensorConfig, Sensors
@@ -175,7 +176,7 @@ def build_experiment(
     """
     topology = topology or build_topology(spec, folder)
     if spec.route_metric == "signal" and any(channel.signal for channel in topology.network.channels):
-        topology = msgspec.structs.replace(topology, network=weighed(topology.network, spec.seed))
+        topology = replace(topology, network=weighed(topology.network, spec.seed))
     architecture, options = options_of(spec, name)
     protocol = None
     if architecture == PROTOCOL:
@@ -189,33 +190,27 @@ def build_experiment(
     replays = {
         n: load_replay(each, f"sensor[{n}]", folder) for n, each in enumerate(spec.sensor) if each.file
     }
-    experiment = Experiment(
-        spec,
-        name,
-        architecture,
-        options,
-        topology,
-        faults,
-        jobs,
-        replays=replays,
-        protocol=protocol,
-        folder=folder.absolute(),
-    )
-    check_commands(name, options, folder)
-    if spec.sensor and not experiment.sources:
-        raise InputError("no device has a sensor", key="sensor")
-    storing = next((sink for sink in topology.sinks if sink in experiment.sources), None)
-    if storing is not None:
-        raise InputError(f"{storing} is a sink and cannot have a sensor", key="sensor")
-    workload(experiment)  # Rejects invalid traffic and programs before anything starts.
-    cells_of(spec, topology)  # Likewise for roaming.
+    experiment = Experiment(spec, name, architecture, options, topology, faults, jobs)
+    experiment = replace(experiment, replays=replays, protocol=protocol, folder=folder.absolute())
+    _validate(experiment)
     return experiment
+
+
+def _validate(experiment: Experiment) -> None:
+    check_commands(experiment.name, experiment.options, experiment.folder)
+    if experiment.spec.sensor and not experiment.sources:
+        raise InputError("no device has a sensor", key="sensor")
+    for sink in experiment.topology.sinks:
+        if sink in experiment.sources:
+            raise InputError(f"{sink} is a sink and cannot have a sensor", key="sensor")
+    workload(experiment)  # Rejects invalid traffic and programs before anything starts.
+    cells_of(experiment.spec, experiment.topology)  # Likewise for roaming.
 
 
 def with_crashes(experiment: Experiment, victims: Sequence[str]) -> Experiment:
     """The experiment with its faults replaced by crashes of `victims`."""
     spec = crashing(experiment.spec, victims)
-    return msgspec.structs.replace(experiment, spec=spec, faults=timeline(spec, experiment.topology))
+    return replace(experiment, spec=spec, faults=timeline(spec, experiment.topology))
 
 
 def options_of(spec: Spec, name: str) -> tuple[str, Options]:
@@ -249,63 +244,69 @@ def _loaded_protocol(spec: Spec, name: str, folder: Path) -> tuple[ProtocolSourc
 
 def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
     """The part of each device's plan that does not depend on the architecture."""
-    spec, topology = experiment.spec, experiment.topology
-    nodes: dict[str, list[NodePlan]] = {name: [] for name in topology.roles}
+    nodes: dict[str, list[NodePlan]] = {name: [] for name in experiment.topology.roles}
+    for device, node in (
+        *_sensor_nodes(experiment),
+        *_storage_nodes(experiment),
+        *_traffic_nodes(experiment),
+    ):
+        nodes[device].append(node)
+    programs = _programs(experiment)
+    bindings = {name: destination_bindings(each.destination) for name, each in experiment.gateways.items()}
+    return {n: DevicePlan(tuple(nodes[n]), bindings.get(n, ()), programs.get(n, ())) for n in nodes}
 
-    def add(device: str, name: str, make: Callable[..., Node], *args: Any) -> None:
-        nodes[device].append(NodePlan(name, partial(make, *args), PORTS[name]))
 
+def _node(name: str, make: Callable[..., Node], *args: Any) -> NodePlan:
+    return NodePlan(name, partial(make, *args), PORTS[name])
+
+
+def _sensor_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
+    """The sensors, and the nodes that aggregate their readings for jobs."""
     combining: dict[str, NodePlan] = {}
     if experiment.jobs:
         from topologies.planning.jobs import combining_nodes
 
-        combining = combining_nodes(spec, topology, experiment.jobs)
-    for device, node in combining.items():
-        nodes[device].append(node)
+        combining = combining_nodes(experiment.spec, experiment.topology, experiment.jobs)
+    yield from combining.items()
     for device, sensors in experiment.sources.items():
         also = (combining[device].name,) if device in combining else ()
-        add(device, SENSORS, Sensors, sensors, experiment.architecture, *also)
-    if experiment.tier is None:
-        add(topology.sink, SINK, Sink, _read_back_at_s(experiment, topology.sink))
-    else:
-        client = client_of if experiment.unending else _recording_client_of
-        for device, routing in experiment.gateways.items():
-            retries = experiment.timing.retries(device)
-            connect = partial(client, experiment.tier, retries)
-            config = GatewayConfig(
-                routing=routing,
-                retention=retention_of(spec, experiment.gateways, device),
-                upstream_timeout_s=experiment.timing.upstream_timeout_s(device, forwards_to(routing)),
-                durable_registry=experiment.unending,
-            )
-            if device in topology.sinks:
-                peers = tuple(sink for sink in topology.sinks if sink != device)
-                audit_s = _read_back_at_s(experiment, device, retries.stretch)
-                if spec.client and not spec.sensor:  # it would find nothing, and disturb the clients
-                    audit_s = None
-                config = msgspec.structs.replace(config, peers=peers, read_back_at_s=audit_s)
-            add(device, GATEWAY, Gateway, connect, config)
-        timing = experiment.timing
-        for device, make in client_nodes(experiment.tier, spec, topology, timing, experiment.clients):
-            add(device, CLIENTS, make)
-        if experiment.tier.orders:
-            add(topology.sink, OPERATOR, operator_node(experiment.tier, topology, timing))
-    flows = _flows(experiment)
-    ends = [device for flow in flows for device in (flow.source, flow.target)]
-    for device in dict.fromkeys(ends):
-        add(device, TRAFFIC, Traffic, tuple(flow for flow in flows if flow.source == device))
-    programs = _programs(experiment)
-    bindings = {
-        device: destination_bindings(routing.destination) for device, routing in experiment.gateways.items()
-    }
-    return {
-        name: DevicePlan(tuple(nodes[name]), bindings.get(name, ()), programs.get(name, ()))
-        for name in topology.roles
-    }
+        yield device, _node(SENSORS, Sensors, sensors, experiment.architecture, *also)
+
+
+def _storage_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
+    """A plain sink, or the users of the storage tier: gateways, clients and the operator."""
+    tier, topology = experiment.tier, experiment.topology
+    if tier is None:
+        yield topology.sink, _node(SINK, Sink, _read_back_at_s(experiment, topology.sink))
+        return
+    client = client_of if experiment.unending else _recording_client_of
+    for device in experiment.gateways:
+        connect = partial(client, tier, experiment.timing.retries(device))
+        yield device, _node(GATEWAY, Gateway, connect, _gateway_config(experiment, device))
+    for device, make in client_nodes(tier, experiment.spec, topology, experiment.timing, experiment.clients):
+        yield device, _node(CLIENTS, make)
+    if tier.orders:
+        yield topology.sink, _node(OPERATOR, operator_node(tier, topology, experiment.timing))
+
+
+def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
+    spec, sinks, routing = experiment.spec, experiment.topology.sinks, experiment.gateways[device]
+    config = GatewayConfig(
+        routing=routing,
+        retention=retention_of(spec, experiment.gateways, device),
+        upstream_timeout_s=experiment.timing.upstream_timeout_s(device, forwards_to(routing)),
+        durable_registry=experiment.unending,
+    )
+    if device not in sinks:
+        return config
+    audit_s = _read_back_at_s(experiment, device, experiment.timing.retries(device).stretch)
+    if spec.client and not spec.sensor:  # it would find nothing, and disturb the clients
+        audit_s = None
+    return replace(config, peers=tuple(sink for sink in sinks if sink != device), read_back_at_s=audit_s)
 
 
 def _read_back_at_s(experiment: Experiment, device: str, stretch: float = 1.0) -> float | None:
-    """On the device's own clock."""
+    """When the device audits the stored data, on its own clock."""
     clock = experiment.topology.network.device(device).clock
     duration_s = experiment.spec.duration_s
     before_s = max(READ_BACK_S, min(READ_BACK_S * stretch, _READ_BACK_SHARE_MAX * duration_s))
@@ -316,7 +317,7 @@ def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Cli
     return RecordingClient(storage.directory(), retries, lanes=lanes)
 
 
-def _flows(experiment: Experiment) -> list[Flow]:
+def _traffic_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
     spec, topology = experiment.spec, experiment.topology
     flows = []
     for n, settings in enumerate(spec.traffic):
@@ -329,7 +330,8 @@ def _flows(experiment: Experiment) -> list[Flow]:
         flows.append(
             Flow(source, target, settings.rate_kbps, settings.packet_bytes, settings.start_s, stop_s)
         )
-    return flows
+    for device in dict.fromkeys(end for flow in flows for end in (flow.source, flow.target)):
+        yield device, _node(TRAFFIC, Traffic, tuple(flow for flow in flows if flow.source == device))
 
 
 def _programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:

@@ -23,6 +23,6 @@ def allowed_factors(spec: Spec, plan: Plan) -> tuple[float, ...]:
     if asked > 1 and spec.fabric.enforcer == "netem":
         raise InputError("netem runs only in real time", key="fabric.dilation", hint='use enforcer = "ether"')
     if asked > max(1, most):
-        problem = f"a cpu_share of {min(shares):g} would be less than the kernel's least, {SHARE_MIN:g}"
+        problem = f"a cpu_share of {min(shares):g} would be below the kernel's minimum, {SHARE_MIN:g}"
         raise InputError(problem, key="fabric.dilation", hint=f"use at most {max(1, most):g}")
     return (asked,)

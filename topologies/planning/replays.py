@@ -6,17 +6,26 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import cycle
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import msgspec
 from anyascii import anyascii
+from msgspec.structs import replace
 
 from edge.datasets import SENSOR_UNITS
 from edge.recordings import RecordedSeries, Recording
 from gateway.validation import EVENT_S_MAX
+from topologies.rules.workloads import SENSOR_UNITS_DIFFER
 from topologies.spec.model import SensorSettings
+from underlay.data.rules import DATA_SKIPPED
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions, as_spec_keys
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
+from underlay.wording import counted
+
+if TYPE_CHECKING:
+    from underlay.data.tables.survey import Series, Survey
 
 
 class Replay(msgspec.Struct, frozen=True):
@@ -24,11 +33,11 @@ class Replay(msgspec.Struct, frozen=True):
 
     series: dict[str, list[RecordedSeries]]
     """By the kind that the observations get."""
-    warnings: tuple[str, ...]
+    diagnostics: tuple[Diagnostic, ...]
     units: dict[str, str] = {}
     """By kind; empty text if the file does not say. The values are replayed as they are."""
     readings: tuple[int, int] = (0, 0)
-    """Those of the shortest series and of the longest."""
+    """The lengths of the shortest and the longest series."""
 
     def assigned(self, devices: Sequence[str]) -> Iterator[tuple[str, str, RecordedSeries]]:
         """Yield device, kind and series. A device replays its namesake. The others take the rest in turn."""
@@ -48,7 +57,7 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
     path = (folder / Path(sensor.file or "").expanduser()).absolute()
     options = (sensor.table or TableOptions()).updated(TableOptions(columns=sensor.columns or ""))
     try:
-        return _replay(Recording(str(path), options, sensor.kind), f"{key}: {sensor.file}")
+        return _replay(Recording(str(path), options, sensor.kind), sensor.file or "")
     except InputError as error:
         where = ": ".join(filter(None, (sensor.file, as_spec_keys(error.key or ""))))
         raise InputError(
@@ -56,7 +65,9 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
         ) from error
 
 
-def unit_warnings(sensors: Sequence[SensorSettings], replays: Mapping[int, Replay]) -> Iterator[str]:
+def unit_diagnostics(
+    sensors: Sequence[SensorSettings], replays: Mapping[int, Replay]
+) -> Iterator[Diagnostic]:
     """An observation has no unit, so nothing after the sensors can notice that they disagree."""
     senders: dict[str, dict[str, int]] = {}
     for n, sensor in enumerate(sensors):
@@ -66,10 +77,10 @@ def unit_warnings(sensors: Sequence[SensorSettings], replays: Mapping[int, Repla
     for kind, units in senders.items():
         if len(units) > 1:
             each = (f"in {unit or 'an unstated unit'} by sensor[{n}]" for unit, n in units.items())
-            yield f"{kind} is sent {' and '.join(each)}; values are not converted, so a job may mix them"
+            yield SENSOR_UNITS_DIFFER(f"{kind} is sent {' and '.join(each)}", "Convert them to one unit.")
 
 
-def _replay(recording: Recording, label: str) -> Replay:
+def _replay(recording: Recording, file: str) -> Replay:
     from underlay.data.tables.series import layout_of  # imports numpy
     from underlay.data.tables.survey import survey
     from underlay.data.tables.units import units_in
@@ -83,33 +94,40 @@ def _replay(recording: Recording, label: str) -> Replay:
         raise InputError("has no numbers to replay", hint="`birdhouse data look` shows how it is read")
     series: dict[str, list[RecordedSeries]] = {}
     lengths = []
-    exact = any(_plain(each.kind) == _plain(wanted) for each in found.series)
-    for each in found.series:
-        kind = _plain(each.kind)[:32] or "value"
-        if wanted and (_plain(each.kind) != _plain(wanted) if exact else kind != _plain(wanted)[:32]):
-            continue
+    for kind, each in _selected(found, wanted):
         if each.first_s < 0 or each.last_s > EVENT_S_MAX:
             raise InputError("has times outside the years 1970 to 2286, which a gateway rejects")
         lengths.append(each.readings)
         series.setdefault(kind, []).append(RecordedSeries(recording, each.kind, each.device))
         if (other := series[kind][0].kind) != each.kind:
-            raise InputError(
-                f"the kinds {other!r} and {each.kind!r} would both be {kind!r}", hint="rename one"
-            )
-    if not series:
-        raise unknown("kind", wanted, (each.kind for each in found.series), None)
-    notes = [*layout.notes, *found.warnings, *found.doubts()]
+            problem = f"the kinds {other!r} and {each.kind!r} would both be {kind!r}"
+            raise InputError(problem, hint="rename one")
+    problems = [*layout.diagnostics, *found.diagnostics, *found.duplicates()]
     if found.left_out:
-        notes.append(f"rows left out: {found.left_out}, such as {found.examples[0]}")
+        problems.append(
+            DATA_SKIPPED(f"{counted(found.left_out, 'row')} skipped, such as {found.examples[0]}")
+        )
     stated: dict[str, set[str]] = {}
     for _, name, unit in (each for each in units_in(path, layout) if each[2]):
         stated.setdefault(name, set()).add(layout.units.get(name, {}).get(unit, unit))
     of_kinds = {kind: stated.get(each[0].kind) or stated.get("", set()) for kind, each in series.items()}
     units = {kind: min(each) if len(each) == 1 else "" for kind, each in of_kinds.items()}
-    if units.get("temperature") in ("°F", "K"):
-        notes.append(f"temperature stays in {units['temperature']}, while Birdhouse's own sensors send °C")
-    warnings = tuple(f"{label}: {as_spec_keys(note)}" for note in notes)
-    return Replay(series, warnings, units, (min(lengths), max(lengths)))
+    diagnostics = tuple(
+        replace(each, file=file, message=as_spec_keys(each.message), hint=as_spec_keys(each.hint))
+        for each in problems
+    )
+    return Replay(series, diagnostics, units, (min(lengths), max(lengths)))
+
+
+def _selected(found: Survey, wanted: str) -> list[tuple[str, Series]]:
+    """The series of the wanted kind, or all, each with its shortened kind. An exact match takes priority."""
+    named = [(_plain(each.kind)[:32] or "value", each) for each in found.series]
+    if not wanted:
+        return named
+    exact = [(kind, each) for kind, each in named if _plain(each.kind) == _plain(wanted)]
+    if matches := exact or [(kind, each) for kind, each in named if kind == _plain(wanted)[:32]]:
+        return matches
+    raise unknown("kind", wanted, (each.kind for each in found.series), None)
 
 
 def _plain(name: str) -> str:

@@ -31,7 +31,7 @@ from underlay.node import Address, address, device_of
 from underlay.plan import DevicePlan, NodePlan
 
 CALLS_MAX = 5_000_000
-"""Of the open loops of one run."""
+"""The limit for all open-loop clients of one run."""
 CLIENTS_MAX = 100_000
 
 
@@ -77,33 +77,37 @@ class ChangingTier(Tier, frozen=True):
 
 
 def tier_of(spec: Spec, topology: Topology, timing: StorageTiming) -> ChangingTier:
-    """For a spec with a storage tier. Raises InputError."""
+    """Apply the spec's changes to the initial layout, in order of time. Raises InputError."""
     storage = spec.storage
     assert storage.kind != "none"
     assert storage.kind != "sink"
     hosts = topology.storage[: storage.hosts]
     first = layout = timing.timed(tier(storage.kind, hosts, storage.groups, storage.replicas))
-    groups, serving = dict(first.groups), dict.fromkeys(first.groups, True)
-    successors, newcomers, orders = {}, dict[Address, _Newcomer](), []
+    groups, serving = dict(first.groups), set(first.groups)
+    successors, newcomers, orders = {}, dict[Address, _Newcomer](), list[Order]()
     for change in changes_of(spec):
-        subject, told = change.subject, []
+        order = partial(Order, change.at_s, change.table)
         if change.kind == "replace":
-            (new,) = change.hosts
-            during = layout.replacing(subject, new)
+            old, new = change.subject, change.hosts[0]
+            during = layout.replacing(old, new)
             added = [replica for replica in during.replaces if device_of(replica) == new]
             if not added:
                 hint = "replace a host that has one, or raise storage.replicas"
-                raise InputError(f"{subject} has no replica", key=f"change[{change.table}].host", hint=hint)
+                raise InputError(f"{old} has no replica", key=f"change[{change.table}].host", hint=hint)
             newcomers |= dict.fromkeys(added, _Newcomer(during, change.at_s))
-            layout, successors[subject] = during.replaced(subject, new), new
-            told = [group for group in map(group_of, added) if serving.get(group)]
-        elif change.kind != "switch-on":
-            if change.hosts:
-                layout = layout.with_group(subject, change.hosts)
-                groups[subject] = layout.groups[subject]
-                newcomers |= dict.fromkeys(groups[subject], _Newcomer(layout, change.at_s))
-            serving[subject], told = change.kind == "join", [subject]
-        orders += [Order(change.at_s, change.table, g, layout.groups[g] if serving[g] else ()) for g in told]
+            layout, successors[old] = during.replaced(old, new), new
+            orders += [order(name, layout.groups[name]) for name in map(group_of, added) if name in serving]
+        elif change.kind == "join":
+            group = change.subject
+            if change.hosts:  # a new group, not one that returns
+                layout = layout.with_group(group, change.hosts)
+                groups[group] = layout.groups[group]
+                newcomers |= dict.fromkeys(groups[group], _Newcomer(layout, change.at_s))
+            serving.add(group)
+            orders.append(order(group, layout.groups[group]))
+        elif change.kind == "leave":
+            serving.discard(change.subject)
+            orders.append(order(change.subject, ()))
     return ChangingTier(
         **asdict(replace(first, hosts=topology.storage, groups=groups, later=layout.later)),
         successors=successors,
@@ -153,12 +157,12 @@ def placed_clients(spec: Spec, topology: Topology, *, unending: bool = False) ->
                 raise InputError(
                     f"the clients on {device} would start at {start_s:g} s and stop at {stop_s:g} s",
                     key=f"client[{n}]",
-                    hint=f"calls count from {first_s:g} to {last_s:g} s; the rest is warm-up and cool-down",
+                    hint=f"the measurement window is {first_s:g} to {last_s:g} s, after the warm-up",
                 )
             found.append(PlacedClients(n, device, client.count, not client.rate_per_s, start_s, stop_s))
             calls += 0.0 if unending else client.count * (client.rate_per_s or 0.0) * (stop_s - start_s)
         if calls > CALLS_MAX:
-            hint = f"at most {CALLS_MAX:,}; rate_per_s is that of each client"
+            hint = f"at most {CALLS_MAX:,}; rate_per_s applies to each client"
             raise InputError(f"{calls:,.0f} calls are too many", key=f"client[{n}].rate_per_s", hint=hint)
     if (count := sum(each.count for each in found)) > CLIENTS_MAX:
         raise InputError(f"{count:,} clients are too many", key="client", hint=f"at most {CLIENTS_MAX:,}")
@@ -187,7 +191,7 @@ def client_nodes(
 
 
 def operator_node(storage: ChangingTier, topology: Topology, timing: StorageTiming) -> partial[Operator]:
-    """For the first sink."""
+    """The node on the first sink that sends the orders to the shard controller."""
     clock = topology.network.device(topology.sink).clock
     orders = tuple(replace(each, at_s=clock.read(each.at_s)) for each in storage.orders)
     return partial(Operator, orders, storage.controllers, timing.retries(topology.sink))

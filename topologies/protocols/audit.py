@@ -21,6 +21,6 @@ def audit(source: ProtocolSource, trace: Path) -> None:
             digests[record["id"]] = record["digest"]
         elif record["event"] == "claimed" and digests.get(record["id"]) != record["digest"]:
             made = record["id"] in digests
-            what = "with other contents than its sensor gave it" if made else "that no sensor had made"
+            what = "with modified contents" if made else "that no sensor had made"
             when = f"{record['id']} on {record['device']} at {record['t']:.3f} s"
             raise failure(source, record["line"], "false delivery", f"an observation {what} ({when})")

@@ -37,7 +37,7 @@ def source_of(protocol: type) -> str:
     namespace = vars(sys.modules[protocol.__module__])
     if namespace.get(protocol.__name__) is not protocol:
         hint = "define it at the top level of a script, a module or a cell, and pass its latest definition"
-        raise InputError(f"cannot find the text of the class {protocol.__qualname__}", hint=hint)
+        raise InputError(f"cannot find the source of the class {protocol.__qualname__}", hint=hint)
     binding = {name: each for each in _statements(namespace) for name in _bound(each.node)}
     parts = ["from __future__ import annotations"]
     taken: set[str] = set()
@@ -65,7 +65,7 @@ def source_of(protocol: type) -> str:
             parts.append(f"from {value.__module__} import {value.__name__} as {name}")
         else:
             hint = "save the protocol as a file, and pass the file's name"
-            raise InputError(f"cannot find the text of {name}, which {protocol.__name__} needs", hint=hint)
+            raise InputError(f"cannot find the source of {name}, which {protocol.__name__} needs", hint=hint)
 
     take(protocol.__name__)
     text = "\n\n".join(parts) + "\n"
@@ -79,7 +79,7 @@ def _check_same(protocol: type, text: str, live: dict[str, Any]) -> None:
     rebuilt = vars(sys.modules[execute(source, load(source).code).protocol.__module__])
     for name, value in live.items():
         if _outline(value, protocol.__module__) != _outline(rebuilt[name], rebuilt["__name__"]):
-            problem = f"{name} is no longer what its text gives: it or something it uses was changed later"
+            problem = f"{name} no longer matches its source: it or something it uses was changed later"
             raise InputError(problem, hint=f"define {name} again, after all that it uses")
 
 

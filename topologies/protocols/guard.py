@@ -6,7 +6,6 @@ device and where they are sent (`Handled`).
 
 from __future__ import annotations
 
-import logging
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
@@ -25,6 +24,8 @@ from topologies.protocols.loading import execute, load, user_line
 from topologies.protocols.rules import LOOPS
 from topologies.protocols.source import ProtocolSource
 from topologies.protocols.wire import Codec
+from topologies.rules.workloads import BROADCAST_STORM
+from underlay.diagnostics import report
 from underlay.errors import RunFailed, suggestion
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, device_of
@@ -108,7 +109,7 @@ class GuardedNode(DisseminationNode):
         LOOPS.turns = 0
         try:
             if self._calls > CALLS_AT_ONCE_MAX:
-                raise RuntimeError("handlers call each other without end; give timers a delay above 0")
+                raise RuntimeError("handlers call each other endlessly; give timers a delay above 0")
             call(ctx, *arguments)
         except Damaged:
             raise
@@ -191,7 +192,7 @@ class _Guard(DeviceContext):
         if type(observation) is not Observation or type(observation.id) is not ObservationId:
             raise TypeError(f"ctx.deliver takes an Observation, not this {type(observation).__name__}")
         if type(hops) is not int or not 0 <= hops < 1 << 32:
-            raise TypeError(f"hops must be a whole number from 0, not {hops!r}")
+            raise TypeError(f"hops must be a non-negative integer, not {hops!r}")
         if not self._placement.subscribes:
             return
         id_ = observation.id
@@ -208,7 +209,7 @@ class _Guard(DeviceContext):
 
     def discard(self, observation: Observation, reason: str) -> None:
         if type(reason) is not str or not 0 < len(reason) <= 40:
-            raise ValueError(f'the reason is a text of 1 to 40 characters, such as "no-ack", not {reason!r}')
+            raise ValueError(f'the reason must have 1 to 40 characters, such as "no-ack", not {reason!r}')
         super().discard(observation, reason)
 
     def set_timer(self, key: Timer, delay_s: float) -> None:
@@ -251,13 +252,9 @@ class _CheckedStore:
 
 @cache
 def _warn_of_storm(name: str) -> None:
-    """Say it at once, because such a run can take so long that it seems to hang."""
-    logging.getLogger("birdhouse").warning(
-        "%s: a device has received its observations over %d times each, so this run may be slow; "
-        "does the protocol pass on what it has already seen?",
-        name,
-        REPEATS_EACH,
-    )
+    """Report during the run, which can take so long that it seems to hang."""
+    message = f"a device has received each observation over {REPEATS_EACH} times, so this run may be slow"
+    report([BROADCAST_STORM(message, "Forward each observation only once.", subjects=[name])])
 
 
 def _bytes(value: object) -> bytes:

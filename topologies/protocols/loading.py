@@ -140,7 +140,7 @@ def _options_class(
             kind = names.get(annotation.rpartition(".")[2]) if isinstance(annotation, str) else annotation
             if isinstance(kind, type) and issubclass(kind, Options):
                 return kind
-            raise InputError("the type of `options` is no subclass of birdhouse.Options", file=source.file)
+            raise InputError("the type of `options` must subclass birdhouse.Options", file=source.file)
     first, *more = _subclasses(names, Options) or [Options]
     if more:
         hint = f"write `options: {first.__name__}` in {protocol.__name__}"

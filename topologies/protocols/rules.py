@@ -18,7 +18,7 @@ from underlay.errors import InputError
 
 TURNS_MAX = 10_000_000
 _CLOCK = "reads the wall clock, which does not follow the run's time", "use ctx.now and ctx.set_timer"
-_CHANCE = "is randomness that the run's seed does not decide", "use ctx.rng, which is a random.Random"
+_CHANCE = "is not controlled by the run's seed", "use ctx.rng, which is a random.Random"
 _OUTSIDE = "works outside the emulated device", "use ctx.send and ctx.set_timer; a handler never waits"
 _CLOCKS = ("time", "monotonic", "perf_counter", "process_time", "thread_time", "clock_gettime")
 _BANNED = {
@@ -159,7 +159,7 @@ class _Loops:
         self.turns += 1
         if self.turns > TURNS_MAX:
             raise RuntimeError(
-                f"this loop has not ended after {TURNS_MAX:,} turns; time stands still in a handler"
+                f"this loop has not ended after {TURNS_MAX:,} iterations; time is frozen in a handler"
             )
         return condition
 

@@ -43,7 +43,7 @@ class ProtocolSource(msgspec.Struct, frozen=True):
     def keep_in(self, folder: Path) -> str:
         """Write a copy into a result's folder, and return the `file` that names it there."""
         (folder / f"{self.name}.py").write_text(self.text, encoding="utf-8")
-        return f"{self.name}.py" + f":{self.class_name}" * bool(self.class_name)
+        return f"{self.name}.py:{self.class_name}" if self.class_name else f"{self.name}.py"
 
 
 def read_source(name: str, settings: ProtocolSettings, folder: Path) -> ProtocolSource:

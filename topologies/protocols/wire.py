@@ -122,7 +122,7 @@ def _kind(tag: int, message: type[Message]) -> Kind:
     if message.transport not in ("datagram", "stream"):
         raise TypeError(f'{message.__name__}.transport must be "datagram" or "stream"')
     if tag > 127:
-        raise TypeError("a protocol has at most 127 classes of messages")
+        raise TypeError("a protocol has at most 127 message classes")
     leaves = list(_leaves(inspect.type_info(message), set()))
     if custom := next((each for each in leaves if isinstance(each, inspect.CustomType)), None):
         raise TypeError(

@@ -12,17 +12,13 @@ import pytest
 from birdhouse.cli.catalogue import examples
 from edge.gossip.peer import GossipConfig
 from tests.topologies.planning.plans import SMALL, changed, simulated
-from topologies import quickstart
-from topologies.checks.feasibility import expected_observations, warnings_of
 from topologies.network.topology import build_topology
-from topologies.planning.airtime import typical_bytes
 from topologies.planning.architectures.gossip import channel_turn_s, deploy, intervals, part_sizes
 from topologies.planning.experiment import Experiment, build_experiment, options_of
 from topologies.planning.plan import build_plan
 from topologies.spec.architectures.gossip import GossipOptions
 from topologies.spec.architectures.star import StarOptions
 from topologies.spec.model import (
-    BackhaulLinks,
     DeviceSettings,
     FaultSettings,
     Links,
@@ -252,11 +248,6 @@ def test_every_built_in_variant_is_of_an_architecture() -> None:
 # ------------------------------------------------------------------------------------------------ feasibility
 
 
-def test_a_network_that_carries_its_load_is_not_warned_about() -> None:
-    """Silence is the normal case."""
-    assert warnings_of(experiment_of(load_spec(quickstart()))) == []
-
-
 def lora(profile: str, kind: Any, period_s: float) -> Spec:
     return changed(
         duration_s=700,
@@ -265,83 +256,6 @@ def lora(profile: str, kind: Any, period_s: float) -> Spec:
         device=(DeviceSettings(devices="*", listen_ratio=1),),
         sensor=(SensorSettings(kind=kind, period_s=period_s),),
     )
-
-
-def test_pictures_over_lora_are_warned_about_with_the_time_they_take() -> None:
-    """Hours of airtime for one, at a duty cycle that allows a fraction of one an hour."""
-    (warning,) = warnings_of(experiment_of(lora("lora-sf12", "photograph", 3600), "gossip"))[:1]
-    size = typical_bytes("photograph")
-    assert f"a photograph of {size:,} bytes takes " in warning
-    assert " of airtime on lora-sf12: a duty cycle of 1.0% allows 0." in warning
-    assert warning.endswith("but the sensor makes 1 (cam1 and 1 more)")
-
-
-def test_readings_over_lora_are_fine_if_they_are_rare_enough() -> None:
-    """One reading of about 80 bytes with headers is 0.15 s at SF7: 36 s of airtime an hour carry 200 of
-    them."""
-    assert warnings_of(experiment_of(lora("lora-sf7", "temperature", 60), "gossip")) == []
-    own, relayed = warnings_of(experiment_of(lora("lora-sf7", "temperature", 5), "gossip"))
-    assert "the sensor makes 720" in own
-    assert "would relay on the channel radio (lora-sf7)" in relayed
-
-
-def test_gossip_that_fills_a_channel_with_control_traffic_is_warned_about() -> None:
-    """At one announcement a minute, two messages of 19 s each; by default none is needed."""
-    spec = msgspec.structs.replace(
-        lora("lora-sf7", "temperature", 60), gossip=GossipOptions(announce_interval_s=60)
-    )
-    (warning,) = warnings_of(experiment_of(spec, "gossip"))
-    assert warning.startswith("gossip's control traffic takes 64% of the channel radio (lora-sf7): ")
-    assert "by default it would be 192" in warning
-    assert warnings_of(experiment_of(spec, "caching")) == []
-
-
-def test_readings_that_gossip_must_cut_are_warned_about() -> None:
-    """What is pushed in one datagram by default becomes an offer, a request and several parts."""
-    spec = changed(gossip=GossipOptions(part_bytes=32))
-    (warning,) = warnings_of(experiment_of(spec, "gossip"))
-    assert f"a temperature of {typical_bytes('temperature')} bytes is more than part_bytes = 32" in warning
-    assert "in 2 parts" in warning
-
-
-def test_parts_that_lose_a_fragment_mostly_are_warned_about_unless_gossip_may_choose() -> None:
-    """1080 bytes are 12 fragments; the chance that bursts of three spare them all is the model's own."""
-    spec = changed(
-        links=Links(radio=RadioLinks(profile="802.15.4-edge")),
-        sensor=(SensorSettings(kind="photograph", period_s=600),),
-        deadline_s=15,
-        duration_s=700,
-    )
-    given_size = msgspec.structs.replace(spec, gossip=GossipOptions(part_bytes=1024))
-    (warning,) = warnings_of(experiment_of(given_size, "gossip"))
-    assert "12 fragments on 802.15.4-edge: at 15% loss only 44% of such packets arrive" in warning
-    assert warnings_of(experiment_of(spec, "gossip")) == []
-
-
-def test_mqtt_over_slow_lora_is_warned_about() -> None:
-    """Its acknowledgements take longer than TCP waits."""
-    warnings = warnings_of(experiment_of(lora("lora-sf12", "temperature", 3600)))
-    assert any("MQTT runs over TCP, which retransmits after 1 s" in warning for warning in warnings)
-    assert not any(
-        "MQTT" in w for w in warnings_of(experiment_of(lora("lora-sf12", "temperature", 3600), "gossip"))
-    )
-
-
-def test_a_link_that_would_overflow_is_named() -> None:
-    """All four birdhouses' pictures end up on the same last hop."""
-    spec = changed(
-        links=Links(radio=RadioLinks(profile="wifi-good"), backhaul=BackhaulLinks(profile="802.15.4")),
-        sensor=(SensorSettings(kind="photograph", period_s=3),),
-    )
-    warnings = warnings_of(experiment_of(spec))
-    assert any(
-        "(802.15.4) would carry " in warning and " of its 161 kbit/s" in warning for warning in warnings
-    )
-
-
-def test_expected_observations_are_about_those_made() -> None:
-    """Counted time over period, summed."""
-    assert expected_observations(experiment_of()) == {"temperature": 52}
 
 
 # --------------------------------------------------------------------------------------------------- examples

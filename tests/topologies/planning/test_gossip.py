@@ -4,7 +4,6 @@ import pytest
 import tomli_w
 
 from tests.topologies.laws.random_specs import simulate
-from topologies.checks.feasibility import warnings_of
 from topologies.planning.experiment import build_experiment
 from topologies.running.runner import build_plan
 from topologies.spec.reader import parse_spec
@@ -93,13 +92,6 @@ def test_a_crowded_channel_delivers_for_less_than_flooding_and_no_less_when_over
         assert messages < 34
         on_time_per_s.append(sum(time_s <= deadline_s for time_s in times_s) / made_s)
     assert 0.95 * 15 <= on_time_per_s[0] < on_time_per_s[1]
-
-
-def test_a_channel_that_cannot_carry_every_observation_everywhere_is_warned_about():
-    assert warnings_of(experiment_of(crowd(4, 60, 10))) == []
-    (warning,) = warnings_of(experiment_of(crowd(0.5, 60, 10)))
-    assert "of the channel radio (802.15.4)" in warning
-    assert "gossip.load_ratio = 0.75 leaves them 50%" in warning
 
 
 SLOW_DISK = {"kind": "slow-disk", "at_s": 0, "device": "sink", "commit_ms": 3000}

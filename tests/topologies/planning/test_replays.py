@@ -4,8 +4,8 @@ import msgspec
 import pytest
 
 import birdhouse
-from topologies.checks.feasibility import warnings_of
 from topologies.planning.experiment import build_experiment
+from topologies.planning.replays import unit_diagnostics
 from topologies.spec.reader import parse_spec, to_toml
 from underlay.errors import InputError
 
@@ -34,7 +34,9 @@ def test_every_kind_is_replayed_in_the_order_of_time_and_repeats(tmp_path):
     assert len(found) == 4
     assert found["cam1", "warme"] == [(0, 1.5), (600, 2.5), (1200, 1.5)]
     assert found["cam2", "soil"][0] == (0, 40)
-    assert any("table.missing = [-999]" in warning for warning in warnings_of(experiment))
+    (sentinel,) = (each for each in experiment.replays[0].diagnostics if each.code == "sentinel-value")
+    assert sentinel.file == "garden.csv"
+    assert "table.missing = [-999]" in sentinel.hint
 
 
 def test_a_kind_is_chosen_and_missing_values_are_skipped(tmp_path):
@@ -53,16 +55,6 @@ def test_a_kind_is_chosen_and_missing_values_are_skipped(tmp_path):
 def test_errors_name_the_key(tmp_path, keys, cause):
     with pytest.raises(InputError, match=rf"sensor\[0\].file: garden.csv.*{cause}"):
         built(tmp_path, keys)
-
-
-def test_a_recorded_device_that_nobody_replays_is_named(tmp_path):
-    assert not any("left to replay" in each for each in warnings_of(built(tmp_path)))
-    spec = parse_spec(
-        '[[sensor]]\nfile = "garden.csv"\nperiod_s = 1\ndevices = "cam2"\ncolumns.device = "Ort"'
-    )
-    assert "sensor[0]: no birdhouse is left to replay shed" in warnings_of(
-        build_experiment(spec, "star", tmp_path)
-    )
 
 
 @pytest.mark.parametrize(
@@ -89,27 +81,15 @@ def test_sensors_that_send_one_kind_in_different_units_are_named(tmp_path, text,
     (tmp_path / "a.csv").write_text("time,power (W)\n9,1\n")
     (tmp_path / "b.csv").write_text(text)
     spec = parse_spec('sensor = [{file = "a.csv", period_s = 1}, {file = "b.csv", period_s = 1}]')
-    found = [each for each in warnings_of(build_experiment(spec, "star", tmp_path)) if "is sent in" in each]
-    said = f"power is sent in W by sensor[0] and in {unit} by sensor[1]"
-    assert [each.partition(";")[0] for each in found] == [said] * bool(unit)
+    found = unit_diagnostics(spec.sensor, build_experiment(spec, "star", tmp_path).replays)
+    expected = [("sensor-units-differ", f"power is sent in W by sensor[0] and in {unit} by sensor[1]")]
+    assert [(each.code, each.message) for each in found] == (expected if unit else [])
 
 
-@pytest.mark.parametrize(
-    ("count", "said"), [(100, "ends after about 19 of the 100 readings"), (5, "of 5 readings is repeated")]
-)
-def test_a_run_says_how_much_of_a_file_it_replays(tmp_path, count, said):
-    (tmp_path / "a.csv").write_text("time,depth\n" + "".join(f"{n},1\n" for n in range(count)))
-    spec = parse_spec(
-        'duration_s = 25\nwarmup_s = 2\ndeadline_s = 5\nsensor = [{file = "a.csv", period_s = 1}]'
-    )
-    assert said in " ".join(warnings_of(build_experiment(spec, "star", tmp_path)))
-
-
-def test_birdhouses_that_the_default_pattern_misses_are_named_and_bytes_are_no_bits(tmp_path):
+def test_a_rate_in_bytes_is_converted_to_bits(tmp_path):
     (tmp_path / "n.csv").write_text("from,to,rate_kBps\nhub,cam1,10\nhub,pond,10\n")
     spec = parse_spec(
         'network = {shape = "file", file = "n.csv"}\nsensor = [{kind = "motion", period_s = 1}]'
     )
     experiment = build_experiment(spec, "star", tmp_path)
-    assert "no sensor on pond" in " ".join(warnings_of(experiment))
     assert min(link.forward.rate_kbps for link in experiment.topology.network.links) == 80

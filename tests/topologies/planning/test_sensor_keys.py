@@ -50,13 +50,15 @@ def test_keys_that_contradict_each_other_are_refused(sensor, message, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("settings", "words", "said"),
+    ("settings", "code", "reported"),
     [
-        ({}, "sensor.jitter_s", True),
-        ({"sensor.0.jitter_s": 1}, "sensor.jitter_s", False),
-        ({"sensor.0.payload_bytes": 9000}, "a temperature of 9,0", True),
-        ({"sensor.0.payload_bytes": 9, "storage.kind": "paxos"}, "find no value", True),
+        ({}, "sensor-lockstep", True),
+        ({"sensor.0.jitter_s": 1}, "sensor-lockstep", False),
+        ({"sensor.0.payload_bytes": 9000}, "link-overloaded", True),
+        ({"sensor.0.payload_bytes": 9}, "link-overloaded", False),
+        ({"sensor.0.payload_bytes": 9, "storage.kind": "paxos"}, "random-payload", True),
     ],
 )
-def test_check_warns(settings, words, said, tmp_path):
-    assert (words in str(birdhouse.check(room(tmp_path), settings=settings))) == said
+def test_check_reports(settings, code, reported, tmp_path):
+    found = birdhouse.check(room(tmp_path), settings=settings).diagnostics
+    assert (code in [each.code for each in found]) == reported

@@ -188,7 +188,7 @@ def test_tcp_that_stalls_on_lost_fragments_is_warned_of_and_not_blamed_on_its_qu
         ],
     }
     run = simulate(spec, tmp_path / "run")
-    assert "% of those lose a fragment" in str(run.manifest.notes)
+    assert "fragment-loss" in [each.code for each in run.manifest.diagnostics]
     assert "links.radio.loss_ratio" in run.summary.ledger.reasons[0].keys
 
 

@@ -89,7 +89,7 @@ def test_a_file_that_is_no_protocol_is_refused(text, said):
         ),
         (DELIVER, "ctx.deliver(message)", "takes an Observation"),
         (DELIVER, FORGED.format("ObservationId('cam1', 99)"), "cam1:99, which this device has not received"),
-        (DELIVER, FORGED.format("message.observation.id"), "with other contents than its sensor gave it"),
+        (DELIVER, FORGED.format("message.observation.id"), "with modified contents"),
     ],
 )
 def test_a_mistake_in_a_run_shows_line_device_and_time(old, new, said):
@@ -167,6 +167,6 @@ def test_a_flood_that_forgets_what_it_has_seen_is_named(caplog, monkeypatch):
     monkeypatch.setattr(guard, "REPEATS_MAX", 20)
     guard._warn_of_storm.cache_clear()
     run(FLOOD)
-    assert "already seen" not in caplog.text
+    assert "[broadcast-storm]" not in caplog.text
     run(changed(SEEN, "pass", SEND, f"{SEND}; {SEND}", "= 16", "= 5"))
-    assert caplog.text.count("does the protocol pass on what it has already seen?") == 1
+    assert caplog.text.count("[broadcast-storm]") == 1

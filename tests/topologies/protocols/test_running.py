@@ -40,9 +40,7 @@ def test_an_option_is_swept_and_the_protocol_gets_the_blame():
         SPEC, architectures="mine.py", settings={"mine.hops_max": [2, 3, 4]}, report=False
     )
     assert [on_time(each) for each in sweep.runs] == [10, 20, 30]
-    assert reasons(sweep.runs[1]) == {
-        "the protocol on the hub had it, and sent it to no device nearer to the subscriber": 10
-    }
+    assert reasons(sweep.runs[1]) == {"the protocol on the hub did not forward it towards the subscriber": 10}
 
 
 def test_a_variant_overrides_the_table_of_options():
@@ -248,7 +246,10 @@ def test_an_architecture_that_raises_is_not_ranked_by_its_other_runs():
         SPEC, architectures=["mine.py", "unconfirmed"], seeds=5, workers=1, shrink=0, report=False
     )
     assert 0 < found.counts["error"] < 5
-    assert "of mine ended in an error, so only the rest is compared. Unconfirmed" in found._repr_html_()
+    assert (
+        "of mine ended in an error, so only the other architectures are compared. Unconfirmed"
+        in found._repr_html_()
+    )
 
 
 def test_a_class_for_bytes_that_is_never_sent_hides_nothing():
@@ -308,8 +309,9 @@ def test_a_route_that_avoids_the_link_to_a_neighbour_is_warned_of():
     Path("mine.py").write_text(FLOOD)
     bad = {"between": ["cam2", "hub"], "profile": "lora-sf12"}
     for links, warned in (([], False), ([bad], True)):
-        warnings = birdhouse.check(SPEC | {"link": links}, architectures="mine.py").warnings
-        assert any("cam2 through cam1" in each for each in warnings) == warned
+        found = birdhouse.check(SPEC | {"link": links}, architectures="mine.py").diagnostics
+        detours = [name for each in found if each.code == "neighbour-detour" for name in each.subjects]
+        assert ("hub → cam2 through cam1" in detours) == warned
 
 
 def test_a_batch_that_the_links_lose_is_not_blamed_on_its_wait():
@@ -404,7 +406,7 @@ def test_the_time_of_recovery_is_counted_and_the_way_is_told():
     result = run(fault=[CRASH | {"device": "hub"}], route_convergence_s=2)
     (reason,) = result.summary.ledger.reasons
     assert reason.after_repair == 2 * 3  # seconds and birdhouses
-    assert "came to cam1 from cam2" in str(result.why("cam3:2"))
+    assert "arrived at cam1 from cam2" in str(result.why("cam3:2"))
 
 
 def test_a_discard_names_the_fault_that_caused_it():
@@ -428,5 +430,5 @@ def test_a_discard_does_no_harm_if_a_copy_got_further():
 
 
 def test_the_reasons_for_a_users_protocol_are_called_guesses():
-    assert "each reason is a guess" in str(run(links=LOSSY).why())
-    assert "guess" not in str(run().why())
+    assert "uncertain-reason" in [each.code for each in run(links=LOSSY).why().diagnostics]
+    assert "uncertain-reason" not in [each.code for each in run().why().diagnostics]

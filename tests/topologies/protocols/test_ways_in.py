@@ -128,7 +128,7 @@ def test_a_settings_object_has_its_present_attributes(monkeypatch):
     monkeypatch.setitem(sys.modules, "notebook", notebook)
     vars(notebook).update(get_ipython=None, _ih=cells)
     exec("\n".join(cells), vars(notebook))
-    with pytest.raises(birdhouse.InputError, match="config is no longer what its text gives"):
+    with pytest.raises(birdhouse.InputError, match="config no longer matches its source"):
         birdhouse.check(SPEC, architectures=notebook.Flooding)
     del notebook.config.more
     for notebook.config.hops in (2, 3):

@@ -78,26 +78,22 @@ def deploy(experiment: Experiment) -> Deployment:
         if not sensors and device not in parents:
             continue
         timings = DeviceLegs(legs, device)
-        config = CachingConfig(
-            proxy=ProxyConfig(
-                parents=parents.get(device, {}),
-                serves=device in caches,
-                budget_bytes=budget_bytes if device in caches else CLIENT_BUDGET_BYTES,
-                stale_on_error=options.stale_on_error,
-                stale_s_max=options.stale_s_max,
-                renewal=options.renewal,
-                retry_s=options.retry_s / 2,
-                timings=timings,
-            ),
-            origin=OriginConfig(
-                _max_age_s(options, sensors, max(FRESH_S_MAX, FRESH_RENEWALS * legs.renewal_s(device))),
-                log_bytes,
-                durable_log=options.durable_log,
-                timings=timings,
-            )
-            if sensors
-            else None,
-            collector=CollectorConfig(
+        proxy = ProxyConfig(
+            parents=parents.get(device, {}),
+            serves=device in caches,
+            budget_bytes=budget_bytes if device in caches else CLIENT_BUDGET_BYTES,
+            stale_on_error=options.stale_on_error,
+            stale_s_max=options.stale_s_max,
+            renewal=options.renewal,
+            retry_s=options.retry_s / 2,
+            timings=timings,
+        )
+        origin = collector = None
+        if sensors:
+            max_age_s = _max_age_s(options, sensors, legs.renewal_s(device))
+            origin = OriginConfig(max_age_s, log_bytes, durable_log=options.durable_log, timings=timings)
+        if experiment.subscribes(device):
+            collector = CollectorConfig(
                 sources=tuple(parents[device]),
                 observe=options.observe,
                 deliver_to=experiment.deliver_to(device),
@@ -107,9 +103,7 @@ def deploy(experiment: Experiment) -> Deployment:
                 pending_max=options.pending_max,
                 pending_bytes=options.pending_bytes,
             )
-            if experiment.subscribes(device)
-            else None,
-        )
+        config = CachingConfig(proxy=proxy, origin=origin, collector=collector)
         node = experiment.node(partial(Caching, config))
         bounds = _bounds(followed[device], legs.fetches_max, legs.patience_s)
         endpoint = BindingPlan(
@@ -224,10 +218,9 @@ def _followed(experiment: Experiment, parents: Mapping[str, Parents]) -> Mapping
     return Counter(parent for by_source in parents.values() for row in by_source.values() for parent in row)
 
 
-def _max_age_s(
-    options: CachingOptions, sensors: tuple[SensorConfig, ...], fresh_s_max: float
-) -> dict[str, int]:
+def _max_age_s(options: CachingOptions, sensors: Sequence[SensorConfig], renewal_s: float) -> dict[str, int]:
     """Max-Age by kind of observation."""
+    fresh_s_max = max(FRESH_S_MAX, FRESH_RENEWALS * renewal_s)
     found: dict[str, int] = {}
     for sensor in sensors:
         age_s = options.max_age_s or ceil(min(fresh_s_max, FRESH_PERIODS * sensor.period_s))

@@ -156,17 +156,19 @@ def _media(network: Network) -> dict[str, list[_Medium]]:
     found: dict[str, list[_Medium]] = {device.name: [] for device in network.devices}
     for channel in network.channels:
         round_trip_s = 2 * _delay_s(channel.spec)
-        medium = channel_turn_s(channel), round_trip_s, _window_parts(round_trip_s, channel.spec)
+        medium = _Medium(channel_turn_s(channel), round_trip_s, _window_parts(round_trip_s, channel.spec))
         for device in channel.members:
-            earlier = found[device][0][:3] if found[device] else medium
-            found[device] = [
-                _Medium(max(earlier[0], medium[0]), max(earlier[1], medium[1]), max(earlier[2], medium[2]))
-            ]
+            found[device] = [_slowest([*found[device], medium])]
     for link, turn_s in link_turns(network):
         window = min(_window_parts(_round_trip_s(link), spec) for spec in (link.forward, link.backward))
         for a, b in ((link.a, link.b), (link.b, link.a)):
             found[a].append(_Medium(turn_s, _round_trip_s(link), window, b))
     return found
+
+
+def _slowest(media: Iterable[_Medium]) -> _Medium:
+    turns_s, round_trips_s, windows, _ = zip(*media, strict=True)
+    return _Medium(max(turns_s), max(round_trips_s), max(windows))
 
 
 def _window_parts(round_trip_s: float, spec: LinkSpec) -> int:
@@ -183,13 +185,11 @@ def _speeds(options: GossipOptions, media: Iterable[_Medium]) -> list[Speed]:
         groups[-1].append(medium)
     speeds = []
     for group in sorted(groups, key=lambda group: all(each.peer for each in group)):
-        turn_s, round_trip_s = max(each.turn_s for each in group), max(each.round_trip_s for each in group)
+        turn_s, round_trip_s, window, _ = _slowest(group)
         peers = tuple(each.peer for each in group if each.peer)
-        window = options.window_parts or max(each.window_parts for each in group)
+        timers = intervals(options, turn_s, round_trip_s)
         speeds.append(
-            Speed(
-                peers, turn_s, round_trip_s, window_parts=window, **intervals(options, turn_s, round_trip_s)
-            )
+            Speed(peers, turn_s, round_trip_s, window_parts=options.window_parts or window, **timers)
         )
     return speeds
 

@@ -122,18 +122,14 @@ class _Clients:
 
     def config(self, device: str, filters: tuple[str, ...]) -> StarConfig:
         experiment = self._experiment
-        shares = experiment.has_several_sinks and device in experiment.topology.sinks
-        subscribes = experiment.subscribes(device) and not shares
+        uses_shards = experiment.has_several_sinks and device in experiment.topology.sinks
         if device not in self._paces:
             return StarConfig(self._brokers)
-        return StarConfig(
-            brokers=self._brokers,
-            publish=self._publish(device) if device in experiment.sources else None,
-            subscribe=SubscribeConfig(self._options.qos, experiment.deliver_to(device), filters)
-            if subscribes
-            else None,
-            session=self.session(device),
-        )
+        publish = self._publish(device) if device in experiment.sources else None
+        subscribe = None
+        if experiment.subscribes(device) and not uses_shards:
+            subscribe = SubscribeConfig(self._options.qos, experiment.deliver_to(device), filters)
+        return StarConfig(self._brokers, publish=publish, subscribe=subscribe, session=self.session(device))
 
     def session(self, device: str) -> SessionConfig:
         options, patience_s = self._options, _patience_s(self._paces[device])
