@@ -149,34 +149,34 @@ class Run(Section, title="The run"):
 
 class Delivery(Section, title="Delivery"):
     scheduled = Figure("ledger.fates.scheduled", COUNT)
-    """Pairs that were due in the counted time."""
+    """Pairs of an observation and a subscriber that were due in the measurement window."""
     scheduled_ratio = Figure("ledger.fates.ratio", RATIO, "more", "within {deadline}, of scheduled")
-    """The share of these that were on time."""
+    """The on-time rate: the share of `scheduled` that arrived within the deadline."""
     scheduled_ratio_of_ = Figure("ledger.by_kind.*.ratio", RATIO, "more", "of scheduled {kind} data")
     """`scheduled_ratio` of one kind of data."""
     observations = Figure("delivery.observations", COUNT)
-    """Counted observations that were made."""
+    """Counted observations that were generated."""
     expected = Figure("delivery.expected", COUNT)
     """The pairs of these observations."""
-    delivery_ratio = Figure("delivery.ratio", RATIO, "more", "within {deadline}, of those made")
+    delivery_ratio = Figure("delivery.ratio", RATIO, "more", "within {deadline}, of generated")
     """The share of `expected` that was on time."""
     delivery_ratio_of_ = Figure("by_kind.*.ratio", RATIO, "more")
     """`delivery_ratio` of one kind of data."""
-    delivery_ratio_ever = Figure("delivery.ratio_ever", RATIO, "more", "by the end, of those made")
+    delivery_ratio_ever = Figure("delivery.ratio_ever", RATIO, "more", "by the end, of generated")
     """The share of `expected` that arrived, however late."""
     undelivered = Figure("delivery.undelivered", COUNT, "less")
     """Expected pairs that never arrived."""
     late = Figure("ledger.fates.late", COUNT, "less", "late", rare=True)
     """Pairs that arrived after the deadline."""
-    under_way = Figure("ledger.fates.under_way", COUNT, "less", "still under way at the end", rare=True)
-    """Pairs that were still under way at the end of the run."""
-    lost_on_the_way = Figure("ledger.fates.lost", COUNT, "less", "lost on the way", rare=True)
+    under_way = Figure("ledger.fates.under_way", COUNT, "less", "in flight at the end", rare=True)
+    """Pairs that were in flight at the end of the run."""
+    lost_on_the_way = Figure("ledger.fates.lost", COUNT, "less", "lost in transit", rare=True)
     """Pairs with the fate `lost`."""
-    no_path = Figure("ledger.fates.no_path", COUNT, "less", "without a path", rare=True)
-    """Pairs that had no path to their subscriber."""
-    never_made = Figure("ledger.fates.never_made", COUNT, "less", "never made", rare=True)
-    """Pairs whose observation was due, but not made."""
-    dead_letters = Figure("dead_letter_count", COUNT, "less", "refused as dead letters", rare=True)
+    no_path = Figure("ledger.fates.no_path", COUNT, "less", "no route", rare=True)
+    """Pairs that had no route to their subscriber."""
+    never_made = Figure("ledger.fates.never_made", COUNT, "less", "not generated", rare=True)
+    """Pairs whose observation was due, but not generated."""
+    dead_letters = Figure("dead_letter_count", COUNT, "less", "rejected as dead letters", rare=True)
     """Observations that the sink's gateway rejected and stored nowhere."""
     lost_after_arrival = Figure(
         "lost_in_storage", COUNT, "less", "arrived, then lost in storage", when="tier.lost", column=False
@@ -187,7 +187,7 @@ class Delivery(Section, title="Delivery"):
     latency_p50_s = Figure("delivery.p50_s", LATENCY, "less", "latency p50")
     """The median latency. An undelivered pair counts as infinite."""
     latency_p99_s = Figure("delivery.p99_s", LATENCY, "less", "latency p99")
-    """Its 99th percentile."""
+    """The 99th percentile of that latency."""
     storage_delivery_ratio = Figure(
         "storage.ratio", RATIO, "more", "to the sink, within {deadline}", when="run.to_all"
     )
@@ -197,11 +197,11 @@ class Delivery(Section, title="Delivery"):
     )
     """`delivery_ratio` between survivors, after the last permanent crash."""
     survivors_reachable_ratio = Figure("survivors.reachable_ratio", RATIO, "more")
-    """The share of the survivors' pairs that still have a path."""
+    """The share of the survivors' pairs that still have a route."""
     failed = Figure("survivors.k", COUNT)
-    """Devices that crashed for good before the counted time ended. With `--kill`, only its victims."""
+    """Devices permanently down by the end of the measurement window. With `--kill`, only its victims."""
     crashed = Figure("survivors.crashed", COUNT)
-    """Devices that crashed before the counted time ended, whether or not they returned."""
+    """Devices that crashed before the measurement window ended, whether or not they returned."""
     collisions = Figure("access.*.collisions", COUNT, "less", "collisions", rare=True)
     """Collisions under `aloha` or `csma`, over the whole run."""
     link_retries = Figure("access.*.retries", COUNT, "less")
@@ -215,7 +215,7 @@ class Delivery(Section, title="Delivery"):
     reordered_across = Figure("verdict.reordered_across", COUNT, "less")
     """Arrivals at the sink after a later observation of another device."""
     availability = Figure("ledger.availability", RATIO, "more")
-    """The share of the counted time in which a source's latest observation was on time."""
+    """The share of the measurement window in which a source's latest observation was on time."""
 
 
 class Reasons(Section, title="Reasons"):
@@ -226,23 +226,23 @@ class Reasons(Section, title="Reasons"):
     survivors_reason = Figure("survivors.reason", NOTE)
     """The main reason why pairs between survivors were not on time."""
     survivors_reason_group = Figure("survivors.reason_group", NOTE)
-    """Its key."""
+    """The grouping key of `survivors_reason`."""
     storage_reason = Figure("ledger.main_storage_reason", NOTE)
     """The main reason why arrivals were stored late or lost."""
     limit = Figure("main_limit", NOTE)
-    """The busiest resource, if at its limit. Without sensors, [that of the clients](clients.md#the-limit)."""
+    """The saturated resource, if any. Without sensors, [the clients' bottleneck](clients.md#the-limit)."""
     unknown_ratio = Figure("ledger.unknown_ratio", RATIO, "less")
-    """The share of `scheduled` that missed for a reason that the trace does not tell."""
+    """The share of `scheduled` that missed the deadline for an unknown reason."""
 
 
 class Roaming(Section, title="Roaming"):
     handovers = Figure("roaming.handovers", COUNT, None, "handovers")
     """Changes of a station's access point."""
     steered = Figure("roaming.steered", COUNT, None, "of which steered", column=False)
-    link_silence_max_s = Figure("roaming.silence_max_s", SECONDS, "less", "longest link silence")
+    link_silence_max_s = Figure("roaming.silence_max_s", SECONDS, "less", "longest handover gap")
     """The longest time without a link at a handover."""
     application_pause_max_s = Figure("roaming.pause_max_s", SECONDS, "less", "longest application pause")
-    """The longest time at a handover in which observations were under way and none arrived."""
+    """The longest time at a handover in which observations were in flight and none arrived."""
 
 
 class Age(Section, title="Age at the sink"):
@@ -262,7 +262,7 @@ class Outages(Section, title="Outages"):
     recovered = Figure("effects.*.recovered", COUNT)
     """Pairs due in an outage that arrived after it. Overlapping outages count some twice."""
     lost_in_outages = Figure("effects.*.lost", COUNT, "less")
-    """Pairs due in an outage that were lost or had no path. Overlapping outages count some twice."""
+    """Pairs due in an outage that were lost or had no route. Overlapping outages count some twice."""
 
 
 class Cost(Section, title="Cost"):
@@ -289,7 +289,7 @@ class Cost(Section, title="Cost"):
     transmissions_per_delivered = Figure("traffic.transmissions_per_delivered", NUMBER, "less")
     """Messages times hops for each pair that arrived."""
     redundancy = Figure("traffic.redundancy", NUMBER, "less")
-    """Payload transmissions / delivered pairs − 1. Chunks count singly, so compare within a protocol."""
+    """Payload transmissions / delivered pairs − 1. Each chunk counts, so compare within a protocol."""
     byte_redundancy = Figure("traffic.byte_redundancy", NUMBER, "less", "payload bytes, redundancy")
     """Payload bytes on air / bytes of delivered observations − 1."""
     last_hop_max = Figure("traffic.last_hop_max", COUNT, "less")
@@ -322,9 +322,9 @@ class Storage(Section, title="Storage tier"):
     tier_latency_p50_s = Figure("tier.p50_s", LATENCY, "less", "write latency p50")
     """The median time from the sink to the acknowledgement."""
     tier_latency_p99_s = Figure("tier.p99_s", LATENCY, "less", "write latency p99")
-    """Its 99th percentile."""
+    """The 99th percentile of that latency."""
     storage_availability = Figure("tier.availability", RATIO, "more", "available")
-    """The share of the counted time without a stall."""
+    """The share of the measurement window without a stall."""
     tier_unavailable_s = Figure("tier.unavailable_s", SECONDS, "less", "time unavailable")
     """The total time of the stalls."""
     longest_stall_s = Figure("tier.longest_s", SECONDS, "less", "longest unavailability", column=False)
@@ -347,27 +347,27 @@ class Jobs(Section, title="The first job, or the one with `on_the_way`"):
 
 class Clients(Section, title="Clients of the store"):
     client_calls = Figure("clients.calls", COUNT, None, "calls")
-    """The calls that were due in the counted time. All figures of [clients](clients.md) are about these."""
+    """Calls due in the measurement window. All [client figures](clients.md) refer to these."""
     client_success_ratio = Figure("clients.success_ratio", RATIO, "more", "calls answered")
     """The share of the calls that were answered within the deadline. A closed loop hides outages here."""
     client_shed = Figure("clients.shed", COUNT, "less", "calls shed", rare=True)
-    """Calls that an open loop did not send, because `outstanding_max` were under way."""
+    """Calls that an open loop did not send, because `outstanding_max` were in flight."""
     client_availability = Figure("clients.availability", RATIO, "more", "store available")
     """The share of the time in which waiting clients [got answers](clients.md#availability)."""
     client_throughput_per_s = Figure("clients.throughput_per_s", RATE, "more", "throughput")
-    """Answers a second, over the counted time in which there were clients."""
+    """Answers per second, over the measurement window in which there were clients."""
     client_final_throughput_per_s = Figure("clients.final_throughput_per_s", RATE, "more")
-    """The same in the last third of the counted time. Empty if a change was not complete by then."""
+    """Throughput in the last third of the measurement window. Empty if a change was still running."""
     client_latency_mean_s = Figure("clients.latency_mean_s", SECONDS, "less", "mean latency of a call")
-    """From when a call was due until its answer. A call without one counts with `deadline_s`."""
+    """From when a call was due until its answer. An unanswered call counts as `deadline_s`."""
     client_read_p50_s = Figure("clients.read_p50_s", SECONDS, "less", "read p50")
     """The median latency of the reads."""
     client_read_p99_s = Figure("clients.read_p99_s", SECONDS, "less", "read p99")
-    """Its 99th percentile."""
+    """The 99th percentile of that latency."""
     client_write_p50_s = Figure("clients.write_p50_s", SECONDS, "less", "write p50")
     """The median latency of the writes."""
     client_write_p99_s = Figure("clients.write_p99_s", SECONDS, "less", "write p99")
-    """Its 99th percentile."""
+    """The 99th percentile of that latency."""
     client_slowest_s = Figure("clients.slowest_s", SECONDS, "less", "slowest call")
     """The highest latency."""
     stale_read_ratio = Figure("clients.stale_read_ratio", RATIO, "less", "stale reads")
@@ -388,30 +388,30 @@ class Changes(Section, title="Changes"):
     throughput_before_per_s = Figure("changes.throughput_before_per_s", RATE, "more", "throughput before")
     """The clients' throughput until the first `[[change]]`."""
     throughput_after_per_s = Figure("changes.throughput_after_per_s", RATE, "more", "throughput after")
-    """Their throughput once the last was complete. Empty if that was not within the counted time."""
+    """Throughput after the last change. Empty if it did not finish in the measurement window."""
     moved_bytes = Figure("changes.moved_bytes", BYTES, "less", "data moved")
     """Keys and current values that went to another group or to a new host. One copy counts."""
     moved_ratio = Figure("changes.moved_ratio", RATIO, "less", "slots moved")
     """The share of the slots that changed their group at least once."""
-    balance_s = Figure("changes.balance_s", SECONDS, "less", "time until balance")
+    balance_s = Figure("changes.balance_s", SECONDS, "less", "rebalancing time")
     """The longest time from a change until it was complete. Empty if one is unfinished."""
     changes_unfinished = Figure("changes.unfinished", COUNT, "less", "changes not finished", rare=True)
     """Changes that were not complete at the end of the run."""
-    change_slowest_s = Figure("changes.slowest_s", SECONDS, "less", "slowest call meanwhile")
-    """The highest latency of a call that was under way during a change."""
+    change_slowest_s = Figure("changes.slowest_s", SECONDS, "less", "slowest call during a change")
+    """The highest latency of a call that was in flight during a change."""
 
 
 class StorageCost(Section, title="Cost of storage"):
     tier_bytes = Figure("tier_cost.bytes", BYTES, "less", "bytes on the tier's links")
     """All traffic of the storage hosts and between gateways in the whole run, with link framing."""
     tier_bytes_per_write = Figure("tier_cost.bytes_per_write", BYTES, "less", "tier's bytes / write")
-    """That of the counted time, with reads and heartbeats, for each write or observation stored in it."""
+    """That traffic in the measurement window, reads and heartbeats included, per stored write."""
     tier_data_bytes = Figure("tier_cost.data_bytes", BYTES, "less", "data, all copies")
     """Keys and current values on the hosts that run at the end, without logs and old versions."""
     tier_host_data_max_bytes = Figure(
         "tier_cost.host_data_max_bytes", BYTES, "less", "data on the fullest host"
     )
-    """The most of it on one host."""
+    """The largest amount of that data on one host."""
     tier_copies = Figure("tier_cost.copies", NUMBER, None, "copies")
     """`tier_data_bytes` as a multiple of one copy. A group without a live replica is left out."""
     tier_load_max_over_mean = Figure(
@@ -443,17 +443,17 @@ class Convergence(Section, title="Convergence"):
 
 class Verdict(Section, title="Verdict"):
     verdict = Figure("verdict.state", one_of("safe", "degraded", "broken", "not judged"))
-    """Whether the system kept its promises."""
+    """Whether the system met its guarantees."""
     lost = Figure("verdict.checks.lost.count", COUNT, "less")
     """Acknowledged observations that are absent or altered."""
     stored_twice = Figure("verdict.checks.stored_twice.count", COUNT, "less")
     """Observations that are stored under two keys."""
     out_of_order = Figure("verdict.checks.out_of_order.count", COUNT, "less")
-    """Observations that a gateway stored in another order than it accepted them."""
+    """Observations that a gateway stored in a different order than it accepted them."""
     stale = Figure("verdict.checks.stale.count", COUNT, "less")
     """Answers that caches served beyond their Max-Age."""
     not_linearizable = Figure("verdict.checks.not_linearizable.count", COUNT, "less")
-    """Keys whose calls no order explains."""
+    """Keys whose history is not linearizable."""
     not_recovered = Figure("verdict.checks.not_recovered.count", COUNT, "less")
     """Sources, or storage, that stayed silent after the last fault had ended."""
     unavailable_max_s = Figure("verdict.unavailable_max_s", SECONDS, "less")

@@ -16,10 +16,12 @@ from gateway.mapreduce.model.job import JobSource, load
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.sorted_runs import frame, merged, pairs_of
 from gateway.mapreduce.output.results import Result, Table
-from topologies.displayed import Displayed
+from topologies.formats import cell_text
+from topologies.notebook_view import ROWS_MAX, Displayed, View
 from underlay.trace import read_trace
 
 FILE = "jobs.json"
+Planned = Sequence[tuple[float, JobSource]]
 
 
 class InNetworkResult(msgspec.Struct, frozen=True):
@@ -36,7 +38,7 @@ class InNetworkResult(msgspec.Struct, frozen=True):
     predicted_ratio: float
     """K (key + s) / (N r): bytes of packed keys and states at the gateway over bytes of observations."""
     observations: int | None = None
-    """The observations for this job that were made. `records` of them are in the result."""
+    """The observations for this job that were generated. `records` of them are in the result."""
 
     @property
     def ratio(self) -> float:
@@ -76,13 +78,19 @@ class JobResult(Displayed, msgspec.Struct, frozen=True):
     replayed_units: dict[str, str] = {}
     """The units of the kinds that sensors replay from files. Empty text if a unit is not known."""
     missed: int = 0
-    """Observations for it that were made before it was submitted, but stored too late to be read."""
+    """Observations for it that were generated before it was submitted, but stored too late to be read."""
 
     @property
     def shortfall(self) -> str:
         """A clause about `missed`. Empty if there are none."""
-        advice = "a later job.at_s, or a longer cooldown_s, lets them arrive"
-        return f"it ran before {self.missed:,} more observations were stored; {advice}" * bool(self.missed)
+        return f"it ran before its input was stored ({self.missed:,} missing)" if self.missed else ""
+
+    @property
+    def outcome(self) -> str:
+        """The size of the result, or why there is none."""
+        if self.state != "done":
+            return f"{self.state} ({self.problem or 'no reason given'})."
+        return f"{self.rows:,} rows from {self.records:,} records."
 
     @property
     def saved(self) -> float | None:
@@ -90,11 +98,16 @@ class JobResult(Displayed, msgspec.Struct, frozen=True):
         moved = self.read_far_bytes + self.shuffled_bytes + self.result_bytes
         return self.read_bytes / moved if moved else None
 
+    def _view(self) -> View:
+        skipped = [f"Bad records skipped: {self.bad_records:,}."] if self.bad_records else []
+        rows = [[cell_text(cell) for cell in row] for row in self.table.rows[:ROWS_MAX]]
+        return View(self.name, [self.outcome], skipped, self.table.columns, rows, len(self.table.rows))
+
 
 def collect(
     folder: Path,
     combined: Mapping[str, CombineConfig] | None = None,
-    planned: Sequence[tuple[float, JobSource]] = (),
+    planned: Planned = (),
     replayed_units: Mapping[str, str] | None = None,
 ) -> tuple[JobResult, ...]:
     """Read a run's trace and write its job files, if it has jobs.
@@ -102,50 +115,11 @@ def collect(
     `combined` holds each device's configuration for in-network aggregation, if that was used. `planned`
     has the spec's jobs with their times. Those that never ended get a result that says so.
     """
-    ended: dict[str, dict[str, Any]] = {}
-    chunks: dict[str, dict[tuple[int, int], bytes]] = {}
-    submitted: dict[str, str] = {}
-    submitted_s: dict[str, float] = {}
-    made: dict[str, Record] = {}
-    stored: dict[str, Record] = {}
-    in_network = _InNetworkRecords(combined) if combined else None
+    records = _JobRecords(planned, _InNetworkRecords(combined) if combined else None)
     for record in read_trace(folder / "trace.jsonl"):
-        match record["event"]:
-            case "generated" if planned:
-                made[record["id"]] = Record(
-                    record["device"], 0, record["kind"], record["t_event"], record["t"], b""
-                )
-                if in_network is not None:
-                    in_network.add(record)
-            case "job-submitted":
-                submitted[record["job"]], submitted_s[record["job"]] = record["name"], record["t"]
-            case "stored" if record["id"] in made:
-                stored[record["id"]] = made.pop(record["id"])
-            case "job-ended":
-                ended[record["job"]] = record
-            case "job-rows":
-                place = record["part"], record["chunk"]
-                chunks.setdefault(record["job"], {})[place] = b64decode(record["data"])
-            case "generated" | "combined-rows" | "messages-sent" if in_network is not None:
-                in_network.add(record)
-    results = [_result(fields, chunks.get(job, {}), in_network) for job, fields in ended.items()]
-    for n, (job, fields) in enumerate(ended.items()):
-        key = fields["name"], fields["parameters"]
-        source = next((each for _, each in planned if (each.name, each.parameters) == key), None)
-        if source and results[n].state == "done":
-            due = (each for each in stored.values() if each.t_gen <= submitted_s[job])
-            missed = sum(map(load(source).source.takes(), due)) - results[n].records - results[n].bad_records
-            results[n] = msgspec.structs.replace(results[n], missed=max(0, missed))
-    running = [name for job, name in submitted.items() if job not in ended]
-    done = [(fields["name"], fields["parameters"]) for fields in ended.values()]
-    for n, (at_s, source) in enumerate(planned):
-        if (source.name, source.parameters) in done:
-            done.remove((source.name, source.parameters))
-        else:
-            results.insert(n, _unended(source.name, at_s, was_submitted=source.name in running))
-    found = tuple(
-        msgspec.structs.replace(each, replayed_units=dict(replayed_units or {})) for each in results
-    )
+        records.add(record)
+    units = dict(replayed_units or {})
+    found = tuple(msgspec.structs.replace(each, replayed_units=units) for each in records.results())
     if found:
         (folder / FILE).write_bytes(msgspec.json.format(msgspec.json.encode(found), indent=1))
     for n, each in enumerate(found):
@@ -181,26 +155,70 @@ def _unended(name: str, at_s: float, *, was_submitted: bool) -> JobResult:
     return JobResult(**zeros | {"name": name, "state": state, "problem": problem}, table=table)
 
 
-def _result(
-    fields: dict[str, Any], chunks: dict[tuple[int, int], bytes], in_network: _InNetworkRecords | None
-) -> JobResult:
-    parts: dict[int, bytes] = {}
-    for part, chunk in sorted(chunks):
-        parts[part] = parts.get(part, b"") + chunks[part, chunk]
-    result = Result(
-        tuple(fields["key_names"]),
-        fields["window_s"],
-        tuple(parts[n] for n in sorted(parts)),
-        timezone=fields.get("timezone", ""),
-    )
-    whole = fields["state"] == "done" and len(result.data) == fields["result_bytes"]
-    return JobResult(
-        **{name: value for name, value in fields.items() if name in JobResult.__struct_fields__},
-        digest=result.digest if whole else "",
-        rows_digest=_rows_digest(result),
-        table=result.table(),
-        on_the_way=in_network.summarize() if in_network is not None and in_network.matches(fields) else None,
-    )
+class _JobRecords:
+    """Collects the trace records of jobs, and of the observations that they should have read."""
+
+    def __init__(self, planned: Planned, in_network: _InNetworkRecords | None) -> None:
+        self._planned, self._in_network = planned, in_network
+        self._submitted: dict[str, dict[str, Any]] = {}
+        self._ended: dict[str, dict[str, Any]] = {}
+        self._chunks: dict[str, dict[tuple[int, int], bytes]] = {}
+        self._generated: dict[str, Record] = {}
+        self._stored: dict[str, Record] = {}
+
+    def add(self, record: dict[str, Any]) -> None:
+        if self._in_network is not None:
+            self._in_network.add(record)
+        match record["event"]:
+            case "generated" if self._planned:
+                self._generated[record["id"]] = Record(
+                    record["device"], 0, record["kind"], record["t_event"], record["t"], b""
+                )
+            case "stored" if record["id"] in self._generated:
+                self._stored[record["id"]] = self._generated.pop(record["id"])
+            case "job-submitted":
+                self._submitted[record["job"]] = record
+            case "job-ended":
+                self._ended[record["job"]] = record
+            case "job-rows":
+                place = record["part"], record["chunk"]
+                self._chunks.setdefault(record["job"], {})[place] = b64decode(record["data"])
+
+    def results(self) -> list[JobResult]:
+        results = [self._result(fields) for fields in self._ended.values()]
+        running = [fields["name"] for job, fields in self._submitted.items() if job not in self._ended]
+        ended = [(fields["name"], fields["parameters"]) for fields in self._ended.values()]
+        for n, (at_s, source) in enumerate(self._planned):
+            if (source.name, source.parameters) in ended:
+                ended.remove((source.name, source.parameters))
+            else:
+                results.insert(n, _unended(source.name, at_s, was_submitted=source.name in running))
+        return results
+
+    def _result(self, fields: dict[str, Any]) -> JobResult:
+        parts: dict[int, bytes] = {}
+        for (part, _), data in sorted(self._chunks.get(fields["job"], {}).items()):
+            parts[part] = parts.get(part, b"") + data
+        names, zone, in_network = tuple(fields["key_names"]), fields.get("timezone", ""), self._in_network
+        result = Result(names, fields["window_s"], tuple(parts.values()), timezone=zone)
+        complete = fields["state"] == "done" and len(result.data) == fields["result_bytes"]
+        return JobResult(
+            **{name: value for name, value in fields.items() if name in JobResult.__struct_fields__},
+            digest=result.digest if complete else "",
+            rows_digest=_rows_digest(result),
+            table=result.table(),
+            on_the_way=in_network.summarize() if in_network and in_network.matches(fields) else None,
+            missed=self._missed(fields),
+        )
+
+    def _missed(self, fields: dict[str, Any]) -> int:
+        key = fields["name"], fields["parameters"]
+        source = next((each for _, each in self._planned if (each.name, each.parameters) == key), None)
+        if source is None or fields["state"] != "done":
+            return 0
+        due = (each for each in self._stored.values() if each.t_gen <= self._submitted[fields["job"]]["t"])
+        read: int = fields["records"] + fields["bad_records"]
+        return max(0, sum(map(load(source).source.takes(), due)) - read)
 
 
 class _InNetworkRecords:
@@ -222,8 +240,8 @@ class _InNetworkRecords:
     def add(self, record: dict[str, Any]) -> None:
         match record["event"]:
             case "generated":
-                made = Record(record["device"], 0, record["kind"], record["t_event"], 0.0, b"")
-                if self._takes(made):
+                generated = Record(record["device"], 0, record["kind"], record["t_event"], 0.0, b"")
+                if self._takes(generated):
                     self._observations += 1
                     self._raw_bytes += record["size_bytes"]
                     self._raw_hop_bytes += record["size_bytes"] * self._levels.get(record["device"], 0)

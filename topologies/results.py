@@ -9,13 +9,19 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from topologies.displayed import Displayed
+from topologies import comparison_index
+from topologies.comparison_index import CaseRecord as CaseRecord  # noqa: PLC0414
 from topologies.explaining.why import Why
 from topologies.formats import csv_text
 from topologies.manifest import Manifest
 from topologies.metrics import Summary, SurvivalCurve, read_summary, survivability
 from topologies.metrics.verdict import RunVerdict
+from topologies.notebook_view import Displayed, View
+from topologies.reporting.diagnostics import diagnostics_of
+from topologies.reporting.notebook import runs_view
+from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.study_folders import refuse_study
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.trace import Record, read_trace
 
@@ -52,6 +58,11 @@ class Run(Displayed):
     def verdict(self) -> RunVerdict:
         """Safe, degraded or broken, with each check and its evidence."""
         return self.summary.verdict
+
+    @property
+    def diagnostics(self) -> tuple[Diagnostic, ...]:
+        """The warnings, assumptions and notes, without ignored codes."""
+        return diagnostics_of(self._shown())
 
     @property
     def jobs(self) -> tuple[JobResult, ...]:
@@ -91,18 +102,13 @@ class Run(Displayed):
         """The headline numbers, as one row."""
         return [self.summary.row]
 
+    def _shown(self) -> list[ShownRun]:
+        group = self.with_baseline()
+        return shown_runs([run.folder for run in group.runs], group.names)
 
-class CaseRecord(msgspec.Struct, frozen=True):
-    """One run of a comparison."""
-
-    folder: str
-    """Relative to the comparison's folder."""
-    architecture: str
-    seed: int
-    settings: dict[str, Any] = {}
-    """The values given by `--set`."""
-    killed: tuple[str, ...] | None = None
-    """Devices that `--kill` crashed. None without that option."""
+    def _view(self) -> View:
+        view = runs_view(self._shown(), self.folder)
+        return view._replace(notes=[*(f"Job {job.name}: {job.outcome}" for job in self.jobs), *view.notes])
 
 
 class RunGroup(msgspec.Struct, frozen=True):
@@ -123,8 +129,8 @@ class RunGroup(msgspec.Struct, frozen=True):
 class Comparison(Displayed):
     """The folder of a comparison: several runs of one spec."""
 
-    FILE = "comparison.json"
-    INCOMPLETE = "incomplete.txt"
+    FILE = comparison_index.FILE
+    INCOMPLETE = comparison_index.INCOMPLETE
     """Exists if the comparison was stopped early, and says after how many runs."""
 
     def __init__(self, folder: Path | str) -> None:
@@ -136,16 +142,17 @@ class Comparison(Displayed):
     @cached_property
     def cases(self) -> tuple[CaseRecord, ...]:
         """The parameters of each run. Raises InputError if the folder is not a comparison folder."""
-        path = self.folder / self.FILE
-        try:
-            return msgspec.json.decode(path.read_bytes(), type=tuple[CaseRecord, ...])
-        except (OSError, msgspec.DecodeError) as error:
-            raise InputError(f"not a comparison folder: {error}", file=self.folder) from error
+        return comparison_index.read_cases(self.folder)
 
     @cached_property
     def runs(self) -> tuple[Run, ...]:
         """The runs, in the order of `cases`."""
         return tuple(Run(self.folder / case.folder) for case in self.cases)
+
+    @property
+    def diagnostics(self) -> tuple[Diagnostic, ...]:
+        """The warnings, assumptions and notes of all runs, grouped and without ignored codes."""
+        return diagnostics_of(self._shown(), comparison_index.incompleteness(self.folder))
 
     def together(self) -> list[RunGroup]:
         """Group the runs by swept settings. With a single architecture, all runs form one group."""
@@ -166,10 +173,8 @@ class Comparison(Displayed):
     def names(self) -> tuple[str, ...]:
         """Label each run with its architecture, its swept settings, or both."""
         several = len({case.architecture for case in self.cases}) > 1
-        return tuple(
-            ", ".join([case.architecture] * (several or not case.settings) + setting_labels(case.settings))
-            for case in self.cases
-        )
+        labels = ([case.architecture, *setting_labels(case.settings)] for case in self.cases)
+        return tuple(", ".join(each if several else each[1:]) or each[0] for each in labels)
 
     def table(self) -> list[Row]:
         """Return one row per run, with its headline metrics and swept settings."""
@@ -178,6 +183,14 @@ class Comparison(Displayed):
     def survivability(self) -> tuple[SurvivalCurve, ...]:
         """Delivery among survivors over the number of failures, for each architecture and swept setting."""
         return survivability(RunGroup({}, self.names(), self.runs).summaries)
+
+    def _shown(self) -> list[ShownRun]:
+        return shown_runs([run.folder for run in self.runs], self.names())
+
+    def _view(self) -> View:
+        if not self.runs:
+            return View(repr(self), ["No run has finished."], diagnostics=self.diagnostics)
+        return runs_view(self._shown(), self.folder)
 
 
 def setting_labels(settings: Mapping[str, Any]) -> list[str]:

@@ -56,10 +56,10 @@ def comparison(spec):
 def test_a_comparison_and_a_run_show_their_figures_and_what_was_not_met(comparison):
     shares = [percent(row["scheduled_ratio"]) for row in comparison.table()]
     rows, text = shown(comparison)
-    assert rows[:2] == [["", "star", "gossip"], ["on time, of scheduled", *shares]]
+    assert rows[:2] == [["", "star", "gossip"], ["on-time rate", *shares]]
     assert "NOT MET in star" in text
     rows, text = shown(comparison.runs[0])
-    assert rows[1] == ["on time, of scheduled", shares[0]]
+    assert rows[1] == ["on-time rate", shares[0]]
     assert f"Star delivered {shares[0]}" in text
 
 

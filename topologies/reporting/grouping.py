@@ -17,12 +17,13 @@ def counted(summaries: Sequence[Summary]) -> list[Summary]:
     return [run for run in summaries if run.run.validity != "invalid" or run.run.architecture not in judged]
 
 
-def uncounted(summaries: Sequence[Summary]) -> list[str]:
-    """A sentence on the runs that `counted` leaves out."""
-    number = len(summaries) - len(counted(summaries))
-    return (
-        [f"Left out of all means and charts as INVALID: {number} of {len(summaries)} runs."] if number else []
-    )
+def fabric_label(summaries: Sequence[Summary]) -> str:
+    """The fabric with its dilation. `SIMULATED` marks a fallback from Mininet."""
+    fabric = "SIMULATED" if any(each.run.simulated for each in summaries) else summaries[0].run.fabric
+    least, *others = sorted({each.run.dilation for each in summaries})
+    if others:
+        return f"{fabric}, dilation {least:g} to {others[-1]:g}"
+    return fabric if least == 1 else f"{fabric}, dilation {least:g}"
 
 
 def architectures(summaries: Iterable[Summary]) -> dict[str, list[Summary]]:
@@ -72,7 +73,7 @@ def unshared_outages(summaries: Sequence[Summary]) -> list[str]:
         return []
     return [
         f"{affected} of the {len(summaries)} runs had outages that other runs did not have. "
-        "These count in every mean, but are not listed one by one."
+        "These count in every mean, but are not listed separately."
     ]
 
 

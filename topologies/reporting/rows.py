@@ -63,6 +63,7 @@ class Spread(NamedTuple):
 
 
 Format = Callable[[float], str]
+_Reader = Callable[[Summary], float | None]
 
 
 class Line(NamedTuple):
@@ -75,6 +76,10 @@ class Line(NamedTuple):
     """By architecture. None if the metric does not apply."""
     part: str
     """The section heading."""
+    key: str = ""
+    """The name of the figure."""
+    case: Outage | int | None = None
+    """The outage, or the number of failed machines, for which the row ranks the architectures."""
 
     def best(self) -> set[str]:
         """Return the architectures with the best formatted mean. Empty if all are tied."""
@@ -169,8 +174,8 @@ def _survival_lines(curves: Sequence[SurvivalCurve], k: int, groups: Iterable[st
     if not k:
         return [Line("none failed", "more", percent, ratios, part)]
     return [
-        Line(f"{k} failed", "more", percent, ratios, part),
-        Line(f"{k} failed, reachable at all", None, percent, reachable, part),
+        Line(f"{k} failed", "more", percent, ratios, part, case=k),
+        Line(f"{k} failed, reachable", None, percent, reachable, part),
     ]
 
 
@@ -209,7 +214,7 @@ class _Table:
         found = []
         for figure in self._shown(defined):
             label = figure.label.format(deadline=self._deadline, kind=figure.kind)
-            found += self._row(part, label, figure.of, figure.unit, figure.better)
+            found += self._row(part, label, figure.of, figure.unit, figure.better, figure.name)
         return found
 
     def storage(self) -> list[Line]:
@@ -229,11 +234,12 @@ class _Table:
         """A section for each shared outage, and one with the worst values if any outage has no section."""
         shared, per_outage = shared_outages(self.summaries), self._outage_figures()
         listed = shared if outages_max is None or len(shared) <= outages_max else []
-        found = []
+        found: list[Line] = []
         for outage in listed:
             part = f"While {describe_outage(outage)}, {span(outage)}"
             for each in per_outage:
-                found += self._row(part, each.label, partial(each.during, outage), each.unit, each.better)
+                rows = self._row(part, each.label, partial(each.during, outage), each.unit, each.better)
+                found += (row._replace(case=outage if each.better else None) for row in rows)
         if any(len(summary.effects) > len(listed) for summary in self.summaries):
             alike = all(len(summary.effects) == len(shared) for summary in self.summaries)
             part = f"Worst of {len(shared)} outages" if alike else "Worst outage of each run"
@@ -262,22 +268,22 @@ class _Table:
         on_time = figures.Delivery.delivery_ratio.label.format(deadline=self._deadline)
         return [
             _OutageFigure(on_time, lambda e: e.during.ratio, RATIO, "more"),
-            _OutageFigure("recovered afterwards", lambda e: e.recovered, COUNT, None),
-            _OutageFigure("lost or without a path", lambda e: e.lost, COUNT),
+            _OutageFigure("delivered afterwards", lambda e: e.recovered, COUNT, None),
+            _OutageFigure("lost or no route", lambda e: e.lost, COUNT),
             *(each for each in rare if any(map(each.value, effects))),
             _OutageFigure("age, mean", lambda e: e.during.age_mean_s, AGE),
-            _OutageFigure("delivery normal again after", recovered_after, SECONDS),
+            _OutageFigure("recovery time", recovered_after, SECONDS),
         ]
 
     def _row(
-        self, part: str, label: str, value: Callable[[Summary], float | None], unit: Unit, better: Better
+        self, part: str, label: str, value: _Reader, unit: Unit, better: Better, key: str = ""
     ) -> list[Line]:
         def of(run: Summary) -> float | None:
             """An empty latency is infinite, unless there was nothing to measure."""
             return or_infinity(value(run)) if unit is LATENCY and run.delivery.expected else value(run)
 
         spreads = {name: Spread.of(map(of, runs)) for name, runs in self.groups.items()}
-        line = Line(label, better if self._judged else None, unit.format, spreads, part)
+        line = Line(label, better if self._judged else None, unit.format, spreads, part, key)
         return [line] if any(spreads.values()) else []
 
 

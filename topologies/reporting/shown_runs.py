@@ -5,15 +5,18 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
 
+from topologies.comparison_index import FILE, CaseRecord, read_cases
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary, read_summary
 from topologies.metrics.survivability import tries_every_set
 from topologies.reporting.answer.contenders import RunRow
-from topologies.results import CaseRecord, Comparison
+
+if TYPE_CHECKING:
+    from topologies.job_results import JobResult
 
 _REASONS = ("reason", "survivors_reason")
 
@@ -26,6 +29,15 @@ class ShownRun(NamedTuple):
     summary: Summary
     row: RunRow
 
+    @property
+    def name(self) -> str:
+        return self.manifest.architecture
+
+    def jobs(self) -> tuple[JobResult, ...]:
+        from topologies.job_results import read_jobs  # imports MapReduce
+
+        return read_jobs(self.folder)
+
     def called(self, name: str) -> ShownRun:
         manifest = msgspec.structs.replace(self.manifest, architecture=name)
         return self._replace(manifest=manifest, summary=self.summary.called(name))
@@ -37,8 +49,8 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
     cases = {
         parent / case.folder: case
         for parent in parents
-        if (parent / Comparison.FILE).exists()
-        for case in Comparison(parent).cases
+        if (parent / FILE).exists()
+        for case in read_cases(parent)
     }
     one_comparison = len(parents) == 1 and all(folder in cases for folder in folders)
     runs = []
@@ -62,7 +74,7 @@ def _row(manifest: Manifest, summary: Summary) -> dict[str, Any]:
     """The ledger does not know the rules of a user's protocol."""
     row = dict(summary.row)
     if manifest.has_own_protocol:
-        row |= {key: f"{row[key]} (a guess from its messages)" for key in _REASONS if row.get(key)}
+        row |= {key: f"{row[key]} (inferred from its messages)" for key in _REASONS if row.get(key)}
     return row
 
 
@@ -77,9 +89,6 @@ def _with_exactness(runs: Sequence[ShownRun]) -> list[ShownRun]:
     groups: defaultdict[tuple[str, int | None], list[Summary]] = defaultdict(list)
     for run in runs:
         if run.row.killed and not run.row.invalid:
-            groups[run.manifest.architecture, run.manifest.kills].append(run.summary)
+            groups[run.name, run.manifest.kills].append(run.summary)
     exact = {key for key, summaries in groups.items() if tries_every_set(summaries)}
-    return [
-        run._replace(row=run.row._replace(exact=(run.manifest.architecture, run.manifest.kills) in exact))
-        for run in runs
-    ]
+    return [run._replace(row=run.row._replace(exact=(run.name, run.manifest.kills) in exact)) for run in runs]

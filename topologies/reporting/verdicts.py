@@ -7,20 +7,21 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from topologies.explaining.moments import of_evidence, replay_command
+from topologies.formats import percent
+from topologies.metrics.ledger.totals import Limit
 from topologies.metrics.summary import Summary
 from topologies.metrics.verdict import STATES, Evidence, RunVerdict
 from topologies.reporting.grouping import architectures
-from topologies.reporting.html.ledger import limit_text
 
 CHECK_TITLES = {
     "lost": "Nothing lost",
     "stored_twice": "Stored once",
-    "out_of_order": "Stored as accepted",
+    "out_of_order": "Stored in order",
     "not_linearizable": "Linearizable",
     "unavailable": "Available",
     "missed_deadline": "On time",
     "stale": "Fresh",
-    "not_recovered": "Comes back",
+    "not_recovered": "Recovered",
     "died": "No process died",
     "unanswered": "Clients answered",
     "unfinished": "Changes finished",
@@ -50,7 +51,7 @@ class WorstRun(NamedTuple):
 def worst_runs(summaries: Sequence[Summary]) -> list[WorstRun]:
     found = []
     for name, runs in architectures(summaries).items():
-        worst = max(runs, key=_badness)
+        worst = max(runs, key=severity)
         which = f"seed {worst.run.seed}, the worst of {len(runs)} runs" if len(runs) > 1 else ""
         busiest = [limit_text(limit) for limit in worst.ledger.limits]
         found.append(WorstRun(name, which, worst.verdict, worst.row["reason"], busiest, _expectations(runs)))
@@ -65,6 +66,11 @@ def tally(runs: Sequence[Summary]) -> str:
     return ", ".join(f"{counts[state]} {state}" for state in STATES if counts[state])
 
 
+def worst_state(runs: Sequence[Summary]) -> str:
+    states = [run.verdict.state for run in runs]
+    return "broken" if "broken" in states else max(states, key=STATES.index)
+
+
 def verdict_lines(summaries: Sequence[Summary]) -> list[str]:
     """A sentence for each architecture. A single one also gets its evidence and all its limits."""
     lines, runs = [], worst_runs(summaries)
@@ -77,8 +83,8 @@ def verdict_lines(summaries: Sequence[Summary]) -> list[str]:
                 example = [
                     f"{e.subject}, {e.start_s:.1f}–{e.end_s:.1f} s: {e.detail}" for e in check.evidence[:1]
                 ]
-                said = [] if name == verdict.causes[0] and example else [check.sentence]
-                lines.append(" ".join([f"- {name} ({check.result}):", *said, *example]))
+                finding = [] if name == verdict.causes[0] and example else [check.sentence]
+                lines.append(" ".join([f"- {name} ({check.result}):", *finding, *example]))
                 lines += (f"  watch: {run.replay(each)}" for each in check.evidence[:1])
         if run.reason:
             lines.append(f"- main reason: {run.reason}")
@@ -87,7 +93,14 @@ def verdict_lines(summaries: Sequence[Summary]) -> list[str]:
     return lines
 
 
-def _badness(run: Summary) -> tuple[int, bool, float]:
+def limit_text(limit: Limit) -> str:
+    return (
+        f"{limit.text}: {percent(limit.utilisation)} in use, "
+        f"{percent(limit.peak_utilisation)} at its peak from {limit.peak_at_s:g} s"
+    )
+
+
+def severity(run: Summary) -> tuple[int, bool, float]:
     judged = run.run.validity != "invalid"
     return (
         STATES.index(run.verdict.state) if judged else -1,

@@ -30,7 +30,7 @@ def test_the_winner_comes_first_with_its_price():
         "Gossip delivered the most, 100 % of the scheduled observations within 6 s (star 75 %), "
         "at 5.0 times the bytes per delivery of star."
     )
-    assert rest[-1].startswith("This is one seed")
+    assert rest[-1] == "Single run. Use --seeds 10 for confidence intervals."
 
 
 def random_results(rng, seeds):
@@ -73,7 +73,7 @@ def test_a_dead_network_does_not_read_as_perfect():
     first, second = answer([run("star", 0.09, delivery_ratio=1.0, never_made=910, reason="cam1 was down")])
     assert first.startswith("Star delivered 9.0 % of the scheduled observations")
     assert "cam1 was down" in first
-    assert second.startswith("91.0 % of the schedule was never made")
+    assert second.startswith("91.0 % of the observations were not generated")
 
 
 def test_a_kind_with_another_winner_is_in_the_first_sentence():
@@ -91,7 +91,7 @@ def test_a_kind_with_another_winner_is_in_the_first_sentence():
 @pytest.mark.parametrize(
     ("key", "values", "words"),
     [
-        ("link_silence_max_s", (1.9, 0.05), "lowest silence at handovers, 50 ms (alpha 1.9 s)"),
+        ("link_silence_max_s", (1.9, 0.05), "lowest handover gap, 50 ms (alpha 1.9 s)"),
         ("latency_p50_s", (0.5, 0.05), "lowest median latency, 50 ms (alpha 500 ms)"),
         ("bytes_per_delivered", (900.0, 300.0), "fewest bytes per delivery, 300 B (alpha 900 B)"),
         ("tier_lost", (7, 0), "lowest loss of stored observations, 0 (alpha 7)"),
@@ -106,7 +106,7 @@ def test_a_key_that_changes_nothing_is_explained():
     why = {"reason": "the sink was busy", "limit": "the processor of the sink, 100 %"}
     text = answer([run("star", 0.74, settings={"storage.hosts": n}, **why) for n in (3, 6)])
     assert text[0].startswith("storage.hosts did not change delivery")
-    assert text[0].endswith("the main reason: the sink was busy.")
+    assert text[0].endswith("main reason: the sink was busy.")
     assert "the processor of the sink, 100 %" in text[1]
 
 
@@ -123,7 +123,9 @@ def test_a_key_whose_effects_cancel_in_the_mean_did_change_something():
         for (a, b), share in shares.items()
         for c in (1, 2)
     ]
-    assert [line for line in answer(rows) if "hardly changed" in line] == ["x.c hardly changed delivery."]
+    assert [line for line in answer(rows) if "had little effect on" in line] == [
+        "x.c had little effect on delivery."
+    ]
 
 
 def test_a_winner_that_changes_with_a_setting_is_the_answer():
@@ -146,14 +148,16 @@ def test_seeds_are_compared_in_pairs(gains, words, hedged):
     rows += [run("bravo", levels[n] + gains[n], seed=n) for n in (3, 1, 0, 2)]
     text = answer(rows)
     assert words in " ".join(text)
-    assert ("do not yet show a lead" in text[0]) == hedged
+    assert ("not statistically significant" in text[0]) == hedged
 
 
 def test_kill_compares_the_survivors_of_the_most_victims_by_weight():
     rows = [run("star", 1.0, seed=n, killed=()) for n in (1, 2)]
     rows += [run("star", 0.0, seed=1, killed=("hub",), weight=0.5, scheduled_ratio=0.2)]
     rows += [run("star", 1.0, seed=2, killed=("cam1",), weight=1.5, scheduled_ratio=0.8)]
-    assert answer(rows)[0].startswith("With one machine down for good, star delivered 75 % of the survivors’")
+    assert answer(rows)[0].startswith(
+        "With one machine permanently down, star delivered 75 % of the survivors’"
+    )
 
 
 def test_networks_with_other_weights_are_not_equal_because_each_seed_is():
@@ -170,7 +174,7 @@ def test_a_reason_of_one_seed_among_many_is_not_the_main_reason():
     rows = [run("star", 0.5, seed=n, reason=f"cam{n} was down") for n in range(3)]
     assert "it differs between the runs" in answer(rows)[0]
     alike = [each._replace(row=each.row | {"reason_group": "fault:crash"}) for each in rows]
-    assert answer(alike)[0].endswith("the rest: cam2 was down (details vary with the run).")
+    assert answer(alike)[0].endswith("misses: cam2 was down (details vary between runs).")
     assert (
         "the hub was down"
         in answer([*rows, *(run("star", 0, seed=n, reason="the hub was down") for n in (3, 4))])[0]
@@ -244,17 +248,17 @@ def test_invalid_runs_judge_nobody():
     assert answer([slow])[0].startswith("There is no answer: the run is INVALID")
     text = " ".join(answer([run("star", 0.9), slow]))
     assert "0.4 %" not in text
-    assert "Left out as INVALID: 1 of 2 runs (gossip)." in text
+    assert "Excluded as INVALID: 1 of 2 runs (gossip)." in text
 
 
 def test_a_run_without_a_figure_is_named():
     text = answer([run("star", 0.5), run("star", None, seed=2, scheduled=0)])
-    assert "Left out because nothing was observed: 1 of 2 runs." in text
+    assert "Excluded because nothing was observed: 1 of 2 runs." in text
 
 
 def test_a_winner_that_broke_a_promise_is_not_praised_without_a_word():
     first, *_ = answer([run("star", 0.5), run("gossip", 1.0, verdict="broken", stored_twice=2)])
-    assert first.endswith("a promise was broken in gossip: data was stored twice.")
+    assert first.endswith("a guarantee was violated in gossip: data was stored twice.")
     assert tuple(BROKEN_PROMISES) == PROMISES
 
 
@@ -317,4 +321,4 @@ def test_different_deadlines_are_not_named_as_one():
 
 def test_a_sweep_of_the_faults_that_kill_replaces_is_said_first():
     rows = [run("star", 0.5, settings={"fault.0.for_s": n}, killed=("hub",)) for n in (1, 2)]
-    assert answer(rows)[0].startswith("--kill replaces the spec's faults, so fault.0.for_s was not tried")
+    assert answer(rows)[0].startswith("--kill replaces the spec's faults, so fault.0.for_s was not tested")

@@ -52,17 +52,10 @@ def test_a_job_says_how_much_was_stored_too_late_for_it(job, tmp_path):
     assert bool(result.missed) == (not job) == ("ran before" in (tmp_path / "report.html").read_text("utf-8"))
 
 
-def test_a_drift_that_the_schedule_follows_is_said(tmp_path):
-    said, device = [], {"devices": "cam1", "drift_ppm": -10_000}
-    spec = SPEC | {"deadline_s": 0.1, "device": [device]}
-    birdhouse.run(spec, fabric="simulation", out=tmp_path, report=False, say=said.append)
-    assert any("the clock of cam1 drifts" in each for each in said)
-
-
 def test_a_swept_key_that_no_run_uses_is_named(tmp_path):
     settings = {"gossip.eager_max": [1, 4], "sensor.0.period_s": [1, 2]}
     found = birdhouse.compare(
         SPEC, fabric="simulation", settings=settings, out=tmp_path, report=False, workers=1
     )
     idle = [line for line in answer_of(found) if "changed no figure" in line]
-    assert idle == ["gossip.eager_max changed no figure at all; these runs may not use it."]
+    assert idle == ["gossip.eager_max changed no figure; these runs may not use it."]

@@ -39,7 +39,7 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
 def test_the_answer_is_computed_from_the_runs(three: list[Path], tmp_path: Path) -> None:
     text = page(three, tmp_path / "report.html")
     assert headline(text).startswith("Gossip delivered the most, 100 %")
-    assert card(text, "star")["lost or without a path"] == str(read_summary(three[0]).effects[0].lost)
+    assert card(text, "star")["lost or no route"] == str(read_summary(three[0]).effects[0].lost)
 
 
 def test_the_cards_are_about_the_most_decisive_outage(tmp_path: Path) -> None:
@@ -56,16 +56,16 @@ def test_the_cards_are_about_the_most_decisive_outage(tmp_path: Path) -> None:
     assert most_decisive_outage([summarize(folders[0])]).subject == "relay9", "alone: the most harmful"
     text = page(folders, tmp_path / "report.html")
     assert text.count("<h4>While relay9 was down, 50–55\u00a0s</h4>") == 2
-    assert [card(text, name)["within 10 s, of those made"] for name in ("star", "gossip")] == ["0 %", "100 %"]
+    assert [card(text, name)["within 10 s, of generated"] for name in ("star", "gossip")] == ["0 %", "100 %"]
 
 
 def test_only_kill_separates_runs_by_their_failures(tmp_path: Path) -> None:
     calm = write_run(tmp_path / "0", [made(20.0, "cam1:0"), arrived(21.0, "cam1:0")], manifest(kills=0))
     harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")], manifest(kills=1))
     text = page([calm, harmed], tmp_path / "report.html")
-    assert "With one machine down for good, star delivered 0" in text
+    assert "With one machine permanently down, star delivered 0" in text
     assert "<b>Survivability</b>" in text.partition("<nav")[0]
-    assert "<b>0 %</b>on time among survivors, 1 failed" in text
+    assert "<b>0 %</b>survivors on time, 1 down" in text
     assert "The other tables and charts show the 1 with k = 0" in text
 
 
@@ -140,7 +140,7 @@ def test_invalid_runs_are_marked(tmp_path: Path) -> None:
     assert "SIMULATED" in text
     assert "0 of 1" in text
     assert "cam1 → hub: invalid, 3 probes went astray" in text
-    assert "Walls are not modelled" in text
+    assert "walls are not modelled" in text
 
 
 def test_names_cannot_break_out_of_the_page(tmp_path: Path) -> None:
@@ -182,14 +182,14 @@ def test_the_page_says_what_its_figures_leave_out(tmp_path):
         "the highest 36 of 42 machines",
         "the highest 36 of 40 machines",
         "One stale answer was served, up to 7.0 s past Max-Age",
-        "One attempt was set aside",
+        "One attempt was discarded",
         "Stopped after 1 of 3 runs.",
-        "the battery of cam1 would be empty after 18 s",
-        "on cam3: nodes ended by a signal",
+        "would be empty after 18 s, but its device kept running (cam1,",
+        "cam3: nodes ended by a signal",
         "at 50.0 s: nothing is cut",
     ]
     assert [each for each in expected if each not in text] == []
-    assert "Never failed" not in text, "only --kill samples victims"
+    assert "never-failed" not in text, "only --kill samples victims"
 
 
 def test_runs_with_different_deadlines_do_not_get_the_first_ones(tmp_path):

@@ -80,12 +80,12 @@ def test_every_mean_is_the_mean_of_the_runs_files(tmp_path, monkeypatch):
     files = [json.loads(path.read_text()) for path in tmp_path.glob("out/*/summary.json")]
     assert {any(o["end_s"] is None for o in each["outages"]) for each in files} == {True, False}
     share = percent(fmean(each["delivery"]["ratio"] for each in files))
-    assert row(text, "on time, of those made") == [share]
+    assert row(text, "on-time rate, of generated") == [share]
     assert row(text, "bytes on air / delivered") == [
         size(fmean(each["traffic"]["air_bytes_per_delivered"] for each in files))
     ]
     page = (tmp_path / "out/report.html").read_text()
-    assert re.search("of those made</th><td>(.*?) <small>", page)[1] == share
+    assert re.search("of generated</th><td>(.*?) <small>", page)[1] == share
 
 
 def test_all_prints_the_other_tables_and_still_ends_with_the_answer(tmp_path, monkeypatch):
@@ -120,7 +120,7 @@ def test_an_invalid_run_is_named_and_enters_no_mean(tmp_path, monkeypatch):
         [made_up(here / "a", "star", True), made_up(here / "b", "star", False, seed=8, verdict=lagged)]
     )
     assert "INVALID: 1 of 2 runs (star)" in fitting(text)
-    assert row(text, "on time, of those made") == ["100 %"]
+    assert row(text, "on-time rate, of generated") == ["100 %"]
 
 
 def test_users_names_stay_text_and_fit(tmp_path, monkeypatch):
@@ -141,6 +141,12 @@ def test_the_ledger_of_the_report_adds_up_and_agrees_with_the_screen(tmp_path, m
     assert total == [sum(column) for column in zip(*kinds, strict=True)]
     assert total[0] == sum(total[1:])
     assert sum(map(int, re.findall(r'"share">(\d+)</td>', reasons))) == total[0] - total[1]
-    assert row(text, "never made") == [str(total[-1])]
-    assert row(text, "on time, of scheduled") == [table[0][-1]] != row(text, "on time, of those made")
+    assert row(text, "not generated") == [str(total[-1])]
+    assert row(text, "on-time rate") == [table[0][-1]] != row(text, "on-time rate, of generated")
     assert "<code>fault[0]" in reasons
+
+
+def test_architectures_that_are_degraded_for_one_cause_share_a_line(tmp_path):
+    text = " ".join(text_of([made_up(tmp_path / name, name, False) for name in ("a", "b", "c")]).split())
+    assert re.findall("(?:is|are) degraded", text) == ["are degraded"]
+    assert "a, b and c are degraded" in text

@@ -27,7 +27,7 @@ def test_three_architectures_fit_into_eighty_columns(tmp_path: Path) -> None:
     text = shown(comparison(tmp_path), width=80)
     assert max(len(line.rstrip()) for line in text.splitlines()) <= 80
     assert "While the hub was down, 40–65 s" in text
-    assert [cell == "100 %" for cell in row(text, "within 10 s, of those made")] == [False, False, True]
+    assert [cell == "100 %" for cell in row(text, "within 10 s, of generated")] == [False, False, True]
 
 
 def test_several_seeds_give_mean_and_interval(tmp_path: Path) -> None:
@@ -53,17 +53,20 @@ def test_doubt_and_simulation_are_marked(tmp_path: Path) -> None:
 def test_a_process_that_ended_by_itself_is_named_with_its_last_line(tmp_path: Path) -> None:
     ended = ProcessEnded("reader", 1, ("starting", "OSError: [Errno 98] [/in use]"))
     text = shown([write_run(tmp_path, [made(20.0, "cam1:0"), (21.0, "hub", ended)])])
-    assert "on hub: reader ended by itself, status 1: OSError: [Errno 98] [/in use]" in " ".join(text.split())
+    last_line = "OSError: [Errno 98] [/in use]"
+    assert last_line in " ".join(text.split())
+    (died,) = (each for each in summarize(tmp_path).diagnostics if each.code == "process-died")
+    assert f"hub: reader ended by itself, status 1: {last_line}" in died.message
 
 
 def test_a_run_with_a_permanent_failure_counts_in_every_mean_or_is_named(tmp_path: Path) -> None:
     calm = write_run(tmp_path / "0", [made(20.0, "cam1:0"), arrived(21.0, "cam1:0")])
     harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")])
     text = shown([calm, harmed])
-    assert row(text, "within 10 s, of those made")[0].startswith("50 %")
-    assert row(text[text.index("Worst outage") :], "within 10 s, of those made") == ["0 %†"]
+    assert row(text, "within 10 s, of generated")[0].startswith("50 %")
+    assert row(text[text.index("Worst outage") :], "within 10 s, of generated") == ["0 %†"]
     words = " ".join(text.split())
-    assert "of those made: only some runs have this figure (star 1 of 2)" in words
+    assert "of generated: only some runs have this figure (star 1 of 2)" in words
     assert "1 of the 2 runs had outages that other runs did not have" in words
 
 
@@ -78,8 +81,8 @@ def test_many_outages_share_the_lines_of_the_worst(tmp_path: Path) -> None:
     assert "Worst of 5 outages" in text
     assert "While cam2 was down" not in text
     after = text[text.index("5 outages") :]
-    assert row(after, "within 10 s, of those made") == ["0 %"]
-    assert "delivery normal again" not in after, "the first never fell, but the others are unknown"
+    assert row(after, "within 10 s, of generated") == ["0 %"]
+    assert "recovery time" not in after, "the first never fell, but the others are unknown"
 
 
 def test_swept_values_stay_readable_beside_a_large_partition(tmp_path):
@@ -101,9 +104,9 @@ def test_an_outage_without_a_dip_has_a_recovery_time_of_zero(tmp_path):
         records += [made(float(n), f"cam1:{n}") for n in range(10, 90)]
         records += [arrived(n + 0.2, f"cam1:{n}") for n in range(10, 90) if n not in lost]
         folders.append(write_run(tmp_path / str(seed), records, manifest(seed=seed)))
-    assert row(shown(folders[:1]), "delivery normal again after") == ["0 s"]
-    assert row(shown(folders[1:]), "delivery normal again after") == ["10 s"]
-    assert row(shown(folders), "delivery normal again after")[0].startswith("5 s (0")
+    assert row(shown(folders[:1]), "recovery time") == ["0 s"]
+    assert row(shown(folders[1:]), "recovery time") == ["10 s"]
+    assert row(shown(folders), "recovery time")[0].startswith("5 s (0")
 
 
 def test_six_long_names_wrap_at_hyphens_in_eighty_columns(tmp_path):

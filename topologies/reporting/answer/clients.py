@@ -18,9 +18,9 @@ from topologies.reporting.answer.contenders import (
     tied,
     undecided,
 )
-from topologies.reporting.answer.contest import listed, ranking, span
+from topologies.reporting.answer.contest import in_some, listed, ranking, span
 
-SUCCESS = compared(Clients.client_success_ratio, "share of answered calls")
+SUCCESS = compared(Clients.client_success_ratio, "success rate")
 AVAILABILITY = compared(Clients.client_availability, "availability")
 THROUGHPUT = compared(Clients.client_throughput_per_s, "throughput")
 MEAN_LATENCY = compared(Clients.client_latency_mean_s, "mean latency")
@@ -44,10 +44,10 @@ def client_clauses(contenders: Sequence[Contender]) -> list[str]:
         clauses += [*_winners(contenders), _service(contenders)]
         if losing := [each for each in contenders if each.mean(_LOST)]:
             clauses[0] += f"; the store lost {_span(losing, _LOST)} acknowledged writes"
-            clauses[0] += " in the mean of the runs" * (len(losing[0].runs) > 1)
+            clauses[0] += " per run" if len(losing[0].runs) > 1 else ""
             clauses[0] += _where(losing, contenders)
     elif any(run.row.get("client_calls") == 0 for each in contenders for run in each.runs):
-        clauses.append("no client made a call in the counted time")
+        clauses.append("no client made a call in the measurement window")
     if stale := [each for each in contenders if each.mean(_STALE)]:
         clauses.append(
             f"stale reads{_where(stale, contenders)}: {_span(stale, _STALE)}, "
@@ -56,16 +56,12 @@ def client_clauses(contenders: Sequence[Contender]) -> list[str]:
     return clauses + _changes(contenders)
 
 
-def limit_clauses(contenders: Sequence[Contender]) -> list[str]:
-    """What held back the contenders with the highest and the lowest throughput."""
+def limit_clauses(contenders: Sequence[Contender]) -> dict[str, str]:
+    """Clauses on the bottlenecks of the fastest and the slowest contender, each with its bottleneck."""
     ranks = ranked(contenders, THROUGHPUT)
-    ends = {rank.name: rank.contender for rank in (*ranks[:1], *ranks[-1:])}
-    limits = {main_limit(each.runs): each for each in ends.values()}
-    return [
-        f"the limit{_where([each], contenders if len(limits) > 1 or len(ranks) > 2 else [each])}: {text}"
-        for text, each in limits.items()
-        if text
-    ]
+    limits = {main_limit(rank.contender.runs): rank.name for rank in (*ranks[:1], *ranks[-1:])}
+    among = contenders if len(limits) > 1 or len(ranks) > 2 else []
+    return {f"bottleneck{in_some([name], among)}: {limit}": limit for limit, name in limits.items() if limit}
 
 
 def _winners(contenders: Sequence[Contender]) -> list[str]:
@@ -81,16 +77,17 @@ def _winners(contenders: Sequence[Contender]) -> list[str]:
                 f"{_span(field, figure)} ({ranking(ranks[len(leaders) :], figure)})"
             )
             if close := undecided(ranks, figure):
-                steps[-1] += f", but the seeds do not yet show a lead over {listed([r.name for r in close])}"
+                names = listed([rank.name for rank in close])
+                steps[-1] += f", but the lead over {names} is not statistically significant"
                 break
     if not steps and len(contenders) > 1:
-        steps = [f"the clients fared alike in {listed([each.name for each in contenders])}"]
-    return ["; of these, ".join(steps)] * bool(steps)
+        steps = [f"client performance was similar in {listed([each.name for each in contenders])}"]
+    return ["; of these, ".join(steps)] if steps else []
 
 
 def _service(contenders: Sequence[Contender]) -> str:
     if not ranked(contenders, SUCCESS):
-        return "the clients waited through all of the counted time"
+        return "the clients waited for the whole measurement window"
     text = (
         f"the store answered {_span(contenders, SUCCESS)} of the clients' calls, "
         f"{_span(contenders, THROUGHPUT)}"
@@ -98,7 +95,7 @@ def _service(contenders: Sequence[Contender]) -> str:
     if all(rank.mean == 1 for rank in ranked(contenders, SUCCESS)):
         text += f", in {_span(contenders, MEAN_LATENCY)} on average"
     else:
-        text += "; in the latencies, a call without an answer counts with the deadline"
+        text += "; the latency of an unanswered call is taken to be the deadline"
     if any(rank.mean < 1 for rank in ranked(contenders, AVAILABILITY)):
         text += f"; it was available for {_span(contenders, AVAILABILITY)} of the time"
     return text
@@ -123,9 +120,9 @@ def _changes(contenders: Sequence[Contender]) -> list[str]:
         parts.append(f"throughput was {rates[0]} before the changes and {rates[1]} after them")
     if any(each.mean(balance) for each in contenders):
         parts.append(
-            f"{_span(contenders, moved)} moved in all; the longest change took {_span(contenders, balance)}"
+            f"{_span(contenders, moved)} moved in total; the longest change took {_span(contenders, balance)}"
         )
-    return ["; ".join(parts)] * bool(parts)
+    return ["; ".join(parts)] if parts else []
 
 
 def _span(contenders: Sequence[Contender], figure: Criterion) -> str:
@@ -133,4 +130,4 @@ def _span(contenders: Sequence[Contender], figure: Criterion) -> str:
 
 
 def _where(some: Sequence[Contender], everybody: Sequence[Contender]) -> str:
-    return f" in {listed([each.name for each in some], 3)}" * (len(some) < len(everybody))
+    return in_some([each.name for each in some], everybody)

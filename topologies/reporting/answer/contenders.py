@@ -23,7 +23,7 @@ SHARE_TIE = 0.01
 """Shares that differ by at most this much are called alike."""
 RELATIVE_TIE = 0.1
 """Times and costs that differ by at most this part of the larger one are called alike."""
-VARYING = "(details vary with the run)"
+VARYING = "(details vary between runs)"
 
 
 class RunRow(NamedTuple):
@@ -75,6 +75,10 @@ class Contender(NamedTuple):
     name: str
     runs: Sequence[RunRow]
 
+    @property
+    def seeds(self) -> int:
+        return len({run.seed for run in self.runs})
+
     def with_victims(self, k: int) -> Contender:
         return Contender(self.name, [run for run in self.runs if run.k == k])
 
@@ -124,18 +128,18 @@ def compared(column: figures.Figure, noun: str = "", kind: str = "") -> Criterio
 
 
 SURVIVORS = compared(figures.Delivery.survivors_delivery_ratio, "delivery among survivors")
-REACHABLE = compared(figures.Delivery.survivors_reachable_ratio, "reachable at all")
+REACHABLE = compared(figures.Delivery.survivors_reachable_ratio, "reachable")
 MADE = compared(figures.Delivery.delivery_ratio, "delivery")
 SCHEDULED = compared(figures.Delivery.scheduled_ratio, "delivery")
 NEVER_MADE = Criterion(
-    "never made",
+    "not generated",
     lambda row: row.get("never_made", 0) / row["scheduled"] if row.get("scheduled") else None,
     percent,
     share=True,
 )
 STORAGE_AVAILABLE = compared(figures.Storage.storage_availability, "storage availability")
 STORAGE_LOST = Criterion("loss of stored observations", figures.lost_in_storage, count)
-HANDOVER = compared(figures.Roaming.link_silence_max_s, "silence at handovers")
+HANDOVER = compared(figures.Roaming.link_silence_max_s, "handover gap")
 STORAGE_DOWN = compared(figures.Storage.tier_unavailable_s, "storage downtime")
 STORAGE_LATENCY = compared(figures.Storage.tier_latency_p50_s, "median storage latency")
 LATENCY = compared(figures.Delivery.latency_p50_s, "median latency")
@@ -147,7 +151,7 @@ ENERGY = compared(figures.Cost.battery_energy_mean_j, "energy")
 
 
 def delivery_figure(runs: Sequence[RunRow]) -> Criterion:
-    """The share that ranks these runs. Rows of earlier releases know only what was made.
+    """The share that ranks these runs. Rows of earlier releases know only what was generated.
 
     A run in which nothing was due has neither share, and so no say.
     """
@@ -196,8 +200,10 @@ def contenders_of(runs: Sequence[RunRow]) -> list[Contender]:
 def naming(runs: Sequence[RunRow]) -> Callable[[RunRow], str]:
     """Names a run's contender by what sets it apart among `runs`: its architecture, its settings, or both."""
     keys = swept_keys(runs)
-    named = len({run.name for run in runs}) > 1 or not keys
-    return lambda run: "/".join([run.name] * named + [label(run, keys)] * bool(keys))
+    if not keys:
+        return lambda run: run.name
+    several = len({run.name for run in runs}) > 1
+    return lambda run: f"{run.name}/{label(run, keys)}" if several else label(run, keys)
 
 
 def swept_keys(runs: Sequence[RunRow]) -> list[str]:
@@ -301,7 +307,7 @@ def main_storage_reason(runs: Iterable[RunRow]) -> str:
 
 
 def main_limit(runs: Iterable[RunRow]) -> str:
-    """The resource at its limit in the worst run that has one. Empty if there is none."""
+    """The saturated resource in the worst run that has one. Empty if there is none."""
     limited = [run.row for run in runs if run.row.get("limit")]
     return str(min(limited, key=lambda row: row.get("scheduled_ratio") or 0.0)["limit"]) if limited else ""
 

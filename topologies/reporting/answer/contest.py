@@ -46,6 +46,10 @@ class Contest(NamedTuple):
     details: list[str]
     figure: Criterion | None
     """The figure that decided. None if nothing differs."""
+    named: Sequence[Criterion | None] = ()
+    """The figures besides delivery that `result` names."""
+    reason: str = ""
+    """The reason for misses that the clauses give."""
 
 
 def contest(contenders: Sequence[Contender], delivery: Criterion, swept: Sequence[str] = ()) -> Contest:
@@ -58,7 +62,7 @@ def contest(contenders: Sequence[Contender], delivery: Criterion, swept: Sequenc
         found = _won(ranks, delivery, kinds, swept)
     else:
         found = _tie(ranks, delivery, kinds, swept)
-    if len(ranks) > 1 and not any(f"{kind} data" in found.result for kind in kinds):
+    if len(ranks) > 1 and not any(each in found.named for each in kinds.values()):
         best = ranks[0]
         shares = [
             (mean, kind) for kind, each in kinds.items() if (mean := best.contender.mean(each)) is not None
@@ -88,13 +92,14 @@ def _alone(rank: Rank, delivery: Criterion, kinds: dict[str, Criterion]) -> Cont
     if shares:
         result += f" ({percent(shares[0][0])} of the {shares[0][1]} data)"
     details = []
-    if rank.mean < 1 and (reason := main_reason(runs)):
-        result += f"; the main reason for the rest: {reason}"
+    reason = main_reason(runs) if rank.mean < 1 else ""
+    if reason:
+        result += f"; main reason for misses: {reason}"
     if shares:
         details.append("by kind: " + abridged([f"{kind} {percent(mean)}" for mean, kind in shares]))
     if (estimate := rank.contender.estimate(delivery)) and estimate.basis == "sample":
-        details.append(f"the 95 % interval over {estimate.runs} seeds is {estimate.interval} %")
-    return Contest(result, details, delivery)
+        details.append(f"the 95 % confidence interval over {estimate.runs} seeds is {estimate.interval} %")
+    return Contest(result, details, delivery, reason=reason)
 
 
 def _won(
@@ -107,9 +112,9 @@ def _won(
         f"{_names(leaders)} delivered the most, {_span(leaders, delivery)} "
         f"{of_what(runs, delivery)} ({ranking(rest, delivery)})"
     )
-    details = _paired(best, rest[0], delivery)
+    details, named = _paired(best, rest[0], delivery), []
     if doubtful:
-        result += f", but the seeds do not yet show a lead over {_names(doubtful)}"
+        result += f", but the lead over {_names(doubtful)} is not statistically significant"
         if doubtful[0] is not rest[0]:
             details += _paired(best, doubtful[0], delivery)
     if len(leaders) > 1:
@@ -118,19 +123,21 @@ def _won(
             clause, more = _best_at(ranked((rank.contender for rank in leaders), figure), figure)
             result += f"; of these, {clause}"
             details += more
+            named.append(figure)
     elif prices := _prices(best.contender, rest[0].contender):
         if not doubtful:
             result += f", at {prices.pop(0)} of {rest[0].name}"
         if prices:
             details.append(f"{best.name} {'' if doubtful else 'also '}had {listed(prices)} of {rest[0].name}")
     elif not doubtful and all(rank.contender.mean(figures.BYTES) is not None for rank in (best, rest[0])):
-        result += ", at a similar or lower cost" + f" than {rest[0].name}" * (len(rest) > 1)
+        result += ", at a similar or lower cost" + (f" than {rest[0].name}" if len(rest) > 1 else "")
     for kind, figure in kinds.items():
         ahead = tied(ranked((rank.contender for rank in ranks), figure), figure)
         if ahead and not {rank.name for rank in ahead} & {rank.name for rank in leaders}:
             result += f"; for {kind} data, {_names(ahead)} led"
+            named.append(figure)
             break
-    return Contest(result, details, delivery)
+    return Contest(result, details, delivery, named)
 
 
 def _tie(
@@ -138,7 +145,7 @@ def _tie(
 ) -> Contest:
     contenders = [rank.contender for rank in ranks]
     runs = [run for each in contenders for run in each.runs]
-    everybody = "every setting" if swept else "both" if len(ranks) == 2 else f"all {len(ranks)}"
+    everybody = "every setting" if swept else {2: "both"}.get(len(ranks), f"all {len(ranks)}")
     named = everybody if swept or len(ranks) > 3 else _names(ranks)
     amount = f"{_span(ranks, delivery)} {of_what(runs, delivery)}"
     details = [f"in delivery, {each}" for each in _paired(ranks[0], ranks[-1], delivery)]
@@ -153,14 +160,15 @@ def _tie(
         if swept:
             result = f"{listed(swept)} did not change delivery: {result}"
         reasons = {main_reason(each.runs) for each in contenders}
-        if len(reasons) == 1 and (reason := min(reasons)):
-            result += f"; the main reason: {reason}"
-        return Contest(result, [clause] * bool(clause) + details, figure)
+        reason = min(reasons) if len(reasons) == 1 else ""
+        if reason:
+            result += f"; main reason: {reason}"
+        return Contest(result, [clause, *details] if clause else details, figure, reason=reason)
     if clause:
-        return Contest(f"{clause}; {everybody} delivered {amount}", details, figure)
+        return Contest(f"{clause}; {everybody} delivered {amount}", details, figure, [figure])
     result = f"{named} delivered {amount}"
     if swept:
-        result = f"{listed(swept)} changed little: {result}"
+        result = f"{listed(swept)} had little effect: {result}"
     compared = [each.noun for each in _PRICES if _finite(contenders, each)]
     if compared:
         result += f", and differed by at most {percent(RELATIVE_TIE)} in {listed(compared)}"
@@ -169,12 +177,17 @@ def _tie(
 
 def _deciding(contenders: Sequence[Contender], swept: Sequence[str]) -> Criterion | None:
     """Architectures share their storage tier, so its timing can decide only between settings."""
-    first = [figures.STORAGE_LOST, figures.HANDOVER, *[figures.STORAGE_DOWN] * bool(swept)]
-    then = [*_PRICES, figures.TAIL_LATENCY, *[figures.STORAGE_LATENCY] * bool(swept)]
+    first = [figures.STORAGE_LOST, figures.HANDOVER]
+    then = [*_PRICES, figures.TAIL_LATENCY]
+    if swept:
+        first.append(figures.STORAGE_DOWN)
+        then.append(figures.STORAGE_LATENCY)
 
     def gap(figure: Criterion) -> float:
         means = _finite(contenders, figure)
-        return 0.0 if not figure.differs(means) else max(means) / min(means) if min(means) else inf
+        if not figure.differs(means):
+            return 0.0
+        return max(means) / min(means) if min(means) else inf
 
     return next((figure for figure in (*first, max(then, key=gap)) if gap(figure)), None)
 
@@ -195,7 +208,7 @@ def _best_at(ranks: Sequence[Rank], figure: Criterion) -> tuple[str, list[str]]:
     )
     clause = f"{_names(leaders)} {what}, {_span(leaders, figure)} ({ranking(rest, figure)})"
     if close := undecided(ranks, figure):
-        clause += f", though the seeds do not yet show a lead over {_names(close)}"
+        clause += f", though the lead over {_names(close)} is not statistically significant"
     return clause, [f"in {figure.noun}, {each}" for each in _paired(ranks[0], rest[0], figure)]
 
 
@@ -215,7 +228,7 @@ def _paired(a: Rank, b: Rank, figure: Criterion) -> list[str]:
         return []
 
     def signed(amount: float) -> str:
-        return "-" * (amount < 0) + figure.format(abs(amount))
+        return ("-" if amount < 0 else "") + figure.format(abs(amount))
 
     return [in_words(found, a.name, b.name, points if figure.share else signed)]
 
@@ -223,7 +236,7 @@ def _paired(a: Rank, b: Rank, figure: Criterion) -> list[str]:
 def of_what(runs: Sequence[RunRow], delivery: Criterion) -> str:
     """Words that follow a share, such as `of the scheduled observations within 6 s`."""
     things = "copies" if all(run.row.get("subscribers") == "all" for run in runs) else "observations"
-    whose = "survivors’ " if delivery is SURVIVORS else "scheduled " if delivery is SCHEDULED else ""
+    whose = {SURVIVORS: "survivors’ ", SCHEDULED: "scheduled "}.get(delivery, "")
     deadlines_s = {run.row.get("deadline_s") or 0.0 for run in runs}
     deadline_s = min(deadlines_s) if len(deadlines_s) == 1 else None
     return f"of the {whose}{things} {f'within {exact_seconds(deadline_s)}' if deadline_s else 'on time'}"
@@ -254,6 +267,11 @@ def listed(words: Sequence[str], most: int = NAMED_MAX) -> str:
     if len(words) > most:
         return abridged_list(words, most - 1)
     return words[0] if len(words) == 1 else f"{', '.join(words[:-1])} and {words[-1]}"
+
+
+def in_some(names: Sequence[str], everybody: Sequence[Contender]) -> str:
+    """` in star and gossip`. Empty if that would name everybody."""
+    return f" in {listed(names, 3)}" if len(names) < len(everybody) else ""
 
 
 def span(values: Sequence[float], figure: Criterion) -> str:

@@ -2,13 +2,14 @@
 
 It is computed from rows of `summary.csv` alone, so the terminal, the report and a campaign say the same.
 `contest` words one comparison. This module chooses what to compare, and adds what a reader must know to
-trust the result: broken promises, devices that were down, runs that were left out, and the number of seeds.
+trust the result: violated guarantees, devices that were down, excluded runs, and the number of seeds.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple
 
 from topologies.reporting.answer.clients import AVAILABILITY, client_clauses, limit_clauses, only_clients
 from topologies.reporting.answer.contenders import (
@@ -39,7 +40,7 @@ from topologies.reporting.answer.contenders import (
     tied,
     undecided,
 )
-from topologies.reporting.answer.contest import contest, listed, of_what, ranking, span
+from topologies.reporting.answer.contest import Contest, contest, in_some, listed, of_what, ranking, span
 from topologies.spec.model import Spec
 from topologies.spec.options import VARIANTS
 
@@ -49,9 +50,15 @@ BROKEN_PROMISES = {
     "out_of_order": "data was stored out of order",
     "stale": "a cache served stale data",
     "not_linearizable": "the store was not linearizable",
-    "not_recovered": "service did not come back after the last fault",
+    "not_recovered": "service did not recover after the last fault",
 }
 """By column of `summary.csv`."""
+
+
+class Answer(NamedTuple):
+    sentences: list[str]
+    causes: list[str]
+    """The reasons for misses and the saturated resources that the sentences name."""
 
 
 def answer(rows: Sequence[RunRow]) -> list[str]:
@@ -60,49 +67,63 @@ def answer(rows: Sequence[RunRow]) -> list[str]:
     INVALID runs are left out, and a sentence says so. Under `--kill`, the runs with the most victims are
     compared by their delivery among survivors.
     """
+    return answer_with_causes(rows).sentences
+
+
+def answer_with_causes(rows: Sequence[RunRow]) -> Answer:
     valid = [run for run in rows if not run.invalid]
     if not valid:
         which = "the run is" if len(rows) == 1 else f"all {len(rows)} runs are"
-        return [f"There is no answer: {which} INVALID, so the figures describe this machine and no protocol."]
+        return Answer([f"There is no answer: {which} INVALID, so the figures only reflect this machine."], [])
     k = max(run.k for run in valid)
     runs = [run for run in valid if run.k == k]
-    delivery, contenders = delivery_figure(runs), contenders_of(runs)
-    if only_clients(runs):
-        first, *details = *client_clauses(contenders), *limit_clauses(contenders)
-        delivery = AVAILABILITY
-    elif ranked(contenders, delivery):
-        first, *details = _compare(runs, delivery)
-        said = " ".join([first, *details])
-        stalled, grave = _storage(contenders, delivery) if STORAGE_DOWN.noun not in first else ("", False)
-        if grave:
-            first += f"; {stalled}"
-        elif stalled:
-            details.append(stalled)
-        details += [*_never_made(contenders, delivery), *_held_back(contenders, delivery, said)]
-        details += client_clauses(contenders)
-    else:
-        first, details = "no surviving device observed anything" if k else "nothing was observed", []
+    delivery = AVAILABILITY if only_clients(runs) else delivery_figure(runs)
+    (first, *details), causes = _result(runs, delivery)
     if k:
-        first = f"with {'one machine' if k == 1 else f'{k} machines'} down for good, {first}"
-        first += _reachable(contenders) + _worse_with_fewer(valid, contenders, k)
-    if k and (replaced := [key for key in swept_keys(runs) if key.startswith(("fault", "random_fault"))]):
-        first = f"--kill replaces the spec's faults, so {listed(replaced)} was not tried; {first}"
-    details += [f"{key} changed no figure at all; these runs may not use it" for key in _idle_keys(runs)]
+        first = _under_kill(first, runs, valid)
+    details += [f"{key} changed no figure; these runs may not use it" for key in _idle_keys(runs)]
     if keys := _window_keys(runs):
         first = (
-            f"the settings of {listed(keys)} cannot be ranked, because they count different times; "
-            f"over those times, {first}"
+            f"the settings of {listed(keys)} cannot be ranked, because their measurement windows differ; "
+            f"in those windows, {first}"
         )
-        details = [f"over those times, {each}" if " is better than " in each else each for each in details]
-        details.insert(
-            0, "duration_s minus cooldown_s ends the counted time; the cool-down is by default the deadline"
-        )
+        details.insert(0, "the window ends at duration_s minus cooldown_s, which defaults to the deadline")
     first = _unpaired([run for run in rows if run.k == k]) + first
     if len(valid) < len(rows):
         first = f"in the valid runs, {first}"
     harm, harmed = _harm(contenders_of(valid))
     clauses = [first + harmed, *harm, *details, *_left_out(rows, runs, delivery), *_seeds(runs)]
-    return [_sentence(clause) for clause in clauses]
+    return Answer([_sentence(clause) for clause in clauses], causes)
+
+
+def _result(runs: Sequence[RunRow], delivery: Criterion) -> tuple[list[str], list[str]]:
+    """The clauses on what was measured, and the causes that they name."""
+    contenders = contenders_of(runs)
+    if only_clients(runs):
+        limits = limit_clauses(contenders)
+        return [*client_clauses(contenders), *limits], list(limits.values())
+    if not ranked(contenders, delivery):
+        return ["no surviving device observed anything" if runs[0].k else "nothing was observed"], []
+    found = _compare(runs, delivery)
+    prefix = "in those windows, " if _window_keys(runs) else ""
+    clauses = [found.result, *(prefix + each for each in found.details)]
+    stalled, serious = _storage(contenders, delivery) if STORAGE_DOWN not in found.named else ("", False)
+    if serious:
+        clauses[0] += f"; {stalled}"
+    elif stalled:
+        clauses.append(stalled)
+    causes = _causes(contenders, delivery, found.reason)
+    clauses += [*_not_generated(contenders, delivery), *causes, *client_clauses(contenders)]
+    return clauses, [found.reason, *causes.values()]
+
+
+def _under_kill(result: str, runs: Sequence[RunRow], for_any_k: Sequence[RunRow]) -> str:
+    k, contenders = runs[0].k, contenders_of(runs)
+    result = f"with {'one machine' if k == 1 else f'{k} machines'} permanently down, {result}"
+    result += _reachable(contenders) + _worse_with_fewer(for_any_k, contenders, k)
+    if replaced := [key for key in swept_keys(runs) if key.startswith(("fault", "random_fault"))]:
+        return f"--kill replaces the spec's faults, so {listed(replaced)} was not tested; {result}"
+    return result
 
 
 def _unpaired(runs: Sequence[RunRow]) -> str:
@@ -112,7 +133,7 @@ def _unpaired(runs: Sequence[RunRow]) -> str:
     if shared == every or "seed" in swept_keys(runs):
         return ""
     some = f"only {shared}" if shared else "none"
-    return f"{some} of the {every} seeds ran in every case, so chance may decide the ranking: "
+    return f"{some} of the {every} seeds ran in every case, so the ranking may be due to chance: "
 
 
 def _idle_keys(runs: Sequence[RunRow]) -> list[str]:
@@ -130,7 +151,7 @@ def _idle_keys(runs: Sequence[RunRow]) -> list[str]:
 
 
 def _window_keys(runs: Sequence[RunRow]) -> list[str]:
-    """The swept keys that move the counted time. The deadline does so only through the default cool-down."""
+    """The swept keys that move the measurement window. The deadline does so via the default cool-down."""
     keys = [key for key in swept_keys(runs) if key in ("duration_s", "warmup_s", "cooldown_s", "deadline_s")]
     if keys != ["deadline_s"]:
         return keys
@@ -141,17 +162,17 @@ def _window_keys(runs: Sequence[RunRow]) -> list[str]:
     return keys if any(len(each) > 1 for each in counts.values()) else []
 
 
-def _compare(runs: Sequence[RunRow], delivery: Criterion) -> list[str]:
+def _compare(runs: Sequence[RunRow], delivery: Criterion) -> Contest:
     keys = swept_keys(runs)
     if keys and len({run.name for run in runs}) > 1:
         return _architectures_by_setting(runs, delivery, keys)
-    result, details, figure = contest(contenders_of(runs), delivery, keys)
-    if len(keys) > 1 and figure is not None:
-        details[:0] = [each for key in keys for each in _effects(runs, figure, key, keys)]
-    return [result, *details]
+    found = contest(contenders_of(runs), delivery, keys)
+    if len(keys) > 1 and found.figure is not None:
+        found.details[:0] = [each for key in keys for each in _effects(runs, found.figure, key, keys)]
+    return found
 
 
-def _architectures_by_setting(runs: Sequence[RunRow], delivery: Criterion, keys: Sequence[str]) -> list[str]:
+def _architectures_by_setting(runs: Sequence[RunRow], delivery: Criterion, keys: Sequence[str]) -> Contest:
     """Say whether the winner depends on the settings, then describe the setting with the widest gap.
 
     If a kind of data has other leaders than the total, the first sentence names them too.
@@ -168,9 +189,10 @@ def _architectures_by_setting(runs: Sequence[RunRow], delivery: Criterion, keys:
             ranks, figures = of_kind, [figure, delivery]
             break
     widest = max(ranks, key=lambda name: (ranks[name][0].mean - ranks[name][-1].mean, -ranks[name][0].mean))
-    result, details, _ = contest(fields[widest], delivery)
+    found = contest(fields[widest], delivery)
     effects = [each for figure in figures for key in keys for each in _effects(runs, figure, key, keys)]
-    return [first, *(f"at {widest}, {each}" for each in (result, *details)), *effects]
+    details = [f"at {widest}, {each}" for each in (found.result, *found.details)]
+    return Contest(first, details + effects, delivery, reason=found.reason)
 
 
 def _ranks(fields: Mapping[str, Sequence[Contender]], figure: Criterion) -> dict[str, list[Rank]]:
@@ -203,20 +225,20 @@ def _winners(ranks: Mapping[str, Sequence[Rank]], delivery: Criterion, keys: Seq
         others = [rank.mean for each in ranks.values() for rank in each if rank.name not in always]
         alone = all(len(names) == len(always) for names in leaders.values())
         unsure = any(undecided(each, delivery) for each in ranks.values())
-        led = "led" if alone else "led, or was too close to tell," if unsure else "led or tied"
+        shared = "led or was statistically tied" if unsure else "led or tied"
         first = (
-            f"{listed(always)} {led} at every setting of {listed(keys)}, with "
+            f"{listed(always)} {'led' if alone else shared} at every setting of {listed(keys)}, with "
             f"{span(means, delivery)} {what} (the others {span(others, delivery)})"
         )
     else:
-        places: dict[str, list[str]] = {}
+        places: dict[tuple[str, ...], list[str]] = {}
         for name, names in decided.items():
-            places.setdefault(listed(sorted(names)), []).append(name)
-        named = sorted(places.items(), key=lambda item: " and " in item[0])[:3]  # sole winners first
-        wins = [f"{who} at {listed(where, 2)}" for who, where in named]
+            places.setdefault(tuple(sorted(names)), []).append(name)
+        named = sorted(places, key=lambda who: len(who) > 1)[:3]  # sole winners first
+        wins = [f"{listed(who)} at {listed(places[who], 2)}" for who in named]
         first = f"the winner changes with {listed(keys)}: {'; '.join(wins)}"
-        if len(places) <= len(named) and (level := len(ranks) - len(decided)):
-            first += f"; nobody clearly led at {level} more"
+        if len(places) <= len(named) and (ties := len(ranks) - len(decided)):
+            first += f"; no clear winner at {ties} more"
     return first
 
 
@@ -257,18 +279,16 @@ def _effect(
     if all(len(each) < 2 for each in means):
         return f"{noun}{where} cannot be compared by {key}, because too few runs have it", False
     if not any(map(figure.differs, means)):
-        return f"{key} hardly changed {noun}{where}", False
+        return f"{key} had little effect on {noun}{where}", False
     return f"mean {noun}{where} by {key}: {ranking(ranked(by_value(runs), figure), figure)}", True
 
 
-def _never_made(contenders: Sequence[Contender], delivery: Criterion) -> list[str]:
+def _not_generated(contenders: Sequence[Contender], delivery: Criterion) -> list[str]:
     shares = [rank.mean for rank in ranked(contenders, NEVER_MADE)]
     if delivery is not SCHEDULED or not any(shares):
         return []
     made = [rank.mean for rank in ranked(contenders, MADE)]
-    text = (
-        f"{span(shares, NEVER_MADE)} of the schedule was never made, because devices were down or behind time"
-    )
+    text = f"{span(shares, NEVER_MADE)} of the observations were not generated (devices were down or lagging)"
     return [f"{text}; of the rest, {span(made, MADE)} arrived on time" if made else text]
 
 
@@ -280,29 +300,26 @@ def _storage(contenders: Sequence[Contender], delivery: Criterion) -> tuple[str,
     best = ranked(contenders, delivery)[0]
     available = best.contender.mean(STORAGE_AVAILABLE)
     unsafe = any(run.row.get("verdict") != "safe" for run in best.contender.runs)
-    grave = unsafe and available is not None and available < best.mean
-    return f"storage was available for {span(shares, STORAGE_AVAILABLE)} of the time", grave
+    serious = unsafe and available is not None and available < best.mean
+    return f"storage was available for {span(shares, STORAGE_AVAILABLE)} of the time", serious
 
 
-def _held_back(contenders: Sequence[Contender], delivery: Criterion, said: str) -> list[str]:
-    """The main reasons of the worst and the best contender, and what was at its limit."""
+def _causes(contenders: Sequence[Contender], delivery: Criterion, given_reason: str) -> dict[str, str]:
+    """Clauses on the worst and the best contender's misses and on saturation, each with its cause."""
     ranks = ranked(contenders, delivery)
-    found: list[str] = []
+    found: dict[str, str] = {}
 
-    def where(text: str, of: Callable[[Sequence[RunRow]], str]) -> str:
-        sharing = [rank.name for rank in reversed(ranks) if of(rank.contender.runs) == text]
-        return "" if len(sharing) == len(contenders) else f" in {listed(sharing, 3)}"
+    def add(title: str, cause_of: Callable[[Sequence[RunRow]], str], candidates: Sequence[Rank]) -> None:
+        if cause := next(filter(None, (cause_of(rank.contender.runs) for rank in candidates)), ""):
+            sharing = [rank.name for rank in reversed(ranks) if cause_of(rank.contender.runs) == cause]
+            found[f"{title}{in_some(sharing, contenders)}: {cause}"] = cause
 
     for rank in (ranks[-1], ranks[0]):
-        reason = main_reason(rank.contender.runs)
-        if reason and reason not in said and delivery.differs([1.0, rank.mean]):
-            found.append(f"the main reason for misses{where(reason, main_reason)}: {reason}")
-            said += reason
-    for reason in list(filter(None, (main_storage_reason(rank.contender.runs) for rank in ranks)))[:1]:
-        which = where(reason, main_storage_reason)
-        found.append(f"the main reason for delays or losses in storage{which}: {reason}")
-    limits = [limit for rank in reversed(ranks) if (limit := main_limit(rank.contender.runs))]
-    return found + [f"at its limit{where(limit, main_limit)}: {limit}" for limit in limits[:1]]
+        if main_reason(rank.contender.runs) != given_reason and delivery.differs([1.0, rank.mean]):
+            add("main reason for misses", main_reason, [rank])
+    add("main reason for delays or losses in storage", main_storage_reason, ranks)
+    add("saturated", main_limit, ranks[::-1])
+    return found
 
 
 def _worse_with_fewer(runs: Sequence[RunRow], at_most: Sequence[Contender], k: int) -> str:
@@ -322,9 +339,7 @@ def _worse_with_fewer(runs: Sequence[RunRow], at_most: Sequence[Contender], k: i
 
 def _reachable(contenders: Sequence[Contender]) -> str:
     shares = [rank.mean for rank in ranked(contenders, REACHABLE)]
-    return (
-        f"; only {span(shares, REACHABLE)} were still connected at all" if shares and min(shares) < 1 else ""
-    )
+    return f"; only {span(shares, REACHABLE)} were still connected" if shares and min(shares) < 1 else ""
 
 
 def _harm(contenders: Sequence[Contender]) -> tuple[list[str], str]:
@@ -332,19 +347,19 @@ def _harm(contenders: Sequence[Contender]) -> tuple[list[str], str]:
     clauses, warning = [], ""
 
     def whose(names: Sequence[str]) -> str:
-        return f" in {listed(names, 2)}" * (len(contenders) > 1)
+        return f" in {listed(names, 2)}" if len(contenders) > 1 else ""
 
     if losing := [each for each in contenders if each.mean(STORAGE_LOST)]:
         lost = [value for each in losing for _, value in each.having(STORAGE_LOST)]
-        amount = f"{'up to ' * (len(set(lost)) > 1)}{max(lost):.0f}"
-        warning = f"; storage lost {amount} of those that arrived{whose([each.name for each in losing])}"
+        amount = f"{'up to ' if len(set(lost)) > 1 else ''}{max(lost):.0f}"
+        warning = f"; storage lost {amount} delivered observations{whose([each.name for each in losing])}"
     broken = [
         (each.name, run) for each in contenders for run in each.runs if run.row.get("verdict") == "broken"
     ]
     if broken:
         names = list(dict.fromkeys(name for name, _ in broken))
         what = [text for key, text in BROKEN_PROMISES.items() if any(run.row.get(key) for _, run in broken)]
-        warning += f"; a promise was broken{whose(names)}" + (f": {listed(what, 2)}" if what else "")
+        warning += f"; a guarantee was violated{whose(names)}" + (f": {listed(what, 2)}" if what else "")
         if (total := sum(len(each.runs) for each in contenders)) > len(contenders):
             clauses.append(f"broken: {len(broken)} of {total} runs")
     return clauses, warning
@@ -354,10 +369,10 @@ def _left_out(rows: Sequence[RunRow], compared: Sequence[RunRow], delivery: Crit
     clauses = []
     if invalid := [run for run in rows if run.invalid]:
         names = listed(list(dict.fromkeys(run.name for run in invalid)))
-        clauses.append(f"left out as INVALID: {len(invalid)} of {len(rows)} runs ({names})")
+        clauses.append(f"excluded as INVALID: {len(invalid)} of {len(rows)} runs ({names})")
     empty = sum(delivery.value(run.row) is None for run in compared)
     if 0 < empty < len(compared):
-        clauses.append(f"left out because nothing was observed: {empty} of {len(compared)} runs")
+        clauses.append(f"excluded because nothing was observed: {empty} of {len(compared)} runs")
     return clauses
 
 
@@ -366,11 +381,11 @@ def _seeds(runs: Sequence[RunRow]) -> list[str]:
         len(each.runs) == len({frozenset(run.killed or ()) for run in each.runs}) > 1
         for each in contenders_of(runs)
     ):
-        return ["each set of victims ran once; another seed would lose other packets"]
+        return ["each set of victims ran once; packet loss would differ with another seed"]
     if len({run.seed for run in runs}) > 1 or len(runs) == 1:
         return []
-    victims = " and one set of victims" if runs[0].killed else ""
-    return [f"this is one seed{victims}; --seeds N tells chance from design"]
+    victims = " with one set of victims" if runs[0].killed else ""
+    return [f"single run{victims}. Use --seeds 10 for confidence intervals"]
 
 
 def _sentence(clause: str) -> str:
@@ -379,4 +394,4 @@ def _sentence(clause: str) -> str:
     >>> _sentence("star led"), _sentence("storage.hosts changed little")
     ('Star led.', 'storage.hosts changed little.')
     """
-    return f"{clause[0].upper() if re.match(r'[a-z-]+[ ,]', clause) else clause[0]}{clause[1:]}."
+    return f"{clause[0].upper() if re.match(r'[a-z-]+[ ,:]', clause) else clause[0]}{clause[1:]}."

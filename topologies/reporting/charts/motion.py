@@ -1,4 +1,4 @@
-"""Draws the ways of moving devices to scale, and their signal over time."""
+"""Draws the tracks of moving devices to scale, and their signal over time."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def motion_charts(manifest: Manifest) -> dict[str, str]:
     followed = [way for way in manifest.ways if way.margins_db]
     palette = Palette(f"way {way.device}" for way in followed)
     colours = {way.device: palette[f"way {way.device}"] for way in followed}
-    found = {"ways": _map(manifest, colours).svg("ways", "The ways of the devices that move", palette)}
+    found = {"ways": _map(manifest, colours).svg("ways", "The tracks of moving devices", palette)}
     if followed:
         about = "The signal of moving devices over time"
         found["signal"] = _signal(followed, manifest.duration_s, colours).svg("signal", about, palette)
@@ -63,16 +63,20 @@ def _map(manifest: Manifest, colours: dict[str, str]) -> Canvas:
         labels.add(way.device, way.points[0][1:], INK, bold=True)
         if way.range_m:  # as an artist, it does not widen the map
             axes.add_artist(Circle(way.points[0][1:], way.range_m, fill=False, color=MUTED, linestyle="--"))
-    for way in (way for way in moving if way.device in colours):
-        track = Track.through(way.points)
-        last_m = track.position_m(0.0)
-        for time_s in (manifest.duration_s * n / 5 for n in range(1, 6)):
-            at_m = track.position_m(time_s)
-            if dist(*axes.transData.transform([last_m, at_m])) > _MARKS_APART_PX:
-                axes.plot(*at_m, "o", color=colours[way.device], markersize=4, zorder=3)
-                labels.add(seconds(time_s), at_m, colours[way.device], bold=False)
-                last_m = at_m
+    for way in moving:
+        if way.device in colours:
+            _mark_times(axes, labels, Track.through(way.points), manifest.duration_s, colours[way.device])
     return canvas
+
+
+def _mark_times(axes: Axes, labels: _Labels, track: Track, duration_s: float, colour: str) -> None:
+    last_m = track.position_m(0.0)
+    for time_s in (duration_s * n / 5 for n in range(1, 6)):
+        at_m = track.position_m(time_s)
+        if dist(*axes.transData.transform([last_m, at_m])) > _MARKS_APART_PX:
+            axes.plot(*at_m, "o", color=colour, markersize=4, zorder=3)
+            labels.add(seconds(time_s), at_m, colour, bold=False)
+            last_m = at_m
 
 
 class _Labels:

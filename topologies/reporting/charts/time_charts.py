@@ -11,6 +11,7 @@ from statistics import fmean
 import numpy as np
 
 from topologies.metrics.summary import Summary
+from topologies.metrics.tier import TierEffect
 from topologies.reporting.charts.canvas import SMALL_PX, Canvas, label_margin_px
 from topologies.reporting.charts.distributions import Floats, range_band
 from topologies.reporting.charts.outage_labels import LINE_PX, outage_labels
@@ -100,10 +101,11 @@ def write_waits(summaries: Sequence[Summary], palette: Palette, width_px: float 
 
     The scale is logarithmic. A write that was never acknowledged is drawn at the top, which is marked ∞.
     """
-    effects = [effect for run in summaries for effect in run.tier.effects if effect.given]
-    waits_s = [*(effect.longest_s for effect in effects), *(run.tier.p50_s for run in summaries)]
+    waits_s = [each.longest_s for each in _with_writes(summaries)]
+    waits_s += [run.tier.p50_s for run in summaries if run.tier.given]
     known_s = [each for each in waits_s if each] or [1.0]
     low_s, never_s = min(known_s) / 3, max(known_s) * 10
+    infinity = never_s if None in waits_s else None
     groups, found = architectures(summaries), {}
 
     def height(wait_s: float | None) -> float:
@@ -115,7 +117,7 @@ def write_waits(summaries: Sequence[Summary], palette: Palette, width_px: float 
         for n, (name, runs) in enumerate(groups.items()):
             colour, pattern = palette[name], palette.pattern(name)
             place = (n + 1) / (len(groups) + 1)  # side by side, so that equal waits stay visible
-            hit = [effect for run in runs for effect in run.tier.effects if effect.given]
+            hit = _with_writes(runs)
             xs = [(1 - place) * each.outage.start_s + place * each.outage.until(last_s) for each in hit]
             ys = [height(each.longest_s) for each in hit]
             axes.plot(xs, ys, pattern.marker, color=colour, markersize=7, clip_on=False)
@@ -123,12 +125,13 @@ def write_waits(summaries: Sequence[Summary], palette: Palette, width_px: float 
                 median_s = never_s if never_s in medians_s else fmean(medians_s)
                 axes.plot((first_s, last_s), (median_s, median_s), color=colour, linestyle=pattern.linestyle)
                 canvas.label_end(median_s, name, colour)
-        endless = any(height(each.longest_s) == never_s for each in effects) or any(
-            run.tier.given and run.tier.p50_s is None for run in summaries
-        )
-        canvas.log_axis(axes.yaxis, low_s, never_s * 0.3, SECONDS, infinity=never_s if endless else None)
+        canvas.log_axis(axes.yaxis, low_s, never_s * 0.3, SECONDS, infinity=infinity)
         found[frame] = canvas.svg(f"waits-{frame}", "Longest wait of a write in each storage fault", palette)
     return found
+
+
+def _with_writes(runs: Sequence[Summary]) -> list[TierEffect]:
+    return [effect for run in runs for effect in run.tier.effects if effect.given]
 
 
 def fault_shares(summaries: Sequence[Summary]) -> list[tuple[float, float, float]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from topologies.figures import Cost, Delivery, Figure, Roaming, Section, Storage
+from topologies.figures import Cost, Delivery, Figure, Roaming, Storage
 from topologies.metrics.naming import describe_outage
 from topologies.metrics.outages import Outage, overlapping
 from topologies.metrics.summary import Summary
@@ -30,38 +30,31 @@ class Cards(NamedTuple):
 
 def cards(found: Sequence[Line], summaries: Sequence[Summary], k: int) -> Cards:
     """Choose from `found`, the rows about `summaries`. `k` is the most machines that `--kill` crashed."""
+    by_key = {line.key: line for line in found}
 
-    def pick(section: type[Section], *figures: Figure) -> list[Line]:
-        rows = [line for line in found if line.part.partition(",")[0] == section.title]
-        return [line for figure in figures for line in rows if line.label == figure.label]
+    def pick(*figures: Figure) -> list[Line]:
+        return [by_key[figure.name] for figure in figures if figure.name in by_key]
 
-    delivery = [line for line in found if line.part == Delivery.title]
-    headline = delivery[0] if delivery else None
-    if survivors := [line for line in found if k and line.label == f"{k} failed"]:
-        headline = survivors[0]._replace(label=f"on time among survivors, {k} failed")
-    general = pick(Delivery, Delivery.latency_p50_s) + pick(Cost, Cost.air_bytes_per_delivered)
-    general = general or pick(Cost, Cost.load_max_over_mean, Cost.energy_mean_j)
+    survivors = [line._replace(label=f"survivors on time, {k} down") for line in found if line.case == k]
+    headline = next(iter(survivors or pick(*Delivery.figures)), None)
+    general = pick(Delivery.latency_p50_s, Cost.air_bytes_per_delivered)
+    general = general or pick(Cost.load_max_over_mean, Cost.energy_mean_j)
     groups = {f"With {summaries[0].survivors.k} failed" if k else "": general}
     if is_about_storage(summaries):
-        storage = pick(
-            Storage,
-            Storage.tier_latency_p50_s,
-            Storage.tier_latency_p99_s,
-            Storage.lost_in_storage,
-            Storage.tier_unavailable_s,
-        )
-        if storage and not k:  # delivery says little about storage, so it steps back
+        latencies = pick(Storage.tier_latency_p50_s, Storage.tier_latency_p99_s)
+        storage = latencies + pick(Storage.lost_in_storage, Storage.tier_unavailable_s)
+        if storage and not k:  # delivery says little about storage, so it is not the headline
             general[:0] = filter(None, [headline])
             headline = storage.pop(-1 if any(run.tier.unavailable_s for run in summaries) else 0)
             headline = headline._replace(label=f"storage: {headline.label}")
         groups[Storage.title] = storage
     elif (outage := most_decisive_outage(summaries)) is not None:
-        title = part = f"While {describe_outage(outage)}, {span(outage)}"
+        title = f"While {describe_outage(outage)}, {span(outage)}"
         if others := len(overlapping(outage, shared_outages(summaries))):
             title += f", overlapping {'another failure' if others == 1 else f'{others} other failures'}"
-        groups[title] = [line for line in found if line.part == part and line.label != "recovered afterwards"]
+        groups[title] = [line for line in found if line.case == outage]
     else:
-        groups["Handovers"] = pick(Roaming, Roaming.link_silence_max_s, Roaming.application_pause_max_s)
+        groups["Handovers"] = pick(Roaming.link_silence_max_s, Roaming.application_pause_max_s)
     return Cards(headline, {title: rows for title, rows in groups.items() if rows})
 
 

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from datetime import datetime
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-import msgspec
-
-from gateway.mapreduce.output.results import Table, iso_time
-from topologies.formats import percent, seconds, size
+from gateway.mapreduce.output.results import Table
+from topologies.formats import cell_text, percent, seconds, size
 from topologies.job_results import InNetworkResult, JobResult
 from topologies.reporting.charts.images import svg_element
 from topologies.reporting.charts.job_chart import figure_of
@@ -73,22 +70,11 @@ def job_cells(job: JobResult) -> list[str]:
     ]
 
 
-def plain(value: Any) -> str:
-    """Format a cell of a result."""
-    if value is None:
-        return "–"
-    if isinstance(value, float):
-        return f"{value:.3f}".rstrip("0").rstrip(".") if 1e5 <= abs(value) < 1e15 else f"{value:.6g}"
-    if isinstance(value, datetime):
-        return iso_time(value)
-    return msgspec.json.encode(value).decode() if isinstance(value, dict | list) else str(value)
-
-
 def _section(name: str, found: list[tuple[str, JobResult]]) -> JobSection:
     section = JobSection(name, _describe(found), [(run, job_cells(job)) for run, job in found], None, [])
     for run, job in found:
         if job.state == "done" and job.table.rows:
-            rows = [[plain(cell) for cell in row] for row in job.table.rows[:ROWS_SHOWN]]
+            rows = [[cell_text(cell) for cell in row] for row in job.table.rows[:ROWS_SHOWN]]
             return section._replace(shown=(run, job.table, _svg(job)), rows=rows)
     return section
 
@@ -96,17 +82,13 @@ def _section(name: str, found: list[tuple[str, JobResult]]) -> JobSection:
 def _describe(found: list[tuple[str, JobResult]]) -> str:
     failed = [(run, job) for run, job in found if job.state != "done"]
     if failed:
-        return " ".join(
-            f"{run}: job {job.state} ({job.problem or 'no reason given'})." for run, job in failed
-        )
+        return " ".join(f"{run}: job {job.outcome}" for run, job in failed)
     answers = {job.digest for _, job in found}
     same = (
         "The result is the same in every run."
         if len(answers) == 1
         else "The results differ because the runs stored different data."
     )
-    run, job = max(found, key=lambda each: each[1].missed)
-    same += f" In {run}, {job.shortfall}." * bool(job.missed)
     results = [job.on_the_way for _, job in found if job.on_the_way is not None]
     in_network = _describe_in_network(found, results) if results else ""
     return f"{same}{in_network} “Saved” is the size of the records divided by the bytes sent between hosts."

@@ -14,6 +14,7 @@ from topologies.metrics.summary import Summary
 from topologies.reporting.answer.contenders import VARYING
 from topologies.reporting.grouping import architectures
 from topologies.reporting.rows import PARTIAL
+from topologies.reporting.verdicts import limit_text
 
 REASONS_MAX = 5
 KEYS_MAX = 4
@@ -61,13 +62,6 @@ def accounts(summaries: Sequence[Summary]) -> list[Account]:
     ]
 
 
-def limit_text(limit: Limit) -> str:
-    return (
-        f"{limit.text}: {percent(limit.utilisation)} in use, "
-        f"{percent(limit.peak_utilisation)} at its peak from {limit.peak_at_s:g} s"
-    )
-
-
 def _account(name: str, runs: Sequence[Summary]) -> Account:
     ledgers, weights = [run.ledger for run in runs], [run.survivors.weight for run in runs]
     kinds = sorted({kind for ledger in ledgers for kind in ledger.by_kind})
@@ -101,7 +95,7 @@ def _fate_row(kind: str, fates: Sequence[Fates], weights: Sequence[float]) -> Fa
     share = "–"
     if known:
         share = percent(fmean([ratio for ratio, _ in known], [weight for _, weight in known]))
-        share += PARTIAL * (len(known) < len(fates))
+        share += PARTIAL if len(known) < len(fates) else ""
     return FateRow(kind, mean("scheduled"), [mean(fate) for fate in FATES], share)
 
 

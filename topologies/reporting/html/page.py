@@ -2,131 +2,155 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from itertools import groupby
 from typing import Any, NamedTuple
 
-from topologies.captures import CaptureAnalysis, protocol_rows
+from topologies.captures import protocol_rows, read_analysis
 from topologies.formats import exact_seconds, percent, size
 from topologies.manifest import Manifest
-from topologies.metrics.failed_machines import failed_machine_notes
-from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
+from topologies.reporting import without_sensors
 from topologies.reporting.answer.contenders import swept_keys
-from topologies.reporting.answer.sentences import answer
 from topologies.reporting.charts import distributions as charts
 from topologies.reporting.charts import network_traffic as drawing
 from topologies.reporting.charts import time_charts
 from topologies.reporting.charts.motion import motion_charts
 from topologies.reporting.charts.palette import Palette
 from topologies.reporting.charts.roaming import roaming_charts
-from topologies.reporting.fabric_words import dilation_words
-from topologies.reporting.grouping import architectures, counted, uncounted, unshared_outages
-from topologies.reporting.html import tables as page_tables
+from topologies.reporting.diagnostics import diagnostics_of
+from topologies.reporting.grouping import architectures, counted, fabric_label, unshared_outages
+from topologies.reporting.html import tables
 from topologies.reporting.html.cards import cards, is_about_storage
-from topologies.reporting.html.jobs import Jobs, job_sections
+from topologies.reporting.html.jobs import job_sections
 from topologies.reporting.html.ledger import accounts
 from topologies.reporting.html.store import store_section
 from topologies.reporting.html.templates import render_page
 from topologies.reporting.html.verification import verification
-from topologies.reporting.rows import left_out, lines
+from topologies.reporting.rows import Line, left_out, lines
 from topologies.reporting.shown_runs import ShownRun
-from topologies.reporting.verdicts import CHECK_TITLES, tally, worst_runs
+from topologies.reporting.verdicts import CHECK_TITLES, tally, worst_runs, worst_state
+from underlay.diagnostics import Diagnostic
+from underlay.simulation.collector import rare_collections
 
 Runs = Sequence[tuple[Manifest, Summary]]
-Captures = Mapping[str, CaptureAnalysis]
-"""By architecture, for the runs that have captures."""
+Values = dict[str, Any]
+"""Variables of the template."""
 
 _OPENING_CHART_PX = 680
 
 
-def render(shown: Sequence[ShownRun], captures: Captures, jobs: Jobs, warnings: Sequence[str]) -> str:
-    """Render the report on one or more runs as HTML.
-
-    Under `--kill`, a mean over different numbers of crashes would describe no real case. So most tables and
-    charts take `compared`, the runs with the fewest crashes. "Why" takes `harmed`, those with the most. Only
-    the figures among survivors take all runs, as `killed`. Without `--kill`, `killed` is empty and the other
-    two are the same.
-    """
-    runs, rows = [(run.manifest, run.summary) for run in shown], [run.row for run in shown]
-    everything = [summary for _, summary in runs]
-    numbers = sorted({manifest.kills or 0 for manifest, _ in runs})
-    compared, harmed = (
-        counted([summary for manifest, summary in runs if (manifest.kills or 0) == k])
-        for k in (numbers[0], numbers[-1])
-    )
-    killed = counted(everything) if numbers[-1] else []
-    found = lines(compared, killed=killed)
-    manifests = {manifest.architecture: manifest for manifest, _ in reversed(runs)}
-    groups = architectures(compared)
+def render(shown: Sequence[ShownRun], warnings: Sequence[Diagnostic]) -> str:
+    """Render the report on one or more runs as HTML."""
+    everything = [run.summary for run in shown]
     palette = Palette(architectures(everything))
-    swept, deadline = swept_keys(rows), exact_seconds(everything[0].run.deadline_s)
-    if len({summary.run.deadline_s for summary in everything}) > 1:
-        deadline = "each run’s deadline"
-    observed = any(summary.delivery.expected or summary.ledger.fates.scheduled for summary in everything)
-    opening = _opening_chart(compared, killed) if observed else "load"
+    with rare_collections():  # importing matplotlib and drawing create many long-lived objects
+        if without_sensors.applies(everything):
+            template, values = "without_sensors", _sensorless_results(everything, palette)
+        else:
+            template, values = "report", _setup(shown) | _results(shown, palette) | _verification(shown)
     return render_page(
-        "reporting/html/report.html.j2",
+        f"reporting/html/{template}.html.j2",
         everything[0].run.name,
-        warnings=warnings,
-        run=everything[0].run,
-        manifest=runs[0][0],
-        seeds=sorted({summary.run.seed for summary in everything}),
-        architectures=list(groups),
         palette=palette,
-        answer=answer(rows),
-        cards=cards(found, compared, numbers[-1]),
-        tallies={name: tally(group) for name, group in architectures(everything).items()},
-        observed=observed,
-        opening=opening,
-        network=_network(runs),
-        shaded=any(summary.outages or summary.disk_losses for summary in compared),
-        unshared=bool(unshared_outages(compared)),
-        settings=[f"{key} = {value}" for key, value in rows[0].settings.items() if key not in swept],
-        accounts=accounts(harmed),
-        k=numbers[-1],
-        at_limit=any(row.row.get("limit") for row in rows),
-        deadline=deadline,
-        simulated=any(summary.run.simulated for summary in everything),
-        validity=_worst_validity(everything),
-        tally=tally(everything),
+        fabric=fabric_label(everything),
+        answer=without_sensors.answer_to(shown),
+        diagnostics=diagnostics_of(shown, warnings),
+        everything=everything,
+        by_architecture=architectures(everything),
+        tally=tally,
+        worst_state=worst_state,
         worst_runs=worst_runs(everything),
         check_titles=CHECK_TITLES,
-        doubtful=[summary.run for summary in everything if summary.run.validity != "valid"],
-        incidents=incidents_by_run(everything),
-        dilation=dilation_words(summary.run for summary in everything),
-        set_aside=[(summary.run, reason) for summary in everything for reason in summary.run.set_aside],
-        casualties=[
-            *uncounted(everything),
-            *_separated(compared, killed),
-            *failed_machine_notes(runs),
-            *unshared_outages(compared),
-        ],
-        left_out=left_out(found),
-        load_shown=_shown(summary.load.by_device for summary in compared),
-        energy_shown=_shown(summary.energy.by_device for summary in compared),
-        charts=_charts(compared, killed, palette, opening, observed=observed),
-        store=store_section(compared, palette),
-        motion=motion_charts(runs[0][0]),
-        roaming=roaming_charts(compared, palette),
-        maps=_maps(manifests, groups, palette),
-        parts=[(part, list(group)) for part, group in groupby(found, key=lambda line: line.part)],
-        failures=page_tables.failures(compared) if observed else [],
-        kinds=page_tables.kinds(groups, deadline),
-        access=list(page_tables.access_tables(groups)),
-        caches=page_tables.caches(groups),
-        protocols=(list(captures), protocol_rows(captures)) if captures else None,
-        captures_agree=all(analysis.agrees for analysis in captures.values()),
-        jobs=job_sections(jobs),
-        runs_by_validity=_runs_by_validity(runs),
-        links=[verification(manifest) for manifest, _ in runs if manifest.verdict.links],
-        health=_health(runs),
-        notes=list(dict.fromkeys(note for manifest, _ in runs for note in manifest.notes)),
-        commands=list(dict.fromkeys(manifest.command for manifest, _ in runs if manifest.command)),
-        versions=runs[0][0].versions,
-        chosen=runs[0][0].chosen,
-        several=len(everything) > len(groups),
+        commands=list(dict.fromkeys(run.manifest.command for run in shown if run.manifest.command)),
+        **values,
     )
+
+
+def _sensorless_results(everything: Sequence[Summary], palette: Palette) -> Values:
+    return {
+        "store": store_section(counted(everything), palette),
+        "parts": _by_section(without_sensors.lines(everything)),
+        "counted": without_sensors.counted_time(everything[0]),
+    }
+
+
+def _setup(shown: Sequence[ShownRun]) -> Values:
+    first, swept = shown[0], swept_keys([run.row for run in shown])
+    return {
+        "run": first.summary.run,
+        "manifest": first.manifest,
+        "seeds": sorted({run.row.seed for run in shown}),
+        "settings": [f"{key} = {value}" for key, value in first.row.settings.items() if key not in swept],
+        "simulated": any(run.summary.run.simulated for run in shown),
+        "network": _network([(run.manifest, run.summary) for run in shown]),
+        "motion": motion_charts(first.manifest),
+    }
+
+
+def _results(shown: Sequence[ShownRun], palette: Palette) -> Values:
+    """Under `--kill`, a mean over different numbers of crashes would describe no real case.
+
+    So most tables and charts use `compared`, the runs with the fewest crashes, and "Why" uses those with the
+    most. Only the figures among survivors use all runs, as `killed`, which is empty without `--kill`.
+    """
+    everything = [run.summary for run in shown]
+    by_k: dict[int, list[Summary]] = {}
+    for run in shown:
+        by_k.setdefault(run.manifest.kills or 0, []).append(run.summary)
+    k, compared = max(by_k), counted(by_k[min(by_k)])
+    killed = counted(everything) if k else []
+    found, groups = lines(compared, killed=killed), architectures(compared)
+    deadlines_s = {summary.run.deadline_s for summary in everything}
+    deadline = exact_seconds(min(deadlines_s)) if len(deadlines_s) == 1 else "each run’s deadline"
+    observed = any(summary.delivery.expected or summary.ledger.fates.scheduled for summary in everything)
+    opening = _opening_chart(compared, killed) if observed else "load"
+    return {
+        "architectures": list(groups),
+        "several": len(everything) > len(groups),
+        "k": k,
+        "deadline": deadline,
+        "observed": observed,
+        "cards": cards(found, compared, k),
+        "accounts": accounts(counted(by_k[k])),
+        "saturated": any(summary.main_limit for summary in everything),
+        "scope": [*_separated(compared, killed), *unshared_outages(compared)],
+        "opening": opening,
+        "charts": _charts(compared, killed, palette, opening, observed=observed),
+        "shaded": any(summary.outages or summary.disk_losses for summary in compared),
+        "unshared": bool(unshared_outages(compared)),
+        "load_shown": _shown(summary.load.by_device for summary in compared),
+        "energy_shown": _shown(summary.energy.by_device for summary in compared),
+        "store": store_section(compared, palette),
+        "roaming": roaming_charts(compared, palette),
+        "maps": _maps({run.name: run.manifest for run in reversed(shown)}, groups, palette),
+        "parts": _by_section(found),
+        "left_out": left_out(found),
+        "failures": tables.failures(compared) if observed else [],
+        "kinds": tables.kinds(groups, deadline),
+        "access": list(tables.access_tables(groups)),
+        "caches": tables.caches(groups),
+        "jobs": job_sections([(run.name, run.jobs()) for run in shown]),
+    }
+
+
+def _verification(shown: Sequence[ShownRun]) -> Values:
+    runs = [(run.manifest, run.summary) for run in shown]
+    captures = {run.name: found for run in shown if (found := read_analysis(run.folder)) is not None}
+    validities = [run.summary.run.validity for run in shown]
+    return {
+        "validity": max(validities, key=("valid", "not verified", "invalid").index),
+        "set_aside": [(summary.run, reason) for _, summary in runs for reason in summary.run.set_aside],
+        "runs_by_validity": _runs_by_validity(runs),
+        "links": [verification(manifest) for manifest, _ in runs if manifest.verdict.links],
+        "health": _health(runs),
+        "protocols": (list(captures), protocol_rows(captures)) if captures else None,
+        "captures_agree": all(analysis.agrees for analysis in captures.values()),
+    }
+
+
+def _by_section(rows: Sequence[Line]) -> list[tuple[str, list[Line]]]:
+    return [(part, list(group)) for part, group in groupby(rows, key=lambda line: line.part)]
 
 
 def _separated(compared: Sequence[Summary], killed: Sequence[Summary]) -> list[str]:
@@ -260,8 +284,3 @@ def _cell(value: Any) -> str:
         case dict():
             return ", ".join(f"{key} {_cell(each)}" for key, each in value.items())
     return str(value)
-
-
-def _worst_validity(summaries: Sequence[Summary]) -> str:
-    found = {summary.run.validity for summary in summaries}
-    return next(each for each in ("invalid", "not verified", "valid") if each in found)

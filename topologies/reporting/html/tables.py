@@ -55,25 +55,25 @@ def failures(summaries: Sequence[Summary]) -> list[tuple[str, str, dict[str, Cel
 def _failure_row(effects: Sequence[OutageEffect]) -> CellGroups:
     windows = {when: [getattr(effect, when) for effect in effects] for when in ("before", "during", "after")}
     return {
-        "on time, of those made": {
+        "on-time rate, of generated": {
             when: cell((w.ratio for w in each), percent) for when, each in windows.items()
         },
         "mean age at the sink": {
             when: cell((w.age_mean_s for w in each if w.end_s > w.start_s), age)
             for when, each in windows.items()
         },
-        "made during it, and arrived": {
-            "made": total(effect.during.expected for effect in effects),
+        "generated during it, and arrived": {
+            "generated": total(effect.during.expected for effect in effects),
             "during": total(effect.through for effect in effects),
             "after": total(effect.recovered for effect in effects),
             "after, late": total(effect.recovered_late for effect in effects),
         },
         "did not arrive": {
-            "under way": total(effect.under_way for effect in effects),
+            "in flight": total(effect.under_way for effect in effects),
             "lost": total(effect.lost for effect in effects),
-            "never made": total(effect.never_made for effect in effects),
+            "not generated": total(effect.never_made for effect in effects),
         },
-        "normal": {"again after": cell(map(recovered_after, effects), seconds)},
+        "recovery": {"time": cell(map(recovered_after, effects), seconds)},
     }
 
 
@@ -94,7 +94,7 @@ def kinds(groups: Mapping[str, Sequence[Summary]], deadline: str) -> dict[str, d
         for kind in {kind: None for run in runs for kind in run.by_kind}:
             each = [run.by_kind[kind] for run in runs if kind in run.by_kind]
             found[kind][name] = {
-                "made": total(delivery.observations for delivery in each),
+                "generated": total(delivery.observations for delivery in each),
                 f"within {deadline}": cell((delivery.ratio for delivery in each), percent),
                 "p50": cell((or_infinity(delivery.p50_s) for delivery in each), seconds),
                 "p99": cell((or_infinity(delivery.p99_s) for delivery in each), seconds),

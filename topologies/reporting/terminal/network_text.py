@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from itertools import pairwise
 from math import sqrt
 
@@ -52,15 +52,18 @@ def network_text(topology: Topology, columns: int, *, ascii_only: bool = False) 
     cells = {
         cell: ("." if ascii_only else chr(_BRAILLE + bits), "dim") for cell, bits in dots.items()
     } | marks
-    rows = [row for _, row in cells]
-    lines = []
-    for row in range(min(rows), max(rows) + 1):
-        lines.append(Text.assemble(*(cells.get((column, row), " ") for column in range(columns))))
-        lines[-1].rstrip()
     legend = ", ".join(f"{symbol} {role}" for role, (symbol, _) in _SYMBOLS.items() if topology.of_role(role))
     if named < len(at):
         legend += f"; {named} of {len(at)} names fit, --plot shows more"
-    return Text("\n").join([*lines, Text(), Text(f"  {legend}")])
+    return Text("\n").join([*_lines(cells, columns), Text(), Text(f"  {legend}")])
+
+
+def _lines(cells: dict[Cell, tuple[str, str]], columns: int) -> Iterator[Text]:
+    rows = [row for _, row in cells]
+    for row in range(min(rows), max(rows) + 1):
+        line = Text.assemble(*(cells.get((column, row), " ") for column in range(columns)))
+        line.rstrip()
+        yield line
 
 
 def _projection(points: list[Point], columns: int, devices: int) -> Callable[[Point], Point]:

@@ -11,11 +11,9 @@ from rich.table import Column, Table
 
 from topologies.captures import CaptureAnalysis, protocol_rows
 from topologies.metrics.difference import Diff
-from topologies.metrics.incidents import incidents_by_run
 from topologies.metrics.summary import Summary
 from topologies.reporting import without_sensors
-from topologies.reporting.fabric_words import dilation_words
-from topologies.reporting.grouping import architectures, uncounted, unshared_outages
+from topologies.reporting.grouping import architectures, fabric_label, unshared_outages
 from topologies.reporting.rows import left_out, lines
 from topologies.reporting.verdicts import tally, verdict_lines
 
@@ -28,8 +26,7 @@ _HEADINGS_WIDTH_MAX = 50
 def comparison(summaries: Sequence[Summary]) -> Table:
     """A column for each architecture, a row for each number; means over the seeds, with intervals.
 
-    The best of a row is bold. A run that is not valid is marked in its column's heading and below the table,
-    where lost data, dead processes and warnings are named too.
+    The best of a row is bold. A run that is not valid is marked in its column's heading and below the table.
     """
     groups = architectures(summaries)
     found = (
@@ -37,13 +34,8 @@ def comparison(summaries: Sequence[Summary]) -> Table:
         if without_sensors.applies(summaries)
         else lines(summaries, OUTAGES_MAX)
     )
-    notes = [
-        *left_out(found),
-        *uncounted(summaries),
-        *unshared_outages(summaries),
-        *remarks(summaries),
-        *verdict_lines(summaries),
-    ]
+    footnotes = [*left_out(found), *unshared_outages(summaries), *_validity_footnotes(summaries)]
+    notes = footnotes + verdict_lines(summaries)
     compact = sum(len(name) + 3 for name in groups) > _HEADINGS_WIDTH_MAX
     headings = (_heading(name, runs, compact) for name, runs in groups.items())
     table = _table(_title(summaries), escape("\n".join(notes)) or None, "", *headings)
@@ -74,8 +66,7 @@ def protocols(analyses: Mapping[str, CaptureAnalysis]) -> Table:
 
 def difference(diff: Diff) -> Table:
     """Tabulate the metrics of two runs, the largest relative change first."""
-    title = "\n".join((f"{diff.a} → {diff.b}", *diff.warnings))
-    table = _table(escape(title), _facts(diff), "metric", "a", "b", "change")
+    table = _table(escape(f"{diff.a} → {diff.b}"), _facts(diff), "metric", "a", "b", "change")
     if diff.across_fabrics:
         table.add_column("parity")
     for change in diff.changes:
@@ -114,43 +105,33 @@ def _title(summaries: Sequence[Summary]) -> str:
         return "no runs"
     run = summaries[0].run
     seeds = sorted({summary.run.seed for summary in summaries})
-    seeded = f"seed {seeds[0]}" if len(seeds) == 1 else f"{len(seeds)} seeds, mean (95 % interval)"
-    fabric = (
-        "[bold yellow]SIMULATED[/]" if any(summary.run.simulated for summary in summaries) else run.fabric
-    )
-    fabric += dilation_words(summary.run for summary in summaries)
+    seeded = f"seed {seeds[0]}" if len(seeds) == 1 else f"{len(seeds)} seeds, mean (95 % CI)"
+    fabric = fabric_label(summaries)
     if without_sensors.applies(summaries):
         return f"{escape(run.name)} · {fabric} · {seeded}\n{without_sensors.counted_time(summaries[0])}"
     receivers = "the sink" if run.subscribers == "storage" else "every birdhouse and the sink"
     return f"{escape(run.name)} · {fabric} · to {receivers} · {seeded}"
 
 
-def remarks(summaries: Sequence[Summary]) -> list[str]:
-    """Lines below a table: runs that are not valid or were repeated, and what went wrong in each."""
-    doubtful = [
+def _validity_footnotes(summaries: Sequence[Summary]) -> list[str]:
+    return [
         f"* {run.architecture}, seed {run.seed}: {run.validity.upper()}, {run.reason}"
         for run in (summary.run for summary in summaries)
         if run.validity != "valid"
     ]
-    happened = [f"{name}: {what}" for name, found in incidents_by_run(summaries) for what in found]
-    repeated = [
-        f"{run.architecture}, seed {run.seed}: repeated; an earlier attempt was set aside, {reason}"
-        for run in (summary.run for summary in summaries)
-        for reason in run.set_aside
-    ]
-    return doubtful + repeated + happened
 
 
 def _agreement(analyses: Mapping[str, CaptureAnalysis]) -> str:
     wrong = [name for name, analysis in analyses.items() if not analysis.agrees]
     if wrong:
-        return f"[bold red]captures and the ether's counters disagree: {', '.join(wrong)}[/]"
-    return "captures and the ether's counters agree, frame by frame"
+        return f"[bold red]captures and the link emulator's counters disagree: {', '.join(wrong)}[/]"
+    return "captures and the link emulator's counters agree, frame by frame"
 
 
 def _facts(diff: Diff) -> str:
     facts = [f"{setting.name}: {setting.a} → {setting.b}" for setting in diff.settings]
-    facts += ["all figures are equal"] * all(change.a == change.b for change in diff.changes)
+    if all(change.a == change.b for change in diff.changes):
+        facts.append("all figures are equal")
     if diff.same_trace:
         facts.append("the traces are the same, byte for byte")
     elif diff.first_difference is not None:

@@ -1,4 +1,4 @@
-"""Puts the runs of several folders into one report, without averaging or ranking unlike runs unsaid."""
+"""Selects and names the runs of several folders for one report. Only runs of one setup are averaged."""
 
 from __future__ import annotations
 
@@ -9,11 +9,12 @@ from typing import Any, NamedTuple
 from msgspec import Struct, json, structs
 
 from topologies.results import CaseRecord, Comparison, Run, load, setting_labels
+from topologies.rules.reports import FOLDERS_DIFFER
 from topologies.spec.inputs import with_files, written_name
 from topologies.spec.reader import load_spec
-from underlay.wording import abridged_list
+from underlay.diagnostics import Diagnostic
 
-_NO_CIRCUMSTANCES = (
+_NOT_SETUP = (
     "name",
     "description",
     "seed",
@@ -24,6 +25,7 @@ _NO_CIRCUMSTANCES = (
     "messages",
     "pcap",
     "expect",
+    "ignore",
 )
 
 _Named = list[tuple[str, Run]]
@@ -34,7 +36,7 @@ class Combined(NamedTuple):
 
     runs: list[Path]
     names: list[str]
-    warnings: list[str]
+    warnings: list[Diagnostic]
 
 
 def combined(folders: Sequence[Path]) -> Combined:
@@ -53,10 +55,8 @@ def combined(folders: Sequence[Path]) -> Combined:
                 for folder, group in groups.items()
                 for name, run in group
             ]
-            warnings.append(
-                f"The folders differ in {abridged_list(differences, 5)}. Their runs are shown apart, and "
-                "a difference between them need not be one of the architectures."
-            )
+            hint = "Their runs are shown separately, and differences may not be due to the architectures."
+            warnings.append(FOLDERS_DIFFER("the folders' setups differ", hint, subjects=differences))
         else:
             named = list({_identity(name, run): (name, run) for name, run in named}.values())
     return Combined([run.folder for _, run in named], [name for name, _ in named], warnings)
@@ -82,7 +82,7 @@ def _identity(name: str, run: Run) -> tuple[str, int, int | None]:
 
 
 def _differences(groups: Sequence[_Named]) -> list[str]:
-    settings = [{each for _, run in group for each in _circumstances(run)} for group in groups]
+    settings = [{each for _, run in group for each in _setup(run)} for group in groups]
     if uncommon := set.union(*settings) - settings[0].intersection(*settings):
         return sorted({key for key, _ in sorted(uncommon)})
     definitions: dict[str, str] = {}
@@ -107,25 +107,25 @@ def _definition(run: Run) -> str:
     return json.encode([variant, protocol, code], order="sorted").decode()
 
 
-def _circumstances(run: Run) -> Iterator[tuple[str, str]]:
+def _setup(run: Run) -> Iterator[tuple[str, str]]:
     inputs = run.manifest.inputs
     loaded = load_spec(run.folder / "spec.toml", unending=True)
     spec = structs.asdict(with_files(loaded, lambda name: inputs.get(written_name(name, inputs), name)))
-    spec = {key: _whole(value) for key, value in spec.items() if key not in _NO_CIRCUMSTANCES}
+    spec = {key: _with_defaults(value) for key, value in spec.items() if key not in _NOT_SETUP}
     yield "the fabric", run.manifest.chosen.fabric
     if spec["network"].pop("file", None):  # its name says nothing: the file may have been edited
         yield "the network", repr((run.manifest.devices, run.manifest.links))
     yield from _flat(spec)
 
 
-def _whole(value: Any) -> Any:
+def _with_defaults(value: Any) -> Any:
     """A table with all its keys. A file may or may not name those that have their defaults."""
     if isinstance(value, Struct):
         config = value.__struct_config__
         value = structs.asdict(value) | ({config.tag_field: config.tag} if config.tag_field else {})
     if isinstance(value, dict):
-        return {key: _whole(each) for key, each in value.items()}
-    return [_whole(each) for each in value] if isinstance(value, tuple) else value
+        return {key: _with_defaults(each) for key, each in value.items()}
+    return [_with_defaults(each) for each in value] if isinstance(value, tuple) else value
 
 
 def _flat(table: dict[str, Any], above: str = "") -> Iterator[tuple[str, str]]:

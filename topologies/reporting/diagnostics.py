@@ -1,0 +1,46 @@
+"""Gathers the diagnostics of runs that are shown together."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from msgspec.structs import replace
+
+from topologies.comparison_index import incompleteness
+from topologies.metrics.failed_machines import failed_machine_diagnostics
+from topologies.reporting.shown_runs import ShownRun
+from topologies.rules.reports import ASSUMED_DISK, JOB_TOO_EARLY, JOB_UNFINISHED
+from underlay.diagnostics import Diagnostic, visible
+
+
+def diagnostics_of(runs: Sequence[ShownRun], extra: Iterable[Diagnostic] = ()) -> tuple[Diagnostic, ...]:
+    """Grouped and without ignored codes. Architectures have the names under which their runs are shown."""
+    found = list(extra)
+    for parent in dict.fromkeys(run.folder.parent for run in runs):
+        found += incompleteness(parent)
+    for run in runs:
+        found += (replace(d, architectures=(run.name,)) if d.architectures else d for d in _of_run(run))
+    found += failed_machine_diagnostics([(run.manifest, run.summary) for run in runs])
+    # One run's spec must not hide the warnings of a run from another folder.
+    codes = runs[0].manifest.ignore if runs else ()
+    return visible(found, [code for code in codes if all(code in run.manifest.ignore for run in runs)])
+
+
+def _of_run(run: ShownRun) -> Iterator[Diagnostic]:
+    yield from run.summary.diagnostics
+    for job in run.jobs():
+        if job.state != "done":
+            yield JOB_UNFINISHED(f"job {job.name}: {job.state}, {job.problem}", architectures=[run.name])
+        elif job.missed:
+            yield JOB_TOO_EARLY(
+                f"a job ran before all of its observations were stored ({job.missed:,} missing)",
+                "Increase job.at_s or cooldown_s.",
+                subjects=[job.name],
+                architectures=[run.name],
+                magnitude=job.missed,
+            )
+    if run.summary.clients and run.summary.tier_cost:
+        for name, host in run.summary.tier_cost.hosts.items():
+            if host.disk_assumed:
+                hint = "Set `disk` in a [[device]] table."
+                yield ASSUMED_DISK(f"the storage price assumes {host.disk}", hint, subjects=[name])
