@@ -1,6 +1,7 @@
 """The `birdhouse` command.
 
-Exit codes: 0 success, 1 the run failed, 2 invalid input, 3 an expectation was not met, 130 interrupted.
+Exit codes: 0 success, 1 the run failed, 2 invalid input, 3 an unmet expectation or a warning with `--strict`,
+130 interrupted.
 """
 
 from __future__ import annotations

@@ -7,7 +7,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from birdhouse.cli.diagnostics import print_json_result, print_notes, with_diagnostics
 from birdhouse.cli.options import (
+    EXIT_UNMET,
+    AllOption,
     ArchitecturesOption,
     DilationOption,
     FabricName,
@@ -28,6 +31,7 @@ FAULTS_SHOWN = 3
 """A longer schedule is left to `--all`."""
 
 
+@with_diagnostics
 def campaign(
     spec: Annotated[
         Path | None,
@@ -39,7 +43,7 @@ def campaign(
     fabric: Annotated[
         FabricName | None,
         typer.Option(
-            help="mininet needs root and makes one run at a time on each machine. auto is the simulation."
+            help="mininet needs root and runs one experiment at a time per machine. auto means simulation."
         ),
     ] = None,
     seed: SeedOption = None,
@@ -59,13 +63,13 @@ def campaign(
         ),
     ] = None,
     shrink: Annotated[
-        int, typer.Option(metavar="N", min=0, help="How many different failures to shrink.")
+        int, typer.Option(metavar="N", min=0, help="Number of distinct failures to minimize.")
     ] = 3,
     figure: Annotated[
         str | None,
         typer.Option(
             metavar="NAME",
-            help="What the charts of a sweep show: scheduled, delivery, survivability, reachable, "
+            help="The metric in a sweep's charts: scheduled, delivery, survivability, reachable, "
             "availability, storage_availability, safe or passed.",
         ),
     ] = None,
@@ -74,23 +78,21 @@ def campaign(
         str, typer.Option(metavar="ADDRESS", help="Run on this Dask scheduler's workers.")
     ] = "",
     timeout: Annotated[
-        float, typer.Option(metavar="SECONDS", help="A simulation that takes longer ends as an error.")
+        float, typer.Option(metavar="SECONDS", help="Time limit per simulation; exceeding it is an error.")
     ] = 600,
     out: OutOption = None,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
-    show_all: Annotated[bool, typer.Option("--all", help="Print everything, not only one screen.")] = False,
+    show_all: AllOption = False,
     dilation: DilationOption = None,
 ) -> None:
     """Run many seeds and fault schedules, find the worst, and shrink those that fail.
 
-    The exit code is 3 if a run is broken, raises an error or misses an expectation.
-    After an interrupt, the same command makes only the missing runs.
+    The exit code is 3 if a run violates a guarantee, raises an error or misses an expectation.
+    After an interrupt, the same command resumes the campaign.
     """
     import topologies
-    from birdhouse.cli.expectations import EXIT_UNMET
     from birdhouse.cli.settings import parse_settings
-    from birdhouse.cli.tables import print_json
     from topologies.studies.campaigns import wording
 
     result = topologies.campaign(
@@ -111,7 +113,7 @@ def campaign(
         report=with_report,
     )
     if as_json:
-        print_json(
+        print_json_result(
             {
                 "folder": str(result.folder),
                 "counts": result.counts,
@@ -145,8 +147,8 @@ def _print_screen(result: Campaign, last: str) -> None:
         )
         if text
     ]
-    rows, warnings = wording.cell_rows(result), list(wording.left_out(result))
-    print(one_screen(rows, [first, *failures, *notes], warnings, wording.answer(result), last))
+    rows = wording.cell_rows(result)
+    print(one_screen(rows, [first, *failures, *notes], wording.answer(result), last))
 
 
 def _print_all(result: Campaign, last: str) -> None:
@@ -158,4 +160,5 @@ def _print_all(result: Campaign, last: str) -> None:
     console().print(rows_table(wording.worst_rows(result)))
     for finding in wording.findings(result):
         print(finding.title, *finding.sentences, *finding.faults, finding.command, sep="\n  ", end="\n\n")
-    print(*wording.left_out(result), "", *wording.answer(result), last, sep="\n")
+    print_notes()
+    print("", *wording.answer(result), last, sep="\n")

@@ -10,6 +10,7 @@ from typing import Annotated, Any
 
 import typer
 
+from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 from underlay.data.tables.options import TableOptions
 
@@ -69,6 +70,7 @@ def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
 
 
 @app.command()
+@with_diagnostics
 @with_table_options
 def look(
     file: Annotated[Path, typer.Argument(metavar="FILE", help="A data file, optionally compressed.")],

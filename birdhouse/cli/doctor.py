@@ -2,16 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
 import typer
 
 from birdhouse.cli.options import JsonOption
 from underlay.errors import Unavailable
 from underlay.kernel.system import require_linux
 
+if TYPE_CHECKING:
+    from underlay.emulation.run.doctor import Finding
+
 
 def doctor(as_json: JsonOption = False) -> None:
-    """Try what works on this machine, and show what is missing. Exits with 1 if Mininet cannot run."""
-    from birdhouse.cli.tables import console, print_json, rows_table
+    """Check which features work on this machine. Exit code 1 if Mininet cannot run."""
+    from birdhouse.cli.tables import print_json
     from topologies.running.features import try_features
 
     try:
@@ -32,18 +38,25 @@ def doctor(as_json: JsonOption = False) -> None:
     if as_json:
         print_json({"mininet": possible, "findings": findings, "features": features})
         raise typer.Exit(0 if possible else 1)
-    rows = [
-        {"": "ok" if f.good else "-" if f.need == "extra" else "MISSING", "check": f.name, "found": f.detail}
-        for f in findings
-    ]
-    if rows:
-        console().print(rows_table(rows))
-    for finding in findings:  # outside the table, so that commands are not wrapped
-        if not finding.good and finding.remedy:
-            print(f"{finding.name}: {finding.remedy}")
-    print(f"These work here: {', '.join(each.name for each in features if each.works) or 'none'}.")
+    if findings:
+        _print_findings(findings)
+    print(f"Available features: {', '.join(each.name for each in features if each.works) or 'none'}.")
     for feature in features:
         if not feature.works:
-            print(f"Not {feature.name}: {feature.problem}")
+            print(f"Unavailable: {feature.name}: {feature.problem}")
     print(conclusion)
     raise typer.Exit(0 if possible else 1)
+
+
+def _print_findings(findings: Sequence[Finding]) -> None:
+    from birdhouse.cli.tables import console, rows_table
+    from underlay.emulation.run.doctor import RARELY_NEEDED
+
+    rows = []
+    for each in findings:
+        absent = "-" if each.need == "extra" else "MISSING"
+        rows.append({"": "ok" if each.good else absent, "check": each.name, "found": each.detail})
+    console().print(rows_table(rows))
+    for each in findings:  # outside the table, so that commands are not wrapped
+        if not each.good and each.remedy and (each.need != "extra" or each.name not in RARELY_NEEDED):
+            print(f"{each.name}: {each.remedy}")

@@ -7,9 +7,8 @@ from collections.abc import Iterable
 
 import typer
 
+from birdhouse.cli.options import EXIT_UNMET
 from topologies.results import Run
-
-EXIT_UNMET = 3
 
 
 def exit_if_unmet(runs: Iterable[Run]) -> None:

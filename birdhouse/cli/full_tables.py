@@ -8,11 +8,9 @@ from rich.markup import escape
 from rich.table import Table
 
 from birdhouse.cli.tables import cell_text, empty_table
-from topologies.metrics.failed_machines import failed_machine_notes
 from topologies.metrics.survivability import shared_reachability, survivability
-from topologies.reporting.grouping import counted, uncounted
+from topologies.reporting.grouping import counted
 from topologies.reporting.terminal.table import comparison as table_of
-from topologies.reporting.terminal.table import remarks
 from topologies.results import Comparison
 
 
@@ -31,26 +29,24 @@ def survival_table(comparison: Comparison) -> Table:
     named = [run.summary.called(name) for name, run in zip(comparison.names(), comparison.runs, strict=True)]
     curves = survivability(counted(named))
     numbers = sorted({point.k for curve in curves for point in curve.points})
-    table = empty_table("delivered in time among survivors, after k failures: mean, 95 % interval")
+    table = empty_table("on-time rate among survivors after k failures: mean, 95 % CI")
     table.add_column("architecture", overflow="fold")
     for heading in (*(f"k = {k}" for k in numbers), "area"):
         table.add_column(heading, justify="right", overflow="fold")
     for curve in curves:
         cells = {
-            p.k: f"{p.ratio:.1%}\n{p.estimate.interval}" + " %" * (p.basis == "sample") for p in curve.points
+            p.k: f"{p.ratio:.1%}\n{p.estimate.interval}" + (" %" if p.basis == "sample" else "")
+            for p in curve.points
         }
         area = "-" if curve.area is None else f"{curve.area:.3f}"
         table.add_row(escape(curve.architecture), *(cells.get(k, "-") for k in numbers), area)
     for label, row in shared_reachability(curves).items():
         table.add_row(escape(label), *(f"{row[k]:.1%}" if k in row else "-" for k in numbers))
-    notes = failed_machine_notes([(run.manifest, run.summary) for run in comparison.runs])
-    notes += [
+    notes = [
         f"{curve.architecture}, k = {point.k}: {point.left_out} left out, without a surviving source"
         for curve in curves
         for point in curve.points
         if point.left_out
     ]
-    notes += uncounted(named)
-    notes += remarks([run.summary.called(run.folder.name) for run in comparison.runs])
     table.caption, table.caption_justify = escape("\n".join(notes)), "left"
     return table

@@ -35,7 +35,7 @@ class Commands(TyperGroup):
         return command
 
     def resolve_command(self, ctx: Any, args: list[str]) -> Any:
-        if ctx.parent is None and args[0] in _JUDGING:
+        if ctx.parent is None and (args[0] in _JUDGING or "--strict" in args):
             ctx.with_resource(outliving_readers())
         return super().resolve_command(ctx, args)
 

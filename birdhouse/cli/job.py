@@ -11,6 +11,7 @@ import typer
 from typer.core import TyperCommand
 
 from birdhouse.cli.data import with_table_options
+from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 from birdhouse.cli.sudo import owned_by_caller
 from birdhouse.cli.tokens import TokenFileOption, TokenOption, read_token
@@ -86,6 +87,7 @@ AT = "http://127.0.0.1:8080"
 
 
 @app.command(epilog=ROOT_NOTE)
+@with_diagnostics
 @with_table_options
 def run(
     job: JobArgument,
@@ -148,6 +150,7 @@ class _SqlCommand(TyperCommand):
 
 
 @app.command(cls=_SqlCommand)
+@with_diagnostics
 @with_table_options
 def sql(
     query: Annotated[str, typer.Argument(metavar="QUERY", help="A SELECT statement in DuckDB's dialect.")],
@@ -191,6 +194,7 @@ def sql(
 
 
 @app.command("list")
+@with_diagnostics
 def list_(
     at: AtOption = AT,
     token: TokenOption = "",
@@ -205,6 +209,7 @@ def list_(
 
 
 @app.command()
+@with_diagnostics
 def status(
     id_: IdArgument,
     at: AtOption = AT,
@@ -220,6 +225,7 @@ def status(
 
 
 @app.command()
+@with_diagnostics
 def result(
     id_: IdArgument,
     at: AtOption = AT,
@@ -237,6 +243,7 @@ def result(
 
 
 @app.command()
+@with_diagnostics
 def cancel(
     id_: IdArgument, at: AtOption = AT, token: TokenOption = "", token_file: TokenFileOption = None
 ) -> None:
@@ -248,6 +255,7 @@ def cancel(
 
 
 @app.command()
+@with_diagnostics
 @with_table_options
 def explain(
     job: JobArgument,

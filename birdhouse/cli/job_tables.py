@@ -11,8 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import msgspec
-
+from birdhouse.cli.diagnostics import print_json_result
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.model.sorted_runs import pairs_of
 from gateway.mapreduce.output.results import Table
@@ -83,10 +82,8 @@ def summary_lines(outcome: Outcome) -> list[str]:
 
 
 def print_jobs(listed: dict[str, Any], *, as_json: bool) -> None:
-    from birdhouse.cli.tables import print_json
-
     if as_json:
-        print_json(listed)
+        print_json_result(listed)
         return
     jobs = [
         {
@@ -113,11 +110,11 @@ def print_jobs(listed: dict[str, Any], *, as_json: bool) -> None:
 
 
 def print_state(state: JobState, *, as_json: bool) -> None:
-    from birdhouse.cli.tables import console, print_json
+    from birdhouse.cli.tables import console
 
     report(task_diagnostics(state.result(())))
     if as_json:
-        print_json(msgspec.to_builtins(state))
+        print_json_result(state)
         return
     console().print(_progress(state))
     tasks = [
@@ -140,10 +137,8 @@ def print_state(state: JobState, *, as_json: bool) -> None:
 
 
 def print_plan(plan: JobPlan, *, as_json: bool) -> None:
-    from birdhouse.cli.tables import print_json
-
     if as_json:
-        print_json(msgspec.to_builtins(plan))
+        print_json_result(plan)
         return
     print(f"{plan.name}: {plan.does}")
     print(f"reads   {plan.reads}")

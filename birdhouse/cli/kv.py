@@ -252,7 +252,7 @@ def backup(
         ),
     ] = 30.0,
 ) -> None:
-    """Write all keys, as of one instant, to a file while the store serves."""
+    """Write a consistent snapshot of a running store to a file."""
     from kv import service
 
     with owned_by_caller(file):
@@ -296,7 +296,7 @@ def refound(
     folder: DirOption = DEFAULT_FOLDER,
     yes: Annotated[bool, typer.Option("--yes", help="Accept the loss and proceed.")] = False,
 ) -> None:
-    """Found a group of a stopped store again from one good disk, after too many disks were lost.
+    """Rebuild a group of a stopped store from one intact disk, after too many disks were lost.
 
     Prints what may be lost. Without --yes it changes nothing, and the exit code is 1.
     """

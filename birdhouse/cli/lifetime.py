@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import Annotated
+import msgspec
 
-import typer
-
+from birdhouse.cli.diagnostics import print_json_result, print_notes, with_diagnostics
 from birdhouse.cli.options import (
+    AllOption,
     ArchitecturesOption,
     JsonOption,
     OutOption,
@@ -20,6 +20,7 @@ from birdhouse.cli.options import (
 )
 
 
+@with_diagnostics
 def lifetime(
     spec: SpecFile,
     architectures: ArchitecturesOption = None,
@@ -29,9 +30,9 @@ def lifetime(
     out: OutOption = None,
     as_json: JsonOption = False,
     with_report: ReportOption = True,
-    show_all: Annotated[bool, typer.Option("--all", help="Print everything, not only one screen.")] = False,
+    show_all: AllOption = False,
 ) -> None:
-    """Estimate years of a colony with batteries, sun, frost, wear and repairs."""
+    """Project a network over years, with batteries, sun, frost, wear and repairs."""
     from birdhouse.cli.one_screen import one_screen
     from birdhouse.cli.settings import parse_settings
     from birdhouse.cli.tables import console, rows_table
@@ -49,14 +50,14 @@ def lifetime(
         report=with_report,
     )
     if as_json:
-        print(result.json().decode(), end="")
+        print_json_result(msgspec.json.decode(result.json()))
         return
     last = f"report: {result.folder / 'report.html'}" if with_report else f"results: {result.folder}"
-    note = "Brackets hold 95 % intervals. They cover sampling, not the assumed failure rates and weather."
-    answer, warnings = wording.answer(result), list(wording.warnings(result))
+    note, answer = wording.INTERVALS_NOTE, wording.answer(result)
     if not show_all:
-        print(one_screen(table.short_rows(result.outlooks), [note], warnings, answer, last))
+        print(one_screen(table.short_rows(result.outlooks), [note], answer, last))
         return
     for group in wording.by_setting(result):
         console().print(rows_table(table.all_rows(group)))
-    print(note, *wording.comparisons(result), *warnings, "", *answer, last, sep="\n")
+    print_notes()
+    print(note, *wording.comparisons(result), "", *answer, last, sep="\n")

@@ -1,14 +1,30 @@
-"""The commands `fault` and `clean`, and the output of `up`."""
+"""The commands for a live network: `up`, `fault`, `exec`, `logs` and `clean`."""
 
 from __future__ import annotations
 
 import inspect
 import sys
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
+import topologies
+from birdhouse.cli.diagnostics import with_diagnostics
+from birdhouse.cli.options import (
+    ArchitectureOption,
+    DilationOption,
+    JsonOption,
+    NodeArgument,
+    OptionalSpec,
+    SeedOption,
+    SetOption,
+    log,
+    with_dilation,
+)
+from birdhouse.cli.settings import parse_ports, single_settings
+from birdhouse.cli.tokens import TokenFileOption, TokenOption, read_token
 from underlay.errors import InputError, unknown
 from underlay.faults.catalogue import KINDS, PARAMETERS, describe
 from underlay.kernel.system import LINUX
@@ -17,6 +33,41 @@ if TYPE_CHECKING:
     from topologies.planning.deployment import Endpoint
 
 RunOption = Annotated[str | None, typer.Option("--run", help="Name of the network, if several are running.")]
+
+
+@with_diagnostics
+def up(
+    spec: OptionalSpec = None,
+    architecture: ArchitectureOption = None,
+    seed: SeedOption = None,
+    settings: SetOption = None,
+    cli: Annotated[bool, typer.Option("--cli", help="Open Mininet's command line.")] = False,
+    port: Annotated[
+        list[str] | None,
+        typer.Option("--port", metavar="NAME=PORT", help="Port on 127.0.0.1, such as http=9000; repeatable."),
+    ] = None,
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    as_json: JsonOption = False,
+    keep: Annotated[
+        Path | None,
+        typer.Option(metavar="FOLDER", help="Keep the stored data in this folder, and resume from it."),
+    ] = None,
+    dilation: DilationOption = None,
+) -> None:
+    """Start a spec's network on Mininet and serve it on local ports until Ctrl-C."""
+    topologies.up(
+        spec,
+        architecture,
+        seed=seed,
+        settings=single_settings(with_dilation(settings, dilation)),
+        cli=cli,
+        ports=parse_ports(port or []),
+        token=read_token(token, token_file),
+        keep=keep,
+        ready=lambda endpoints: print_endpoints(endpoints, as_json),
+        say=log,
+    )
 
 
 def fault(
@@ -39,12 +90,10 @@ def fault(
         typer.Option("--set", metavar="KEY=VALUE", help="For degrade, such as loss_ratio=0.3; repeatable."),
     ] = None,
     in_run: RunOption = None,
-    as_json: Annotated[bool, typer.Option("--json", help="Print the result as JSON.")] = False,
+    as_json: JsonOption = False,
     **parameters: Any,
 ) -> None:
     """Inject or end a fault in the running network."""
-    import topologies
-    from birdhouse.cli.settings import single_settings
     from birdhouse.cli.tables import print_json
 
     options = {"for_s": for_s, "changes": single_settings(changes) if changes else None, **parameters}
@@ -76,6 +125,28 @@ def _add_fault_options() -> None:
 
 
 _add_fault_options()
+
+
+def exec_(
+    node: NodeArgument,
+    command: Annotated[list[str], typer.Argument(metavar="COMMAND")],
+    in_run: RunOption = None,
+) -> None:
+    """Run a command inside a device of the running network."""
+    from topologies.running.live import execute
+
+    if command[0] == "--":  # Typer passes the separator through
+        command = command[1:]
+    raise typer.Exit(execute(node, command, in_run))
+
+
+def logs(node: NodeArgument, in_run: RunOption = None) -> None:
+    """Print the output of a device's processes in the running network."""
+    from topologies.running.live import log_files
+
+    for path in log_files(node, in_run):
+        print(f"==> {path.name} <==")
+        sys.stdout.write(path.read_text(encoding="utf-8", errors="replace"))
 
 
 def clean(

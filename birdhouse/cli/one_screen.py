@@ -14,16 +14,14 @@ TABLE_LINES_MIN = 7
 MORE = "--all shows the rest."
 
 
-def one_screen(
-    rows: Sequence[Row], notes: Sequence[str], warnings: Sequence[str], answer: Sequence[str], last: str
-) -> str:
-    """A table, notes, warnings, the answer and a last line, which is never wrapped because it holds a path.
+def one_screen(rows: Sequence[Row], notes: Sequence[str], answer: Sequence[str], last: str) -> str:
+    """A table, notes, the answer and a last line, which is never wrapped because it holds a path.
 
-    The warnings and the answer's first sentence always appear in full. The table, the notes and the rest
+    The answer's first sentence always appears in full. The table, the notes and the rest
     of the answer are each cut at their end to fit.
     """
     first, *details = answer
-    ending = _wrapped([*warnings, "", first])
+    ending = _wrapped(["", first])
     ending += _as_many_as_fit(details, min(ANSWER_LINES_MAX, HEIGHT - TABLE_LINES_MIN - len(ending) - 3))
     room = HEIGHT - len(ending) - 3
     table = _table(rows, max(TABLE_LINES_MIN, room - min(len(_wrapped(notes)), room // 2)))
@@ -52,7 +50,9 @@ def _table(rows: Sequence[Row], lines_max: int) -> list[str]:
         ]
         shown = shown[: len(_fitting(texts, lines_max - 1))]
         lines = _wrapped(texts[: len(shown)])
-    return lines + [f"and {len(rows) - len(shown):,} more rows"] * (len(shown) < len(rows))
+    if len(shown) < len(rows):
+        lines.append(f"and {len(rows) - len(shown):,} more rows")
+    return lines
 
 
 def _as_many_as_fit(texts: Sequence[str], lines_max: int) -> list[str]:

@@ -16,6 +16,8 @@ from typing import Annotated
 
 import typer
 
+EXIT_UNMET = 3
+
 
 class FabricName(StrEnum):
     auto = "auto"
@@ -38,7 +40,7 @@ DilationOption = Annotated[
     str | None,
     typer.Option(
         metavar="K|auto",
-        help="Run Mininet K times slower than real time, which lets it emulate more. "
+        help="Run Mininet K times slower than real time, to emulate larger or faster networks. "
         "Default: the spec's fabric.dilation, or auto.",
     ),
 ]
@@ -46,7 +48,11 @@ SeedOption = Annotated[int | None, typer.Option(metavar="N", min=0, help="Overri
 OutOption = Annotated[Path | None, typer.Option(help="New folder for the results. Default: runs/<name>-<n>.")]
 JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 PcapOption = Annotated[
-    bool, typer.Option("--pcap", help="Capture every link's packets. Needs Mininet, and so root.")
+    bool, typer.Option("--pcap", help="Capture every link's packets. Needs Mininet and root.")
+]
+MessagesOption = Annotated[
+    bool,
+    typer.Option("--messages", help="Record every message for `birdhouse replay`. Only Mininet needs this."),
 ]
 SetOption = Annotated[
     list[str] | None,
@@ -65,10 +71,10 @@ ArchitectureOption = Annotated[
 ]
 NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A device of the running network.")]
 TrustOption = Annotated[
-    bool, typer.Option("--trust", help="Execute the run's protocol, jobs or Mininet script, to repeat it.")
+    bool, typer.Option("--trust", help="Allow the run's protocol, jobs or Mininet script to be executed.")
 ]
 ReportOption = Annotated[bool, typer.Option("--report/--no-report", help="Write report.html.")]
-AllOption = Annotated[bool, typer.Option("--all", help="Print all tables, not only one screen.")]
+AllOption = Annotated[bool, typer.Option("--all", help="Print the full results instead of a summary.")]
 ArchitecturesOption = Annotated[
     list[str] | None,
     typer.Option(
@@ -97,7 +103,7 @@ def log(text: str) -> None:
 
 
 def log_once() -> Callable[[str], None]:
-    """Like `log`, but a warning that every seed or setting repeats is printed only once.
+    """Like `log`, but a message that every seed or setting repeats is printed only once.
 
     On a terminal, the result is also a `topologies.running.progress.StatusLine`.
     """

@@ -15,7 +15,7 @@ from topologies.job_results import read_jobs
 from topologies.reporting import without_sensors
 from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.reporting.terminal import table
-from topologies.reporting.terminal.screen import answer_lines, answer_to, footer, screen
+from topologies.reporting.terminal.screen import answer_lines, footer, screen
 from topologies.results import Comparison, Run
 
 
@@ -41,7 +41,7 @@ def print_comparison(comparison: Comparison, *, show_all: bool) -> None:
 
 
 def answer_of(comparison: Comparison) -> list[str]:
-    return answer_to(shown_runs([run.folder for run in comparison.runs], comparison.names()))
+    return without_sensors.answer_to(shown_runs([run.folder for run in comparison.runs], comparison.names()))
 
 
 def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) -> None:

@@ -9,6 +9,7 @@ from typing import Annotated
 
 import typer
 
+from birdhouse.cli.diagnostics import print_json_result, with_diagnostics
 from birdhouse.cli.options import FabricName, JsonOption, SetOption, WorkersOption, command_line, log_once
 from birdhouse.cli.settings import single_settings
 from birdhouse.cli.startup import loading
@@ -17,6 +18,7 @@ from birdhouse.cli.sudo import give_to_caller
 _WIDTH_MAX = 110
 
 
+@with_diagnostics
 def question(
     name: Annotated[
         str | None,
@@ -27,18 +29,18 @@ def question(
     copy: Annotated[
         bool, typer.Option("--copy", help="Write the question to NAME.toml for editing.")
     ] = False,
-    spec: Annotated[Path | None, typer.Option(metavar="FILE", help="Ask it of your own network.")] = None,
+    spec: Annotated[Path | None, typer.Option(metavar="FILE", help="Use your own network.")] = None,
     settings: SetOption = None,
     seeds: Annotated[
         int | None,
-        typer.Option(metavar="N", min=1, help="Runs of each choice. Default: the question's; 1 on Mininet."),
+        typer.Option(metavar="N", min=1, help="Runs per choice. Default: the question's; 1 on Mininet."),
     ] = None,
     cases: Annotated[
         list[str] | None,
         typer.Option(
             "--case",
             metavar="NAME",
-            help="Run only this further case; repeatable. Default: all; none on Mininet.",
+            help="Run only this additional case; repeatable. Default: all; none on Mininet.",
         ),
     ] = None,
     fabric: Annotated[FabricName, typer.Option(help="mininet needs root.")] = FabricName.simulation,
@@ -48,7 +50,7 @@ def question(
     workers: WorkersOption = None,
     as_json: JsonOption = False,
 ) -> None:
-    """Answer a question of a distributed-systems lecture, with numbers and a picture."""
+    """Answer a distributed-systems course question with measurements and a chart."""
     from topologies.studies import questions
 
     if name is None:
@@ -65,7 +67,6 @@ def question(
         print(f"wrote {written}\ntry: birdhouse question {written}")
         return
     with loading():
-        from birdhouse.cli.tables import print_json
         from topologies.studies.questions import asking
 
     answer = asking.question(
@@ -81,7 +82,7 @@ def question(
         say=log_once(),
     )
     if as_json:
-        print_json(answer)
+        print_json_result(answer)
         return
     text = answer.text(min(shutil.get_terminal_size((100, 24)).columns, _WIDTH_MAX))
     text += f"\n\npicture: {answer.picture}\nruns: {answer.folder}; `birdhouse why` explains each"

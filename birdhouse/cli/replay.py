@@ -9,14 +9,10 @@ from typing import Annotated
 
 import typer
 
+from birdhouse.cli.diagnostics import print_notes, with_diagnostics
 from birdhouse.cli.options import TrustOption, log
 from birdhouse.cli.startup import loading
 from birdhouse.cli.sudo import owned_by_caller
-
-MessagesOption = Annotated[
-    bool,
-    typer.Option("--messages", help="Record every message for `birdhouse replay`. Only Mininet needs this."),
-]
 
 
 class Format(StrEnum):
@@ -26,6 +22,7 @@ class Format(StrEnum):
     perfetto = "perfetto"
 
 
+@with_diagnostics
 def replay(
     run: Annotated[Path, typer.Argument(metavar="RUN", help="The folder of a run.")],
     observation: Annotated[
@@ -36,18 +33,18 @@ def replay(
         typer.Option("--key", metavar="KEY", help="Follow a key of the store. * matches any text."),
     ] = None,
     election: Annotated[
-        int | None, typer.Option(metavar="N", help="Follow an election. They count from 1.")
+        int | None, typer.Option(metavar="N", help="Follow the Nth election, starting at 1.")
     ] = None,
     device: Annotated[
-        str | None, typer.Option(metavar="NAME", help="Only the messages from and to this device.")
+        str | None, typer.Option(metavar="NAME", help="Show only messages from or to this device.")
     ] = None,
     from_s: Annotated[
-        float | None, typer.Option("--from", metavar="SECONDS", help="Leave out what was sent earlier.")
+        float | None, typer.Option("--from", metavar="SECONDS", help="Omit messages sent earlier.")
     ] = None,
     to_s: Annotated[
-        float | None, typer.Option("--to", metavar="SECONDS", help="Leave out what was sent later.")
+        float | None, typer.Option("--to", metavar="SECONDS", help="Omit messages sent later.")
     ] = None,
-    kind: Annotated[Format, typer.Option("--format", help="A page, or an export.")] = Format.html,
+    kind: Annotated[Format, typer.Option("--format", help="The output format.")] = Format.html,
     out: Annotated[
         Path | None,
         typer.Option(
@@ -71,8 +68,7 @@ def replay(
         trust=trust,
         say=log,
     )
-    for note in found.notes:
-        log(note)
+    print_notes()
     if out is None and kind in (Format.text, Format.mermaid):
         sys.stdout.write(found.export(kind))
         return

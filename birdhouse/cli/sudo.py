@@ -11,12 +11,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from underlay.kernel.system import is_root
+from underlay.kernel.users import sudo_caller
 
 
 def disable_bytecode() -> None:
     """Under sudo, stop writing bytecode, and give the caller what was already cached for their modules."""
-    if not _under_sudo():
+    if not sudo_caller():
         return
     sys.dont_write_bytecode = True
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
@@ -34,7 +34,7 @@ def owned_by_caller(path: Path) -> Iterator[None]:
 
     Files that belonged to somebody else before the block keep their owner.
     """
-    if not _under_sudo() or (os.path.lexists(path) and not _belongs_to_caller(path)):
+    if not sudo_caller() or (os.path.lexists(path) and not _belongs_to_caller(path)):
         yield
         return
     parents = [parent for parent in path.parents if not os.path.lexists(parent)]
@@ -47,22 +47,19 @@ def owned_by_caller(path: Path) -> Iterator[None]:
 
 def give_to_caller(*paths: Path) -> None:
     """Under sudo, make the caller the owner of those paths that exist. Symbolic links are not followed."""
-    if _under_sudo():
+    if caller := sudo_caller():
         for path in paths:
             with suppress(OSError):
-                os.lchown(path, int(os.environ["SUDO_UID"]), int(os.environ.get("SUDO_GID", "-1")))
+                os.lchown(path, caller.uid, caller.gid)
 
 
 def _contents(path: Path) -> Iterator[Path]:
     return (Path(parent, name) for parent, folders, files in os.walk(path) for name in folders + files)
 
 
-def _under_sudo() -> bool:
-    return os.environ.get("SUDO_UID", "").isdecimal() and is_root()
-
-
 def _belongs_to_caller(path: Path) -> bool:
+    caller = sudo_caller()
     try:
-        return path.lstat().st_uid == int(os.environ["SUDO_UID"])
+        return caller is not None and path.lstat().st_uid == caller.uid
     except OSError:
         return False

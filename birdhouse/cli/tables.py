@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -16,16 +16,12 @@ from rich.table import Table
 from rich.text import Text
 
 from topologies.reporting.network_sketch import printable
-from underlay.faults import AnyFault, describe
 
 if TYPE_CHECKING:
-    from topologies.checks.checking import Checked
+    from topologies.checks.checked import Checked
     from topologies.results import Row
 
 _PLAIN_WIDTH = 160
-DEVICES_SHOWN = 8
-FAULTS_SHOWN = 12
-"""Random failures can make a timeline very long."""
 
 
 def console() -> Console:
@@ -41,58 +37,13 @@ def print_json(value: Any) -> None:
 
 
 def check_table(checked: Checked) -> Table:
+    from topologies.checks.checked import check_rows
+
     table = empty_table(checked.name)
     table.show_header = False
-    table.add_row("architectures", ", ".join(checked.architectures))
-    if checked.code:
-        heading = "executed" if checked.executed else "not executed"
-        table.add_row(heading, _literal([str(each) for each in checked.code]))
-    if checked.unchecked:
-        table.add_row("not checked", _literal(checked.unchecked))
-    if not checked.network_known:
-        return table
-    table.add_row(
-        "network",
-        f"{checked.birdhouses} birdhouses, {checked.relays} relays, hub, sink; {checked.links} links, "
-        f"{checked.channels} channels; up to {checked.hops_max} hops to the sink",
-    )
-    sink_at = _listed([_device(checked, name) for name in checked.sink_at])
-    about = {
-        "hub": [f"{_device(checked, checked.hub)}: {checked.hub_reason}"],
-        "sink": [f"{_device(checked, checked.sink)}, attached to {sink_at}: {checked.sink_reason}"],
-        "taken from the file": checked.taken,
-        "not used": checked.left,
-        "motion": checked.motion,
-        "assumed": checked.assumed,
-    }
-    for heading, lines in about.items():
-        if lines:
-            table.add_row(heading, _literal(lines))
-    counts = ", ".join(f"{count:,} {kind}" for kind, count in checked.observations.items())
-    table.add_row("observations counted", f"about {counts}" if counts else "none: the spec has no sensors")
-    for n, fault in enumerate(checked.faults[:FAULTS_SHOWN]):
-        table.add_row("faults" if n == 0 else "", f"{fault['at_s']:g} s  {_fault_text(fault)}")
-    if len(checked.faults) > FAULTS_SHOWN:
-        last_s = checked.faults[-1]["at_s"]
-        table.add_row(
-            "", f"and {len(checked.faults) - FAULTS_SHOWN} more until {last_s:g} s (--json lists all)"
-        )
-    if checked.triggers:
-        table.add_row("triggered faults", _literal(checked.triggers))
-    weak = [f"{_device(checked, name)} cuts off {n}" for name, n in checked.single_points_of_failure.items()]
-    table.add_row("single points of failure", _literal([_listed(weak) or "none"]))
+    for heading, lines in check_rows(checked):
+        table.add_row(heading, _literal(lines))
     return table
-
-
-def _device(checked: Checked, name: str) -> str:
-    """The name as written, and the device's own name if more than case and spaces differ."""
-    label = checked.labels.get(name, name)
-    return label if label.lower().replace(" ", "_") == name else f"{label} ({name})"
-
-
-def _listed(items: list[str]) -> str:
-    more = len(items) - DEVICES_SHOWN
-    return ", ".join(items[:DEVICES_SHOWN]) + (f" and {more:,} more (--json lists all)" if more > 0 else "")
 
 
 def _literal(lines: Iterable[str]) -> Text:
@@ -140,13 +91,6 @@ def _as_records(table: Table) -> Table:
         pairs = (f"{column.header}={cell}" for column, cell in zip(others, cells, strict=True) if cell)
         records.add_row(name, ", ".join(pairs))
     return records
-
-
-def _fault_text(fault: Mapping[str, Any]) -> str:
-    verb = msgspec.convert(fault, AnyFault)
-    if verb.graded and verb.is_neutral:
-        return f"end of {verb.kind} {' '.join(verb.devices)}"
-    return describe(verb) + " | the rest" * (verb.takes == "groups")
 
 
 def empty_table(title: str) -> Table:

@@ -7,13 +7,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
+from msgspec.structs import replace
 
+from birdhouse.cli.diagnostics import print_notes, with_diagnostics
 from birdhouse.cli.options import JsonOption, TrustOption, log
+from underlay.diagnostics import report, visible
 
 if TYPE_CHECKING:
     from topologies.explaining.why import Why
 
 
+@with_diagnostics
 def why(
     run: Annotated[Path, typer.Argument(metavar="RUN", help="The folder of a run, or of a comparison.")],
     subject: Annotated[
@@ -29,7 +33,7 @@ def why(
     everything: Annotated[bool, typer.Option("--all", help="Show every reason.")] = False,
     as_json: JsonOption = False,
 ) -> None:
-    """Rank the reasons why observations were late or missing, and name the keys that would change that."""
+    """Rank the causes of late or missing observations, and show the spec keys that affect them."""
     from birdhouse.cli.tables import print_json
     from topologies.results import Run, load
 
@@ -38,6 +42,8 @@ def why(
     if test:
         log("simulating again, once for each suspected fault")
     answers = [each.why(subject, test=test, trust=trust) for each in runs]
+    report(found for each in answers for found in each.diagnostics)
+    answers = [replace(each, diagnostics=visible(each.diagnostics)) for each in answers]
     if as_json:
         print_json(answers[0] if isinstance(loaded, Run) else answers)
     elif len(answers) == 1 or everything or test:
@@ -47,16 +53,20 @@ def why(
             _print(answer, everything)
     else:
         for answer in answers:
-            _wrapped(f"{Path(answer.run).name}: {' '.join((answer.answer, *answer.notes))}")
+            _wrapped(f"{Path(answer.run).name}: {answer.answer}")
+        print_notes()
         print(f"Name one run for its details, such as {answers[0].run}, or use --all.")
 
 
 def _print(answer: Why, everything: bool) -> None:
     from topologies.explaining.moments import replay_command
 
+    notes = tuple(each for each in answer.diagnostics if each.severity != "warning")
+    answer = replace(answer, diagnostics=notes)  # the warnings are already on stderr
     for line in answer.lines(sys.maxsize) if everything else answer.lines():
-        print(end="\n" * line.startswith("\n"))
-        # A wrapped command cannot be pasted, so a long path gives way.
+        if line.startswith("\n"):
+            print()
+        # A wrapped command cannot be pasted, so a long path is abbreviated.
         short = line.replace(replay_command(answer.run), replay_command("RUN"))
         _wrapped((line if len(line) <= 80 else short).lstrip("\n"))
 

@@ -82,7 +82,7 @@ def _refuse_another_store(folder: Path, service: Service, replicas: tuple[Addres
                 return
             problem = f"this store is not being served, and another one has its port {service.port}"
             raise InputError(
-                problem, file=folder, hint="name the other's folder, or serve this one with --port"
+                problem, file=folder, hint="use that store's folder, or serve this one with --port"
             )
 
 

@@ -90,7 +90,7 @@ def serve(
         moved = msgspec.structs.replace(service, port=port or service.port)
         if only and moved != service:
             raise InputError(
-                f"the store is at port {service.port}", file=folder, hint="omit --port when using --host"
+                f"the store uses port {service.port}", file=folder, hint="omit --port when using --host"
             )
         serving = _Supervisor(folder, moved, only, respawn, say)
         try:

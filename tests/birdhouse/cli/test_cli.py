@@ -55,8 +55,8 @@ def test_check_warns_with_computed_times() -> None:
         "check", lora, "--set", "links.radio.profile=lora-sf12", "--set", "sensor[0].kind=photograph"
     )
     assert result.exit_code == 0
-    assert "warning: a photograph of" in result.stdout
-    assert "of airtime on lora-sf12" in result.stdout
+    assert "warning[link-overloaded]" in result.stderr
+    assert "lora-sf12" in result.stderr
 
 
 def test_new_writes_a_spec_that_runs() -> None:
@@ -236,7 +236,7 @@ def test_auto_falls_back_and_says_so() -> None:
     result = birdhouse("compare", "garden.toml", "--fabric", "auto", "-a", "gossip")
     assert result.exit_code == 0, result.output
     assert "SIMULATED" in result.stdout
-    assert "Mininet is not possible here: no /dev/net/tun (modprobe tun)" in result.stderr
+    assert "Mininet is not available: no /dev/net/tun (modprobe tun)" in result.stderr
 
 
 @pytest.mark.usefixtures("no_mininet")

@@ -18,6 +18,7 @@ from underlay.emulation.run import cleanup, control
 from underlay.errors import InputError
 from underlay.faults import KINDS
 from underlay.faults.requests import resolve
+from underlay.kernel.users import User
 from underlay.link import LinkSpec
 from underlay.network import Device, Link, Network
 
@@ -126,7 +127,7 @@ def test_clean_takes_own_runs_unless_all_are_asked_for(tmp_path, monkeypatch):
         monkeypatch.chdir(folder.parent)
         killed_while_making(folder)
     with monkeypatch.context() as other_user:
-        other_user.setenv("SUDO_UID", "4321")
+        other_user.setattr("underlay.emulation.run.cleanup.sudo_caller", lambda: User(4321, 4321))
         killed_while_making(foreign)
     shown = birdhouse("clean --all --dry-run").stdout
     assert all(f"to remove: {each / 'log'}" in shown and each.exists() for each in (elsewhere, own, foreign))

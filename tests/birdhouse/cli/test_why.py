@@ -44,20 +44,20 @@ def why(*arguments):
 
 def test_the_first_line_has_the_count_and_the_reason(comparison):
     text = why(comparison.runs[0].folder)
-    assert text.startswith("105 of 120 deliveries were on time (88 %). The reason: cam1 and cam2 were down.")
-    assert "120 scheduled = 105 on time + 15 never made" in text
+    assert text.startswith("105 of 120 deliveries were on time (88 %). Reason: cam1 and cam2 were down.")
+    assert "120 scheduled = 105 on time + 15 not generated" in text
     assert "keys: fault[0], fault[1]" in text
 
 
 @pytest.mark.parametrize(
     ("subject", "answer"),
     [
-        ("cam2", "25 of 30 deliveries from cam2 were on time (83 %). The reason: cam2 was down."),
+        ("cam2", "25 of 30 deliveries from cam2 were on time (83 %). Reason: cam2 was down."),
         ("cam3", "30 of 30 deliveries from cam3 were on time (100 %)."),
         ("hub", "No delivery was late or missing because of the hub."),
-        ("cam1:12", "cam1:12: never made, because cam1 was down."),
+        ("cam1:12", "cam1:12: not generated, because cam1 was down."),
         ("cam3:12", "cam3:12 was on time."),
-        ("cam3:0", "cam3:0 was due outside the counted time, so no figure includes it."),
+        ("cam3:0", "cam3:0 was due outside the measurement window, so no figure includes it."),
     ],
 )
 def test_a_device_or_an_observation_gets_its_own_answer(comparison, subject, answer):

@@ -1,0 +1,115 @@
+"""The commands that help to write a spec: `new`, `check` and `list`."""
+
+from __future__ import annotations
+
+import shlex
+from contextlib import nullcontext
+from enum import StrEnum
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+import topologies
+from birdhouse.cli.diagnostics import print_json_result, with_diagnostics
+from birdhouse.cli.options import (
+    ArchitecturesOption,
+    JsonOption,
+    SetOption,
+    SpecFile,
+    log,
+)
+from birdhouse.cli.settings import single_settings
+from birdhouse.cli.startup import loading
+from birdhouse.cli.sudo import give_to_caller, owned_by_caller
+from underlay.diagnostics import report
+
+if TYPE_CHECKING:
+    from topologies.network.topology import Topology
+
+_NEW_SPEC = Path("experiment.toml")
+
+
+class Topic(StrEnum):
+    architectures = "architectures"
+    profiles = "profiles"
+    shapes = "shapes"
+    devices = "devices"
+    disks = "disks"
+    faults = "faults"
+    examples = "examples"
+
+
+def new(
+    path: Annotated[
+        Path, typer.Argument(metavar="FILE", help="For a protocol, the default is mine.py.")
+    ] = _NEW_SPEC,
+    protocol: Annotated[
+        bool, typer.Option("--protocol", help="Write a working protocol in Python instead.")
+    ] = False,
+) -> None:
+    """Write a commented spec, or a protocol, to start from."""
+    written = topologies.new("mine" if protocol and path == _NEW_SPEC else path, protocol=protocol)
+    give_to_caller(written)
+    print(f"wrote {written}")
+    if written.suffix == ".py":
+        print(f"try: birdhouse compare --fabric simulation -a {shlex.quote(str(written))} -a star -a gossip")
+
+
+@with_diagnostics
+def check(
+    spec: SpecFile,
+    settings: SetOption = None,
+    as_json: JsonOption = False,
+    plot: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Draw the network in an .svg, .png or .pdf file.")
+    ] = None,
+    architectures: ArchitecturesOption = None,
+    no_exec: Annotated[
+        bool,
+        typer.Option("--no-exec", help="Do not execute the spec's Python, and list the skipped checks."),
+    ] = False,
+) -> None:
+    """Validate a spec, describe and draw its network, and warn about overloaded links."""
+    with loading():
+        from birdhouse.cli.tables import check_table, console
+        from topologies.checks.checking import check_spec
+        from topologies.reporting.terminal.network_text import network_text
+
+    def draw(topology: Topology, name: str) -> None:
+        from topologies.reporting.charts.network_plot import plot_network
+
+        plot_network(topology, name, Path(plot or ""))
+
+    overrides = single_settings(settings or [])
+    with owned_by_caller(plot) if plot else nullcontext():
+        checked, topology = check_spec(
+            spec, overrides, draw if plot else None, architectures or (), execute=not no_exec, say=log
+        )
+    if as_json:
+        report(checked.diagnostics)
+        print_json_result(checked)
+        return
+    screen = console()
+    screen.print(check_table(checked))
+    if plot:
+        print(f"plot: {plot}")
+    elif topology is not None:
+        drawing = network_text(topology, screen.width, ascii_only=screen.options.ascii_only)
+        screen.print(drawing or "The network is too large to draw here: use --plot net.svg.")
+    report(checked.diagnostics)  # last, so that warnings do not scroll away
+
+
+def list_(what: Annotated[Topic, typer.Argument()], as_json: JsonOption = False) -> None:
+    """List the names that a spec can use, or the bundled examples."""
+    from birdhouse.cli.catalogue import TOPICS
+    from birdhouse.cli.tables import console, print_json, rows_table
+
+    rows = TOPICS[what.value]()
+    if as_json:
+        print_json(rows)
+    elif what is Topic.examples:
+        for row in rows:
+            print(f"{row['name']}: {row['about']}\n  {row['command']}")
+    else:
+        console().print(rows_table(rows))
