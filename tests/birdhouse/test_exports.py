@@ -32,7 +32,8 @@ DOCUMENTED = (
     "topologies.job_results:read_jobs",
     "topologies.kv_service.service:load",
     "topologies.metrics.survivability",
-    "topologies.spec.schema",
+    "topologies.schema",
+    "topologies.cli:main",
 )
 
 

@@ -38,6 +38,7 @@ PACKAGES = (*MODULES, "edge")
 JSON_COMMANDS = (
     "doctor",
     "check garden.toml",
+    "check garden.toml --set links.radio.rate_kbps=0.5",  # fills the list of warnings
     *(f"list {topic}" for topic in ("architectures", "profiles", "shapes", "devices", "faults", "examples")),
     "run garden.toml -a star --fabric simulation --out run",
     "compare garden.toml --fabric simulation --out comparison",

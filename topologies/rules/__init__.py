@@ -7,7 +7,6 @@ from types import ModuleType
 
 import gateway.rules
 import underlay.data.rules
-import underlay.rules
 from topologies.rules import capacity, reports, runs, specs, studies, workloads
 from underlay.diagnostics import Rule
 from underlay.errors import InputError, suggestion
@@ -22,7 +21,6 @@ BY_TOPIC = {
     "Capacity": _rules_in(capacity),
     "Sensors, programs and protocols": _rules_in(workloads),
     "Runs": _rules_in(runs),
-    "Emulation": _rules_in(underlay.rules),
     "Comparisons and reports": _rules_in(reports),
     "Studies and replays": _rules_in(studies),
     "Data files": _rules_in(underlay.data.rules),

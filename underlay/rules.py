@@ -1,1 +1,0 @@
-"""Diagnostics about the emulation and this machine."""
