@@ -25,6 +25,7 @@ from birdhouse.cli import (
     timeline,
     why,
 )
+from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 
 ROOT_PANEL = "Commands that need root (sudo)"
@@ -81,7 +82,7 @@ app.command(
 app.command(
     rich_help_panel=ROOT_PANEL,
     epilog="Needs root. Without root, add the fault to a spec and simulate it with `birdhouse run`.",
-)(live.fault)
+)(with_diagnostics(live.fault))
 app.command(
     "exec",
     context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False},

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 import topologies
-from birdhouse.cli.diagnostics import with_diagnostics
+from birdhouse.cli.diagnostics import print_json_result, with_diagnostics
 from birdhouse.cli.options import (
     ArchitectureOption,
     DilationOption,
@@ -25,6 +25,7 @@ from birdhouse.cli.options import (
 )
 from birdhouse.cli.settings import parse_ports, single_settings
 from birdhouse.cli.tokens import TokenFileOption, TokenOption, read_token
+from underlay.diagnostics import report
 from underlay.errors import InputError, unknown
 from underlay.faults.catalogue import KINDS, PARAMETERS, describe
 from underlay.kernel.system import LINUX
@@ -94,15 +95,15 @@ def fault(
     **parameters: Any,
 ) -> None:
     """Inject or end a fault in the running network."""
-    from birdhouse.cli.tables import print_json
+    from topologies.rules.runs import FAULT_SKIPPED
 
     options = {"for_s": for_s, "changes": single_settings(changes) if changes else None, **parameters}
     given = {key: value for key, value in options.items() if value is not None}
     done = topologies.fault(verb, run=in_run, **_target_keys(verb, targets or []), **given)
     if done.warning:
-        print(f"birdhouse: warning: {done.warning}", file=sys.stderr)
+        report([FAULT_SKIPPED(done.warning)])
     if as_json:
-        print_json(done)
+        print_json_result(done)
     else:
         print(f"{done.t_s:.1f} s: {describe(done.fault)}" + (f", for {done.for_s:g} s" if done.for_s else ""))
 

@@ -8,6 +8,7 @@ from pathlib import Path
 from rich.table import Table
 from rich.text import Text
 
+from birdhouse.cli.diagnostics import print_notes
 from birdhouse.cli.full_tables import comparison_tables, survival_table
 from birdhouse.cli.tables import console
 from topologies.captures import read_analysis
@@ -53,6 +54,7 @@ def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) 
     if analyses:
         console().print(table.protocols(analyses))
     print_run_jobs([(run.folder, run.manifest.architecture, read_jobs(run.folder)) for run in runs])
+    print_notes()
     _print_lines([Text(), *answer_lines(runs), Text(), *footer(runs, folder, folded=False)])
 
 

@@ -112,7 +112,7 @@ def _frames(path: Path, file: BinaryIO) -> Iterator[Frame]:
     def take(size_bytes: int) -> bytes:
         data = file.read(size_bytes)
         if len(data) < size_bytes:
-            raise InputError(f"is cut off after {file.tell():,} bytes", file=path, hint="use another copy")
+            raise InputError(f"is truncated after {file.tell():,} bytes", file=path, hint="use another copy")
         return data
 
     if file.read(len(MAGIC)) != MAGIC:

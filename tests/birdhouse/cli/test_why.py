@@ -66,7 +66,7 @@ def test_a_device_or_an_observation_gets_its_own_answer(comparison, subject, ans
 
 def test_an_observation_is_followed_to_storage(comparison):
     steps = [event.partition(": ")[2].split()[0] for event in comparison.runs[0].why("cam3:12").events]
-    assert sorted(steps) == ["acknowledged", "made,", "reached", "stored", "temperature"]
+    assert sorted(steps) == ["acknowledged", "generated,", "reached", "stored", "temperature"]
 
 
 @pytest.mark.parametrize(
