@@ -32,11 +32,11 @@ def svg_texts(name):
 @pytest.mark.parametrize(
     ("spec", "sink_at", "reason"),
     [
-        ("", ["hub", "relay2"], "a relay on the backhaul"),
+        ("", ["hub", "relay2"], "a backhaul relay"),
         ('network = {shape = "line", relays = 0}', ["hub"], "the hub"),
         ('network = {shape = "grid", sink_at = ["cam1", "cam2"]}', ["cam1", "cam2"], "network.sink_at"),
         ('link = [{between = ["cam1", "sink"]}]', ["hub", "relay2", "cam1"], "[[link]]"),
-        ('storage = {kind = "paxos", gateways = 2}', ["hub", "relay2"], "a relay on the backhaul"),
+        ('storage = {kind = "paxos", gateways = 2}', ["hub", "relay2"], "a backhaul relay"),
     ],
 )
 def test_it_says_where_the_sink_is_attached_and_why(spec, sink_at, reason):
@@ -86,8 +86,11 @@ def test_a_link_bends_around_a_device_that_it_does_not_join():
 
 
 def test_it_warns_of_birdhouses_beyond_the_ttl():
-    output = check('network = {shape = "line", birdhouses = 140, relays = 0, sink_at = ["hub", "cam2"]}')
-    assert "IP packets expire (cam65 and 75 more)" in output
+    spec = 'network = {shape = "line", birdhouses = 140, relays = 0, sink_at = ["hub", "cam2"]}'
+    Path("s.toml").write_text(spec)
+    found = json.loads(CliRunner().invoke(app, ["check", "s.toml", "--json"]).stdout)["diagnostics"]
+    (devices,) = (each["subjects"] for each in found if each["code"] == "ttl-exceeded")
+    assert (devices[0], len(devices)) == ("cam65", 76)
 
 
 def test_a_file_is_explained_and_its_names_stay_text():
