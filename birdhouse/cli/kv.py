@@ -311,7 +311,7 @@ def refound(
     if not yes:
         _log("nothing was changed; add --yes to proceed")
         raise typer.Exit(1)
-    _log(f"{group} is founded again; birdhouse kv serve --dir {folder} starts the store")
+    _log(f"{group} is rebuilt; birdhouse kv serve --dir {folder} starts the store")
 
 
 def _contents(backup: Backup) -> str:

@@ -138,7 +138,7 @@ def in_words(
             seeds = found.more_seeds
             if not more and seeds:
                 more = f"about {seeds:,} more seed{'s' * (seeds != 1)}"
-            advice = f"{more} would tell" if more else "more seeds may not tell"
+            advice = f"{more} would be needed" if more else "more seeds may not settle it"
             span = _span(show(found.low), show(found.high))
             return f"{a} minus {b} is {show(found.mean)} ({span}); {advice}"
 

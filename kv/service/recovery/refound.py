@@ -73,7 +73,7 @@ class Refounding(msgspec.Struct, frozen=True):
         when = f" ({utc(source.unix_s)})" if source.unix_s else ""
         lines = [
             *map(str, self.copies),
-            f"{self.group} is founded again from {source.host}; its data on the other hosts is overwritten.",
+            f"{self.group} is rebuilt from {source.host}; its data on the other hosts is overwritten.",
             f"May be lost: acknowledged {what} after log position {source.position:,}{when}.",
             "May take effect: writes in this log that were never acknowledged.",
         ]

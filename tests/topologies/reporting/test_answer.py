@@ -138,7 +138,7 @@ def test_a_winner_that_changes_with_a_setting_is_the_answer():
     ("gains", "words", "hedged"),
     [
         ((0.1, 0.11, 0.09, 0.1), "Bravo is better than alpha by 10.0 points", False),
-        ((0.2, -0.1, 0.15, -0.05), "more seeds would tell", True),
+        ((0.2, -0.1, 0.15, -0.05), "more seeds would be needed", True),
         ((0.001, -0.001, 0.002, 0.0), "no difference above", False),
     ],
 )
@@ -210,7 +210,7 @@ def test_no_more_seeds_are_asked_for_than_there_are_sets_of_victims():
         run(name, share, seed=seed, killed=(f"cam{seed}",), survivors_sets=5)
         for (name, seed), share in shares.items()
     ]
-    assert "about 3 more seeds would tell" in " ".join(answer(rows))
+    assert "about 3 more seeds would be needed" in " ".join(answer(rows))
 
 
 def test_a_kind_that_the_winner_fails_is_in_the_first_sentence():
