@@ -11,11 +11,12 @@ The functions are imported on first use, so that `birdhouse --help` starts quick
 
 from __future__ import annotations
 
-from importlib import import_module, resources
-from pathlib import Path
+from importlib import import_module
 from typing import TYPE_CHECKING
 
 import underlay.renamed  # noqa: F401  (makes the import paths of earlier releases work)
+from topologies.bundled import examples_folder as examples_folder
+from topologies.bundled import quickstart
 
 __all__ = [
     "Answer",
@@ -37,17 +38,6 @@ __all__ = [
     "run",
     "up",
 ]
-
-
-def quickstart() -> Path:
-    """The path of the bundled spec that `birdhouse compare` runs by default."""
-    return Path(str(resources.files("topologies") / "quickstart.toml"))
-
-
-def examples_folder() -> Path:
-    """A wheel has the examples inside this package, and a checkout has them beside it."""
-    package = quickstart().parent
-    return package / "examples" if (package / "examples").is_dir() else package.parent / "examples"
 
 
 if TYPE_CHECKING:

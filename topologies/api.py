@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from topologies import examples_folder, quickstart
+from topologies.bundled import examples_folder, quickstart
 from topologies.checks.checked import Checked as Checked
 from topologies.checks.checking import check_spec
 from topologies.combining import combined

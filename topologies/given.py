@@ -11,7 +11,7 @@ from typing import Any, NamedTuple, TypeVar, cast
 import msgspec
 import tomli_w
 
-from topologies import quickstart
+from topologies.bundled import quickstart
 from topologies.spec.model import Spec
 from topologies.spec.options import VARIANTS
 from topologies.spec.protocols import (

@@ -23,6 +23,7 @@ RENAMED = {
     "topologies.kv_service": "kv.service",
     "topologies.profiles": "topologies.spec.profiles",
     "topologies.cli": "birdhouse.cli",
+    "topologies.running.features": "birdhouse.cli.features",
     "topologies.campaigns": "topologies.studies.campaigns",
     "topologies.longterm": "topologies.studies.lifetime",
     "topologies.questions": "topologies.studies.questions",

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 
 def doctor(as_json: JsonOption = False) -> None:
     """Check which features work on this machine. Exit code 1 if Mininet cannot run."""
+    from birdhouse.cli.features import try_features
     from birdhouse.cli.tables import print_json
-    from topologies.running.features import try_features
 
     try:
         require_linux("Mininet", "--fabric simulation works here")

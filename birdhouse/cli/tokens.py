@@ -9,7 +9,6 @@ from typing import Annotated
 
 import typer
 
-from gateway.rules import TOKEN_READABLE
 from underlay.diagnostics import report
 from underlay.errors import InputError
 from underlay.kernel.system import POSIX
@@ -53,6 +52,8 @@ def read_token(token: str, file: Path | None) -> str:
         problem = "differs from the token in --token or BIRDHOUSE_TOKEN"
         raise InputError(problem, file=file, key="--token-file", hint="use only one of them")
     if POSIX and _is_public(file.resolve()):
+        from gateway.rules import TOKEN_READABLE
+
         report([TOKEN_READABLE("every user can read the token", "Use chmod 600.", file=file)])
     return found
 

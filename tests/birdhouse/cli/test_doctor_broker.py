@@ -23,7 +23,7 @@ def examine(tmp_path, monkeypatch, capsys):
         wrapper.chmod(0o755)
         monkeypatch.setenv("PATH", str(wrapper.parent), prepend=os.pathsep)
         monkeypatch.setattr(checks, "_PROBES", (checks._mosquitto,))
-        monkeypatch.setattr("topologies.running.features.try_features", list)
+        monkeypatch.setattr("birdhouse.cli.features.try_features", list)
         with pytest.raises(typer.Exit):
             doctor(as_json=True)
         return json.loads(capsys.readouterr().out)["findings"][0]
