@@ -40,6 +40,7 @@ def test_a_store_has_every_key_and_takes_writes(stored, kind):
 
 
 @pytest.mark.parametrize("kind", STORES)
+@pytest.mark.slow
 def test_a_killed_store_on_rocksdb_has_its_keys_revisions_and_slots(stored, release, kind):
     folder, port = stored(f"{release}/{kind}"), free_ports(8)
     with serving(folder, "--port", str(port)), RedisCluster("127.0.0.1", port) as kv:

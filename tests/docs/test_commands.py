@@ -51,12 +51,14 @@ def injects_faults(page):
     return any("birdhouse fault " in line for line in shown_commands(page))
 
 
-def with_programs(page):
-    needs_redis = any(line.startswith("redis-cli") for line in shown_commands(page))
-    return pytest.param(page, marks=[pytest.mark.needs("redis-cli")] if needs_redis else [])
+def with_marks(page):
+    marks = [] if str(page) in ("README.md", "docs/tutorial.md") else [pytest.mark.slow]
+    if any(line.startswith("redis-cli") for line in shown_commands(page)):
+        marks.append(pytest.mark.needs("redis-cli"))
+    return pytest.param(page, marks=marks)
 
 
-@pytest.mark.parametrize("page", [with_programs(page) for page in PAGES])
+@pytest.mark.parametrize("page", [with_marks(page) for page in PAGES])
 def test_page_works_without_root(page, tmp_path):
     with Terminal(tmp_path) as terminal:
         port = free_ports(3)
@@ -78,6 +80,7 @@ def test_page_works_without_root(page, tmp_path):
 @pytest.mark.needs("redis-cli")
 @pytest.mark.needs("mosquitto_sub")
 @pytest.mark.needs("coap-client-notls")
+@pytest.mark.slow
 def test_commands_work_on_a_network_that_is_up(tmp_path):
     # The tutorial repairs what it breaks. The faults of other pages may stay in force.
     pages = sorted(PAGES, key=lambda page: (injects_faults(page), page != "docs/tutorial.md"))

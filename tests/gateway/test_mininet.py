@@ -189,6 +189,7 @@ def test_the_broker_restarts_the_gateways_disk_fails_and_it_is_killed_amid_batch
     assert any("disk" in " ".join(record["last_lines"]).lower() for record in ended)
 
 
+@pytest.mark.slow
 def test_the_storage_tier_is_away_for_longer_than_any_call_waits(tmp_path: Path) -> None:
     """The gateway goes on taking in, by the door too, and writes everything once the tier is back."""
     away = [(4.0 + 0.1 * n, Crash(store)) for n, store in enumerate(STORES)]

@@ -139,6 +139,7 @@ class UniqueWriter(TracingClient):
 
 
 @pytest.mark.parametrize("kind", ["primary-backup", "paxos", "sharded"])
+@pytest.mark.slow
 def test_histories_are_linearizable_and_the_store_recovers_from_faults(kind: Kind, tmp_path: Path) -> None:
     store = tier(kind, [f"s{number}" for number in range(1, 4 if kind == "paxos" else 6)])
     # A primary whose backup is not ready cannot do without its disk; a group of three can do without one.

@@ -42,6 +42,7 @@ def trace_of(text, fabric, folder, settings=None):
     return [json.loads(line) for line in (run.folder / "trace.jsonl").read_text().splitlines()]
 
 
+@pytest.mark.slow
 def test_the_star_resumes_after_a_partition_without_a_retransmission_timeout(fabric, tmp_path):
     """Routes are back at 11 s. The doubled timeout would expire after the end of the run."""
     stored = {r["id"] for r in trace_of(PARTITION, fabric, tmp_path) if r["event"] == "stored"}
@@ -49,6 +50,7 @@ def test_the_star_resumes_after_a_partition_without_a_retransmission_timeout(fab
 
 
 @pytest.mark.parametrize("shared", [False, True], ids=["two links", "a channel"])
+@pytest.mark.slow
 def test_an_overloaded_sender_keeps_its_duty_cycle(fabric, shared, tmp_path):
     trace = trace_of(OVERLOAD, fabric, tmp_path, {"links.radio.shared": shared})
     usage = [r for r in trace if r["event"] == "link-usage" and r["source"] == "cam1"]

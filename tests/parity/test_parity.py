@@ -10,6 +10,7 @@ from tests.parity import figures
 @pytest.mark.emulation
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("architecture", list(figures.SAMPLES))
+@pytest.mark.slow
 def test_both_fabrics_give_the_same_figures(architecture: str, tmp_path: Path) -> None:
     simulated = figures.run(architecture, "simulation", tmp_path)
     emulated = figures.run(architecture, "mininet", tmp_path)

@@ -60,6 +60,7 @@ def environment(tmp_path):
 
 
 @pytest.mark.parametrize("source", ["wheel", "git"])
+@pytest.mark.slow
 def test_the_installed_command_works(source, clone, environment, tmp_path):
     python, birdhouse = environment / "bin/python", environment / "bin/birdhouse"
     if source == "wheel":

@@ -62,6 +62,7 @@ def patched(text, diff):
     return text
 
 
+@pytest.mark.slow
 def test_a_new_architecture_delivers_and_obeys_its_options(checkout):
     follow("Add an architecture", checkout)
     near, far = topologies.load(checkout / "runs/my-1").table()
@@ -104,6 +105,7 @@ def test_a_new_aggregate_works_in_a_job(checkout):
     assert {row["device"]: float(row["spread"]) for row in rows} == expected
 
 
+@pytest.mark.slow
 def test_a_new_fault_obeys_its_parameter_and_is_known_everywhere(checkout):
     """From 15 s to 25 s, the star's hub reaches only the sink."""
     follow("Add a fault", checkout)

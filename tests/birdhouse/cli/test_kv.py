@@ -27,6 +27,7 @@ def until_replicated(folder: Path) -> None:
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.slow
 def test_a_sharded_store_is_served_used_broken_changed_and_found_again(tmp_path: Path) -> None:
     folder, port = tmp_path / "store", free_ports(8)
     photograph = tmp_path / "photograph"
@@ -108,6 +109,7 @@ def test_nothing_is_left_of_a_store_whose_parent_was_killed(tmp_path: Path) -> N
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.slow
 def test_a_full_or_damaged_disk_costs_one_host_and_is_reported(tmp_path: Path) -> None:
     folder = tmp_path / "store"
     with serving(folder, "--kind", "paxos", "--port", str(free_ports(6))) as running:

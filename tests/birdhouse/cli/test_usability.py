@@ -110,6 +110,7 @@ def test_the_wheel_has_every_file_and_its_examples_work(checkout, tmp_path):
 
 @pytest.mark.emulation
 @pytest.mark.timeout(180)
+@pytest.mark.slow
 def test_sudo_leaves_no_file_of_root_in_a_checkout(checkout, sudo):
     shutil.copy(ROOT / "tests/compat/inputs/readings.csv", checkout)
     for path in (checkout, *checkout.rglob("*")):

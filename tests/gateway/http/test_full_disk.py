@@ -52,6 +52,7 @@ def stored(client: httpx.Client) -> list[int]:
     return [msgspec.json.decode(line)["sequence"] for line in lines]
 
 
+@pytest.mark.slow
 def test_while_there_is_little_room_clients_hear_so_and_everything_else_goes_on(tmp_path: Path) -> None:
     with (
         small_disk(tmp_path / GATEWAY, SMALL) as folder,
@@ -93,6 +94,7 @@ def test_while_there_is_little_room_clients_hear_so_and_everything_else_goes_on(
         assert place.hosts.ended() == []
 
 
+@pytest.mark.slow
 def test_what_was_acknowledged_before_the_disk_was_full_is_stored_when_there_is_room(tmp_path: Path) -> None:
     with (
         small_disk(tmp_path / GATEWAY, SMALL) as folder,

@@ -44,6 +44,7 @@ def use(keys: list[bytes]) -> Script:
 
 @pytest.mark.timeout(120)
 @pytest.mark.parametrize("tags", [400, 1], ids=["in 400 slots", "in one slot"])
+@pytest.mark.slow
 def test_10_000_keys_move_without_a_failure_or_a_long_pause(tags: int) -> None:
     hot = [key for tag in range(0, tags, 4) for key in keys_of(tag, tags)][:: 100 if tags == 1 else 25]
     service = Service(

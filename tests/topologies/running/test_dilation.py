@@ -128,6 +128,7 @@ def test_the_load_is_that_of_the_readings():
 
 @pytest.mark.emulation
 @pytest.mark.patient
+@pytest.mark.slow
 def test_a_dask_worker_makes_a_dilated_run_with_the_simulations_result(tmp_path):
     from distributed import LocalCluster
 

@@ -79,6 +79,7 @@ def spec_with(folder, source='["cat"]', more=""):
 
 
 @pytest.mark.emulation
+@pytest.mark.slow
 def test_figures_and_reasons_are_those_of_the_programs(tmp_path):
     for name, text in {"source.py": SOURCE, "sink.py": SINK, "s.toml": MISBEHAVING}.items():
         (tmp_path / name).write_text(text)

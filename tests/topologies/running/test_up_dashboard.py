@@ -28,6 +28,7 @@ def browser(tmp_path: Path) -> Iterator[Browser]:
 
 
 @pytest.mark.needs(*CHROMIUM)
+@pytest.mark.slow
 def test_the_dashboard_injects_and_ends_real_faults(tmp_path: Path, browser: Browser) -> None:
     with up(tmp_path, "-a", "star") as system, system.http() as http:
         await_(lambda: len(http.get("/api/v1/devices").json()) == 4)

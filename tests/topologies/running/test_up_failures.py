@@ -32,6 +32,7 @@ pytestmark = [pytest.mark.emulation, pytest.mark.patient]
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.slow
 def test_sixty_birdhouses_lose_the_gateway_and_five_cameras_and_no_reading(tmp_path):
     cameras = [f"cam{n}" for n in range(1, 61)]
     victims = cameras[5::12]
@@ -65,6 +66,7 @@ def test_sixty_birdhouses_lose_the_gateway_and_five_cameras_and_no_reading(tmp_p
 
 @pytest.mark.timeout(600)
 @pytest.mark.needs("redis-cli")
+@pytest.mark.slow
 def test_data_outlives_a_failure_a_kill_and_a_changed_spec(tmp_path):
     spec, keep = PAXOS_SPEC.format(birdhouses=2, period_s=0.2), ("--keep", "runs/small-up-1.failed")
     expiry = str(int(time.time()) + 86_400)

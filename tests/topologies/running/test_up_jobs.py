@@ -65,6 +65,7 @@ def job(how: str = "") -> Job:
 """
 
 
+@pytest.mark.slow
 def test_jobs_on_a_network_that_is_up(tmp_path: Path) -> None:
     slow, harmful = tmp_path / "slow.py", tmp_path / "harmful.py"
     slow.write_text(SLOW)

@@ -125,6 +125,7 @@ def devices(http: httpx.Client) -> dict[str, dict[str, Any]]:
 
 @pytest.mark.timeout(180)
 @pytest.mark.needs("mosquitto", "mosquitto_pub", "dig")
+@pytest.mark.slow
 def test_one_of_two_gateways_is_killed_under_load_and_nothing_acknowledged_is_lost(tmp_path: Path) -> None:
     with up(tmp_path, "-a", "star", spec=TWO) as system:
         first, second = base(system, "http"), base(system, "http-sink2")

@@ -63,6 +63,7 @@ def finished_job(http):
     return path
 
 
+@pytest.mark.slow
 def test_the_readings_are_in_the_store_and_in_a_result(http):
     for name, celsius in SENSORS.items():
         assert [(each["t_event"], each["payload"]) for each in stored(http, name)] == [
@@ -73,6 +74,7 @@ def test_the_readings_are_in_the_store_and_in_a_result(http):
 
 
 @pytest.mark.needs(*CHROMIUM)
+@pytest.mark.slow
 def test_the_sensors_are_on_the_dashboard(http, tmp_path):
     browser = Browser(tmp_path)
     try:

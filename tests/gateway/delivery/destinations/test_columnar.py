@@ -61,6 +61,7 @@ def test_repeated_writes_are_deduplicated_across_restarts(tmp_path: Path) -> Non
 
 @settings(deadline=None, max_examples=60)
 @given(st.integers(0, 40), st.lists(st.integers(1, 9), min_size=1, max_size=4))
+@pytest.mark.slow
 def test_a_crash_at_any_point_leaves_no_partial_or_duplicate_rows(calls: int, sizes: list[int]) -> None:
     """Before any of the calls that make something durable; afterwards the batch is written again."""
 

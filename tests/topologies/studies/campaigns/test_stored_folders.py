@@ -86,6 +86,7 @@ def test_resuming_repairs_a_damaged_record(damage):
 
 
 @pytest.mark.parametrize("kind", ["run", "compare", "campaign", "lifetime", "question"])
+@pytest.mark.slow
 def test_a_report_executes_neither_script_nor_protocol(monkeypatch, kind):
     birdhouse.new("mine.py")
     text = SPEC.replace('["star"]', '["mine", "star"]') + 'protocol.mine.file = "mine.py"\n'

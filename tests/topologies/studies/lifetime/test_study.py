@@ -149,6 +149,7 @@ def test_a_spec_that_does_not_suit_the_model_is_refused_before_anything_is_writt
 
 
 @pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.slow
 def test_kinds_count_by_their_rates_and_not_by_one_runs_phases(path, seed):
     """Both kinds have one period. Every temperature is on time, and no photograph."""
     settings = {

@@ -133,6 +133,7 @@ def texts(picture):
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("name", bundled())
+@pytest.mark.slow
 def test_the_answer(name, tmp_path):
     answer, page = birdhouse.question(name, out=tmp_path / name, workers=1), PAGE.read_text(encoding="utf-8")
     assert with_answer(page, name, answer) == page, f"python -m tools.make_course {name}"

@@ -113,6 +113,7 @@ def test_correct_links_are_valid_and_probing_does_not_affect_the_run(tmp_path: P
         pytest.param("slow", "rate ", id="a link that carries 10 percent less than asked"),
     ],
 )
+@pytest.mark.slow
 def test_a_faulty_link_is_invalid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lie: str, accusation: str, steady
 ) -> None:
