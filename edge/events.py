@@ -119,6 +119,10 @@ class SentOpaque(Event, frozen=True, tag="sent-opaque"):
     """A user's protocol has begun to send messages in which observations cannot be seen."""
 
 
+class Storm(Event, frozen=True, tag="storm"):
+    """A user's protocol has sent this device far more copies of its observations than a flood needs."""
+
+
 class Claimed(Event, frozen=True, tag="claimed"):
     """A user's protocol delivered an observation with this fingerprint, at this line of its file."""
 

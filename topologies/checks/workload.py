@@ -33,10 +33,6 @@ def sensors(experiment: Experiment) -> Iterator[Diagnostic]:
     if silent and spec.sensor and all(each.devices == "cam*" for each in spec.sensor):
         message = 'some birdhouses have no sensor, because sensor.devices is "cam*"'
         yield rules.NO_SENSOR(message, 'Use "*" for all birdhouses.', subjects=silent)
-    for n, sensor in enumerate(spec.sensor):
-        if sensor.payload_bytes and spec.storage.kind != "sink":
-            message = "the payload is random bytes, so jobs and routes find no value in it"
-            yield rules.RANDOM_PAYLOAD(message, key=f"sensor[{n}].payload_bytes")
 
 
 def replays(experiment: Experiment) -> Iterator[Diagnostic]:

@@ -33,10 +33,6 @@ def failed_machine_diagnostics(runs: Sequence[tuple[Manifest, Summary]]) -> Iter
             yield rules.NEVER_FAILED(message, "The figures do not cover their failure.", subjects=spared)
 
 
-def failed_machine_notes(runs: Sequence[tuple[Manifest, Summary]]) -> list[str]:
-    return list(map(str, failed_machine_diagnostics(runs)))
-
-
 def _network(manifest: Manifest) -> frozenset[str]:
     return frozenset(device.name for device in manifest.devices)
 

@@ -54,14 +54,18 @@ class Outage(msgspec.Struct, frozen=True):
         return self.end_s is None and self.until_s is None
 
     @property
+    def name(self) -> str:
+        what = self.detail if self.kind == "crash" and self.detail else f"{self.kind} {self.detail}".rstrip()
+        return f"{what} {self.subject}"
+
+    @property
     def label(self) -> str:
         """
         >>> Outage("stop-service", "hub", 4.0, 6.0, "broker").label
         'stop-service broker hub at 4.0 s'
         """
-        what = self.detail if self.kind == "crash" and self.detail else f"{self.kind} {self.detail}".rstrip()
         later = self.joined if len(self.joined) <= 2 else (f"{len(self.joined)} that overlap it",)
-        return " + ".join((f"{what} {self.subject} at {self.start_s:.1f} s", *later))
+        return " + ".join((f"{self.name} at {self.start_s:.1f} s", *later))
 
     def until(self, end_s: float) -> float:
         """Return the end time, capped at `end_s`."""

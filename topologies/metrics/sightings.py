@@ -48,6 +48,7 @@ class Sightings:
         tracks: by id, for a user's protocol.
         resend_s: the longest time after which that protocol sent an observation to the same device again.
         opaque: whether it also sent messages in which observations cannot be seen.
+        storm: whether it caused a broadcast storm.
         discards: by id and device, when and why it was dropped.
         evicted_s: by id, when its source forgot it for lack of memory.
         paced_s: by device, when gossip left broadcasts to repairs, to keep to its share of a channel.
@@ -67,6 +68,7 @@ class Sightings:
         self.tracks: dict[str, Track] = {}
         self.resend_s = 0.0
         self.opaque = False
+        self.storm = False
         self.discards: dict[tuple[str, str], tuple[float, str]] = {}
         self.evicted_s: dict[str, float] = {}
         self.paced_s: dict[str, list[float]] = {}
@@ -124,6 +126,10 @@ class Sightings:
     @reads("sent-opaque")
     def _on_sent_opaque(self, _: Record) -> None:
         self.opaque = True
+
+    @reads("storm")
+    def _on_storm(self, _: Record) -> None:
+        self.storm = True
 
     @reads("evicted")
     def _on_evicted(self, record: Record) -> None:

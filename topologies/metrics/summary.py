@@ -31,7 +31,7 @@ from topologies.metrics.energy import EnergyUse, energy_use
 from topologies.metrics.job_traffic import JobTraffic
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.reasons import ranked_faults
-from topologies.metrics.ledger.totals import Ledger
+from topologies.metrics.ledger.totals import LIMIT_RATIO, Ledger
 from topologies.metrics.losses import DiskLoss, disk_losses
 from topologies.metrics.outages import Outage
 from topologies.metrics.roaming import Roaming
@@ -42,6 +42,7 @@ from topologies.metrics.trace_data import TraceData, has_end_record
 from topologies.metrics.traffic import LinkTraffic, Load, Traffic, link_traffic, load, traffic
 from topologies.metrics.verdict import Expectation, RunVerdict
 from topologies.rules import runs as rules
+from topologies.rules.workloads import STORM
 from underlay.diagnostics import Diagnostic, grouped, report, texts
 from underlay.errors import InputError
 from underlay.simulation.collector import rare_collections
@@ -142,6 +143,13 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
         """The busiest saturated resource. Without sensors, the clients' bottleneck."""
         of_clients = self.clients.limit if self.clients and not self.run.has_sensors else ""
         return of_clients or self.ledger.main_limit
+
+    @property
+    def bottlenecks(self) -> tuple[str, ...]:
+        """What `main_limit` names, without the measurements."""
+        if self.clients and self.clients.limit and not self.run.has_sensors:
+            return self.clients.bottlenecks
+        return tuple(each.text for each in self.ledger.limits[:1] if each.utilisation >= LIMIT_RATIO)
 
     @property
     def unmet(self) -> tuple[Expectation, ...]:
@@ -247,6 +255,8 @@ def summary_of(trace: TraceData) -> Summary:
         *incidents.unstarted_groups(trace, behind),
         *books.accounts.resources.backlog_diagnostics(),
     ]
+    if trace.sightings.storm:
+        in_trace.append(STORM)
     in_trace = [each for each in in_trace if each.code not in manifest.ignore]
     summary = Summary(
         revision=figures.REVISION,

@@ -9,14 +9,14 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from functools import cache
 from math import isfinite
+from multiprocessing import parent_process
 from typing import Any, NoReturn
 
 import msgspec
 
 from edge.dissemination import DeviceContext, Dissemination, DisseminationNode, Placement
-from edge.events import Claimed, Handled, SentOpaque
+from edge.events import Claimed, Handled, SentOpaque, Storm
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Busy, Kept
@@ -24,7 +24,7 @@ from topologies.protocols.loading import execute, load, user_line
 from topologies.protocols.rules import LOOPS
 from topologies.protocols.source import ProtocolSource
 from topologies.protocols.wire import Codec
-from topologies.rules.workloads import BROADCAST_STORM
+from topologies.rules.workloads import STORM
 from underlay.diagnostics import report
 from underlay.errors import RunFailed, suggestion
 from underlay.messages import Message
@@ -53,12 +53,15 @@ def failure(source: ProtocolSource, line: int, kind: str, text: str) -> Protocol
 
 
 class GuardedNode(DisseminationNode):
-    """`options` are plain values."""
+    """`options` are plain values. With `quiet`, a storm is only recorded in the trace."""
 
-    def __init__(self, source: ProtocolSource, options: dict[str, Any], placement: Placement) -> None:
+    def __init__(
+        self, source: ProtocolSource, options: dict[str, Any], placement: Placement, *, quiet: bool = False
+    ) -> None:
         super().__init__(self._instance, placement)
         self._loaded = load(source)
         self._options = options
+        self._quiet = quiet
         self.protocol = self._loaded.wire.protocol  # type: ignore[misc]
         self._instant_s, self._calls = -1.0, 0
 
@@ -85,7 +88,7 @@ class GuardedNode(DisseminationNode):
         self._classes = execute(loaded.source, loaded.code, ctx.device)
         self._codec = Codec(loaded.wire, self._classes.messages)
         self._guard = _Guard(ctx, self._placement, self._deliveries)
-        self._guard.begin(self._codec, loaded.source, opaque=loaded.wire.opaque)
+        self._guard.begin(self._codec, loaded.source, opaque=loaded.wire.opaque, quiet=self._quiet)
         super().on_start(ctx)
 
     def _instance(self) -> Dissemination:
@@ -128,15 +131,17 @@ class _Guard(DeviceContext):
         "_handled",
         "_known",
         "_may_rebuild",
+        "_quiet",
         "_repeats",
         "_sent_opaque",
         "_source",
         "_used_disk",
     )
 
-    def begin(self, codec: Codec, source: ProtocolSource, *, opaque: bool) -> None:
+    def begin(self, codec: Codec, source: ProtocolSource, *, opaque: bool, quiet: bool) -> None:
         self._codec = codec
         self._source = source
+        self._quiet = quiet or parent_process() is not None  # A worker cannot reach the collector.
         self._may_rebuild = opaque
         """Whether observations can come in a form that the guard does not see."""
         self._used_disk = self._sent_opaque = False
@@ -157,7 +162,9 @@ class _Guard(DeviceContext):
             else:
                 self._repeats += 1
                 if self._repeats == REPEATS_MAX:
-                    _warn_of_storm(self._source.name)
+                    self._ctx.emit(Storm())
+                    if not self._quiet:  # Do not wait for the summary: the run can seem to hang.
+                        report([STORM])
 
     def record(self) -> None:
         """Call this after each handler."""
@@ -248,13 +255,6 @@ class _CheckedStore:
 
     def wipe(self) -> None:
         self._store.wipe()
-
-
-@cache
-def _warn_of_storm(name: str) -> None:
-    """Report during the run, which can take so long that it seems to hang."""
-    message = f"a device has received each observation over {REPEATS_EACH} times, so this run may be slow"
-    report([BROADCAST_STORM(message, "Forward each observation only once.", subjects=[name])])
 
 
 def _bytes(value: object) -> bytes:

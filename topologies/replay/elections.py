@@ -16,7 +16,7 @@ from topologies.formats import seconds
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
-from topologies.replay.history import History, fault_name
+from topologies.replay.history import History
 from topologies.replay.model import Election, Term, Transmission
 from underlay.node import address
 from underlay.wording import abridged_list
@@ -113,7 +113,7 @@ def _group_of_key(history: History) -> Callable[[str], str]:
 def _vacancy(previous: Term, term: Term, faults: Sequence[Outage]) -> tuple[float, str]:
     """When the group lost its leader, and a sentence on that."""
     if faults:
-        named = _names([f"{fault_name(each)} at {each.start_s:.3f} s" for each in faults])
+        named = _names([f"{each.name} at {each.start_s:.3f} s" for each in faults])
         vacant_s = max(previous.start_s, *(each.start_s for each in faults))
         return vacant_s, f"{previous.device} led {term.group} before: {named}."
     if previous.end_s <= term.start_s:

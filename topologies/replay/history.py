@@ -159,7 +159,7 @@ class History:
                 self.writes[key].confirmed_s = record["t"]
 
     def _add(self, outage: Outage) -> None:
-        text, until_s = fault_name(outage), outage.until(self._manifest.duration_s)
+        text, until_s = outage.name, outage.until(self._manifest.duration_s)
         self.landmarks.append(Step(outage.start_s, "fault", outage.devices, text, until_s=until_s))
         if outage.end_s is not None:
             self.landmarks.append(Step(outage.end_s, "repair", outage.devices, f"end of {text}"))
@@ -173,11 +173,3 @@ class History:
 
     def _zeros(self) -> list[int]:
         return [0] * self._intervals
-
-
-def fault_name(outage: Outage) -> str:
-    """
-    >>> fault_name(Outage("stop-service", "hub", 4.0, 6.0, "broker"))
-    'stop-service broker hub'
-    """
-    return outage.label.partition(f" at {outage.start_s:.1f} s")[0]

@@ -11,7 +11,6 @@ import msgspec
 
 from topologies.manifest import LinkInfo, Manifest
 from topologies.metrics.outages import Outage
-from topologies.replay.history import fault_name
 from topologies.replay.model import Step, Story, Transmission
 from topologies.reporting.html.templates import render_page
 from topologies.reporting.verdicts import CHECK_TITLES
@@ -76,7 +75,7 @@ def _outage(outage: Outage, links: Sequence[LinkInfo]) -> dict[str, Any]:
         sides = ((side.get(each.a, rest), side.get(each.b, rest)) for each in links)
         devices, hit = (), [n for n, (a, b) in enumerate(sides) if a != b and None not in (a, b)]
     times = {"start_s": outage.start_s, "end_s": outage.end_s}
-    return {"name": fault_name(outage), "devices": devices, "links": hit, **times}
+    return {"name": outage.name, "devices": devices, "links": hit, **times}
 
 
 def _devices(manifest: Manifest) -> list[dict[str, Any]]:

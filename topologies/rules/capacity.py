@@ -37,7 +37,6 @@ IDLE_HOSTS = Rule("idle-storage-hosts", "warning", "There are more storage hosts
 
 FEW_OBSERVATIONS = Rule("few-observations", "warning", "The measurement window may contain no observation.")
 NO_SENSOR = Rule("no-sensor", "warning", "The default `sensor.devices` matches only some of the birdhouses.")
-RANDOM_PAYLOAD = Rule("random-payload", "note", "`payload_bytes` gives jobs and routes no value to read.")
 SERIES_UNUSED = Rule("series-unused", "warning", "A sensor's file has more series than there are birdhouses.")
 SERIES_TRUNCATED = Rule("series-truncated", "note", "The run ends before a replayed series does.")
 SERIES_REPEATED = Rule("series-repeated", "note", "A replayed series is shorter than the run, so it repeats.")

@@ -6,3 +6,4 @@ SENSOR_UNITS_DIFFER = Rule("sensor-units-differ", "warning", "Sensors send one k
 PROGRAM_COMMAND = Rule("program-command", "warning", "A program's command or one of its files is unusable.")
 PROGRAM_CLOCK = Rule("program-clock", "warning", "Time dilation does not slow the timers of your programs.")
 BROADCAST_STORM = Rule("broadcast-storm", "warning", "Your protocol keeps forwarding the same observations.")
+STORM = BROADCAST_STORM("devices keep receiving the same observations", "Forward each observation only once.")

@@ -253,8 +253,6 @@ def _model_limits(plan: Plan, chosen: FabricChoice) -> Iterator[Diagnostic]:
         )
     if chosen.fabric == "mininet":
         yield rules.MODEL_LIMIT("a crash discards uncommitted writes, but not the kernel's page cache")
-        if any(channel.signal or channel.access for channel in channels):
-            yield rules.MODEL_LIMIT("link probes measure channels at full signal and without collisions")
     elif skipped := sorted({program.name for program in programs if program.model is None}):
         yield rules.NEEDS_MININET("programs are not simulated", _USE_MININET, subjects=skipped)
 

@@ -74,7 +74,6 @@ PROBLEMS = [
     ),
     ("idle-storage-hosts", {"storage": {"kind": "paxos", "hosts": 7}}, {"storage.replicas": 7}),
     ("few-observations", {PERIOD: 60_000}, {PERIOD: 60}),
-    ("random-payload", {PAYLOAD: 10, "storage.kind": "paxos"}, {"storage.kind": "sink"}),
 ]
 
 

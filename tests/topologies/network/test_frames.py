@@ -4,7 +4,8 @@ import pytest
 
 import birdhouse
 from tests.topologies.network.radio_runs import room, summary_of
-from topologies.spec.profiles import link_profile, lora_airtime_ms
+from tests.topologies.spec.lora import lora_airtime_ms
+from topologies.spec.profiles import link_profile
 
 ALONE = {"network.birdhouses": 10, "sensor.0.devices": "cam10", "sensor.0.period_s": 250}
 

@@ -56,7 +56,6 @@ def test_keys_that_contradict_each_other_are_refused(sensor, message, tmp_path):
         ({"sensor.0.jitter_s": 1}, "sensor-lockstep", False),
         ({"sensor.0.payload_bytes": 9000}, "link-overloaded", True),
         ({"sensor.0.payload_bytes": 9}, "link-overloaded", False),
-        ({"sensor.0.payload_bytes": 9, "storage.kind": "paxos"}, "random-payload", True),
     ],
 )
 def test_check_reports(settings, code, reported, tmp_path):

@@ -165,8 +165,11 @@ def test_an_endless_loop_ends_the_run(monkeypatch):
 def test_a_flood_that_forgets_what_it_has_seen_is_named(caplog, monkeypatch):
     monkeypatch.setattr(guard, "REPEATS_EACH", 5)
     monkeypatch.setattr(guard, "REPEATS_MAX", 20)
-    guard._warn_of_storm.cache_clear()
     run(FLOOD)
     assert "[broadcast-storm]" not in caplog.text
-    run(changed(SEEN, "pass", SEND, f"{SEND}; {SEND}", "= 16", "= 5"))
+    storm = changed(SEEN, "pass", SEND, f"{SEND}; {SEND}", "= 16", "= 5")
+    ignored = run(storm, ignore=["broadcast-storm"])
+    assert "broadcast-storm" not in [each.code for each in ignored.summary.diagnostics]
+    assert "[broadcast-storm]" not in caplog.text
+    assert "broadcast-storm" in [each.code for each in run(storm).summary.diagnostics]
     assert caplog.text.count("[broadcast-storm]") == 1

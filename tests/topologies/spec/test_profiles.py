@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from tests.topologies.spec.lora import lora_airtime_ms
 from topologies.spec.options import ARCHITECTURES
 from topologies.spec.profiles import (
     device_profile,
     device_profiles,
     link_profile,
     link_profiles,
-    lora_airtime_ms,
     radio_of,
     radio_profiles,
 )

@@ -14,10 +14,12 @@ from topologies.metrics.checks.recovery import not_recovered
 from topologies.metrics.checks.store_history import not_linearizable
 from topologies.metrics.clients.totals import StoreUse
 from topologies.metrics.ledger.books import Books
+from topologies.metrics.ledger.resources import NOUNS
 from topologies.metrics.ledger.totals import Limit
 from topologies.metrics.outages import Outage
 from topologies.metrics.verdict import Bottleneck, Check, Expectation, RunVerdict, State
 from topologies.spec.expectations import parse_expectations
+from underlay.wording import with_article
 
 _TIMED = ("not_recovered", "missed_deadline", "unavailable")
 """The checks that a late machine can fail through no fault of the protocol."""
@@ -113,6 +115,7 @@ def _victims(manifest: Manifest, outages: Sequence[Outage]) -> frozenset[str]:
 def _busiest(limits: Sequence[Limit], *resources: str) -> Bottleneck | None:
     for limit in limits:
         if limit.resource in resources:
-            name = limit.name if limit.resource in ("link", "processor") else limit.text.removeprefix("the ")
+            noun = NOUNS[limit.resource].format(with_article(limit.name))
+            name = limit.name if limit.resource in ("link", "processor") else noun
             return Bottleneck(name, limit.utilisation, limit.peak_utilisation, limit.peak_at_s)
     return None

@@ -30,8 +30,11 @@ def limit_of(
     shed_s: list[float],
     *,
     all_answered: bool,
-) -> str:
-    """In words. Empty if an open loop got all that it asked for. `shed_s` has the times of shed calls."""
+) -> tuple[str, tuple[str, ...]]:
+    """A description and the bottlenecks' names. Both are empty if an open loop got all that it asked for.
+
+    `shed_s` has the times of shed calls.
+    """
     trace = books.trace
     manifest, placed = trace.manifest, trace.schedule.clients
     cuts_s = {manifest.warmup_s, manifest.stop_s, *events_s}
@@ -64,10 +67,13 @@ def limit_of(
         else:
             name = text = "client.outstanding_max" if any(start_s <= t_s < end_s for t_s in shed_s) else ""
         found.setdefault(name, []).append((start_s, end_s, text))
-    longest = [max(each, key=lambda phase: phase[1] - phase[0]) for name, each in found.items() if name]
+    names = tuple(filter(None, found))
+    longest = [max(found[name], key=lambda phase: phase[1] - phase[0]) for name in names]
     if len(found) == 1:
-        return "".join(f"{text}{', apart from the stalls' if stalled else ''}" for _, _, text in longest)
-    return "; ".join(f"from {a} to {b} s {text}" for a, b, text in sorted(longest)[:NAMED_MAX])
+        return "".join(
+            f"{text}{', apart from the stalls' if stalled else ''}" for _, _, text in longest
+        ), names
+    return "; ".join(f"from {a} to {b} s {text}" for a, b, text in sorted(longest)[:NAMED_MAX]), names
 
 
 def _described(books: Books, limit: Limit, start_s: float, end_s: float) -> str:

@@ -65,6 +65,7 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     final_throughput_per_s: float | None = None
     first_trouble_s: float | None = None
     """The end of the first counted stall or failed call. For a stall from the warm-up, when it became one."""
+    bottlenecks: tuple[str, ...] = ()
 
 
 class StoreUse:
@@ -118,6 +119,9 @@ class StoreUse:
             available = availability(self.calls, self.stalls, trace.schedule.clients, edges_s)
         if available is not None and success_ratio is not None:  # calls also fail between answered ones
             available = min(available, round(success_ratio, 6))
+        limit, bottlenecks = limit_of(
+            self._books, events_s, self.stalled, shed_s, all_answered=len(answered) == len(calls)
+        )
         return Clients(
             calls=len(calls),
             answered=len(answered),
@@ -141,12 +145,11 @@ class StoreUse:
             propagation_max_s=percentile(spread_s, 1.0),
             unpropagated=sum(t_s == inf for _, t_s in spread),
             writes_lost=self.history.writes_lost,
-            limit=limit_of(
-                self._books, events_s, self.stalled, shed_s, all_answered=len(answered) == len(calls)
-            ),
+            limit=limit,
             series=self._series(),
             final_throughput_per_s=self._final_throughput_per_s(),
             first_trouble_s=self._first_trouble_s(calls),
+            bottlenecks=bottlenecks,
         )
 
     @cached_property

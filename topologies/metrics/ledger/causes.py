@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from topologies.metrics.ledger.resources import PHRASES
+from topologies.metrics.ledger.resources import NOUNS
 from topologies.metrics.outages import Outage
 
 CAUSES: dict[str, str] = {
@@ -14,7 +14,7 @@ CAUSES: dict[str, str] = {
     "cut-later": "{}, though only after the deadline",
     "out-of-range": "{} was out of range",
     "handover": "{} was between access points",
-    **{kind: f"{phrase} was saturated" for kind, phrase in PHRASES.items()},
+    **{kind: f"the {noun} was saturated" for kind, noun in NOUNS.items()},
     "air": "frames were lost on the link {}",
     "air-route": "frames were lost on the route {}",
     "air-anywhere": "frames were lost somewhere on its route",

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.causes import CAUSES, Finding
 from topologies.metrics.ledger.totals import Reason
-from topologies.metrics.naming import describe_outage
+from topologies.metrics.naming import describe_outage, filled
 from topologies.metrics.outages import Outage
 from underlay.support.intervals import Period, union, within
 from underlay.wording import abridged_list, with_article
@@ -60,8 +60,7 @@ def clause(findings: Iterable[Finding]) -> str:
     else:
         lost = [fault.subject for each in ranked for fault in each.faults if cause == "disk-lost"]
         places = list(dict.fromkeys(lost or (each.place for each in ranked)))
-        template = CAUSES[cause].replace("the link {}", "the links {}" if places[1:] else "the link {}")
-        text = _agreeing(template.format(_named(places)), places)
+        text = filled(CAUSES[cause], _named(places), plural=len(places) > 1)
     behind: defaultdict[str, Counter[Finding]] = defaultdict(Counter)
     for finding, count in counts.items():
         if finding.behind and finding.behind.cause != "unknown":
@@ -82,11 +81,9 @@ def _faults(faults: Sequence[Outage]) -> str:
         kinds.setdefault((fault.kind, fault.detail), []).append(fault)
     clauses = []
     for alike in list(kinds.values())[:2]:
-        subjects = list(dict.fromkeys(each.subject for each in alike))[
-            : 1 if alike[0].kind == "partition" else None
-        ]
-        text = describe_outage(replace(alike[0], subject=_named(subjects)))
-        clauses.append(_agreeing(text.replace("the link ", "the links ") if subjects[1:] else text, subjects))
+        named = alike[:1] if alike[0].kind == "partition" else alike
+        subjects = list(dict.fromkeys(each.subject for each in named))
+        clauses.append(describe_outage(replace(alike[0], subject=_named(subjects)), plural=len(subjects) > 1))
     return " and ".join(clauses)
 
 
@@ -99,16 +96,6 @@ def _named(places: Sequence[str]) -> str:
         return abridged_list([with_article(place) for place in places], _NAMED_MAX)
     *first, last = map(with_article, sorted(places))
     return f"{', '.join(first)} and {last}" if first else last
-
-
-def _agreeing(text: str, places: Sequence[str]) -> str:
-    """Put the verb into the plural if several places are the subject."""
-    subject = _named(places)
-    if places[1:] and text.startswith(f"the disk of {subject} was "):
-        return text.replace(f"the disk of {subject} was ", f"the disks of {subject} were ")
-    if places[1:] and text.removeprefix("the links ").startswith(subject):
-        return text.replace(f"{subject} was ", f"{subject} were ", 1)
-    return text
 
 
 def _group(finding: Finding, sources: Set[str]) -> str:

@@ -38,12 +38,12 @@ _CANDIDATES = 4
 """Work that waits moves to later seconds, so the largest sum need not be the busiest resource."""
 
 Kind = Literal["link", "channel", "duty-cycle", "processor", "disk"]
-PHRASES: dict[str, str] = {
-    "link": "the link {}",
-    "channel": "the radio channel at {}",
-    "duty-cycle": "the duty cycle of {}",
-    "processor": "the processor of {}",
-    "disk": "the disk of {}",
+NOUNS: dict[str, str] = {
+    "link": "link {}",
+    "channel": "radio channel at {}",
+    "duty-cycle": "duty cycle of {}",
+    "processor": "processor of {}",
+    "disk": "disk of {}",
 }
 ALL_MEMBERS = "all its members"
 
@@ -266,7 +266,7 @@ class Resources:
         return Limit(
             resource=resource.kind,
             name=resource.name,
-            text=PHRASES[resource.kind].format(with_article(resource.name)),
+            text="the " + NOUNS[resource.kind].format(with_article(resource.name)),
             utilisation=round(length(periods) / (stop_s - start_s), 6),
             peak_utilisation=shares[peak_s],
             peak_at_s=float(peak_s),

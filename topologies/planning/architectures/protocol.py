@@ -10,6 +10,7 @@ from topologies.planning.experiment import PORTS, Experiment
 from topologies.protocols.guard import GuardedNode
 from topologies.protocols.loading import load
 from topologies.protocols.wire import carries_payload
+from topologies.rules.workloads import BROADCAST_STORM
 from topologies.spec.protocols import PROTOCOL, ProtocolOptions
 from underlay.plan import DevicePlan
 
@@ -20,13 +21,14 @@ def deploy(experiment: Experiment) -> Deployment:
     assert isinstance(options, ProtocolOptions)
     roles = {name: role for name, role in experiment.topology.roles.items() if role != "storage"}
     neighbours, _ = peers_of(experiment)
+    quiet = BROADCAST_STORM.code in experiment.spec.ignore
     devices = {}
     for name in roles:
         placement = experiment.placement(
             name, roles, tuple(each for each in neighbours[name] if each in roles)
         )
         devices[name] = DevicePlan(
-            nodes=(experiment.node(partial(GuardedNode, source, options.values, placement)),)
+            nodes=(experiment.node(partial(GuardedNode, source, options.values, placement, quiet=quiet)),)
         )
     twins = load(source).wire.protocol.types
     datagrams, streamed = (

@@ -121,7 +121,7 @@ def _contenders(plan: QuestionPlan, comparison: Comparison) -> dict[str, list[Co
 
     def contender(choice: str, runs: Sequence[Run]) -> Contender:
         instead = plan.settings.instead.get(choice, {})
-        rows = (run.summary.row for run in runs)
+        rows = (run.summary.row | {"bottlenecks": run.summary.bottlenecks} for run in runs)
         read = (row | {name: row.get(other) for name, other in instead.items()} for row in rows)
         valid = Contender(
             choice, [RunRow(choice, {}, row["seed"], 1.0, row) for row in read]

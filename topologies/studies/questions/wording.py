@@ -53,12 +53,10 @@ def lines(question: QuestionSettings, cases: Cases) -> list[Line]:
     answer, confidence, *others = (_yes_or_no if question.yes_if else _best)(question, cases)
     delivery = next((_DELIVERY[name] for name in deciding_figures(question) if name in _DELIVERY), None)
     reasons = list(_reasons(cases[AS_WRITTEN], delivery))
-    known = {main_limit(each.runs).partition(",")[0] for each in cases[AS_WRITTEN]}
+    known = {name for each in cases[AS_WRITTEN] for name in _bottlenecks(each)}
     for case, choices in cases.items():
-        limits = [(each.name, text) for each in choices if (text := main_limit(each.runs))]
-        if new := [(name, text) for name, text in limits if text.partition(",")[0] not in known]:
-            name, text = new[-1]
-            reasons.append(f"Bottleneck in {name}, with {case}: {text}.")
+        if new := [each for each in choices if not known.issuperset(_bottlenecks(each))]:
+            reasons.append(f"Bottleneck in {new[-1].name}, with {case}: {main_limit(new[-1].runs)}.")
     shown = [
         f"{noun[0].upper()}{noun[1:]}: {_means(cases[AS_WRITTEN], figure)}."
         for name, figure in criteria(question).items()
@@ -66,6 +64,12 @@ def lines(question: QuestionSettings, cases: Cases) -> list[Line]:
     ]
     found = [answer, ("Also", " ".join(shown)), confidence, ("Why", " ".join(reasons)), *others]
     return [(heading, text) for heading, text in (*found, *_broken(cases)) if text]
+
+
+def _bottlenecks(choice: Contender) -> Sequence[str]:
+    """Those of the run that `main_limit` describes."""
+    limit = main_limit(choice.runs)
+    return next((run.row.get("bottlenecks", ()) for run in choice.runs if run.row.get("limit") == limit), ())
 
 
 def deciding_figures(question: QuestionSettings) -> list[str]:
