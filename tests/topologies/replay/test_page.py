@@ -103,7 +103,7 @@ def test_a_deposed_leader_a_late_write_and_a_missing_observation_are_told(browse
     assert browser.value("(s => s.scrollHeight <= s.clientHeight)(document.querySelector('#state'))")
     says(browser, "#list", "late or lost in storage")
     follow(browser, "cam2:20")
-    says(browser, "#card", "cam2:20 was due, and was not generated")
+    says(browser, "#card", "cam2:20 was due, but was not generated")
     hosts = [
         complex(*each["way"][0][1:]) for each in data_of(browser)["devices"] if each["role"] == "storage"
     ]
