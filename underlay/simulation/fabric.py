@@ -1,4 +1,4 @@
-"""The simulation's implementation of `underlay.plan.Fabric`."""
+"""The fabric that runs plans in simulation."""
 
 from __future__ import annotations
 
