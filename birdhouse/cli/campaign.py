@@ -86,7 +86,7 @@ def campaign(
     show_all: AllOption = False,
     dilation: DilationOption = None,
 ) -> None:
-    """Run many seeds and fault schedules, find the worst, and shrink those that fail.
+    """Run many seeds and fault schedules, and reduce failing runs to the fewest faults.
 
     The exit code is 3 if a run violates a guarantee, raises an error or misses an expectation.
     After an interrupt, the same command resumes the campaign.

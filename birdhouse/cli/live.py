@@ -95,13 +95,13 @@ def fault(
     **parameters: Any,
 ) -> None:
     """Inject or end a fault in the running network."""
-    from topologies.rules.runs import FAULT_SKIPPED
+    from topologies.rules.specs import FAULT_NO_EFFECT
 
     options = {"for_s": for_s, "changes": single_settings(changes) if changes else None, **parameters}
     given = {key: value for key, value in options.items() if value is not None}
     done = topologies.fault(verb, run=in_run, **_target_keys(verb, targets or []), **given)
     if done.warning:
-        report([FAULT_SKIPPED(done.warning)])
+        report([FAULT_NO_EFFECT(done.warning)])
     if as_json:
         print_json_result(done)
     else:

@@ -71,7 +71,12 @@ def test_a_new_architecture_delivers_and_obeys_its_options(checkout):
 
 
 def test_a_new_profile_limits_its_links(checkout):
-    assert "of its 7.68 kbit/s" in " ".join(follow("Add a profile", checkout).split())
+    follow("Add a profile", checkout)
+    found = json.loads(
+        birdhouse(checkout, "check", "my.toml", "--set", "links.radio.profile=serial", "--json")
+    )["diagnostics"]
+    (overload,) = (each for each in found if each["code"] == "link-overloaded")
+    assert overload["message"].endswith("7.68")
 
 
 def test_a_new_link_key_holds_packets_back_on_both_fabrics(checkout):

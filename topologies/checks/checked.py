@@ -11,7 +11,7 @@ from topologies.notebook_view import Displayed, View
 from topologies.spec.code import Code
 from underlay.diagnostics import Diagnostic, texts
 from underlay.faults import AnyFault, describe
-from underlay.wording import abridged_list
+from underlay.wording import abridged_list, counted
 
 DEVICES_SHOWN = 8
 FAULTS_SHOWN = 12
@@ -91,17 +91,21 @@ def check_rows(checked: Checked) -> list[tuple[str, Sequence[str]]]:
 def _network_rows(checked: Checked) -> dict[str, Sequence[str]]:
     sink_at = _listed([_device(checked, name) for name in checked.sink_at])
     counts = ", ".join(f"{count:,} {kind}" for kind, count in checked.observations.items())
-    weak = [f"{_device(checked, name)} cuts off {n}" for name, n in checked.single_points_of_failure.items()]
+    weak = [
+        f"losing {_device(checked, name)} disconnects {counted(n, 'birdhouse')}"
+        for name, n in checked.single_points_of_failure.items()
+    ]
     faults = [f"{fault['at_s']:g} s  {_fault_text(fault)}" for fault in checked.faults[:FAULTS_SHOWN]]
     if more := checked.faults[FAULTS_SHOWN:]:
         faults.append(f"and {len(more)} more until {more[-1]['at_s']:g} s (--json lists all)")
     return {
         "network": [
-            f"{checked.birdhouses} birdhouses, {checked.relays} relays, hub, sink; {checked.links} links, "
-            f"{checked.channels} channels; up to {checked.hops_max} hops to the sink"
+            f"{counted(checked.birdhouses, 'birdhouse')}, {counted(checked.relays, 'relay')}, hub, sink; "
+            f"{counted(checked.links, 'link')}, {counted(checked.channels, 'channel')}; "
+            f"up to {counted(checked.hops_max, 'hop')} to the sink"
         ],
-        "hub": [f"{_device(checked, checked.hub)}: {checked.hub_reason}"],
-        "sink": [f"{_device(checked, checked.sink)}, attached to {sink_at}: {checked.sink_reason}"],
+        "hub": [f"{_device(checked, checked.hub)} ({checked.hub_reason})"],
+        "sink": [f"{_device(checked, checked.sink)}, attached to {sink_at} ({checked.sink_reason})"],
         "taken from the file": checked.taken,
         "not used": checked.left,
         "motion": checked.motion,

@@ -135,7 +135,7 @@ def reason_line(reason: Reason, scheduled: int) -> str:
 def reason_details(reason: Reason) -> Iterator[str]:
     fates = ", ".join(f"{count:,} {FATE_WORDS[fate]}" for fate, count in reason.fates.items())
     due = f"{reason.start_s:.1f}" + (f" to {reason.end_s:.1f}" if reason.end_s > reason.start_s else "")
-    yield f"{fates}; {_names(reason.kinds)}; due {due} s, such as {reason.example}"
+    yield f"{fates}; {_names(reason.kinds)}; scheduled at {due} s, such as {reason.example}"
     if reason.waiting_at:
         yield f"waiting at: {_names(reason.waiting_at)}"
     if reason.faults:

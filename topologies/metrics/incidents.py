@@ -10,6 +10,7 @@ from topologies.metrics.energy import EnergyUse
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 from topologies.rules import runs as rules
+from topologies.rules.specs import FAULT_NO_EFFECT
 from underlay.diagnostics import Diagnostic, Rule
 from underlay.wording import abridged_list
 
@@ -18,6 +19,12 @@ def first_of(rule: Rule, events: Sequence[str]) -> Iterator[Diagnostic]:
     """One diagnostic for any number of similar events."""
     if events:
         yield rule(abridged_list(events, 2), magnitude=len(events))
+
+
+def skipped_faults(trace: TraceData) -> Iterator[Diagnostic]:
+    """Faults without effect, unless the check of the spec has already warned about them."""
+    if all(each.code != FAULT_NO_EFFECT.code for each in trace.manifest.diagnostics):
+        yield from first_of(FAULT_NO_EFFECT, trace.skipped_faults)
 
 
 def unstarted_groups(trace: TraceData, storage_outages: Sequence[Outage]) -> Iterator[Diagnostic]:

@@ -251,7 +251,7 @@ def summary_of(trace: TraceData) -> Summary:
     blamed = ranked_faults(each for each in books.accounts.misses if each.fate != "never_made")
     in_trace = [
         *trace.programs.diagnostics(),
-        *incidents.first_of(rules.FAULT_SKIPPED, trace.skipped_faults),
+        *incidents.skipped_faults(trace),
         *incidents.unstarted_groups(trace, behind),
         *books.accounts.resources.backlog_diagnostics(),
     ]

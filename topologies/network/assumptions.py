@@ -74,7 +74,7 @@ def _default_backhaul(
     described = {frozenset(link.between) for link in spec.link}
     described |= {_pair(edge) for edge in layout.edges if edge.wired or "profile" in edge.attributes}
     if bare := [link.name for link in cables if _pair(link) not in described]:
-        message = f"not set, so these links are {BackhaulLinks().profile} instead of radio"
+        message = f"not set, so these links are {BackhaulLinks().profile}"
         yield rules.DEFAULT_PROFILE(message, key="links.backhaul.profile", subjects=bare)
 
 

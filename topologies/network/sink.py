@@ -32,7 +32,7 @@ def default_attachment(spec: Spec, layout: Layout) -> Attachment:
         and not _is_on_a_channel(second, spec, names)
     ):
         return Attachment((names.hub, second), "the hub, and a backhaul relay for a second path")
-    return Attachment((names.hub,), "the hub")
+    return Attachment((names.hub,), "the default")
 
 
 def _second_path(layout: Layout, names: Roles) -> str:

@@ -145,7 +145,7 @@ def _with_interval(
     found = _entry(label, contenders, figure, priority)
     estimates = [_counted(each).estimate(figure) for each in contenders]
     if any(each is not None and each.basis in ("sample", "exact") for each in estimates):
-        words = {"equal": "all equal", "one run": "one run", "exact": "all sets"}
+        words = {"equal": "no spread", "one run": "one run", "exact": "all sets"}
         cells = [
             "–" if e is None else words.get(e.basis) or estimate_range(e, figure.format) for e in estimates
         ]

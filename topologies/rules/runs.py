@@ -14,7 +14,6 @@ CAPTURE_MISMATCH = Rule("capture-mismatch", "warning", "Packet captures contradi
 TRUNCATED_TRACE = Rule("truncated-trace", "warning", "The trace ends early, as after an interrupted copy.")
 
 PROCESS_DIED = Rule("process-died", "warning", "A process on a device exited unexpectedly.")
-FAULT_SKIPPED = Rule("fault-skipped", "warning", "A fault had no effect, like a restart of a running device.")
 OUTPUT_IGNORED = Rule("output-ignored", "warning", "A sink program printed lines that are not observations.")
 GROUP_NOT_STARTED = Rule("group-not-started", "warning", "A replica failed before its group had a leader.")
 UNSENT_BACKLOG = Rule("unsent-backlog", "warning", "Bytes and energy include frames that were still queued.")

@@ -38,7 +38,7 @@ RANGE_M = 40.0
 
 
 def at_hub(layout: Layout) -> Attachment:
-    return Attachment(tuple(place.name for place in layout.places if place.role == "hub"), "the hub")
+    return Attachment(tuple(place.name for place in layout.places if place.role == "hub"), "the default")
 
 
 class Shape(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True, tag_field="shape"):
@@ -71,7 +71,7 @@ class Shape(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             sink = next(place.name for place in places if place.role == "sink")
             edges += [Edge(device, sink) for device in self.sink_at]
             reason = "as in the file" + (" and network.sink_at" if self.sink_at else "")
-        hub_reason = base_layout.provenance.hub_reason or f"part of the shape {self.__struct_config__.tag}"
+        hub_reason = base_layout.provenance.hub_reason or f"created by the {self.__struct_config__.tag} shape"
         provenance = msgspec.structs.replace(
             base_layout.provenance,
             hub_reason=hub_reason,

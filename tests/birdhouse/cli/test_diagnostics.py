@@ -46,3 +46,10 @@ def test_an_unknown_code_is_rejected_first(command):
     result = birdhouse(f"{command} --ignore unused-kye")
     assert result.exit_code == 2
     assert "unused-key" in result.stderr
+
+
+def test_a_fault_without_effect_is_not_reported_again_after_the_run():
+    with Path("spec.toml").open("a", encoding="utf-8") as file:
+        file.write('\n[[fault]]\nkind = "restart"\ndevice = "cam1"\nat_s = 1\n')
+    found = json.loads(birdhouse(f"run {SIMULATE} --json --ignore unused-key").stdout)["diagnostics"]
+    assert [each["code"] for each in found if each["severity"] == "warning"] == ["fault-no-effect"]

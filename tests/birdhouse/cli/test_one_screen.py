@@ -8,7 +8,7 @@ from birdhouse.cli.one_screen import one_screen
 @pytest.mark.parametrize("name", ["star", "star, " + "key=value, " * 9])
 @pytest.mark.parametrize("size", [1, 20, 300])
 def test_it_fits_keeps_the_answer_and_counts_the_rows_it_hides(name, size):
-    rows = [{"runs of": name, **{f"figure {n}": "90.4 % (88.1–92.0)" for n in range(5)}}] * size
+    rows = [{"architecture": name, **{f"figure {n}": "90.4 % (88.1–92.0)" for n in range(5)}}] * size
     texts = ["Words and words. " * 6] * size
     lines = one_screen(rows, texts, ["Star wins.", *texts], "report: x").splitlines()
     assert len(lines) < 40
@@ -20,7 +20,9 @@ def test_it_fits_keeps_the_answer_and_counts_the_rows_it_hides(name, size):
 
 
 def test_long_labels_keep_the_architecture_and_the_values():
-    rows = [{"runs of": "star, links.radio.loss_ratio=0, links.backhaul.loss_ratio=0.3", "on time": "90 %"}]
+    rows = [
+        {"architecture": "star, links.radio.loss_ratio=0, links.backhaul.loss_ratio=0.3", "on time": "90 %"}
+    ]
     legend, _, row, *_ = one_screen(rows, [], ["Star wins."], "report: x").splitlines()
     assert legend.endswith("links.radio.loss_ratio, links.backhaul.loss_ratio.")
     assert row.split() == ["star,", "0,", "0.3", "90", "%"]

@@ -138,7 +138,7 @@ def test_the_short_side_is_that_of_the_paired_t_test_and_swapping_mirrors_the_re
     [
         ([0.0] * 4, "a and b are equal in each of 4 seeds"),
         ([0.2] * 4, "a is better than b by 20.0 points in each of 4 seeds"),
-        ([0.2], "a and b differ by 20.0 points in one seed"),
+        ([0.2], "a and b differ by 20.0 points in a single run"),
         ([0.002, -0.002] * 5, "a and b show no difference above 0.2 points"),
         ([0.12, -0.08] * 5, "a minus b is 2.0 points (-5.5 to 9.5); about 100 more seeds would be needed"),
     ],

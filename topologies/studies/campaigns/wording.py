@@ -105,8 +105,8 @@ def notes(campaign: CampaignFolder) -> Iterator[str]:
     if seeds == 1:
         yield "Single run. Use --seeds 10 for confidence intervals."
     else:
-        rare = f"up to {percent(unseen_share(seeds))} of all seeds"
-        yield f"{text}{seeds:,} seeds can miss an outage or a guarantee violation that affects {rare}."
+        rare = f"up to {percent(unseen_share(seeds))} of all runs"
+        yield f"{text}With {seeds:,} seeds, a problem that affects {rare} can go unnoticed."
     if campaign.grid.design.fabric == "mininet":
         factors = [row.get("dilation") or 1 for row in campaign.rows()]
         if max(factors, default=1) > 1:
@@ -133,7 +133,7 @@ def cell_rows(campaign: CampaignFolder) -> list[Row]:
     counts, figures = campaign.counts, _shown_figures(campaign)
     return [
         {
-            "runs of": cell.condition.label(),
+            "architecture": cell.condition.label(),
             **{FIGURES[name]: str(cell.figures.get(name, "–")) for name in figures[:2]},
             **{key: cell.counts[key] for key in ("failed", *STATES) if counts[key]},
             **{FIGURES[name]: str(cell.figures.get(name, "–")) for name in figures[2:]},
