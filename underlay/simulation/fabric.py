@@ -1,4 +1,4 @@
-"""The fabric that runs plans in simulation."""
+"""The simulation's implementation of `underlay.plan.Fabric`."""
 
 from __future__ import annotations
 

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 
 class Emulation:
-    """Runs plans on Mininet."""
+    """Runs plans on Mininet (`underlay.plan.Fabric`)."""
 
     name = "mininet"
 
