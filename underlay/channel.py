@@ -9,9 +9,11 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections import defaultdict, deque
+from collections.abc import Iterable
 from random import Random
 
-from underlay.link import LOST, QUEUE_FULL, DutyCycle, LinkSpec, LossProcess, SendQueue
+from underlay.link import LOST, QUEUE_FULL, DutyCycle, LinkSpec, SendQueue
+from underlay.loss import CommonLoss, loss_process, remaining_ratio
 from underlay.radio.coverage import Coverage
 from underlay.radio.draws import draw
 
@@ -35,6 +37,9 @@ class ChannelBase(ABC):
         self.spec = spec
         self.duty_cycle_ratio = min(duty_cycle_ratio, spec.duty_cycle_ratio)
         self._hearers: dict[tuple[str, str], _Hearer] = {}
+        self._pair_specs: dict[tuple[str, str], LinkSpec] = {}
+        self._common: LinkSpec | None = None
+        self._common_of: dict[str, CommonLoss] = {}
         self.frames: dict[str, int] = {}
         self.bytes_on_air: dict[str, int] = {}
         self.data_bytes: dict[str, int] = {}
@@ -46,9 +51,25 @@ class ChannelBase(ABC):
         self._addressed_s: defaultdict[tuple[str, str | None], float] = defaultdict(float)
         """Airtime by sender and addressee. None is everybody."""
 
+    def set_losses(self, common: LinkSpec | None, pair_specs: Iterable[tuple[str, str, LinkSpec]]) -> None:
+        """Use these fields of a `Channel` for the hearers that are added from now on."""
+        self._common = common
+        self._pair_specs = {(sender, hearer): spec for sender, hearer, spec in pair_specs}
+
     def add_hearer(self, sender: str, hearer: str, rng: Random, spec: LinkSpec | None = None) -> None:
-        """Let `hearer` hear `sender`, with its own loss, delay and jitter (default: the channel's)."""
-        self._hearers[sender, hearer] = _Hearer(spec or self.spec, rng)
+        """Let `hearer` hear `sender`, with its own loss, delay and jitter (default: as planned).
+
+        The spec's `loss_ratio` includes the common loss. A pair that a fault gives less does not share it.
+        """
+        spec = spec or self._pair_specs.get((sender, hearer), self.spec)
+        common = None
+        if self._common is not None and spec.loss_ratio >= self._common.loss_ratio:
+            if sender not in self._common_of:
+                self._common_of[sender] = CommonLoss(self._common, f"{self._key}/{sender}")
+            common = self._common_of[sender]
+            spec = spec.changed({"loss_ratio": remaining_ratio(spec.loss_ratio, self._common.loss_ratio)})
+        key = f"{self._key}/{sender}/{hearer}" if self._key else None
+        self._hearers[sender, hearer] = _Hearer(spec, rng, key, common)
         self.lost.setdefault((sender, hearer), 0)
 
     def hearers(self, sender: str) -> list[str]:
@@ -229,17 +250,19 @@ class _Reservations:
 
 
 class _Hearer:
-    __slots__ = ("_delay_s", "_jitter_s", "_last_arrival_s", "_loss", "_random")
+    __slots__ = ("_common", "_delay_s", "_jitter_s", "_last_arrival_s", "_loss", "_random")
 
-    def __init__(self, spec: LinkSpec, rng: Random) -> None:
+    def __init__(self, spec: LinkSpec, rng: Random, key: str | None, common: CommonLoss | None) -> None:
+        self._common = common
         self._random = rng.random
         self._delay_s = (spec.delay_ms - spec.jitter_ms) * 1e-3
         self._jitter_s = 2e-3 * spec.jitter_ms
         self._last_arrival_s = 0.0
-        self._loss = LossProcess(spec.loss_ratio, spec.burst_frames, rng) if spec.loss_ratio else None
+        self._loss = loss_process(spec, rng, key)
 
     def arrival_s(self, end_s: float, fragments: int) -> float:
-        if self._loss is not None and self._loss.lost(fragments):
+        lost = self._loss is not None and self._loss.lost(fragments, end_s)
+        if (self._common is not None and self._common.lost(fragments, end_s)) or lost:
             return LOST
         arrival_s = max(end_s + self._delay_s + self._jitter_s * self._random(), self._last_arrival_s)
         self._last_arrival_s = arrival_s

@@ -4,18 +4,22 @@ It models rate, queue, framing, delay, jitter and loss of one direction, without
 packets. The link compresses their headers, fragments them, and adds framing to each fragment. Jitter never
 reorders packets.
 
-Loss follows Gilbert (1960) and Elliott (1963): see `LossProcess`.
+`underlay.loss` decides which frames are lost.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
 from collections import deque
-from math import inf, log, log1p
+from collections.abc import Mapping
+from math import inf
 from random import Random
 from typing import Annotated, Any, get_args, get_type_hints
 
 import msgspec
+
+from underlay.loss import LossProcess as LossProcess  # noqa: PLC0414 (released under this name)
+from underlay.loss import arrival_ratio, loss_process
 
 LOST = -1.0
 """In place of an arrival time: the packet was transmitted and lost."""
@@ -73,7 +77,7 @@ class LinkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         int, Key("Framing of each fragment: headers, preamble, acknowledgement.", 0, 10_000, symmetric=True)
     ] = 0
     opportunities_ms: tuple[float, ...] = ()
-    """Optional recorded trace of delivery opportunities (ms from its start, ascending; one fragment each),
+    """Optional recorded trace of delivery opportunities (ms from its start, ascending),
     repeated with the period of its last entry (Mahimahi, USENIX ATC 2015). Replaces `rate_kbps`."""
     duty_cycle_ratio: Annotated[
         float,
@@ -88,12 +92,30 @@ class LinkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     elided_bytes: Annotated[
         int, Key("Bytes of each IP packet that header compression saves.", 0, 1000, symmetric=True)
     ] = 0
+    fade_s: Annotated[
+        float, Key("Mean duration of a fade, which loses all frames. 0 makes losses independent.", 0.0, 1e9)
+    ] = 0.0
+    outage_ratio: Annotated[
+        float, Key("The share of `loss_ratio` that is due to long outages.", 0.0, 1.0)
+    ] = 0.0
+    outage_s: Annotated[
+        float, Key("Mean duration of an outage. The default of 60 is assumed.", 0.001, 1e9)
+    ] = 60.0
+    outage_shape: Annotated[
+        float,
+        Key("Tail index of outage durations: lower means more very long ones. 2 is assumed.", 1.1, 100.0),
+    ] = 2.0
+    opportunity_bytes: Annotated[
+        int, Key("Bytes that one entry of a trace delivers. 0 means one fragment of any size.", 0, 1 << 20)
+    ] = 1500
 
     def __post_init__(self) -> None:
         for name, key in LINK_KEYS.items():
             key.check(name, getattr(self, name))
         if self.jitter_ms > self.delay_ms:
             raise ValueError(f"jitter_ms = {self.jitter_ms} exceeds delay_ms = {self.delay_ms}")
+        if 0.0 < self.fade_s < _FADE_MIN_S:
+            raise ValueError(f"fade_s must be 0, or at least {_FADE_MIN_S:f}")
         if self.opportunities_ms and (
             list(self.opportunities_ms) != sorted(self.opportunities_ms) or self.opportunities_ms[-1] <= 0
         ):
@@ -102,6 +124,32 @@ class LinkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def given(self) -> dict[str, Any]:
         """The link keys whose value is not the default."""
         return {name: value for name in LINK_KEYS if (value := getattr(self, name)) != getattr(_IDEAL, name)}
+
+    def changed(self, given: Mapping[str, Any]) -> LinkSpec:
+        """A copy with other values, as a spec's table gives them. Raises ValueError."""
+        if given.get("fade_s") and given.get("burst_frames", 1.0) > 1.0:
+            raise ValueError("set either fade_s or burst_frames, not both")
+        kept = without_replaced({name: getattr(self, name) for name in LinkSpec.__struct_fields__}, given)
+        return LinkSpec(**{**kept, **given})
+
+    @property
+    def fades(self) -> bool:
+        """Whether losses come in fades. Bursts of frames take precedence."""
+        return self.fade_s > 0.0 and self.burst_frames == 1.0
+
+    @property
+    def fragment_interval_s(self) -> float:
+        """The mean time from one full fragment of a packet to the next."""
+        if self.opportunities_ms:
+            return 1.0 / self.trace_packets_per_s(self.mtu_bytes)
+        return self.frame_bytes * 8e-3 / self.rate_kbps / self.duty_cycle_ratio
+
+    def trace_packets_per_s(self, size_bytes: int) -> float:
+        """How many IP packets of that size `opportunities_ms` delivers, on average."""
+        per_s = len(self.opportunities_ms) / self.opportunities_ms[-1] * 1e3
+        if self.opportunity_bytes:
+            return per_s * self.opportunity_bytes / self.compressed_bytes(size_bytes)
+        return per_s / self.fragments(size_bytes)
 
     @property
     def frame_bytes(self) -> int:
@@ -118,8 +166,7 @@ class LinkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def arrival_ratio(self, size_bytes: int) -> float:
         """Probability that all fragments of an IP packet of that size arrive."""
-        enter, _ = _transitions(self.loss_ratio, self.burst_frames)
-        return float((1.0 - self.loss_ratio) * (1.0 - enter) ** (self.fragments(size_bytes) - 1))
+        return arrival_ratio(self, self.fragments(size_bytes))
 
     def bytes_on_air(self, size_bytes: int) -> int:
         """Bytes transmitted for an IP packet of that size, framing included."""
@@ -140,64 +187,16 @@ LINK_KEYS: dict[str, Key] = {
     name: each for name, hint in _DECLARED.items() for each in get_args(hint) if isinstance(each, Key)
 }
 WHOLE_LINK_KEYS = [name for name in LINK_KEYS if get_args(_DECLARED[name])[0] is int]
+_BURST_KEYS = ("burst_frames", "fade_s")
+LOSS_KEYS = ("loss_ratio", *_BURST_KEYS, "outage_ratio", "outage_s", "outage_shape")
+_FADE_MIN_S = 1e-6
 _IDEAL = LinkSpec()
 
 
-class LossProcess:
-    """Gilbert-Elliott loss with one step per fragment.
-
-    Radio links lose frames in bursts, and a burst defeats retransmissions that independent losses would not.
-    So the link is either good and loses nothing, or bad and loses everything. After each fragment it leaves
-    the bad state with probability r = 1/B, and enters it with p = r L / (1 - L). Bursts then have the mean
-    length B (`burst_frames`), and the share L (`loss_ratio`) of all fragments is lost, whatever B is. With
-    L = 0.1 and B = 5, runs of 45 good fragments alternate with runs of 5 lost ones, on average.
-
-    Independent losses already form bursts of mean length 1 / (1 - L), so a smaller B counts as that. The
-    state changes with fragments and not with time: a burst does not end while the link is idle.
-
-    Each state's geometric duration is drawn when the state begins, so most packets need no random number.
-    """
-
-    __slots__ = ("_bad", "_left", "_log_stay_bad", "_log_stay_good", "_random")
-
-    def __init__(self, loss_ratio: float, burst_frames: float, rng: Random) -> None:
-        self._random = rng.random
-        enter, leave = _transitions(loss_ratio, burst_frames)
-        self._log_stay_bad = _log_of_staying(leave)
-        self._log_stay_good = _log_of_staying(enter)
-        self._bad = self._random() < loss_ratio
-        self._left = self._sojourn()
-
-    def lost(self, fragments: int) -> bool:
-        """Whether any of the next `fragments` frames is lost, which loses the packet they carry."""
-        if self._left > fragments:
-            self._left -= fragments
-            return self._bad
-        any_lost = False
-        for _ in range(fragments):
-            any_lost |= self._bad
-            self._left -= 1
-            if self._left == 0:
-                self._bad = not self._bad
-                self._left = self._sojourn()
-        return any_lost
-
-    def _sojourn(self) -> float:
-        """Draw the duration of the current state in frames, at least 1."""
-        log_stay = self._log_stay_bad if self._bad else self._log_stay_good
-        if log_stay == 0.0:
-            return inf
-        return 1 + log(1.0 - self._random()) // log_stay
-
-
-def _transitions(loss_ratio: float, burst_frames: float) -> tuple[float, float]:
-    """The probabilities of entering and of leaving the bad state."""
-    leave = min(1.0 / burst_frames, 1.0 - loss_ratio)
-    return 1.0 if loss_ratio >= 1.0 else leave * loss_ratio / (1.0 - loss_ratio), leave
-
-
-def _log_of_staying(probability_to_go: float) -> float:
-    return log1p(-probability_to_go) if probability_to_go < 1.0 else -inf
+def without_replaced(inherited: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
+    """The inherited link keys that still apply. `burst_frames` and `fade_s` replace each other."""
+    replaced = _BURST_KEYS if any(name in given for name in _BURST_KEYS) else ()
+    return {name: value for name, value in inherited.items() if name not in replaced}
 
 
 class SendQueue:
@@ -266,19 +265,23 @@ class LinkModel:
 
     Args:
         duty: shared by all links of the sending device; only links with a duty cycle below 1 use it.
+        key: names the run and the direction, and decides its fades. By default it is drawn from `rng`.
     """
 
     __slots__ = (
-        "_busy_until_s", "_delay_s", "_duty", "_jitter_s", "_last_arrival_s", "_loss", "_mtu_bytes",
+        "_busy_until_s", "_delay_s", "_duty", "_jitter_s", "_key", "_last_arrival_s", "_loss", "_mtu_bytes",
         "_next_opportunity", "_overhead_bytes", "_queue", "_random", "_rate_only", "_s_per_byte",
-        "_uncounted", "airtime_s", "bytes_on_air", "cut", "data_bytes", "frames", "lost", "queue_dropped",
-        "spec",
+        "_spare_bytes", "_uncounted", "airtime_s", "bytes_on_air", "cut", "data_bytes", "frames", "lost",
+        "queue_dropped", "spec",
     )  # fmt: skip
 
-    def __init__(self, spec: LinkSpec, rng: Random, duty: DutyCycle | None = None) -> None:
+    def __init__(
+        self, spec: LinkSpec, rng: Random, duty: DutyCycle | None = None, key: str | None = None
+    ) -> None:
+        self._key = key
         self._busy_until_s = 0.0
         self._last_arrival_s = 0.0
-        self._next_opportunity = 0
+        self._next_opportunity = self._spare_bytes = 0
         self._duty = duty or DutyCycle()
         # Made on first use: most links of a large network never need them.
         self._queue: SendQueue | None = None
@@ -297,7 +300,7 @@ class LinkModel:
         self._rate_only = not spec.opportunities_ms and spec.duty_cycle_ratio == 1.0
         self._mtu_bytes = spec.mtu_bytes
         self._overhead_bytes = spec.overhead_bytes
-        self._loss = LossProcess(spec.loss_ratio, spec.burst_frames, rng) if spec.loss_ratio else None
+        self._loss = loss_process(spec, rng, self._key)
 
     def arrival_of(self, now_s: float, size_bytes: int, data: bool = False) -> float:
         """Send an IP packet at `now_s`; return its arrival time, `LOST` or `QUEUE_FULL`.
@@ -315,7 +318,7 @@ class LinkModel:
             self.bytes_on_air += on_air
             if data:
                 self.data_bytes += on_air
-            if self._loss is not None and self._loss.lost(fragments):
+            if self._loss is not None and self._loss.lost(fragments, sent_s):
                 self.lost += 1
                 return LOST
         else:
@@ -356,13 +359,13 @@ class LinkModel:
         start_s = max(now_s, self._busy_until_s, self._duty.ready_s if limited else 0.0)
         self._queue.add(now_s, start_s, size_bytes)
         if spec.opportunities_ms:
-            sent_s = self._take_opportunities(start_s, fragments)
+            sent_s = self._take_opportunities(start_s, size_bytes)
             airtime_s = sent_s - start_s
         else:
             airtime_s = on_air * self._s_per_byte
             sent_s = start_s + airtime_s + (spec.silence_s(size_bytes) if limited else 0.0)
         self._busy_until_s = sent_s
-        lost = self._loss is not None and self._loss.lost(fragments)
+        lost = self._loss is not None and self._loss.lost(fragments, sent_s)
         if limited:
             self._duty.charge(start_s, on_air * self._s_per_byte, spec.duty_cycle_ratio)
             if self._uncounted is None:
@@ -380,17 +383,25 @@ class LinkModel:
         self.airtime_s += airtime_s
         self.lost += lost
 
-    def _take_opportunities(self, start_s: float, fragments: int) -> float:
-        """Use the next `fragments` delivery opportunities; returns the time of the last.
+    def _take_opportunities(self, start_s: float, size_bytes: int) -> float:
+        """Use the next delivery opportunities for a packet; returns the time of the last.
 
-        They are used by index, because a trace repeats a time for each packet that fits into it.
+        As in Mahimahi, waiting packets share an opportunity, a packet may span several, and bytes that no
+        packet waits for are wasted. Opportunities are used by index, because a trace may repeat a time.
         """
-        trace = self.spec.opportunities_ms
+        spec, trace = self.spec, self.spec.opportunities_ms
         period_ms = trace[-1]
         if start_s > self._busy_until_s:  # opportunities passed unused
             whole, rest_ms = divmod(start_s * 1e3, period_ms)
             first = int(whole) * len(trace) + bisect_right(trace, rest_ms)
             self._next_opportunity = max(self._next_opportunity, first)
-        self._next_opportunity += fragments
+            self._spare_bytes = 0
+        if spec.opportunity_bytes:
+            needed_bytes = max(1, spec.compressed_bytes(size_bytes)) - self._spare_bytes
+            taken = max(0, -(-needed_bytes // spec.opportunity_bytes))
+            self._spare_bytes = taken * spec.opportunity_bytes - needed_bytes
+        else:
+            taken = spec.fragments(size_bytes)
+        self._next_opportunity += taken
         periods, index = divmod(self._next_opportunity - 1, len(trace))
         return (periods * period_ms + trace[index]) * 1e-3

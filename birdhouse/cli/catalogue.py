@@ -39,6 +39,7 @@ def _profiles() -> list[Row]:
             "jitter_ms": profile.jitter_ms,
             "loss_ratio": profile.loss_ratio,
             "burst_frames": profile.burst_frames,
+            "fade_s": profile.fade_s,
             "mtu_bytes": profile.mtu_bytes,
             "radio": profile.radio,
         }

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated, Any, get_type_hints
 import msgspec
 from msgspec import Meta
 
-from topologies.spec.values import Kbps, Seconds, Table
-from underlay.link import LINK_KEYS, LinkSpec
+from topologies.spec.values import Globs, Kbps, Seconds, Table
+from underlay.link import LINK_KEYS, LOSS_KEYS, LinkSpec
 
 _TYPES = get_type_hints(LinkSpec)
 _RELEASED_TYPES = {
@@ -45,6 +45,7 @@ def _field(name: str) -> tuple[str, Any, None]:
 if TYPE_CHECKING:
     AllKeys = LinkValues
     DirectionKeys = LinkValues
+    LossKeys = LinkValues
 else:
     DirectionKeys = msgspec.defstruct(
         "DirectionKeys",
@@ -53,3 +54,17 @@ else:
         kw_only=True,
     )
     AllKeys = msgspec.defstruct("AllKeys", map(_field, LINK_KEYS), bases=(LinkValues,), kw_only=True)
+    LossKeys = msgspec.defstruct("LossKeys", map(_field, LOSS_KEYS), bases=(LinkValues,), kw_only=True)
+
+
+class CommonLossSettings(LossKeys, frozen=True, kw_only=True):
+    """The loss of each sender that all its receivers share. It is a part of each pair's `loss_ratio`."""
+
+
+class PairLossSettings(LossKeys, frozen=True, kw_only=True):
+    """The loss from some members of a channel to others. Later tables override earlier ones."""
+
+    sender: Globs
+    """The sending devices, as names or patterns."""
+    receiver: Globs
+    """The receiving devices, as names or patterns."""

@@ -6,7 +6,6 @@ from collections.abc import Collection
 from typing import TYPE_CHECKING, Annotated
 
 from msgspec import UNSET, Meta, UnsetType, field
-from msgspec.structs import replace
 
 from underlay.errors import InputError
 from underlay.faults.verb import DeviceFault, Effect, Fault, Key, LinkFault, Pair
@@ -86,7 +85,7 @@ class Degrade(LinkFault, frozen=True, tag="degrade"):
         for name, value in whole.items():
             if value % 1:
                 raise ValueError(f"{name} = {value} is not an integer")
-        return replace(spec, **self.changes | {name: int(value) for name, value in whole.items()})
+        return spec.changed(self.changes | {name: int(value) for name, value in whole.items()})
 
 
 class OneWayCut(Fault, frozen=True, tag="one-way-cut"):

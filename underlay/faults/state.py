@@ -40,7 +40,7 @@ from underlay.faults import (
     inverse_of,
 )
 from underlay.faults.verb import Effect, Pair
-from underlay.link import LinkSpec
+from underlay.link import LinkSpec, without_replaced
 from underlay.network import Network
 from underlay.trace import NODES, FaultApplied
 
@@ -165,7 +165,7 @@ class NetworkState:
         """`planned` with the changes in force between two neighbours. For each figure the newest wins."""
         changes: dict[str, float] = {}
         for fault in self.in_force(Degrade, a, b):
-            changes |= fault.changes
+            changes = without_replaced(changes, fault.changes) | fault.changes
         # Each fault is valid alone, but the jitter of one may exceed the delay of another.
         delay_ms = changes.get("delay_ms", planned.delay_ms)
         changes["jitter_ms"] = min(changes.get("jitter_ms", planned.jitter_ms), delay_ms)

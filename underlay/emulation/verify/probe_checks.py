@@ -177,8 +177,12 @@ class _Schedule:
             ]
         points.sort()
         asked = first.spec.rate_kbps
-        if trace_ms := first.spec.opportunities_ms:
-            asked = first.spec.bytes_on_air(first.size_bytes) * 8.0 * len(trace_ms) / trace_ms[-1]
+        if first.spec.opportunities_ms:
+            asked = (
+                first.spec.bytes_on_air(first.size_bytes)
+                * 8e-3
+                * first.spec.trace_packets_per_s(first.size_bytes)
+            )
         if len(points) < FRAMES_FOR_RATE:
             return _Rate(len(points), 0.0, asked, 0.0)
         s_per_bit = linear_regression(*zip(*points, strict=True)).slope

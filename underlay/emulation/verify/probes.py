@@ -125,7 +125,7 @@ def _stream(
     able_per_s = inf
     if spec.opportunities_ms:
         size_bytes = max(_SIZE_MIN_BYTES, min(_SIZE_MAX_BYTES, spec.mtu_bytes))
-        able_per_s = len(spec.opportunities_ms) / spec.opportunities_ms[-1] * 1e3 / senders
+        able_per_s = spec.trace_packets_per_s(size_bytes) / senders
     elif spec.rate_kbps < inf:
         fits_bytes = int(spec.rate_kbps * 125.0 / (per_s * senders)) - spec.overhead_bytes
         size_bytes = max(_SIZE_MIN_BYTES, min(_SIZE_MAX_BYTES, spec.mtu_bytes, fits_bytes))
@@ -161,6 +161,9 @@ def _scaled(spec: LinkSpec, time_scale: float, rate_scale: float) -> LinkSpec:
         delay_ms=spec.delay_ms / time_scale,
         jitter_ms=spec.jitter_ms / time_scale,
         duty_cycle_ratio=1.0,
+        # One fade or outage could take all probes. They meet the same mean loss, frame by frame.
+        fade_s=0.0,
+        outage_ratio=0.0,
         opportunities_ms=tuple(at_ms / (time_scale * rate_scale) for at_ms in spec.opportunities_ms),
     )
 
