@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import cache
 from math import isinf
 from pathlib import Path
 from typing import Any, Literal
@@ -36,6 +37,8 @@ class DeviceInfo(msgspec.Struct, frozen=True):
     """The name as a network file writes it, if that differs."""
     avoid_transit: bool = False
     """Whether routes pass through it only if there is no other path."""
+    forwards: bool = True
+    """False for a leaf, through which no route passes."""
 
 
 class LinkInfo(msgspec.Struct, frozen=True):
@@ -63,6 +66,8 @@ class LinkInfo(msgspec.Struct, frozen=True):
     """`rate_kbps`, `delay_ms` and `loss_ratio` from b to a, if the link is asymmetric."""
     other_keys: tuple[tuple[str, float], ...] = ()
     """Names and values of the link keys from a to b that have no field here and differ from their default."""
+    measured_loss: tuple[float, float] | None = None
+    """The mean loss of a survey or a trace, from a to b and back. `loss_ratio` does not include it."""
 
 
 class Way(msgspec.Struct, frozen=True):
@@ -220,15 +225,28 @@ def link_infos(network: Network) -> tuple[LinkInfo, ...]:
     """Links, then every pair of every channel."""
     infos = []
     for link in network.links:
-        fields, back = _fields_of(link.forward), link.backward
-        if back != link.forward:
-            fields |= {"asymmetric": True, "back": (_rate_kbps(back), back.delay_ms, back.loss_ratio)}
+        fields = _fields_of_both(link.forward, link.backward)
         infos.append(LinkInfo(link.name, link.a, link.b, link.profile, **fields))
+    fields_of = cache(_fields_of_both)  # a channel has many pairs, and few specs
     for channel in network.channels:
-        fields = _fields_of(channel.spec) | {"channel": True}
-        fields["duty_cycle_ratio"] = min(channel.spec.duty_cycle_ratio, channel.duty_cycle_ratio)
-        infos += [LinkInfo(channel.name, a, b, channel.profile, **fields) for a, b in channel.pairs]
+        duty = min(channel.spec.duty_cycle_ratio, channel.duty_cycle_ratio)
+        for a, b in channel.pairs:
+            fields = fields_of(channel.spec_between(a, b), channel.spec_between(b, a))
+            fields = fields | {"channel": True, "duty_cycle_ratio": duty}
+            infos.append(LinkInfo(channel.name, a, b, channel.profile, **fields))
+    losses = {(a, b): round(series.mean_loss_ratio(), 6) for a, b, series in network.measured}
+    for n, info in enumerate(infos):
+        there, back = losses.get((info.a, info.b)), losses.get((info.b, info.a))
+        if there is not None or back is not None:
+            infos[n] = msgspec.structs.replace(info, measured_loss=(there or 0.0, back or 0.0))
     return tuple(infos)
+
+
+def _fields_of_both(forward: LinkSpec, back: LinkSpec) -> dict[str, Any]:
+    fields = _fields_of(forward)
+    if back != forward:
+        fields |= {"asymmetric": True, "back": (_rate_kbps(back), back.delay_ms, back.loss_ratio)}
+    return fields
 
 
 def _fields_of(spec: LinkSpec) -> dict[str, Any]:

@@ -20,6 +20,7 @@ import msgspec
 
 from underlay.loss import LossProcess as LossProcess  # noqa: PLC0414 (released under this name)
 from underlay.loss import arrival_ratio, loss_process
+from underlay.radio.measured import Series
 
 LOST = -1.0
 """In place of an arrival time: the packet was transmitted and lost."""
@@ -108,6 +109,8 @@ class LinkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     opportunity_bytes: Annotated[
         int, Key("Bytes that one entry of a trace delivers. 0 means one fragment of any size.", 0, 1 << 20)
     ] = 1500
+    measured: Series | None = None
+    """A survey or a trace that decides which frames arrive. `loss_ratio` applies in addition."""
 
     def __post_init__(self) -> None:
         for name, key in LINK_KEYS.items():

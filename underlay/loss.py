@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
     from underlay.link import LinkSpec
+    from underlay.radio.measured import Series
 
 OUTAGE_SCALES = (1, 4, 16, 64, 256, 1024)
 """The relative mean durations of the layers that outages consist of."""
@@ -39,6 +40,8 @@ def loss_process(spec: LinkSpec, rng: Random, key: str | None = None) -> Loss | 
         rng: decides independent losses and bursts of frames.
         key: names the run and the direction, and decides fades and outages. By default it is drawn.
     """
+    if spec.measured is not None:
+        return MeasuredLoss(spec.measured, rng, loss_process(spec.changed({"measured": None}), rng, key))
     if not spec.loss_ratio:
         return None
     if spec.loss_ratio >= 1.0 or not (spec.fades or spec.outage_ratio):
@@ -184,6 +187,19 @@ class _Union:
                 return span
             from_s, until_s = max(from_s, span[1]), min(until_s, span[2])
         return False, from_s, until_s
+
+
+class MeasuredLoss:
+    """Loses packets independently at the ratio that was measured for their time, and those of `other`."""
+
+    def __init__(self, series: Series, rng: Random, other: Loss | None) -> None:
+        self._series = series
+        self._random = rng.random
+        self._other = other
+
+    def lost(self, fragments: int, time_s: float) -> bool:
+        lost = self._other is not None and self._other.lost(fragments, time_s)
+        return self._random() < self._series.loss_ratio(time_s, fragments) or lost
 
 
 class CommonLoss:

@@ -54,12 +54,24 @@ def model(seed: int = 0, **spec: Any) -> LinkModel:
         ),
         pytest.param(
             {"opportunities_ms": (2, 3, 10)},
+            [(0, 700), (1, 700), (1, 700), (1, 900), (1, 1)],
+            [2, 2, 3, 3, 10],
+            id="packets share an opportunity and span two",
+        ),
+        pytest.param(
+            {"opportunities_ms": (2, 3, 10), "overhead_bytes": 38},
+            [(0, 100), (2.5, 1500), (4, 1501)],
+            [2, 3, 12],
+            id="unused bytes of an opportunity are wasted, and framing takes none",
+        ),
+        pytest.param(
+            {"opportunities_ms": (2, 3, 10), "opportunity_bytes": 0},
             [(0, 100), (0, 100), (0, 100), (0, 100)],
             [2, 3, 10, 12],
             id="recorded opportunities, one packet each, repeated",
         ),
         pytest.param(
-            {"opportunities_ms": (2, 3, 10), "mtu_bytes": 100},
+            {"opportunities_ms": (2, 3, 10), "mtu_bytes": 100, "opportunity_bytes": 0},
             [(4, 250)],
             [13],
             id="an opportunity for each fragment",
@@ -85,6 +97,7 @@ def test_a_packet_arrives_when_the_model_says(
         ({"delay_ms": 1.0, "jitter_ms": 2.0}, "jitter_ms = 2.0 exceeds"),
         ({"loss_ratio": 1.5}, "loss_ratio"),
         ({"mtu_bytes": 1}, "mtu_bytes"),
+        ({"fade_s": 1e-300}, "fade_s"),
         ({"opportunities_ms": (3.0, 2.0)}, "ascend"),
     ],
 )

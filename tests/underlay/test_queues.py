@@ -78,7 +78,7 @@ def test_a_change_of_rate_does_not_change_the_room_in_the_queue(rate_kbps):
 
 
 def test_each_opportunity_carries_one_packet_also_where_times_repeat():
-    model = LinkModel(LinkSpec(opportunities_ms=(1, 1, 1, 7)), Random(0))
+    model = LinkModel(LinkSpec(opportunities_ms=(1, 1, 1, 7), opportunity_bytes=40), Random(0))
     expected_ms = [7 * period + at for period in range(300) for at in (1, 1, 1, 7)]
     assert [model.arrival_of(0.0, 40) * 1e3 for _ in expected_ms] == pytest.approx(expected_ms)
 

@@ -120,7 +120,12 @@ class Experiment(msgspec.Struct, frozen=True, dict=True):
             subscribers=self.subscribers,
             subscribes=self.subscribes(device),
             deliver_to=self.deliver_to(device),
+            forwards=device not in self._leaves,
         )
+
+    @cached_property
+    def _leaves(self) -> frozenset[str]:
+        return self.topology.network.leaves
 
     def default_capacity(self, usual_bytes: int) -> int:
         """Scale a buffer to the size of the pictures, which it must not evict before they are passed on."""
@@ -175,7 +180,8 @@ def build_experiment(
     File names are relative to `folder`. Pass `topology` to reuse a network that is already built.
     """
     topology = topology or build_topology(spec, folder)
-    if spec.route_metric == "signal" and any(channel.signal for channel in topology.network.channels):
+    has_signal = any(channel.signal for channel in topology.network.channels)
+    if spec.route_metric == "signal" and (has_signal or topology.network.measured):
         topology = replace(topology, network=weighed(topology.network, spec.seed))
     architecture, options = options_of(spec, name)
     protocol = None

@@ -139,4 +139,4 @@ def aggregation_tree(
 
 def _hops(network: Network, device: str) -> dict[str, int]:
     peers = network.neighbours()
-    return hops_from([(here, there) for here in peers for there in peers[here]], device)
+    return hops_from([(here, there) for here in peers for there in peers[here]], device, network.leaves)

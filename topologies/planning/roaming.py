@@ -112,7 +112,7 @@ def _check_connected(
                 hint="name the devices that serve its channels",
             )
     fixed = [edge for edge in topology.network.edges() if not any(end in stations for end in edge)]
-    reached = hops_from([*fixed, *served.items()], topology.sink)
+    reached = hops_from([*fixed, *served.items()], topology.sink, topology.network.leaves)
     for device in topology.roles:
         if device not in reached and device not in stations:
             raise InputError(

@@ -20,7 +20,7 @@ from underlay.faults.state import check_changes, directions
 from underlay.link import LinkSpec
 from underlay.network import Network
 
-_LINK_FIGURES = [name for name in LinkSpec.__struct_fields__ if name != "opportunities_ms"]
+_LINK_FIGURES = [name for name in LinkSpec.__struct_fields__ if name not in ("opportunities_ms", "measured")]
 
 
 @with_parameters(bounded=True)

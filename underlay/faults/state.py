@@ -316,7 +316,7 @@ def directions(network: Network, a: str, b: str) -> list[tuple[str, str, str, Li
     found = [(link.name, *pair, link.spec_from(pair[0])) for pair in both] if link else []
     for channel in network.channels:
         if any(pair in channel.pairs for pair in both):
-            found += [(channel.name, *pair, channel.spec) for pair in both]
+            found += [(channel.name, *pair, channel.spec_between(*pair)) for pair in both]
     return found
 
 

@@ -21,7 +21,9 @@ from underlay.link import LINK_KEYS, LinkModel, LinkSpec
 from underlay.radio.access_rules import Access
 
 BASE = {"rate_kbps": 100.0, "delay_ms": 200.0, "loss_ratio": 0.2}
-"""A link on which every key matters."""
+"""A link on which every key matters, with its entry in `NEEDS`."""
+OUTAGES = {"outage_ratio": 0.5, "outage_s": 0.1}
+NEEDS = {"outage_s": OUTAGES, "outage_shape": OUTAGES, "opportunity_bytes": {"opportunities_ms": (50.0,)}}
 STAR = 'network = { shape = "star", birdhouses = 2, sink_at = ["hub", "cam2"] }'
 PACKETS = [(n * 0.01, 1000) for n in range(100)]
 """Times and sizes. They overload the link."""
@@ -135,5 +137,7 @@ def on_a_channel_with_collisions(spec):
 @pytest.mark.parametrize("fates", [on_a_link, on_a_channel_with_turns, on_a_channel_with_collisions])
 def test_a_key_changes_the_fates_of_packets(name, fates):
     """The simulation and the ether share these three models."""
-    base = LinkSpec(**BASE)
-    assert fates(base) == fates(base) != fates(replace(base, **{name: sample(name)}))
+    base = LinkSpec(**BASE | NEEDS.get(name, {}))
+    applies = fates is on_a_link or not base.opportunities_ms  # channels have no traces
+    assert fates(base) == fates(base)
+    assert (fates(base) != fates(replace(base, **{name: sample(name)}))) == applies

@@ -96,7 +96,11 @@ def best_media(graph: Network) -> Media:
         (link.name, a, link.other(a), link.spec_from(a)) for link in graph.links for a in (link.a, link.b)
     ]
     for channel in graph.channels:
-        hops += [(channel.name, a, b, channel.spec) for pair in channel.pairs for a, b in (pair, pair[::-1])]
+        hops += [
+            (channel.name, a, b, channel.spec_between(a, b))
+            for pair in channel.pairs
+            for a, b in (pair, pair[::-1])
+        ]
     found: dict[str, dict[str, str]] = {device.name: {} for device in graph.devices}
     for medium, a, b, _ in sorted(hops, key=lambda hop: hop_weight(hop[3])):
         found[a].setdefault(b, medium)

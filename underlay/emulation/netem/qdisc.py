@@ -46,6 +46,8 @@ that are several fades apart, whereas a burst of frames would never end on an id
 
 def check_supported(spec: LinkSpec, key: str) -> None:
     """Raise InputError, naming `key` and the parameter, if netem does not support `spec`."""
+    if spec.measured:
+        raise _cannot("replay a measured link", key)
     if spec.opportunities_ms:
         raise _cannot("follow a recorded trace", f"{key}.opportunities_ms")
     if spec.duty_cycle_ratio < 1.0:

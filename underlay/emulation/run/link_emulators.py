@@ -116,7 +116,10 @@ class NetemEmulator(Netem):
     """Uses the kernel's netem on veth pairs."""
 
     link_class: ClassVar[type] = NetemLink
-    limitations: ClassVar[tuple[str, ...]] = ("netem cannot classify packets, so payload bytes are unknown",)
+    limitations: ClassVar[tuple[str, ...]] = (
+        "netem cannot classify packets, so payload bytes are unknown",
+        "netem has no fades, so their losses are independent",
+    )
     pids = ()
 
     @staticmethod

@@ -161,6 +161,7 @@ def _scaled(spec: LinkSpec, time_scale: float, rate_scale: float) -> LinkSpec:
         delay_ms=spec.delay_ms / time_scale,
         jitter_ms=spec.jitter_ms / time_scale,
         duty_cycle_ratio=1.0,
+        measured=None,
         # One fade or outage could take all probes. They meet the same mean loss, frame by frame.
         fade_s=0.0,
         outage_ratio=0.0,

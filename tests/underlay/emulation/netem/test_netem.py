@@ -36,6 +36,7 @@ LOSSY = msgspec.structs.replace(SHAKY, loss_ratio=0.05, burst_frames=3)
     ("spec", "key"),
     [
         (LinkSpec(opportunities_ms=(1.0, 2.0)), "a-b.opportunities_ms"),
+        (LinkSpec(loss_ratio=0.1, outage_ratio=0.5), "a-b.outage_ratio"),
         (LinkSpec(delay_ms=3000, jitter_ms=2148), "a-b.jitter_ms"),
         (LinkSpec(rate_kbps=5, duty_cycle_ratio=0.01), "a-b.duty_cycle_ratio"),
         (LinkSpec(mtu_bytes=102, overhead_bytes=23), "a-b.mtu_bytes"),
@@ -289,3 +290,9 @@ def test_a_run_that_lost_too_much_is_invalid() -> None:
     books.update(qdisc.Counters(frames=500, ip_bytes=9000, lost=500))
     ends = {("a-b", "a"): interface(tx_packets=500), ("a-b", "b"): interface(rx_packets=500)}
     assert "500 of 1000 frames lost, 60 to 148 expected" in verify_run([books], ends).reason
+
+
+def test_fades_become_independent_losses_with_the_same_mean() -> None:
+    fading = LinkSpec(loss_ratio=0.1, fade_s=0.05)
+    qdisc.check_supported(fading, "a-b")
+    assert qdisc.make(2, fading) == qdisc.make(2, LinkSpec(loss_ratio=0.1))

@@ -1,0 +1,64 @@
+"""Applies a channel's `common` and `pair` tables: loss that receivers share, and loss by direction."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from msgspec.structs import replace
+
+from topologies.network.roles import Roles
+from topologies.spec.link_keys import LinkValues
+from topologies.spec.model import ChannelSettings
+from underlay.errors import InputError
+from underlay.link import LOSS_KEYS, LinkSpec
+from underlay.network import Channel
+
+
+def with_losses(channel: Channel, settings: ChannelSettings, names: Roles, key: str) -> Channel:
+    """The channel with its `pair_specs` and `common`. Raises InputError."""
+    if not settings.pair and settings.common is None:
+        return channel
+    specs: dict[str, dict[str, LinkSpec]] = {member: {} for member in channel.members}
+    for a, b in channel.pairs:
+        specs[a][b] = specs[b][a] = channel.spec
+    changed = cache(_changed)
+    for n, pair in enumerate(settings.pair or ()):
+        table = f"{key}.pair[{n}]"
+        senders = names.devices(pair.sender, f"{table}.sender")
+        receivers = set(names.devices(pair.receiver, f"{table}.receiver"))
+        hops = [(a, b) for a in senders for b in specs.get(a, ()) if b in receivers]
+        if not hops:
+            hint = "name members of the channel that are in range of each other"
+            raise InputError("no such receiver hears such a sender", key=table, hint=hint)
+        for a, b in hops:
+            specs[a][b] = changed(specs[a][b], pair, table)
+    directions = [(a, b, spec) for a in sorted(specs) for b, spec in sorted(specs[a].items())]
+    common = _common(channel.spec, settings.common, directions, f"{key}.common") if settings.common else None
+    own = tuple(each for each in directions if each[2] != channel.spec)
+    return replace(channel, pair_specs=own, common=common)
+
+
+def _common(
+    medium: LinkSpec, settings: LinkValues, directions: list[tuple[str, str, LinkSpec]], key: str
+) -> LinkSpec:
+    """The common loss inherits the channel's framing, but none of its loss keys."""
+    if "loss_ratio" not in settings.given():
+        raise InputError("is required", key=f"{key}.loss_ratio", hint="such as 0.1")
+    lossless = LinkSpec(**{name: value for name, value in medium.given().items() if name not in LOSS_KEYS})
+    common = _changed(lossless, settings, key)
+    for sender, receiver, spec in directions:
+        if spec.loss_ratio < common.loss_ratio:
+            raise InputError(
+                f"{common.loss_ratio:g} exceeds the total loss of {spec.loss_ratio:g} "
+                f"from {sender} to {receiver}",
+                key=f"{key}.loss_ratio",
+                hint="lower it, or raise the loss_ratio of the channel or the pair",
+            )
+    return common
+
+
+def _changed(spec: LinkSpec, settings: LinkValues, key: str) -> LinkSpec:
+    try:
+        return spec.changed(settings.given())
+    except ValueError as error:
+        raise InputError(str(error), key=key) from error
