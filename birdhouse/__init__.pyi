@@ -52,6 +52,8 @@ from topologies import quickstart as quickstart
 from topologies import report as report
 from topologies import run as run
 from topologies import up as up
+from topologies.calibration.api import calibrate as calibrate
+from topologies.calibration.results import Calibration as Calibration
 from topologies.faults.export import export_timeline as export_timeline
 from topologies.metrics.verdict import RunVerdict as RunVerdict
 from topologies.replay.api import Replay as Replay

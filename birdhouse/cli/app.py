@@ -10,6 +10,7 @@ from typing import Annotated
 import typer
 
 from birdhouse.cli import (
+    calibrate,
     campaign,
     data,
     doctor,
@@ -74,6 +75,7 @@ app.command()(why.why)
 app.command()(replay.replay)
 app.command()(campaign.campaign)
 app.command()(lifetime.lifetime)
+app.command()(calibrate.calibrate)
 app.command(
     rich_help_panel=ROOT_PANEL,
     epilog="Needs root. Without root, `birdhouse run` simulates a spec "

@@ -1,4 +1,4 @@
-"""Diagnostics about campaigns, lifetime studies, questions and replays."""
+"""Diagnostics about campaigns, lifetime studies, questions, replays and calibration."""
 
 from underlay.diagnostics import Rule
 
@@ -6,3 +6,7 @@ RUNS_EXCLUDED = Rule("runs-excluded", "warning", "A campaign's means exclude som
 OLD_RUNS = Rule("old-campaign-runs", "warning", "Runs of an earlier release define availability differently.")
 POOR_PREDICTIONS = Rule("poor-predictions", "warning", "The lifetime model mispredicts many sampled states.")
 FAULTS_IGNORED = Rule("faults-ignored", "warning", "A lifetime study does not use the spec's faults.")
+LINK_DRIFT = Rule("link-drift", "warning", "Delivery differs between the halves of a calibrated log.")
+IRREGULAR_LOG = Rule("irregular-log", "warning", "The frames of a calibrated log have no fixed period.")
+PING_TIMING = Rule("ping-timing", "assumption", "The output of ping does not show when requests were sent.")
+FEW_GAPS = Rule("few-gaps", "warning", "A calibrated log has too few gaps to show how long they last.")

@@ -1,0 +1,66 @@
+"""The command `birdhouse calibrate`."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import redirect_stdout
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from birdhouse.cli.diagnostics import print_json_result, print_notes, with_diagnostics
+from birdhouse.cli.options import JsonOption
+
+ColumnOption = Annotated[
+    str | None, typer.Option(metavar="NAME", help="The column's heading, if it is not recognised.")
+]
+
+
+@with_diagnostics
+def calibrate(
+    log: Annotated[
+        Path, typer.Argument(metavar="LOG", help="The output of ping, or a table of sequence numbers.")
+    ],
+    period: Annotated[
+        float | None, typer.Option(metavar="SECONDS", help="Time between frames. Default: from the log.")
+    ] = None,
+    timeout: Annotated[
+        float | None,
+        typer.Option(metavar="SECONDS", help="Time that a lost request takes in Windows' ping. Default: 5."),
+    ] = None,
+    device: Annotated[
+        str | None, typer.Option(metavar="NAME", help="The sender, if the table has several.")
+    ] = None,
+    sequence_column: ColumnOption = None,
+    time_column: ColumnOption = None,
+    gateway_column: ColumnOption = None,
+    chart: Annotated[
+        Path | None, typer.Option(help="An SVG or PNG file for the charts. Default: <log>-calibration.svg.")
+    ] = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Fit link settings to the log of a real link, and print them as TOML."""
+    from birdhouse.cli.tables import console, rows_table
+    from topologies.calibration import api, results
+
+    chart = chart or Path(f"{Path(log.name.removesuffix('.gz')).stem}-calibration.svg")
+    result = api.calibrate(
+        log,
+        period_s=period,
+        timeout_s=timeout,
+        device=device,
+        sequence_column=sequence_column,
+        time_column=time_column,
+        gateway_column=gateway_column,
+        chart=chart,
+    )
+    if as_json:
+        print_json_result(result)
+        return
+    print_notes()
+    with redirect_stdout(sys.stderr):  # so that the output can be appended to a spec
+        print(result.description())
+        console().print(rows_table(result.table()))
+        print(results.TABLE_NOTE, f"chart: {chart}", "", sep="\n")
+    print(result.toml, end="")

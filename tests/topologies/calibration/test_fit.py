@@ -1,0 +1,58 @@
+"""The fit finds the settings that generated a log."""
+
+import numpy as np
+import pytest
+from msgspec.structs import replace
+
+from topologies.calibration.comparison import drifts, prediction, simulate
+from topologies.calibration.fit import Fit, fit, spec_of
+from topologies.calibration.likelihood import GapLikelihood
+from topologies.calibration.log import Log
+
+FADES = {"loss_ratio": 0.2, "fade_s": 8.0}
+INDEPENDENT = {"loss_ratio": 0.5, "fade_s": 0.0}
+OUTAGES = {"loss_ratio": 0.3, "fade_s": 0.0, "outage_ratio": 0.5, "outage_s": 40.0, "outage_shape": 3.0}
+
+
+def generated(*links, common=None, frames=30_000, **fields):
+    truth = Fit(dict(zip("abc", links, strict=False)), common or {})
+    heard = np.ones((len(links), frames), dtype=bool)
+    log = Log(tuple(truth.links), heard, 2.0 * np.arange(frames), np.zeros(frames, int), 2.0, **fields)
+    return replace(log, heard=simulate(log, truth, seed=1))
+
+
+@pytest.mark.parametrize("timeout_s", [None, 9.0])
+def test_computed_gaps_match_the_loss_process(timeout_s):
+    log = generated(OUTAGES | {"fade_s": 3.0}, timeout_s=timeout_s)
+    (runs,) = log.runs(log.combined)
+    computed = GapLikelihood(log, log.combined).distribution(spec_of(OUTAGES | {"fade_s": 3.0}))
+    assert computed[:20] == pytest.approx(np.bincount(runs)[:20] / len(runs), abs=0.006)
+
+
+@pytest.mark.parametrize("truth", [INDEPENDENT, FADES])
+@pytest.mark.parametrize("timeout_s", [None, 9.0])
+def test_round_trips_give_one_way_settings(truth, timeout_s):
+    round_trips_ms = tuple(np.random.default_rng(1).uniform(15, 25, (5000, 2)).sum(axis=1))
+    found = fit(generated(truth, round_trips_ms=round_trips_ms, timeout_s=timeout_s)).links["a"]
+    assert found == pytest.approx(truth | {"delay_ms": 20, "jitter_ms": 5}, rel=0.1)
+
+
+def test_finds_outages_in_an_interrupted_log():
+    log = generated(OUTAGES, frames=100_000)
+    found = fit(log.only(log.times_s // 2000 % 2 == 0)).links["a"]
+    assert found | {"outage_shape": 3.0} == pytest.approx(OUTAGES, rel=0.25)
+
+
+@pytest.mark.parametrize("common", [{}, FADES])
+def test_separates_common_loss_from_that_of_each_gateway(common):
+    links = INDEPENDENT, INDEPENDENT, {"loss_ratio": 0.4, "fade_s": 5.0}
+    found = fit(generated(*links, common=common))
+    assert found.common == pytest.approx(common, rel=0.1)
+    assert list(found.links.values()) == [pytest.approx(each, rel=0.1) for each in links]
+
+
+def test_intervals_cover_the_next_log_and_fades_are_not_drift():
+    logs = generated(FADES, frames=200_000).combined.reshape(200, 2, -1)
+    covered = [prediction(a).low <= b.mean() <= prediction(a).high for a, b in logs]
+    assert 0.9 < np.mean(covered) < 0.99
+    assert np.mean([drifts(a) for a, _ in logs]) < 0.08

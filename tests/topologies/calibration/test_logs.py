@@ -1,0 +1,132 @@
+"""Each kind of log gives the frames that were sent and lost."""
+
+import numpy as np
+import pytest
+
+from topologies.calibration.api import calibrate, read_log
+from underlay.errors import InputError
+
+LOST = [0, 1, 50, 120, 121, 122, 299]
+LINUX = "PING gw (192.0.2.1) 56(84) bytes of data."
+BSD = "PING gw (192.0.2.1): 56 data bytes"
+REPLY = "64 bytes from 192.0.2.1: icmp_seq={n} ttl=64 time=12.0 ms"
+LINUX_END = "300 packets transmitted, 293 received, +7 errors, 2.3% packet loss, time 59800ms"
+BSD_END = "300 packets transmitted, 293 packets received, 2.3% packet loss"
+WINDOWS = "\nPinging 192.0.2.1 with 32 bytes of data:", "Reply from 192.0.2.1: bytes=32 time=12ms TTL=64"
+WINDOWS_END = """
+Ping statistics for 192.0.2.1:
+    Packets: Sent = 300, Received = 293, Lost = 7 (2% loss),
+Approximate round trip times in milli-seconds:
+    Minimum = 12ms, Maximum = 12ms, Average = 12ms"""
+PINGS = {
+    "Linux": (LINUX, REPLY, "From 192.0.2.9 icmp_seq={n} Destination Host Unreachable", LINUX_END, 1, 0.2),
+    "Linux -D -O": (LINUX, "[{t}.5] " + REPLY, "[{t}.9] no answer yet for icmp_seq={n}", "", 1, 2),
+    "duplicates": (LINUX, f"{REPLY}\n{REPLY} (DUP!)", "", LINUX_END, 1, 0.2),
+    "macOS": (BSD, REPLY, "Request timeout for icmp_seq {n}", BSD_END, 0, 1),
+    "BusyBox": (BSD, REPLY.replace("icmp_", ""), "", BSD_END, 0, 1),
+    "Windows": (*WINDOWS, "Request timed out.", WINDOWS_END, 0, 1),
+    "Windows, unreachable": (*WINDOWS, "Reply from 192.0.2.9: Destination host unreachable.", "", 0, 1),
+    "German Windows": (
+        "Ping wird ausgeführt für 192.0.2.1 mit 32 Bytes Daten:",
+        "Antwort von 192.0.2.1: Bytes=32 Zeit=12ms TTL=64",
+        "Zeitüberschreitung der Anforderung.",
+        "\nPing-Statistik für 192.0.2.1:\n  Pakete: Gesendet = 300, Empfangen = 293\n  (2% Verlust),",
+        0,
+        1,
+    ),
+}
+
+
+@pytest.fixture
+def saved(tmp_path):
+    def save(*lines, encoding="utf-8"):
+        (tmp_path / "log").write_text("\n".join(map(str, lines)), encoding=encoding)
+        return tmp_path / "log"
+
+    return save
+
+
+def lost(log):
+    return np.flatnonzero(~log.combined).tolist()
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "cp850"])
+@pytest.mark.parametrize("name", PINGS)
+def test_reads_two_runs_of_ping(saved, name, encoding):
+    header, reply, failure, end, first, period_s = PINGS[name]
+    lines = [(failure if n in LOST else reply).format(n=n + first, t=10**9 + 2 * n) for n in range(300)]
+    log = read_log(saved(*[header, *lines, end] * 2, encoding=encoding))
+    assert lost(log) == [*LOST, *(300 + n for n in LOST)]
+    assert log.gaps(log.combined).tolist() == [2, 1, 3, 1] * 2
+    assert log.round_trips_ms == (12.0,) * 586
+    assert log.period_s == pytest.approx(period_s)
+
+
+def test_ping_wraps_during_an_outage(saved):
+    log = read_log(saved(LINUX, *(REPLY.format(n=n) for n in [*range(1, 30), 60_000, 5000, 4999])))
+    assert (len(log.times_s), log.wraps) == (65_536 + 5000, 1)
+
+
+@pytest.mark.parametrize(
+    ("numbers", "missing", "resets", "wraps", "duplicates"),
+    [
+        ([*range(100), 99, 98, 101, 100, *range(103, 300)], [102], 0, 0, 2),
+        ([*range(200), 3, *range(200, 300)], [], 0, 0, 1),
+        ([*range(1000, 1300), *range(5), *range(6, 20), *range(50)], [305], 2, 0, 0),
+        ([*range(65_300, 65_534), 1, 65_535, *range(2, 50)], [234, 236], 0, 1, 0),
+        ([n % 256 for n in range(800) if n != 512], [512], 0, 3, 0),
+        ([n for n in reversed(range(300)) if n != 7], [7], 0, 0, 0),
+    ],
+    ids=["late", "stale copy", "resets", "16 bits", "8 bits", "newest first"],
+)
+def test_counters(saved, numbers, missing, resets, wraps, duplicates):
+    log = read_log(saved(*numbers), period_s=1)
+    assert (lost(log), log.segments[-1], log.wraps, log.duplicates) == (missing, resets, wraps, duplicates)
+
+
+def test_times_reveal_wraps_inside_a_gap(saved):
+    log = read_log(saved("time_ms;seq", *(f"{n * 500};{n % 256}" for n in [*range(200), *range(800, 900)])))
+    assert (lost(log), log.period_s) == (list(range(200, 800)), 0.5)
+
+
+def test_a_counter_that_skips_ahead_loses_nothing(saved):
+    log = read_log(saved("time,fCnt", *(f"{60 * n},{n + 1000 * (n > 150)}" for n in range(300))))
+    assert (lost(log), log.segments[-1]) == ([], 1)
+
+
+def test_selects_a_device_from_rows_grouped_by_gateway(saved):
+    rows = [f"{d},g{g},{n}" for d in "ab" for g in (2, 3) for n in range(1, 300) if n % g or d == "a"]
+    log = read_log(saved("DevEUI,Gateway ID,f_cnt", *rows), device="b", period_s=1)
+    assert (log.receivers, lost(log)) == (("g2", "g3"), list(range(5, 299, 6)))
+
+
+def test_rows_can_mark_lost_frames(saved):
+    rows = (f"{n},{n not in LOST}" for n in range(300))
+    assert lost(read_log(saved("seq,received", *rows), period_s=1)) == LOST
+
+
+def test_warns_about_a_changed_period(saved):
+    log = read_log(saved("time,seq", *(f"{10 * n + 90 * max(n - 200, 0)},{n}" for n in range(300))))
+    assert [each.code for each in log.diagnostics] == ["irregular-log"]
+
+
+@pytest.mark.parametrize(
+    ("lines", "options", "message"),
+    [
+        ([], {}, "neither the output of ping"),
+        (range(50), {"period_s": 1}, "too little data: 50 frames"),
+        ([1, 900], {"period_s": 1}, "and 2 received"),
+        ([1, 10**9], {"period_s": 1}, "the limit"),
+        (range(300), {}, "--period"),
+        (range(300), {"period_s": float("nan")}, "out of range"),
+        (range(300), {"chart": "a.doc"}, ".svg or .png"),
+        (["seq", 1, "x"], {}, "line 3, seq"),
+        (["seq,node", "1,a", "1,b"], {}, "--device"),
+        (["seq,fcnt", "1,1"], {}, "--sequence-column"),
+        ([LINUX, LINUX_END], {}, "no replies"),
+        ([REPLY.format(n=1), REPLY.format(n=2).replace("2.1", "2.7")], {}, "each host"),
+    ],
+)
+def test_bad_input(saved, lines, options, message):
+    with pytest.raises(InputError, match=message):
+        calibrate(saved(*lines), **options)

@@ -1,0 +1,156 @@
+"""The steps of `birdhouse calibrate`: read a log, fit it, and compare a simulation with it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from topologies.calibration.comparison import (
+    block_ratios,
+    drifts,
+    prediction,
+    reception,
+    simulate,
+    with_combined,
+)
+from topologies.calibration.fit import fit, independent
+from topologies.calibration.log import Flags, Log
+from topologies.calibration.ping import is_ping, read_ping
+from topologies.calibration.results import Calibration, ReceiverResult, toml_of
+from topologies.calibration.table import read_table
+from topologies.formats import percent
+from topologies.rules.studies import FEW_GAPS, LINK_DRIFT
+from underlay.data.tables.containers import packing_of, unpacked
+from underlay.data.tables.encodings import encoding_of, unicode_form
+from underlay.diagnostics import Diagnostic, report, visible
+from underlay.errors import InputError
+from underlay.wording import counted
+
+FRAMES_MIN = 200
+RECEPTIONS_MIN = 20
+GAPS_MIN = 20
+_SIMULATED_FRAMES = 100_000
+_SIMULATIONS_MAX = 20
+
+
+def calibrate(
+    log: Path | str,
+    *,
+    period_s: float | None = None,
+    timeout_s: float | None = None,
+    device: str | None = None,
+    sequence_column: str | None = None,
+    time_column: str | None = None,
+    gateway_column: str | None = None,
+    chart: Path | str | None = None,
+) -> Calibration:
+    """Fit link settings to the log of a real link. Raises InputError, also for too little data.
+
+    Args:
+        log: the output of `ping`, or a table with a row for each reception.
+        period_s: the time between frames; defaults to what the log shows.
+        timeout_s: for Windows' ping, the time from a lost request to the next; defaults to 5.
+        device: the sender, if a table has several.
+        sequence_column: a heading that is not recognised; `time_column` and `gateway_column` likewise.
+        chart: an SVG or PNG file to write.
+    """
+    for key, value in (("--period", period_s), ("--timeout", timeout_s)):
+        if value is not None and not 1e-4 <= value <= 1e6:
+            raise InputError(f"{value:g} is out of range (0.0001 to 1000000 seconds)", key=key)
+    if chart is not None and Path(chart).suffix.lower() not in (".svg", ".png"):
+        raise InputError("a chart's name must end in .svg or .png", file=chart)
+    columns = {"sequence": sequence_column, "time": time_column, "gateway": gateway_column}
+    measured = read_log(Path(log), columns, device, period_s, timeout_s)
+    fitted = fit(measured)
+    seeds = range(min(_SIMULATED_FRAMES // len(measured.times_s) + 1, _SIMULATIONS_MAX))
+    runs = [[simulate(measured, each, seed) for seed in seeds] for each in (fitted, independent(measured))]
+    receivers = compared(measured, measured, *runs)
+    if chart is not None:
+        from topologies.calibration.charts import draw
+
+        draw(measured, receivers, Path(chart))
+    diagnostics = visible([*measured.diagnostics, *_diagnostics(receivers)])
+    report(diagnostics)
+    return Calibration(
+        toml=toml_of(fitted),
+        links=fitted.links,
+        common=fitted.common,
+        receivers=receivers,
+        frames=len(measured.times_s),
+        period_s=measured.period_s,
+        duplicates=measured.duplicates,
+        resets=int(measured.segments[-1]),
+        wraps=measured.wraps,
+        diagnostics=diagnostics,
+    )
+
+
+def read_log(
+    path: Path,
+    columns: Mapping[str, str | None] | None = None,
+    device: str | None = None,
+    period_s: float | None = None,
+    timeout_s: float | None = None,
+) -> Log:
+    """The content decides the format."""
+    with unpacked(path, packing_of(path)) as file:
+        data = file.read()
+    text = data.decode(unicode_form(data[:1000]) or encoding_of(data), errors="replace")
+    lines = text.strip("\ufeff\x1a\0").splitlines()
+    try:
+        if not is_ping(lines):
+            log = read_table(lines, columns or {}, device, period_s)
+        elif device or any((columns or {}).values()):
+            raise InputError("is the output of ping", hint="--device and the column options are for tables")
+        else:
+            log = read_ping([line[:500].strip() for line in lines], period_s, timeout_s)
+    except InputError as error:
+        raise InputError(error.problem, file=path, key=error.key, hint=error.hint) from None
+    if timeout_s and not log.timeout_s:
+        raise InputError("is not the output of Windows' ping", file=path, hint="leave out --timeout")
+    frames, received = len(log.times_s), int(log.combined.sum())
+    if frames < FRAMES_MIN or received < RECEPTIONS_MIN:
+        raise InputError(
+            f"too little data: {counted(frames, 'frame')} sent and {received:,} received",
+            file=path,
+            hint=f"record at least {FRAMES_MIN} sent and {RECEPTIONS_MIN} received frames",
+        )
+    return replace(log, receivers=tuple(name or "link" for name in log.receivers))
+
+
+def compared(
+    known: Log, measured: Log, fitted: Sequence[Flags], baseline: Sequence[Flags]
+) -> tuple[ReceiverResult, ...]:
+    """Compare `measured` with simulations of its frames. The fit and the intervals come from `known`."""
+    names, known_rows = (*measured.receivers, "combined"), with_combined(known.heard)
+    fitted, baseline = list(map(with_combined, fitted)), list(map(with_combined, baseline))
+    return tuple(
+        ReceiverResult(
+            name=names[row],
+            measured=reception(measured, [heard]),
+            fitted=reception(measured, [each[row] for each in fitted]),
+            independent=reception(measured, [each[row] for each in baseline]),
+            prediction=prediction(known_rows[row]),
+            halves=block_ratios(heard, 2),
+            drifts=drifts(heard),
+        )
+        for row, heard in enumerate(with_combined(measured.heard))
+    )
+
+
+def _diagnostics(receivers: Sequence[ReceiverResult]) -> Iterator[Diagnostic]:
+    for each in receivers:
+        (first, second), gaps = each.halves, sum(each.measured.gaps.values())
+        subjects = [each.name] if len(receivers) > 1 else []
+        if each.drifts:
+            yield LINK_DRIFT(
+                f"delivery is {percent(first)} in the first half and {percent(second)} in the second",
+                "The settings describe the average; also try both ends of the interval.",
+                subjects=subjects,
+                magnitude=abs(first - second),
+            )
+        if 0 < gaps < GAPS_MIN:
+            problem = f"the durations are estimated from only {counted(gaps, 'gap')}"
+            yield FEW_GAPS(problem, "Record a longer log.", subjects=subjects, magnitude=-gaps)

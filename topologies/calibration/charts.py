@@ -1,0 +1,88 @@
+"""Draws measured against simulated loss and gaps, and delivery over time."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+import numpy as np
+from matplotlib.axes import Axes
+from matplotlib.figure import Figure
+from matplotlib.ticker import NullFormatter, PercentFormatter, StrMethodFormatter
+
+from topologies.calibration.comparison import Reception, block_ratios
+from topologies.calibration.log import Log
+from topologies.calibration.results import ReceiverResult
+from topologies.reporting.charts.canvas import abridged
+from topologies.reporting.charts.images import save
+from topologies.reporting.charts.palette import GRID, INK, SERIES_COLOURS
+from underlay.errors import InputError
+from underlay.support.files import replacing
+
+_STYLES = (
+    ("measured", INK, "o", "solid"),
+    ("fitted", SERIES_COLOURS[0], "s", "dashed"),
+    ("independent loss", SERIES_COLOURS[1], "x", "dotted"),
+)
+_UNITS_S = {"days": 86_400, "hours": 3600, "minutes": 60}
+
+
+def draw(log: Log, receivers: Sequence[ReceiverResult], path: Path) -> None:
+    figure = Figure(figsize=(11, max(3.8, 1.2 + 0.28 * len(receivers))), layout="constrained")
+    loss, gaps, drift = figure.subplots(1, 3)
+    _loss(loss, receivers)
+    _gaps(gaps, receivers[-1])
+    _drift(drift, log, receivers[-1])
+    figure.legend(*loss.get_legend_handles_labels(), loc="outside lower center", ncols=4, frameon=False)
+    write(figure, path)
+
+
+def write(figure: Figure, path: Path) -> None:
+    for axes in figure.axes:
+        axes.spines[["top", "right"]].set_visible(False)
+        axes.grid(color=GRID, linewidth=0.5)
+        axes.set_axisbelow(True)
+    try:
+        with replacing(path, durable=False) as partial:
+            save(figure, partial, salt="calibration", format=path.suffix[1:], metadata={"Date": None})
+    except OSError as error:
+        raise InputError(f"cannot be written: {error.strerror}", file=path) from error
+
+
+def _kinds(receiver: ReceiverResult) -> tuple[Reception, ...]:
+    return receiver.measured, receiver.fitted, receiver.independent
+
+
+def _loss(axes: Axes, receivers: Sequence[ReceiverResult]) -> None:
+    rows = np.arange(len(receivers))
+    lows, highs = zip(*((1 - e.prediction.high, 1 - e.prediction.low) for e in receivers), strict=True)
+    for n, (label, colour, marker, _) in enumerate(_STYLES):
+        ratios = [1 - _kinds(each)[n].delivery_ratio for each in receivers]
+        axes.plot(ratios, rows + (n - 1) * 0.2, marker, color=colour, label=label, ms=5, clip_on=False)
+    axes.hlines(rows, lows, highs, SERIES_COLOURS[0], alpha=0.3, lw=6, label="95 % prediction interval")
+    axes.set_yticks(rows, [abridged(each.name, 18) for each in receivers], parse_math=False)
+    axes.set(title="Loss", ylim=(len(rows) - 0.4, -0.6), xlim=(0, None), xlabel="frames lost")
+    axes.xaxis.set_major_formatter(PercentFormatter(1))
+
+
+def _gaps(axes: Axes, receiver: ReceiverResult) -> None:
+    for kind, (_, colour, marker, line) in zip(_kinds(receiver), _STYLES, strict=True):
+        if kind.gaps:
+            shares = np.cumsum(list(kind.gaps.values())[::-1])[::-1] / sum(kind.gaps.values())
+            axes.loglog(list(kind.gaps), shares, color=colour, ls=line, marker=marker, ms=3, ds="steps-pre")
+    axes.set_title(f"Gaps, {abridged(receiver.name, 18)}", parse_math=False)
+    axes.set(xlabel="consecutive frames lost", ylabel="share of gaps at least this long")
+    axes.set_xlim(0.9, max(axes.get_xlim()[1], 11))
+    for axis in (axes.xaxis, axes.yaxis):
+        axis.set_major_formatter(StrMethodFormatter("{x:g}"))
+        axis.set_minor_formatter(NullFormatter())
+
+
+def _drift(axes: Axes, log: Log, receiver: ReceiverResult) -> None:
+    unit, unit_s = next((each for each in _UNITS_S.items() if log.times_s[-1] > 3 * each[1]), ("seconds", 1))
+    blocks = min(len(log.times_s) // 50, 32)
+    times = [part.mean() / unit_s for part in np.array_split(log.times_s, blocks)]
+    axes.plot(times, block_ratios(log.combined, blocks), "o-", color=INK, ms=3)
+    axes.axhline(receiver.fitted.delivery_ratio, color=SERIES_COLOURS[0], ls="dashed")
+    axes.set(title="Delivery over time", xlabel=unit)
+    axes.yaxis.set_major_formatter(PercentFormatter(1))

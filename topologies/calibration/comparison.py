@@ -1,0 +1,79 @@
+"""Describes measured and simulated receptions in the same terms: delivery, its drift, and gaps."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import sqrt
+from random import Random
+
+import msgspec
+import numpy as np
+
+from topologies.calibration.fit import Fit, spec_of
+from topologies.calibration.log import Flags, Log
+from topologies.statistics.estimates import Estimate, unseen_share
+from topologies.statistics.spread import student_quantile
+from underlay.loss import loss_process
+
+BLOCKS = 8
+"""Neighbouring frames are correlated, so intervals come from the spread between this many parts of a log."""
+_DRIFT_MIN_RATIO = 0.02
+
+
+class Reception(msgspec.Struct, frozen=True):
+    """What one receiver got, or all together."""
+
+    delivery_ratio: float
+    gap_p99_frames: int
+    """99 % of the runs of lost frames are at most this long."""
+    gaps: dict[int, int]
+    """How many runs of lost frames had each length."""
+
+
+def reception(log: Log, samples: Sequence[Flags]) -> Reception:
+    """Pool several outcomes of the log's frames."""
+    gaps = np.concatenate([log.gaps(each) for each in samples])
+    lengths, counts = np.unique(gaps, return_counts=True)
+    p99 = int(np.quantile(gaps, 0.99, method="inverted_cdf")) if len(gaps) else 0
+    return Reception(float(np.mean(samples)), p99, dict(zip(lengths.tolist(), counts.tolist(), strict=True)))
+
+
+def with_combined(heard: Flags) -> Flags:
+    """Add a last row for all receivers together, if there are several."""
+    return np.vstack([heard, heard.any(axis=0)]) if len(heard) > 1 else heard
+
+
+def simulate(log: Log, fitted: Fit, seed: int) -> Flags:
+    """Send the log's frames through the loss processes that both fabrics use."""
+    rng = Random(seed)
+    common = loss_process(spec_of(fitted.common), rng)
+    paths = [
+        [loss for _ in range(log.directions) if (loss := loss_process(spec_of(link, fitted.common), rng))]
+        for link in fitted.links.values()
+    ]
+    heard, time_s = np.ones_like(log.heard), 0.0
+    for frame in range(heard.shape[1]):
+        shared = common is not None and common.lost(1, time_s)
+        for row, path in enumerate(paths):
+            if shared or any(loss.lost(1, time_s) for loss in path):
+                heard[row, frame] = False
+        time_s += log.timeout_s if log.timeout_s and not heard[0, frame] else log.period_s
+    return heard
+
+
+def block_ratios(heard: Flags, blocks: int = BLOCKS) -> tuple[float, ...]:
+    return tuple(float(part.mean()) for part in np.array_split(heard, blocks))
+
+
+def prediction(heard: Flags) -> Estimate:
+    """The 95 % interval of delivery in another log of this length. Both vary, which doubles the variance."""
+    mean, variance = float(heard.mean()), float(np.var(block_ratios(heard), ddof=1)) / BLOCKS
+    margin = max(student_quantile(BLOCKS - 1) * sqrt(2 * variance), unseen_share(len(heard)))
+    return Estimate(mean, max(mean - margin, 0.0), min(mean + margin, 1.0), runs=BLOCKS)
+
+
+def drifts(heard: Flags) -> bool:
+    """Whether the halves differ by more than the spread within them explains (Student's t test)."""
+    first, second = np.reshape(block_ratios(heard, 2 * BLOCKS), (2, BLOCKS))
+    margin = student_quantile(BLOCKS - 1) * sqrt((first.var(ddof=1) + second.var(ddof=1)) / BLOCKS)
+    return bool(abs(first.mean() - second.mean()) > max(margin, _DRIFT_MIN_RATIO))

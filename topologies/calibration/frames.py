@@ -1,0 +1,54 @@
+"""Builds a `Log` from numbered entries. A number that has no entry is a lost frame."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+
+from topologies.calibration.counters import Entry
+from topologies.calibration.log import Log, Reals, check_size
+from underlay.errors import InputError
+
+RECEIVERS_MAX = 100
+
+
+def log_of(segments: Sequence[Sequence[Entry]], period_s: float) -> Log:
+    names = sorted({each.receiver for segment in segments for each in segment if each.received})
+    if len(names) > RECEIVERS_MAX:
+        raise InputError(
+            f"has {len(names):,} gateways, and the limit is {RECEIVERS_MAX}", hint="check --gateway-column"
+        )
+    rows = {name: row for row, name in enumerate(names)}
+    spans = [range(min(e.number for e in each), max(e.number for e in each) + 1) for each in segments]
+    sizes = [span.stop - span.start for span in spans]
+    check_size(sum(sizes))
+    heard, times_s = np.zeros((len(names), sum(sizes)), dtype=bool), np.zeros(sum(sizes))
+    start = receptions = 0
+    for segment, span in zip(segments, spans, strict=True):
+        for each in segment:
+            if each.received:
+                heard[rows[each.receiver], start + each.number - span.start] = True
+                receptions += 1
+        next_s = times_s[start - 1] + period_s if start else 0.0
+        times_s[start : start + len(span)] = _times_s(segment, span, period_s, next_s)
+        start += len(span)
+    return Log(
+        tuple(names),
+        heard,
+        np.maximum.accumulate(times_s - times_s[0]),
+        np.repeat(np.arange(len(sizes)), sizes),
+        period_s,
+        duplicates=receptions - int(heard.sum()),
+    )
+
+
+def _times_s(segment: Sequence[Entry], span: range, period_s: float, start_s: float) -> Reals:
+    """The first recorded time of each frame. The other frames follow the period."""
+    starts_s = {
+        each.number - span.start: each.time_s - (each.number - span.start) * period_s
+        for each in reversed(segment)
+        if each.time_s is not None
+    } or {0: start_s}
+    frames, known = np.arange(len(span)), sorted(starts_s)
+    return np.asarray(frames * period_s + np.interp(frames, known, [starts_s[each] for each in known]))

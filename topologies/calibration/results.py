@@ -1,0 +1,97 @@
+"""The result of a calibration, as data, as a table and as TOML."""
+
+from __future__ import annotations
+
+import msgspec
+
+from topologies.calibration.comparison import Reception
+from topologies.calibration.fit import Fit, Settings
+from topologies.formats import percent, seconds
+from topologies.notebook_view import Displayed, View
+from topologies.statistics.estimates import Estimate
+from underlay.diagnostics import Diagnostic
+from underlay.wording import counted
+
+TABLE_NOTE = "Next log: 95 % interval of delivery. Gap p99: in frames, measured / fitted / independent."
+
+
+class ReceiverResult(msgspec.Struct, frozen=True):
+    name: str
+    measured: Reception
+    fitted: Reception
+    independent: Reception
+    prediction: Estimate
+    """Delivery in another log of the same length."""
+    halves: tuple[float, ...]
+    """Delivery in the first and the second half of the log."""
+    drifts: bool
+
+
+class Calibration(Displayed, msgspec.Struct, frozen=True):
+    """Link settings that were fitted to a log, and how well they reproduce it."""
+
+    toml: str
+    """The settings, to paste into a spec."""
+    links: dict[str, dict[str, float]]
+    """The link keys for each gateway, or for `link` if the log names none."""
+    common: dict[str, float]
+    """The loss that all gateways share. Empty if there is none."""
+    receivers: tuple[ReceiverResult, ...]
+    """Measured and simulated delivery and gaps. With several gateways, the last is `combined`."""
+    frames: int
+    period_s: float
+    duplicates: int
+    resets: int
+    wraps: int
+    diagnostics: tuple[Diagnostic, ...]
+
+    def description(self) -> str:
+        """What was found in the log."""
+        events = {"duplicate": self.duplicates, "counter reset": self.resets, "counter wrap": self.wraps}
+        found = (counted(number, noun) for noun, number in events.items() if number)
+        return ", ".join([f"{self.frames:,} frames", f"{seconds(self.period_s)} apart", *found])
+
+    def table(self) -> list[dict[str, object]]:
+        """A row of text for each receiver."""
+        return [
+            {
+                "receiver": each.name,
+                "delivery": percent(each.measured.delivery_ratio),
+                "fitted": percent(each.fitted.delivery_ratio),
+                "next log": f"{each.prediction.interval} %",
+                "halves": ", ".join(map(percent, each.halves)),
+                "gap p99": " / ".join(
+                    str(kind.gap_p99_frames) for kind in (each.measured, each.fitted, each.independent)
+                ),
+            }
+            for each in self.receivers
+        ]
+
+    def _view(self) -> View:
+        notes = [TABLE_NOTE, "The attribute `toml` has the settings."]
+        return View(self.description(), notes=notes, diagnostics=self.diagnostics).with_table(self.table())
+
+
+def gateway_devices(count: int) -> list[str]:
+    """The devices of a spec that stand for a log's gateways."""
+    return ["hub", *(f"relay{number}" for number in range(1, count))]
+
+
+def toml_of(fitted: Fit) -> str:
+    if len(fitted.links) == 1:
+        (settings,) = fitted.links.values()
+        return "\n".join(["# In [links.radio], a [[link]] or a [[channel]]:", *_assignments(settings), ""])
+    lines = ["# In a [[channel]]. Each receiver is the device that stands for a gateway."]
+    if fitted.common:
+        best = min(each["loss_ratio"] for each in fitted.links.values())
+        lines.append(f"loss_ratio = {best}  # for downlinks, which the log does not show: the best uplink's")
+        lines.append(f"common = {{ {', '.join(_assignments(fitted.common))} }}")
+    lines.append("pair = [")
+    for device, name in zip(gateway_devices(len(fitted.links)), fitted.links, strict=True):
+        keys = ", ".join(_assignments(fitted.links[name]))
+        lines.append(f'  {{ sender = "cam*", receiver = "{device}", {keys} }},  # {name!r}')
+    return "\n".join([*lines, "]", ""])
+
+
+def _assignments(settings: Settings) -> list[str]:
+    return [f"{key} = {value:.12g}" for key, value in settings.items()]

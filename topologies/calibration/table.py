@@ -1,0 +1,189 @@
+"""Reads a table that has a row for each reception, with its sequence number."""
+
+from __future__ import annotations
+
+import csv
+import re
+from collections.abc import Callable, Mapping
+from itertools import groupby, pairwise
+from typing import TypeVar
+
+import numpy as np
+from msgspec.structs import replace
+
+from topologies.calibration.counters import Entry, period_of, unwrapped
+from topologies.calibration.frames import log_of
+from topologies.calibration.log import Log
+from topologies.rules.studies import IRREGULAR_LOG
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.times import PER_SECOND, detect_format, time_parser
+from underlay.errors import InputError, suggestion, unknown
+
+T = TypeVar("T")
+
+_HEADINGS = {
+    "sequence": r"(icmp)?seq(uence)?(n[or]|num|number)?|fcnt(up)?|(frame|packet)?counter|framecount|packetid",
+    "time": r"(t|ts|time|timestamp|datetime|epoch|receivedat)(s|ms|us|ns|utc)?|millis",
+    "date": r"date",
+    "gateway": r"(gateway|gw|receiver)(id|eui|name)?",
+    "device": r"(device|dev|node|sender)(id|eui|name)?",
+    "received": r"received|delivered|success|ok",
+    "lost": r"lost|dropped",
+}
+_FLAGS = {"1": True, "true": True, "yes": True, "0": False, "false": False, "no": False}
+_WHOLE = re.compile(r"(\d{1,3}(?:[,.' \xa0\u202f]\d{3}){1,5}|\d{1,18})(?:[.,]00?)?")
+
+
+def read_table(
+    lines: list[str], columns: Mapping[str, str | None], device: str | None, period_s: float | None
+) -> Log:
+    """`columns` has the user's heading for each role, or None to recognise it."""
+    table = _Table(lines, columns)
+    table.select(device)
+    entries = _in_order(table.entries())
+    period_s = period_s or period_of(entries)
+    if period_s is None:
+        raise InputError(
+            "does not show the time between frames", hint="set --period SECONDS, or --time-column NAME"
+        )
+    highest = max(each.number for each in entries)
+    modulus = next(1 << bits for bits in (8, 16, 32, 64) if highest < 1 << bits)
+    segments, wraps = unwrapped(entries, period_s, modulus)
+    if len(segments) > 2 + len(entries) / 10:
+        raise InputError(
+            f"the counter starts again {len(segments) - 1:,} times in {len(entries):,} rows",
+            hint="the rows must come from one sender, in the order of their arrival",
+        )
+    log = replace(log_of(segments, period_s), wraps=wraps)
+    if np.mean(np.abs(np.diff(log.times_s, prepend=0) - period_s) > max(period_s / 2, 1.0)) > 0.2:
+        problem = f"many frames are not {period_s:.3g} s apart, so the fitted durations are approximate"
+        return replace(log, diagnostics=(IRREGULAR_LOG(problem, "Use a log with a fixed period."),))
+    return log
+
+
+class _Table:
+    def __init__(self, lines: list[str], columns: Mapping[str, str | None]) -> None:
+        start, separator, self.headings = _header(lines, columns.get("sequence"))
+        self.columns: dict[str, int] = {}
+        for role in _HEADINGS:
+            found = _matching(self.headings, role, columns.get(role))
+            if name := None if found else columns.get(role):
+                raise unknown("column", name, self.headings, f"--{role}-column")
+            if len(found) > 1 and role in columns:
+                names = " and ".join(repr(self.headings[each]) for each in found)
+                raise InputError(f"{names} could be the {role}", hint=f"choose with --{role}-column")
+            if found:
+                self.columns[role] = found[0]
+        rows = enumerate((_cells(line, separator) for line in lines[start:]), start + 1)
+        self.rows = [(n, row) for n, row in rows if any(row) and row != self.headings and row[0][:1] != "#"]
+        if not self.rows:
+            raise InputError("has no rows below its headings")
+
+    def select(self, device: str | None) -> None:
+        """Keep the rows of one sender."""
+        senders = self._column("device", name_of, "")
+        names = sorted(set(filter(None, senders)))
+        if device is None and len(names) > 1:
+            raise InputError(f"has {len(names)} devices", key="--device", hint=suggestion("", names))
+        if device is not None:
+            if device not in names:
+                raise unknown("device", device, names, "--device")
+            self.rows = [row for row, name in zip(self.rows, senders, strict=True) if name == device]
+
+    def entries(self) -> list[Entry]:
+        flags = zip(self._column("received", _flag, True), self._column("lost", _flag, False), strict=True)
+        numbers, gateways = self._column("sequence", _whole, 0), self._column("gateway", name_of, "")
+        entries = list(map(Entry, numbers, self._times_s(), gateways, (a and not b for a, b in flags)))
+        for (line, _), each in zip(self.rows, entries, strict=True):
+            if "gateway" in self.columns and each.received and not each.receiver:
+                raise InputError("the gateway is missing", key=f"line {line}", hint="complete the row")
+        return entries
+
+    def _times_s(self) -> list[float | None]:
+        role = "time" if "time" in self.columns else "date"
+        if role not in self.columns:
+            return [None] * len(self.rows)
+        cells, heading = self._column(role, str, ""), self.headings[self.columns[role]]
+        if role == "time" and re.match(r"\d\d?:\d\d", cells[0]):
+            cells = [" ".join(pair) for pair in zip(self._column("date", str, ""), cells, strict=True)]
+        unit = re.search(r"[\W_]([mun]s)\W*$", heading.lower().replace("millis", "_ms"))
+        try:
+            form = detect_format(cells[:: len(cells) // 200 + 1], cells, unix=not _are_day_numbers(cells))
+        except InputError as error:
+            raise InputError(error.problem, key=heading, hint="use ISO 8601 or Unix times") from None
+        return self._parsed(role, cells, time_parser(unit[1] if unit and form in PER_SECOND else form))
+
+    def _column(self, role: str, parse: Callable[[str], T], default: T) -> list[T]:
+        if (at := self.columns.get(role)) is None:
+            return [default] * len(self.rows)
+        return self._parsed(role, [row[at] if at < len(row) else "" for _, row in self.rows], parse)
+
+    def _parsed(self, role: str, cells: list[str], parse: Callable[[str], T]) -> list[T]:
+        values = []
+        for (line, _), cell in zip(self.rows, cells, strict=True):
+            try:
+                values.append(parse(cell))
+            except ValueError as error:
+                key = f"line {line}, {self.headings[self.columns[role]]}"
+                raise InputError(str(error), key=key, hint="correct or remove the row") from None
+        return values
+
+
+def _header(lines: list[str], sequence: str | None) -> tuple[int, str, list[str]]:
+    """The index of the first row, the separator and the headings. A list of numbers needs no heading."""
+    for index, line in enumerate(lines[:50]):
+        if line.strip().isdecimal() and not any(lines[:index]):
+            return index, "\t", [sequence or "sequence"]
+        separator = max(",;\t|", key=line.count) if re.search(r"[,;\t|]", line) else " "
+        headings = _cells(line.lstrip("# "), separator)
+        if _matching(headings, "sequence", sequence):
+            return index + 1, separator, headings
+    raise InputError(
+        f"is neither the output of ping nor a text table with a column {sequence or 'seq'!r}",
+        hint="name the column of sequence numbers with --sequence-column",
+    )
+
+
+def _cells(line: str, separator: str) -> list[str]:
+    try:
+        return [cell.strip() for cell in next(csv.reader([line], delimiter=separator, skipinitialspace=True))]
+    except csv.Error:
+        return [line]
+
+
+def _matching(headings: list[str], role: str, chosen: str | None) -> list[int]:
+    if chosen:
+        return [headings.index(chosen)] if chosen in headings else []
+    words = (re.sub(r"^.*\.(?=\w)|[\W_]", "", each.lower()) for each in headings)
+    return [at for at, word in enumerate(words) if re.fullmatch(_HEADINGS[role], word)]
+
+
+def _are_day_numbers(cells: list[str]) -> bool:
+    """A spreadsheet's dates have five digits and a long fraction."""
+    return any(re.fullmatch(r"4\d{4}[.,]\d{5,}", cell) for cell in cells[:5])
+
+
+def _whole(cell: str) -> int:
+    if not (found := _WHOLE.fullmatch(cell)):
+        raise ValueError(f"{cell!r:.40} is not a sequence number")
+    return int(re.sub(r"\D", "", found[1]))
+
+
+def _flag(cell: str) -> bool:
+    if cell.lower() not in _FLAGS:
+        raise ValueError(f"{cell!r:.40} is not one of {', '.join(_FLAGS)}")
+    return _FLAGS[cell.lower()]
+
+
+def _in_order(entries: list[Entry]) -> list[Entry]:
+    """Oldest first. Exports also list the newest row first, or one gateway after another."""
+    if sum((b.number > a.number) - (b.number < a.number) for a, b in pairwise(entries)) < 0:
+        entries = entries[::-1]
+    if entries[0].time_s is not None:
+        return sorted(entries, key=lambda each: each.time_s or 0.0)
+    blocks = [[each.number for each in block] for _, block in groupby(entries, lambda each: each.receiver)]
+    if len(blocks) == 1 or len(blocks) > len({each.receiver for each in entries}):
+        return entries
+    if any(block != sorted(block) for block in blocks):
+        raise InputError("the gateways' rows cannot be matched after a counter reset", hint="add the times")
+    return sorted(entries, key=lambda each: each.number)
