@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
-from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -31,13 +30,13 @@ from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
 from topologies.network.topology import Topology, build_topology
 from topologies.planning.commands import check_commands, located
+from topologies.planning.flows.placement import traffic_nodes
 from topologies.planning.gateways import forwards_to, gateways_of, retention_of
 from topologies.planning.replays import Replay, load_replay
 from topologies.planning.roaming import cells_of
 from topologies.planning.sensors import sensors_of
 from topologies.planning.storage_timing import StorageTiming
 from topologies.planning.store import ChangingTier, client_nodes, operator_node, placed_clients, tier_of
-from topologies.planning.traffic import Flow, Traffic
 from topologies.protocols.source import ProtocolSource, read_source
 from topologies.schedule import PlacedClients
 from topologies.spec.architectures import Options
@@ -254,7 +253,9 @@ def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
     for device, node in (
         *_sensor_nodes(experiment),
         *_storage_nodes(experiment),
-        *_traffic_nodes(experiment),
+        *traffic_nodes(
+            experiment.spec, experiment.topology, TRAFFIC, PORTS[TRAFFIC], unending=experiment.unending
+        ),
     ):
         nodes[device].append(node)
     programs = _programs(experiment)
@@ -321,23 +322,6 @@ def _read_back_at_s(experiment: Experiment, device: str, stretch: float = 1.0) -
 
 def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Client[Context]:
     return RecordingClient(storage.directory(), retries, lanes=lanes)
-
-
-def _traffic_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
-    spec, topology = experiment.spec, experiment.topology
-    flows = []
-    for n, settings in enumerate(spec.traffic):
-        source = topology.device(settings.source, f"traffic[{n}].source")
-        target = topology.device(settings.target, f"traffic[{n}].target")
-        if source == target:
-            raise InputError(f"{source} cannot send to itself", key=f"traffic[{n}].target")
-        end_s = inf if experiment.unending else spec.duration_s
-        stop_s = end_s if settings.stop_s is None else settings.stop_s
-        flows.append(
-            Flow(source, target, settings.rate_kbps, settings.packet_bytes, settings.start_s, stop_s)
-        )
-    for device in dict.fromkeys(end for flow in flows for end in (flow.source, flow.target)):
-        yield device, _node(TRAFFIC, Traffic, tuple(flow for flow in flows if flow.source == device))
 
 
 def _programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:

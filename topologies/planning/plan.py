@@ -20,6 +20,7 @@ from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import Experiment, client_of, workload
 from topologies.planning.roaming import with_roaming
 from topologies.planning.store import host_plans
+from topologies.spec.route_repair import repair_s
 from underlay.errors import InputError
 from underlay.plan import DevicePlan, NodePlan, Plan, merge_plans
 
@@ -56,7 +57,7 @@ def build_plan(experiment: Experiment) -> Plan:
         network=topology.network,
         devices=devices,
         faults=experiment.faults,
-        route_convergence_s=None if spec.route_convergence_s == "never" else float(spec.route_convergence_s),
+        route_convergence_s=repair_s(spec.route_convergence_s),
         disk_sync_ms=spec.fabric.disk_sync_ms,
         frame_class=deployed.frame_class,
         aliases=topology.aliases,

@@ -14,6 +14,7 @@ from topologies.faults.timeline.schedule import Schedule
 from topologies.manifest import Manifest
 from topologies.network.roles import Roles
 from topologies.planning.experiment import Experiment, options_of
+from topologies.planning.flows.placement import flows_of
 from topologies.planning.sensors import sensors_of
 from topologies.planning.store import disks_of
 from topologies.protocols.source import ProtocolSource
@@ -22,6 +23,7 @@ from topologies.spec.changes import changes_of
 from topologies.spec.layout import Role
 from topologies.spec.model import Spec
 from topologies.spec.reader import load_spec
+from topologies.spec.route_repair import repair_s
 from underlay.clock import DeviceClock
 from underlay.errors import InputError
 from underlay.support.intervals import Period, union
@@ -30,16 +32,15 @@ from underlay.support.intervals import Period, union
 def schedule_of(experiment: Experiment) -> RunSchedule:
     spec, topology = experiment.spec, experiment.topology
     clocks = {device.name: device.clock for device in topology.network.devices}
+    flows = flows_of(spec, topology, spec.duration_s)
     numbered = enumerate(Schedule(spec, topology).planned(), 1)
     return msgspec.structs.replace(
         _settings(spec, experiment.name),
         due=_due(experiment.sources, clocks),
         fault_tables={next(spans)[0]: key for key, spans in groupby(numbered, lambda each: each[1].key)},
         link_tables=_link_tables(experiment),
-        traffic=[
-            (topology.device(each.source, "traffic"), topology.device(each.target, "traffic"))
-            for each in spec.traffic
-        ],
+        traffic=[(flow.source, flow.target) for flow in flows],
+        flows=[] if experiment.unending else flows,
         streams=experiment.protocol is not None and _has_streams(experiment.protocol),
         contacts=list(_contacts(experiment)),
         class_a={
@@ -87,7 +88,7 @@ def _settings(spec: Spec, variant: str) -> RunSchedule:
     return RunSchedule(
         architecture=architecture,
         options=msgspec.to_builtins(options),
-        route_convergence_s=None if spec.route_convergence_s == "never" else float(spec.route_convergence_s),
+        route_convergence_s=repair_s(spec.route_convergence_s),
     )
 
 
