@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator
 from random import Random
@@ -15,6 +16,7 @@ from underlay.energy import Radio
 from underlay.link import LinkSpec
 from underlay.radio.access_rules import Access
 from underlay.radio.coverage import Coverage
+from underlay.radio.measured import MeasuredHops
 from underlay.radio.motion import Track
 from underlay.radio.path_loss import SignalModel
 
@@ -44,6 +46,8 @@ class Device(msgspec.Struct, frozen=True):
     """None is `Plan.disk_sync_ms` in the simulation and this machine's disk in the emulation."""
     track: Track | None = None
     """Its position in metres over time."""
+    forwards: bool = True
+    """False for a leaf, which sends and receives but passes nothing on."""
 
 
 class Link(msgspec.Struct, frozen=True):
@@ -82,6 +86,20 @@ class Channel(msgspec.Struct, frozen=True):
     """With it, rate and loss depend on the members' tracks, and `pairs` are those that are ever in range."""
     access: Access | None = None
     """None is an ideal queue, in which nothing collides."""
+    end_devices: tuple[str, ...] = ()
+    """LoRaWAN's end devices. With any, the other members are gateways (`underlay.access.gateways`)."""
+    measured: MeasuredHops = ()
+    """The directions whose frames arrive as a survey or a trace says."""
+    pair_specs: tuple[tuple[str, str, LinkSpec], ...] = ()
+    """Sender, hearer and spec of the directions that have their own loss, sorted by the names."""
+    common: LinkSpec | None = None
+    """The part of each direction's loss that all hearers of a sender share."""
+
+    def spec_between(self, sender: str, hearer: str) -> LinkSpec:
+        """The spec of one direction."""
+        own = self.pair_specs
+        index = bisect_left(own, (sender, hearer))
+        return own[index][2] if index < len(own) and own[index][:2] == (sender, hearer) else self.spec
 
     @property
     def members(self) -> tuple[str, ...]:
@@ -110,6 +128,20 @@ class Network(msgspec.Struct, frozen=True):
                 raise ValueError(f"edge {a} - {b} must join two different devices of the network")
         if len({frozenset((link.a, link.b)) for link in self.links}) != len(self.links):
             raise ValueError("two links join the same pair of devices")
+
+    @property
+    def leaves(self) -> frozenset[str]:
+        """The devices that do not forward."""
+        return frozenset(device.name for device in self.devices if not device.forwards)
+
+    @property
+    def measured(self) -> MeasuredHops:
+        """The measured directions of all links and channels."""
+        ends = ((link, end) for link in self.links for end in (link.a, link.b))
+        private = (
+            (end, link.other(end), each) for link, end in ends if (each := link.spec_from(end).measured)
+        )
+        return (*private, *(hop for channel in self.channels for hop in channel.measured))
 
     def device(self, name: str) -> Device:
         """The device of that name; KeyError if there is none."""
@@ -167,6 +199,11 @@ def seeded(seed: int, *names: object) -> Random:
 def link_rng(seed: int, link: Link, source: str, *changes: int) -> Random:
     """The random stream of the direction leaving `source`. `changes` selects a new one after a `Degrade`."""
     return seeded(seed, "link", link.name, "forward" if source == link.a else "backward", *changes)
+
+
+def link_key(seed: int, link: Link, source: str) -> str:
+    """The key of the fades in the direction leaving `source`. A `Degrade` does not change it."""
+    return f"{seed}/{link.name}/{source}"
 
 
 def hearer_rng(seed: int, channel: Channel, source: str, target: str, *changes: int) -> Random:

@@ -1,4 +1,4 @@
-"""The expected transmissions of a hop on a channel with a signal, by which routes multiply its weight.
+"""The expected transmissions of a hop with a signal or a measurement, by which routes multiply its weight.
 
 A frame that arrives with probability p needs 1 / p attempts, and 1 / p² if its acknowledgement must arrive
 too. A frame at a quarter of the rate takes the air as long as four at the full rate, so it counts as four. A
@@ -10,19 +10,21 @@ Collisions are left out, because they depend on the traffic and so on the routes
 from __future__ import annotations
 
 from collections.abc import Iterator
-from math import dist, inf
+from math import ceil, dist, inf
 
 import msgspec
 
 from underlay.faults.verb import Pair
-from underlay.network import Channel, Network
+from underlay.network import Channel, Link, Network
 from underlay.radio.access_rules import DB_PER_FACTOR
 from underlay.radio.coverage import Coverage
-from underlay.radio.path_loss import NEAREST_M
+from underlay.radio.measured import Series
 from underlay.routes import hop_weight
 
 TRANSMISSIONS_MAX = 1000.0
 """The count of a hop that passes nothing. It stays usable, as the last resort."""
+_UNHEARD = 1e9
+"""The count of a measured hop that passes nothing. It must outweigh a one-way hop, and any slower medium."""
 _CLEAR_DB = 2.0
 """This far above the sensitivity, less than a thousandth of the frames is lost."""
 
@@ -64,8 +66,7 @@ class SignalHops:
         steps_db = (handicap_db, handicap_db + _CLEAR_DB, *(step_db for step_db, _ in model.rates))
         below_db = max((step_db for step_db in steps_db if step_db <= margin_db), default=-inf)
         apart_m = dist(tracks[sender].position_m(time_s), tracks[target].position_m(time_s))
-        ratios = (10.0 ** ((margin_db - step_db) / (10.0 * model.exponent)) for step_db in steps_db)
-        steady_m = min(abs(max(apart_m, NEAREST_M) * ratio - apart_m) for ratio in ratios)
+        steady_m = min(abs(self._coverage.reach_m(sender, target, step_db) - apart_m) for step_db in steps_db)
         return self._count(below_db, handicap_db), steady_m
 
     def _margin_db(self, sender: str, target: str, time_s: float) -> float:
@@ -85,21 +86,66 @@ class SignalHops:
 
 
 def weighed(network: Network, seed: int) -> Network:
-    """The network with routes that follow the signal."""
-    fixed = ((a, b, hops.fixed(a, b)) for a, b, hops in signal_hops(network, seed) if not hops.moves(a, b))
+    """The network with routes that follow the signal and the measurements."""
+    fixed = [(a, b, hops.fixed(a, b)) for a, b, hops in signal_hops(network, seed) if not hops.moves(a, b)]
+    fixed += [(*hop, counts[0.0]) for hop, counts in _measured_counts(network) if len(counts) == 1]
     return msgspec.structs.replace(network, transmissions=tuple(hop for hop in fixed if hop[2] != 1.0))
 
 
+def measured_changes(network: Network) -> dict[float, dict[Pair, float]]:
+    """By whole second from 0 on, the new counts of the measured hops that `weighed` leaves out."""
+    changes: dict[float, dict[Pair, float]] = {}
+    for hop, counts in _measured_counts(network) if network.transmissions is not None else ():
+        if len(counts) > 1:
+            for time_s, count in counts.items():
+                changes.setdefault(ceil(time_s), {})[hop] = count
+    return changes
+
+
 def signal_hops(network: Network, seed: int) -> Iterator[tuple[str, str, SignalHops]]:
-    """The directed hops that depend on a signal. Of several media, a hop uses the best at full signal."""
-    best: dict[Pair, tuple[float, SignalHops | None]] = {}
+    """The directed hops that depend on a signal."""
+    coverages = ((channel, network.coverage(channel, seed)) for channel in network.channels)
+    hops = {channel.name: SignalHops(channel, coverage) for channel, coverage in coverages if coverage}
+    for (a, b), medium in _media(network).items():
+        if isinstance(medium, Channel) and medium.name in hops:
+            yield a, b, hops[medium.name]
+
+
+def _media(network: Network) -> dict[Pair, Link | Channel]:
+    """Of several media, a hop uses the best at full signal."""
+    best: dict[Pair, tuple[float, Link | Channel]] = {}
     for link in network.links:
-        best[link.a, link.b] = hop_weight(link.forward), None
-        best[link.b, link.a] = hop_weight(link.backward), None
+        best[link.a, link.b] = hop_weight(link.forward), link
+        best[link.b, link.a] = hop_weight(link.backward), link
     for channel in network.channels:
-        coverage = network.coverage(channel, seed)
-        medium = hop_weight(channel.spec), SignalHops(channel, coverage) if coverage else None
         for hop in (hop for a, b in channel.pairs for hop in ((a, b), (b, a))):
-            if hop not in best or medium[0] < best[hop][0]:
-                best[hop] = medium
-    return ((a, b, hops) for (a, b), (_, hops) in best.items() if hops)
+            weight = hop_weight(channel.spec_between(*hop))
+            if hop not in best or weight < best[hop][0]:
+                best[hop] = weight, channel
+    return {hop: medium for hop, (_, medium) in best.items()}
+
+
+def _measured_counts(network: Network) -> Iterator[tuple[Pair, dict[float, float]]]:
+    """Each measured hop's count at time 0, and whenever it changes."""
+    if not network.measured:
+        return
+    shared = {(each.name, a, b): series for each in network.channels for a, b, series in each.measured}
+    for (a, b), medium in _media(network).items():
+        if isinstance(medium, Link):
+            forward, back = medium.spec_from(a).measured, medium.spec_from(b).measured
+            acknowledged = bool(forward and forward.retries)
+        else:
+            forward, back = shared.get((medium.name, a, b)), shared.get((medium.name, b, a))
+            acknowledged = bool(medium.access and medium.access.csma and medium.access.csma.retries)
+        if forward:
+            yield (a, b), _counts(forward, back if acknowledged else None)
+
+
+def _counts(frames: Series, acks: Series | None) -> dict[float, float]:
+    counts, last = {}, None
+    for time_s in sorted({0.0, *frames.times_s, *(acks.times_s if acks else ())}):
+        acked = max(acks.delivery_ratio(time_s), 1.0 / TRANSMISSIONS_MAX) if acks else 1.0
+        count = round(1.0 / max(frames.delivery_ratio(time_s) * acked, 1.0 / _UNHEARD), 2)
+        if count != last:
+            counts[time_s] = last = count
+    return counts

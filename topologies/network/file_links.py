@@ -55,14 +55,16 @@ def edge_settings(edge: Edge, settings: LinkClass) -> LinkSettings:
 
 def _own(edge: Edge) -> dict[str, Any]:
     """The keys of one direction that the file gives by Birdhouse's names."""
-    own = from_file(f"link {edge.a}-{edge.b}", edge.attributes, DownSettings)
+    own = from_file(f"link {edge.a}-{edge.b}", edge.attributes, DownSettings, opportunities_file=None)
     return own.given() if own else {}
 
 
 def _direction(edge: Edge, settings: LinkClass) -> LinkSettings:
     settings = with_profile(settings, wired=edge.wired and not settings.shared)
     values: dict[str, Any] = {
-        key: value for key, value in edge.converted.items() if not _overridden_by(key, settings)
+        key: value
+        for key, value in edge.converted.items()
+        if not settings.shared and not _overridden_by(key, settings)
     }
     if not values and not edge.wired:
         return settings
@@ -104,15 +106,18 @@ def with_overrides(provenance: Provenance, links: Links, classes: Iterable[tuple
 def _conflicts(edge: Edge, settings: LinkClass, table: str) -> Iterator[Diagnostic]:
     """Report where the file and the spec both give a value for this edge."""
     link = [f"{edge.a} - {edge.b}"]
-    if settings.shared and _converted(edge):
-        message = f"the channel uses {with_profile(settings).profile} instead of the file's link values"
+    if settings.shared and (
+        unused := [key for key in _converted(edge) if _overridden_by(key, settings) == "shared"]
+    ):
+        message = f"the channel does not use the file's {listed(dict.fromkeys(unused))}"
         yield rules.VALUE_IGNORED(message, key=f"{table}.shared", subjects=link)
     if _jitter_is_cut(edge, settings):
         yield rules.VALUE_IGNORED("jitter cannot exceed the delay and was reduced to it", subjects=link)
     replaced = [key for key in settings.given() if key in edge.attributes or "profile" in edge.attributes]
+    surveyed = settings.shared or edge.samples
     if settings.profile not in (AUTO, "ideal"):
         # A distance adds to the profile's delay, so only the first key of a quantity replaces anything.
-        keys = (keys[0] for keys, _ in _QUANTITIES.values())
+        keys = (keys[0] for keys, _ in _QUANTITIES.values() if not (keys[0] == "loss_ratio" and surveyed))
         replaced += [key for key in keys if _has(edge, [key]) and not _overridden_by(key, settings)]
     if replaced:
         yield rules.FILE_OVERRIDES(f"the file overrides {listed(replaced)}", key=table, subjects=link)
@@ -123,7 +128,9 @@ def _directions(edge: Edge) -> tuple[Edge, ...]:
 
 
 def _converted(edge: Edge) -> list[str]:
-    return [key for each in _directions(edge) for key in each.converted]
+    return [key for each in _directions(edge) for key in each.converted] + (
+        ["loss_ratio"] if edge.samples else []
+    )
 
 
 def _jitter_is_cut(edge: Edge, settings: LinkClass) -> bool:
@@ -157,8 +164,10 @@ def _missing_values(links: Links, classes: Sequence[tuple[Edge, str]]) -> Iterat
 
 
 def _has(edge: Edge, keys: Sequence[str]) -> bool:
-    return "profile" in edge.attributes or any(
-        key in edge.converted or key in edge.attributes for key in keys
+    return (
+        "profile" in edge.attributes
+        or bool(edge.samples and "loss_ratio" in keys)
+        or any(key in edge.converted or key in edge.attributes for key in keys)
     )
 
 
@@ -186,7 +195,7 @@ def from_file(
 
 def _overridden_by(key: str, settings: LinkClass) -> str | None:
     """The key of the class that takes precedence over a converted value."""
-    if settings.shared:
+    if settings.shared and (key != "loss_ratio" or settings.signal):
         return "shared"
     rivals = {"distance_km": ("delay_ms",), "down_rate_kbps": ("rate_kbps", key)}.get(key, (key,))
     return next((rival for rival in rivals if getattr(settings, rival) is not None), None)

@@ -11,8 +11,10 @@ from typing import Any, NamedTuple
 import msgspec
 
 from topologies.network.access import with_access
+from topologies.network.channel_loss import with_losses
 from topologies.network.file_links import edge_settings, from_file, with_profile
-from topologies.network.motion.reach import signal_model
+from topologies.network.measured import measured_channel, measured_link, without_unheard_pairs
+from topologies.network.motion.signals import signal_model
 from topologies.network.origins import Origins, keys_of
 from topologies.network.roles import Roles
 from topologies.spec.files.links import AsymmetricEdge
@@ -29,7 +31,7 @@ from topologies.spec.model import (
 from topologies.spec.profiles import link_profile
 from topologies.spec.text_files import decode
 from underlay.errors import InputError
-from underlay.link import LinkSpec
+from underlay.link import LOSS_KEYS, LinkSpec, without_replaced
 from underlay.network import Channel, Link
 
 
@@ -37,9 +39,10 @@ def build_links(
     spec: Spec, layout: Layout, names: Roles, folder: Path, origins: Origins
 ) -> tuple[list[Link], list[Channel]]:
     """File names are relative to `folder`. Raises InputError."""
+    allowed = {(class_of(edge, names), "retries") for edge in layout.edges if edge.samples}
     for name, settings in msgspec.structs.asdict(spec.links).items():
         for key in ChannelSettings.__struct_fields__[len(LinkSettings.__struct_fields__) :]:
-            if getattr(settings, key) is not None and not settings.shared:
+            if getattr(settings, key) is not None and not settings.shared and (name, key) not in allowed:
                 raise InputError(
                     "applies only to a channel", key=f"links.{name}.{key}", hint="add shared = true"
                 )
@@ -47,6 +50,11 @@ def build_links(
     for n, channel in enumerate(spec.channel):
         origins.apply(n, origins.declare(f"channel[{n}]", channel))
         _drop_link_only(origins, n)
+        channels[n] = measured_channel(channels[n], layout.edges, channel, f"channel[{n}]", spec)
+        if not channel.pairs:
+            channels[n] = without_unheard_pairs(channels[n], layout.edges)
+        if channels[n].measured and not channels[n].spec.loss_ratio:
+            _drop_loss_keys(origins, n)
     covered = {frozenset(pair) for channel in channels for pair in channel.pairs}
     edges = _edges(spec, layout, names, covered, origins)
     links, class_channels = _links(spec, edges, names, folder, origins)
@@ -65,7 +73,10 @@ def link_specs(settings: LinkSettings, key: str, folder: Path = Path()) -> tuple
     if settings.down_rate_kbps is not None:
         given["rate_kbps"] = settings.down_rate_kbps
     backward = _changed(profile.backward, given, key, settings.profile)
-    return forward, _changed(backward, _down(settings), f"{key}.down", settings.profile)
+    down = _down(settings)
+    if (file := down.pop("opportunities_file", None)) is not None:
+        down["opportunities_ms"] = _opportunities(folder / file, f"{key}.down")
+    return forward, _changed(backward, down, f"{key}.down", settings.profile)
 
 
 def _changed(spec: LinkSpec, given: dict[str, Any], key: str, profile: str | None) -> LinkSpec:
@@ -73,7 +84,7 @@ def _changed(spec: LinkSpec, given: dict[str, Any], key: str, profile: str | Non
     if "jitter_ms" not in given and given.get("delay_ms", inf) < spec.jitter_ms:
         given = given | {"jitter_ms": given["delay_ms"] * (spec.jitter_ms / spec.delay_ms)}
     try:
-        return msgspec.structs.replace(spec, **given)
+        return spec.changed(given)
     except ValueError as error:
         raise InputError(f"{error} (profile {profile})" if profile else str(error), key=key) from error
 
@@ -146,6 +157,8 @@ def _edges(
 
 
 def class_of(edge: Edge | Link, names: Roles) -> str:
+    if isinstance(edge, Edge) and edge.link_class:
+        return edge.link_class
     roles = (names.roles[edge.a], names.roles[edge.b])
     if "storage" in roles or roles == ("sink", "sink"):
         return "storage"
@@ -163,7 +176,7 @@ def _overridden(base: LinkSettings, over: LinkSettings, *, symmetric: bool = Fal
     start = LinkSettings() if over.profile else base
     fields = LinkSettings.__struct_fields__
     given = {name: getattr(over, name) for name in fields if getattr(over, name) is not None}
-    kept = {name: getattr(start, name) for name in fields}
+    kept = without_replaced({name: getattr(start, name) for name in fields}, given)
     if "delay_ms" in given and kept["jitter_ms"] is not None:
         kept["jitter_ms"] = min(kept["jitter_ms"], given["delay_ms"])
     if "rate_kbps" in given and symmetric:
@@ -175,7 +188,7 @@ def _overridden(base: LinkSettings, over: LinkSettings, *, symmetric: bool = Fal
             down.pop("rate_kbps", None)
         if "jitter_ms" in down:
             down["jitter_ms"] = min(down["jitter_ms"], (given | down | _down(over)).get("delay_ms", inf))
-        given["down"] = DownSettings(**(down | _down(over)))
+        given["down"] = DownSettings(**(without_replaced(down, _down(over)) | _down(over)))
     return LinkSettings(**{**kept, **given})
 
 
@@ -183,21 +196,35 @@ def _links(
     spec: Spec, edges: list[_ConfiguredEdge], names: Roles, folder: Path, origins: Origins
 ) -> tuple[list[Link], list[Channel]]:
     links: list[Link] = []
-    shared: dict[str, list[tuple[str, str]]] = {}
+    shared: dict[str, list[Edge]] = {}
     specs: dict[LinkSettings, tuple[LinkSpec, LinkSpec]] = {}
     for edge, settings, key in edges:
         if isinstance(settings, LinkClass) and settings.shared:
-            shared.setdefault(key, []).append((edge.a, edge.b))
+            shared.setdefault(key, []).append(edge)
             _drop_link_only(origins, frozenset((edge.a, edge.b)))
             continue
         if settings not in specs:  # large networks have few kinds of links
             specs[settings] = link_specs(settings, key, folder)
         links.append(Link(edge.a, edge.b, *specs[settings], settings.profile or "custom"))
+        if edge.samples:
+            retries = getattr(spec.links, class_of(edge, names)).retries
+            links[-1] = measured_link(links[-1], edge, settings, retries, spec)
+            if links[-1].backward.measured:
+                _drop_loss_keys(origins, frozenset((edge.a, edge.b)))
     channels = []
-    for key, pairs in shared.items():
+    for key, members in shared.items():
         name = key.removeprefix("links.")
-        channels.append(_channel(name, with_profile(getattr(spec.links, name)), pairs, key, names, folder))
+        own, pairs = with_profile(getattr(spec.links, name)), [(edge.a, edge.b) for edge in members]
+        channel = measured_channel(_channel(name, own, pairs, key, names, folder), members, own, key, spec)
+        channels.append(channel)
+        if channel.measured and not channel.spec.loss_ratio:
+            for pair in pairs:
+                _drop_loss_keys(origins, frozenset(pair))
     return links, channels
+
+
+def _drop_loss_keys(origins: Origins, target: Hashable) -> None:
+    origins.drop(target, "the file's measurements decide the loss", LOSS_KEYS)
 
 
 def _drop_link_only(origins: Origins, target: Hashable) -> None:
@@ -237,7 +264,7 @@ def _channel(
     profile = settings.profile
     signal = signal_model(settings.signal, profile or "ideal", f"{key}.signal") if settings.signal else None
     channel = Channel(name, forward, tuple(pairs), forward.duty_cycle_ratio, profile or "custom", signal)
-    return with_access(channel, settings, names, key)
+    return with_losses(with_access(channel, settings, names, key), settings, names, key)
 
 
 def _opportunities(path: Path, key: str) -> tuple[float, ...]:

@@ -21,6 +21,12 @@ from underlay.diagnostics import Diagnostic
 _fields = cache(msgspec.structs.fields)
 _SELECTORS = ("between", "remove", "name", "members", "pairs", "devices")
 """These keys choose what a table applies to, and supply no value."""
+_NEEDS = {
+    "outage_s": "outage_ratio",
+    "outage_shape": "outage_ratio",
+    "opportunity_bytes": "opportunities_file",
+}
+"""Keys that only refine another one."""
 
 
 class Key(NamedTuple):
@@ -73,6 +79,10 @@ class Origins:
 
     def unused_keys(self) -> Iterator[Diagnostic]:
         """One warning for each table and cause."""
+        for target, values in self._origins.items():
+            for name, needed in _NEEDS.items():
+                if values.keys().isdisjoint((needed, f"down.{needed}", "pair")):
+                    self.drop(target, f"{needed} is not set", (name, f"down.{name}"))
         used = {key for values in self._origins.values() for key in values.values()}
         unused: dict[tuple[str, str], list[str]] = {}
         for key in self._written:

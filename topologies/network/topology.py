@@ -8,14 +8,18 @@ from pathlib import Path
 from msgspec.structs import astuple, replace
 
 from topologies.network.assumptions import assumptions, single_point
-from topologies.network.devices import build_devices, placed
+from topologies.network.devices import build_devices, placed, settings_by_device
 from topologies.network.file_links import with_joined_parts, with_overrides
+from topologies.network.leaves import check_leaves, leaves_of
 from topologies.network.links import build_links, class_of
+from topologies.network.measured import unheard_devices
 from topologies.network.motion.reach import heard_m, motion_diagnostics, silent_pairs, within_range
+from topologies.network.motion.signals import with_antennas
 from topologies.network.motion.tracks import tracks_of
 from topologies.network.origins import Origins
 from topologies.network.roles import Roles, roles_of
 from topologies.network.sink import default_attachment
+from topologies.network.sites import with_site_radio
 from topologies.network.tier import with_storage
 from topologies.spec.changes import host_count
 from topologies.spec.graph import cut_off_by, hops_from, part_sizes
@@ -41,37 +45,44 @@ class Topology(Roles, frozen=True, dict=True, kw_only=True):
 
     def single_points_of_failure(self) -> dict[str, int]:
         """Devices whose crash cuts birdhouses off from every sink, with how many; the worst first."""
-        cut_off = cut_off_by(_heard(self.network, self.silent), self.birdhouses, self.sinks)
+        cut_off = cut_off_by(
+            _heard(self.network, self.silent), self.birdhouses, self.sinks, self.network.leaves
+        )
         return dict(sorted(cut_off.items(), key=lambda item: (-item[1], item[0])))
 
 
 def build_topology(spec: Spec, folder: Path = Path()) -> Topology:
     """Build the spec's network. File names are relative to `folder`. Raises InputError."""
-    layout = with_storage(_layout(spec, folder), replace(spec.storage, hosts=host_count(spec)))
+    spec, base = with_site_radio(spec, _layout(spec, folder))
+    layout = with_storage(base, replace(spec.storage, hosts=host_count(spec)))
     names = roles_of(layout)
 
     tracks = tracks_of(spec, layout, names, folder)
     origins = Origins()
     links, channels = build_links(spec, layout, names, folder, origins)
-    channels = within_range(channels, links, tracks, spec)
-    devices = build_devices(spec, layout, names, links, channels, origins)
+    settings_of = settings_by_device(spec, layout, names, origins)
+    leaves = leaves_of(settings_of, names, links, channels)
+    channels = within_range(list(with_antennas(channels, settings_of, names)), links, tracks, spec, leaves)
+    devices = build_devices(layout, settings_of, leaves, links, channels, origins)
     network = Network(placed(devices, tracks, spec), tuple(links), tuple(channels))
     silent = silent_pairs(network, names, spec)
     edges = _heard(network, silent)
-    reached = hops_from(edges, names.sink) if silent else names.roles
+    reached = hops_from(edges, names.sink, leaves) if silent else names.roles
     classes = ((edge, class_of(edge, names)) for edge in layout.edges)
     provenance = with_overrides(layout.provenance, spec.links, classes)
     found = (
         *provenance.diagnostics,
         *motion_diagnostics(network, names, spec, [name for name in names.roles if name not in reached]),
+        *unheard_devices(network, names, reached),
         *origins.unused_keys(),
-        *single_point(edges, names, [name for name in names.birdhouses if name in reached]),
+        *single_point(edges, names, [name for name in names.birdhouses if name in reached], leaves),
         *assumptions(spec, layout, network, names),
     )
     topology = Topology(
         *astuple(names), network=network, provenance=provenance, silent=silent, diagnostics=grouped(found)
     )
     _check_connected(topology)
+    check_leaves(network, names)
     return topology
 
 
@@ -84,7 +95,8 @@ def _layout(spec: Spec, folder: Path) -> Layout:
     shape.check_size()
     if isinstance(shape, NetworkFile):
         shape = with_joined_parts(shape, spec)
-    if isinstance(shape, Geometric) and spec.links.radio.signal and shape.range_m is None:
+        base = shape.base_layout(spec.seed, folder, by_signal=spec.links.radio.signal is not None)
+    elif isinstance(shape, Geometric) and spec.links.radio.signal and shape.range_m is None:
         base = shape.layout_for_signal(spec.seed, heard_m(spec, shape.side_m))
     else:
         base = shape.base_layout(spec.seed, folder)

@@ -29,6 +29,14 @@ class Place(msgspec.Struct, frozen=True):
     """Another name that a spec may use."""
 
 
+class Sample(NamedTuple):
+    """A measurement of one direction, which has at least one of the two values."""
+
+    time_s: float
+    delivery_ratio: float | None
+    signal_dbm: float | None = None
+
+
 class Edge(msgspec.Struct, frozen=True):
     """Two neighbours. `a` is further from the sink."""
 
@@ -40,6 +48,10 @@ class Edge(msgspec.Struct, frozen=True):
     """Such keys converted from other attributes, and `distance_km`. `rate_kbps` is from `a` to `b`."""
     wired: bool = False
     """Whether the file describes the link, so that the default profiles do not apply."""
+    samples: dict[str, tuple[Sample, ...]] = {}
+    """The measurements of both directions, by sender."""
+    link_class: Literal["radio", "backhaul"] | None = None
+    """Its table in `[links]`, if the file tells radio from cable. By default the roles of its ends decide."""
 
     def reversed(self) -> Edge:
         converted = self.converted
@@ -48,7 +60,7 @@ class Edge(msgspec.Struct, frozen=True):
                 "rate_kbps": converted["down_rate_kbps"],
                 "down_rate_kbps": converted["rate_kbps"],
             }
-        return Edge(self.b, self.a, self.attributes, converted, self.wired)
+        return msgspec.structs.replace(self, a=self.b, b=self.a, converted=converted)
 
 
 class Attachment(NamedTuple):

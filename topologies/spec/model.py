@@ -23,18 +23,22 @@ from topologies.spec.faults import FaultKind as FaultKind
 from topologies.spec.faults import FaultSettings as FaultSettings
 from topologies.spec.faults import RandomFault as RandomFault
 from topologies.spec.lifetime import LifetimeSettings
-from topologies.spec.link_keys import AllKeys, DirectionKeys
+from topologies.spec.link_keys import AllKeys, CommonLossSettings, DirectionKeys, PairLossSettings
 from topologies.spec.motion import Degrees, Position, SignalSettings, TrackSettings, Waypoints
 from topologies.spec.options import ARCHITECTURES
 from topologies.spec.protocols import ProtocolSettings
 from topologies.spec.question import QuestionSettings
 from topologies.spec.roaming import RoamingSettings
+from topologies.spec.route_repair import DEFAULT_REPAIR_S, RouteRepair
 from topologies.spec.shapes import AnyShape, Tree
+from topologies.spec.traffic import TrafficSettings as TrafficSettings
+from topologies.spec.traffic import check_traffic
 from topologies.spec.values import Factor as Factor
 from topologies.spec.values import Globs as Globs
 from topologies.spec.values import Kbps, PositiveSeconds, Ratio, Seconds, Table
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
+from underlay.radio.access_rules import Region
 
 ObservationKind = Literal["temperature", "humidity", "photograph", "motion", "motion-bursts"]
 SensorKind = Annotated[
@@ -66,6 +70,13 @@ else:
 class DownSettings(DirectionKeys, frozen=True, kw_only=True):
     """What differs in a link's other direction."""
 
+    opportunities_file: str | None = None
+    """The Mahimahi trace of this direction."""
+
+    def given(self) -> dict[str, Any]:
+        file = self.opportunities_file
+        return super().given() | ({} if file is None else {"opportunities_file": file})
+
 
 class LinkSettings(AllKeys, frozen=True, kw_only=True):
     """A link profile with overrides. Omitted keys keep the profile's value."""
@@ -76,7 +87,7 @@ class LinkSettings(AllKeys, frozen=True, kw_only=True):
     """Net rate in the direction of `down`. By default, `rate_kbps` applies to both directions."""
     opportunities_file: str | None = None
     """A Mahimahi trace of delivery opportunities, one time in ms per line. It replaces the rate.
-    Each carries one packet or fragment, however small."""
+    Each delivers `opportunity_bytes`. `down` can name another trace."""
     down: DownSettings | None = None
     """Overrides for the direction away from the sink; on an added link, towards its first device."""
 
@@ -91,11 +102,22 @@ class ChannelSettings(LinkSettings, frozen=True, kw_only=True):
     capture_db: Annotated[float, msgspec.Meta(gt=0, le=100)] | Literal["never"] | None = None
     """A frame survives an overlap if it is this much stronger."""
     retries: Annotated[int, msgspec.Meta(ge=0, le=255)] | None = None
-    """How often `csma` resends an unacknowledged frame. With 0 there are no acknowledgements."""
+    """How often `csma` resends an unacknowledged frame. With 0 there are no acknowledgements.
+    It also applies to private links whose delivery ratio or signal was measured."""
     spreading_factors: dict[str, Annotated[int, msgspec.Meta(ge=7, le=12)]] | None = None
     """LoRa devices that use a lower spreading factor than the profile, such as `{ "cam1*" = 7 }`."""
     class_a: Globs | None = None
     """LoRa devices that sleep, and can receive one frame after each that they send. Others always listen."""
+    end_devices: Globs | None = None
+    """Members that never forward. The others are gateways, and each of them receives every uplink in range.
+    With a `lorawan` profile, the default is the birdhouses and `class_a`. `[]` makes the channel a mesh."""
+    frequencies: Annotated[int, msgspec.Meta(ge=1, le=96)] | Region | None = None
+    """How many frequencies `aloha` chooses from for each frame, or a LoRaWAN region for its default number.
+    The `lorawan` profiles have the 3 of `EU868`, and all others 1."""
+    common: CommonLossSettings | None = None
+    """The part of the loss that all receivers of a frame share, such as `{ loss_ratio = 0.1 }`."""
+    pair: tuple[PairLossSettings, ...] | None = None
+    """Other loss settings from some senders to some receivers."""
 
 
 class LinkClass(ChannelSettings, frozen=True, kw_only=True):
@@ -184,6 +206,14 @@ class DeviceSettings(Table, frozen=True, kw_only=True):
     """How the devices move. A list is short for `{ points = ... }`, and text for `{ file = ... }`."""
     listen_ratio: Ratio | None = None
     """The share of its idle time for which the radio listens. It changes only the energy."""
+    forwards: bool | None = None
+    """`false` makes a leaf, which does not route, cache or gossip for other devices."""
+    tx_power_dbm: Annotated[float, msgspec.Meta(ge=-100, le=100)] | None = None
+    """Transmit power on channels with `signal`. Default: the channel's."""
+    antenna_gain_dbi: Annotated[float, msgspec.Meta(ge=-60, le=60)] | None = None
+    """Antenna gain minus cable loss, for both sending and receiving. Default: 0."""
+    height_m: Annotated[float, msgspec.Meta(ge=0.1, le=1e4)] | None = None
+    """The antenna's height above the surrounding ground, in an outdoor `signal.environment`. Default: 1.5."""
 
     def __post_init__(self) -> None:
         if isinstance(self.track, str):
@@ -213,23 +243,6 @@ class SensorSettings(Table, frozen=True, kw_only=True):
     """Maximum random delay of each observation after its scheduled time. At most `period_s`."""
     payload_bytes: Annotated[int, msgspec.Meta(ge=1, le=PAYLOAD_BYTES_MAX)] | None = None
     """Replaces the data with this many random bytes, which jobs and routes cannot read as a value."""
-
-
-class TrafficSettings(Table, frozen=True, kw_only=True):
-    """A background flow of UDP datagrams at a constant rate."""
-
-    source: str
-    """The device that sends."""
-    target: str
-    """The device that receives."""
-    rate_kbps: Kbps
-    """The rate of the datagrams' payload. Headers are not included."""
-    packet_bytes: Annotated[int, msgspec.Meta(ge=16, le=1400)] = 500
-    """The UDP payload of each datagram."""
-    start_s: Seconds = 0.0
-    """When the flow begins."""
-    stop_s: Seconds | None = None
-    """Default: the end of the run."""
 
 
 class ProgramSettings(Table, frozen=True, kw_only=True):
@@ -365,15 +378,15 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     gateways: dict[str, Routing] = msgspec.field(default_factory=dict)
     """Upstream gateways by device or role. A destination with `type = "gateway"` forwards to them."""
     job: tuple[JobSettings, ...] = ()
-    route_convergence_s: Seconds | Literal["never"] = 5.0
-    """Delay between a change of the network and the update of its routes."""
+    route_convergence_s: Seconds | RouteRepair = DEFAULT_REPAIR_S
+    """Delay between a change of the network and the update of its routes, or a routing protocol's name."""
     expect: dict[str, float | str] = msgspec.field(default_factory=dict)
     """Conditions on a run's figures, such as `delivery_ratio = ">= 0.9"` (docs/reference/figures.md)."""
     fabric: FabricSettings = FabricSettings()
     pcap: bool = False
     """Whether to capture the packets of every link."""
     route_metric: Literal["signal", "nominal"] = "signal"
-    """Routes weigh a hop by its `signal`, or take all hops of a channel to be equally good (`nominal`)."""
+    """Routes weigh a hop by its `signal` or its measurements. With `nominal` they ignore both."""
     protocol: dict[str, ProtocolSettings] = msgspec.field(default_factory=dict)
     messages: bool = False
     """Whether to record every message for `birdhouse replay`. Only runs on Mininet need it."""
@@ -386,6 +399,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         check_codes(self.ignore, "ignore")
+        check_traffic(self.traffic)
         if not re.fullmatch(_SPEC_NAME, self.name):
             hint = "use letters without accents, digits, '.', '_' or '-', starting with a letter or digit"
             raise InputError(f"{self.name!r} is not a valid folder name", key="name", hint=hint)

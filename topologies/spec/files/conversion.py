@@ -7,6 +7,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import filter as matching
 from typing import Any, Literal
 
+from msgspec.structs import replace
+
 from topologies.rules import specs as rules
 from topologies.spec.files.graph import Attributes, FileGraph, counted, file_error, listed
 from topologies.spec.files.links import links_of
@@ -20,13 +22,17 @@ from topologies.spec.files.names import (
 )
 from topologies.spec.files.positions import Geography, positions
 from topologies.spec.files.quantities import factor, meaning_of
-from topologies.spec.layout import HUB, SINK, Layout, Place, Provenance, Role
+from topologies.spec.files.survey import SurveySettings, take_samples
+from topologies.spec.layout import HUB, SINK, Edge, Layout, Place, Provenance, Role, Sample
 from topologies.spec.limits import shortened
 from underlay.errors import InputError, unknown
 
 Part = Literal["largest", "all"] | tuple[str, ...]
 
-DEVICE_KEYS = ("profile", "battery_j", "cpu_share", "memory_mb", "clock_offset_s", "drift_ppm")
+DEVICE_KEYS = (
+    *("profile", "battery_j", "cpu_share", "memory_mb", "clock_offset_s", "drift_ppm"),
+    *("forwards", "tx_power_dbm", "antenna_gain_dbi", "height_m"),
+)
 """The keys of `[[device]]` that a file may set."""
 _ROLES: dict[str, Role] = {"relay": "relay", HUB: "hub", SINK: "sink", "birdhouse": "birdhouse"}
 _EXACT_CENTRALITY_STEPS_MAX = 2_000_000
@@ -35,7 +41,13 @@ _CENTRALITY_SAMPLES = 50
 
 
 def to_layout(
-    graph: FileGraph, hub: str, part: Part, units: Mapping[str, str], *, link_values: bool
+    graph: FileGraph,
+    hub: str,
+    part: Part,
+    units: Mapping[str, str],
+    *,
+    link_values: bool,
+    survey: SurveySettings | None = None,
 ) -> Layout:
     """Apply the keys of `shapes.NetworkFile` to `graph`, which is consumed. Raises InputError."""
     import networkx as nx
@@ -43,6 +55,7 @@ def to_layout(
     if not graph.nodes:
         raise file_error("the file has no nodes")
     _set_units(graph, units)
+    samples = take_samples(graph, survey or SurveySettings())
     nodes = _Nodes(graph)
     net: Any = nx.Graph()
     net.add_nodes_from(graph.nodes)
@@ -61,6 +74,10 @@ def to_layout(
 
     geography = Geography(graph, net)
     edges = links_of(graph, nodes.names, geography, link_values)
+    if samples and link_values:
+        edges = _with_samples(
+            edges, {(nodes.names[a], nodes.names[b]): each for (a, b), each in samples.items()}
+        )
     at = positions(graph, net, geography, chosen)
     places = tuple(nodes.place(node, at[node], data) for node, data in graph.nodes.items())
     settings = Counter(key for place in places for key in place.attributes)
@@ -131,6 +148,15 @@ class _Nodes:
     def place(self, node: str, at: tuple[float, float], data: Attributes) -> Place:
         settings = {key: data.pop(key) for key in DEVICE_KEYS if key in data}
         return Place(self.names[node], self.roles[node], *at, settings, self.labels[node], self._former[node])
+
+
+def _with_samples(edges: list[Edge], samples: Mapping[tuple[str, str], tuple[Sample, ...]]) -> list[Edge]:
+    return [
+        replace(edge, samples={edge.a: samples[edge.a, edge.b], edge.b: samples[edge.b, edge.a]})
+        if (edge.a, edge.b) in samples
+        else edge
+        for edge in edges
+    ]
 
 
 def _set_units(graph: FileGraph, units: Mapping[str, str]) -> None:

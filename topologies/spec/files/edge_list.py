@@ -1,12 +1,17 @@
-"""Reads a table with one link per row: its two ends, and any link values."""
+"""Reads a table with one link per row: its two ends, and any link values or measurements.
+
+K7, the trace format of the 6TiSCH simulator, is such a table below one line of JSON.
+"""
 
 from __future__ import annotations
 
 import csv
 import re
 from collections.abc import Iterator
+from functools import lru_cache
 from itertools import islice
 from pathlib import Path
+from unicodedata import normalize
 
 from anyascii import anyascii
 
@@ -15,19 +20,25 @@ from topologies.spec.files.graph import FileGraph, file_error
 from topologies.spec.files.links import FILE_KEYS
 from topologies.spec.files.names import identifier, one_line
 from topologies.spec.files.quantities import factor, meaning_of, name_has_unit
+from topologies.spec.files.survey_rows import MISSING, Survey
 from underlay.data.tables.encodings import encoding_of, unicode_form
 
 _SEPARATORS = ",;\t| "
 _NODE = "(node|device|host|site|end|endpoint)"
-_SOURCE = re.compile(rf"(source|src|from|origin|start){_NODE}?(id|name)?")
-_TARGET = re.compile(rf"(target|dst|dest|destination|to|end){_NODE}?(id|name)?")
+_SOURCE = re.compile(rf"(source|src|from|origin|start|sender|transmitter){_NODE}?(id|name)?")
+_TARGET = re.compile(rf"(target|dst|dest|destination|to|end|receiver){_NODE}?(id|name)?")
 _LETTERED = re.compile(rf"{_NODE}?[au1] {_NODE}?[bv2]")
-_MISSING = ("", "-", "na", "n/a", "#n/a", "nan", "null", "none")
+_K7 = re.compile(r"\s*\{[^\r\n]*\}(?=[,;\s]*[\r\n][^\r\n]*\bsrc\b)", re.IGNORECASE)
 _SKIPPED = ("#", "sep=")
 _HEAD_ROWS = 30
 _HINT = "write a header such as source,target,bandwidth_mbps,delay_ms and one link per line"
 
 _Row = tuple[int, list[str]]
+
+
+def is_k7(data: bytes) -> bool:
+    start = data[:4096]
+    return bool(_K7.match(start.decode(unicode_form(start) or "utf-8", "replace").lstrip("\ufeff")))
 
 
 def read_edge_list(path: Path, data: bytes) -> FileGraph:
@@ -36,12 +47,14 @@ def read_edge_list(path: Path, data: bytes) -> FileGraph:
         text = data.decode(unicode_form(data[:4096]) or encoding_of(data)).lstrip("\ufeff").rstrip("\x1a")
         if "\0" in text:
             raise ValueError("it is not text")
-        return _graph([f"{line}\n" for line in re.split(r"\r*\n|\r", text)], path)
+        k7 = _K7.match(text)
+        lines = re.split(r"\r*\n|\r", text[k7.end() :] if k7 else text)
+        return _graph([f"{line}\n" for line in lines], path, k7=bool(k7) or ".k7" in path.suffixes)
     except (ValueError, csv.Error) as error:
         raise file_error(f"cannot read {path} as a CSV of edges: {error}", _HINT) from error
 
 
-def _graph(lines: list[str], path: Path) -> FileGraph:
+def _graph(lines: list[str], path: Path, *, k7: bool) -> FileGraph:
     graph = FileGraph()
     separator, (header_line, header), ends = _header(lines)
     if not header_line:
@@ -49,6 +62,7 @@ def _graph(lines: list[str], path: Path) -> FileGraph:
     names = [name.lower() if name.lower() in FILE_KEYS and "Bps" not in name else name for name in header]
     if twice := next((name for name in names if meaning_of(name) and names.count(name) > 1), None):
         raise ValueError(f"the column {twice} appears twice")
+    survey = graph.survey = Survey(names, rounds=k7)
     for line, cells in _rows(lines, separator):
         if line <= header_line or cells == header or lines[line - 1].startswith(_SKIPPED):
             continue
@@ -59,12 +73,25 @@ def _graph(lines: list[str], path: Path) -> FileGraph:
             raise ValueError(f"line {line} has {len(cells)} columns instead of {len(header)}")
         if not all(at < len(cells) and cells[at] for at in ends):
             raise ValueError(f"line {line} does not name both ends of a link")
-        attributes = {
-            name or f"column {at + 1}": cell
-            for at, (name, cell) in enumerate(zip(names, cells, strict=False))
-            if at not in ends and cell.lower() not in _MISSING
-        }
-        graph.add_edge(cells[ends[0]], cells[ends[1]], attributes, f"{path}, line {line}")
+        hop = normalize("NFC", cells[ends[0]]), normalize("NFC", cells[ends[1]])
+        if hop not in survey.rows:
+            attributes = _attributes(names, cells, (*ends, *survey.columns.values()))
+            graph.add_edge(*hop, attributes, f"{path}, line {line}")
+        if survey.columns:
+            survey.add(hop, cells, line)
+    _report_doubts(graph, path, separator)
+    return graph
+
+
+def _attributes(names: list[str], cells: list[str], used: tuple[int, ...]) -> dict[str, str]:
+    return {
+        name or f"column {at + 1}": cell
+        for at, (name, cell) in enumerate(zip(names, cells, strict=False))
+        if at not in used and cell.lower() not in MISSING
+    }
+
+
+def _report_doubts(graph: FileGraph, path: Path, separator: str) -> None:
     values = "\n".join(str(cell) for edge in graph.edges for cell in edge.attributes.values())
     if (separator == ";" or re.search(r"(?m)^\d+,\d+\b", values)) and (
         grouped := re.search(r"(?m)^[1-9]\d{0,2}\.\d{3}(?![\d.,])", values)
@@ -76,7 +103,6 @@ def _graph(lines: list[str], path: Path) -> FileGraph:
         spellings.setdefault(identifier(anyascii(node)), []).append(repr(node))
     if similar := [" and ".join(each[:3]) for each in spellings.values() if len(each) > 1]:
         graph.report(rules.NODE_NAMES, "similar names are treated as separate devices", subjects=similar)
-    return graph
 
 
 def _units(names: list[str], cells: list[str], line: int) -> dict[str, str]:
@@ -84,7 +110,7 @@ def _units(names: list[str], cells: list[str], line: int) -> dict[str, str]:
     units = {
         name: (meaning, cell.strip("()[] "))
         for name, cell in zip(names, cells, strict=False)
-        if (meaning := meaning_of(name)) and cell.strip("()[] ").lower() not in _MISSING
+        if (meaning := meaning_of(name)) and cell.strip("()[] ").lower() not in MISSING
     }
     if not any(factor(meaning.key, unit) for meaning, unit in units.values()):
         return {}
@@ -128,7 +154,7 @@ def _header(lines: list[str]) -> tuple[str, _Row, tuple[int, int]]:
 
 def _rows(lines: list[str], separator: str, *, strict: bool = True) -> Iterator[_Row]:
     reader = csv.reader(lines, delimiter=separator, skipinitialspace=True)
-    start = 1
+    start, clean = 1, lru_cache(1 << 14)(one_line)
     for cells in reader:
         if (
             strict
@@ -136,6 +162,6 @@ def _rows(lines: list[str], separator: str, *, strict: bool = True) -> Iterator[
             and reader.line_num > start
         ):
             raise ValueError(f"line {start} has a quotation mark that is not closed")
-        if any(cells := [one_line(cell) for cell in cells]):
+        if any(cells := list(map(clean, cells))):
             yield start, cells
         start = reader.line_num + 1

@@ -6,6 +6,7 @@ import unicodedata
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from topologies.spec.files.survey_rows import Survey
 from topologies.spec.limits import check_devices, check_pairs
 from underlay.diagnostics import Diagnostic, Rule
 from underlay.errors import InputError
@@ -41,6 +42,8 @@ class FileGraph:
     taken: list[str] = field(default_factory=list)
     left: list[str] = field(default_factory=list)
     diagnostics: list[Diagnostic] = field(default_factory=list)
+    survey: Survey | None = None
+    """The measurements, if the file is a table."""
 
     def add_node(self, node: str, attributes: Attributes) -> str:
         """Add or update a node, and return its id. Equivalent Unicode spellings are one id."""

@@ -39,7 +39,8 @@ class AsymmetricEdge(Edge, frozen=True, kw_only=True):
     back: Edge
 
     def reversed(self) -> AsymmetricEdge:
-        return _joined(self.back, Edge(self.a, self.b, self.attributes, self.converted, self.wired))
+        forward = Edge(self.a, self.b, self.attributes, self.converted, self.wired)
+        return replace(_joined(self.back, forward), samples=self.samples, link_class=self.link_class)
 
 
 class _Candidate(NamedTuple):

@@ -1,0 +1,137 @@
+"""Gives links and channels the measurements of their network file, in place of the profile's loss."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from functools import lru_cache
+
+from msgspec.structs import replace
+
+from topologies.network.motion.signals import signal_model
+from topologies.network.roles import Roles
+from topologies.rules import specs as rules
+from topologies.spec.files.links import AsymmetricEdge
+from topologies.spec.layout import Edge, Sample
+from topologies.spec.model import ChannelSettings, LinkSettings, Spec
+from topologies.spec.motion import SignalSettings
+from topologies.spec.profiles import link_profile
+from topologies.spec.shapes import NetworkFile
+from underlay.diagnostics import Diagnostic
+from underlay.errors import InputError
+from underlay.link import LinkSpec
+from underlay.network import Channel, Link, Network
+from underlay.radio.access_rules import STANDARDS
+from underlay.radio.measured import Series
+from underlay.radio.path_loss import SignalModel
+
+
+def measured_link(link: Link, edge: Edge, settings: LinkSettings, retries: int | None, spec: Spec) -> Link:
+    """A private link, which repeats a frame `retries` times or as its profile does. Raises InputError."""
+    if not edge.samples or "loss_ratio" in settings.given():
+        return link
+    if retries is None:
+        profile = link_profile(settings.profile or "ideal")
+        retries = STANDARDS[profile.csma].retries if profile.access == "csma" else 0
+    up, down = (
+        replace(_series(edge.samples[end], settings, spec), retries=retries) for end in (link.a, link.b)
+    )
+    link = replace(link, forward=_replaying(link.forward, up))
+    if settings.down and "loss_ratio" in settings.down.given():
+        return link
+    return replace(link, backward=_replaying(link.backward, down))
+
+
+def measured_channel(
+    channel: Channel, edges: Sequence[Edge], settings: ChannelSettings, key: str, spec: Spec
+) -> Channel:
+    """A channel with the measurements of those edges that are among its pairs. Raises InputError."""
+    if settings.signal or "loss_ratio" in settings.given():
+        return channel
+    samples = dict(hop for edge in edges for hop in _on_channel(edge))
+    own = {(a, b) for a, b, _ in channel.pair_specs}
+    hops = [hop for a, b in channel.pairs for hop in ((a, b), (b, a)) if hop not in own]
+    measured = tuple((*hop, _series(samples[hop], settings, spec)) for hop in hops if hop in samples)
+    if not measured:
+        return channel
+    if channel.common:
+        hint = "remove it, or set network.link_values = false"
+        raise InputError("the file's measurements already include all loss", key=f"{key}.common", hint=hint)
+    # Medium access applies a series to each attempt. An ideal queue sends once, so its pairs' specs do that.
+    lossless = _replaying(channel.spec, None)
+    specs = ((a, b, lossless if channel.access else _replaying(lossless, each)) for a, b, each in measured)
+    return replace(
+        channel,
+        spec=lossless if len(measured) == len(hops) else channel.spec,
+        pair_specs=tuple(sorted((*channel.pair_specs, *specs), key=lambda each: each[:2])),
+        measured=measured,
+    )
+
+
+def without_unheard_pairs(channel: Channel, edges: Sequence[Edge]) -> Channel:
+    """Two surveyed members without a row in the file are out of each other's range."""
+    surveyed = {end for a, b, _ in channel.measured for end in (a, b)}
+    if not surveyed:
+        return channel
+    listed = {frozenset((edge.a, edge.b)) for edge in edges} | {
+        frozenset(each[:2]) for each in channel.pair_specs
+    }
+    pairs = (pair for pair in channel.pairs if frozenset(pair) in listed or not surveyed.issuperset(pair))
+    return replace(channel, pairs=tuple(pairs))
+
+
+def unheard_devices(network: Network, names: Roles, reached: Collection[str]) -> Iterator[Diagnostic]:
+    """Report those of the `reached` birdhouses whose every path to a sink has a hop that delivers nothing."""
+    dead = {(a, b) for a, b, series in network.measured if not any(series.delivery_ratios)}
+    if not dead:
+        return
+    neighbours, found, waiting = network.neighbours(), set(names.sinks), list(names.sinks)
+    while waiting:
+        target = waiting.pop()
+        senders = [each for each in neighbours[target] if each not in found and (each, target) not in dead]
+        found.update(senders)
+        waiting += senders
+    if unheard := [name for name in names.birdhouses if name in reached and name not in found]:
+        yield rules.NEVER_IN_RANGE("the measurements have no path towards the sink", subjects=unheard)
+
+
+def _on_channel(edge: Edge) -> Iterator[tuple[tuple[str, str], Sequence[Sample]]]:
+    """A channel also takes a file's plain loss as measured, because it simulates the retries itself."""
+    back = edge.back if isinstance(edge, AsymmetricEdge) else edge
+    for hop, direction in (((edge.a, edge.b), edge), ((edge.b, edge.a), back)):
+        if edge.samples:
+            yield hop, edge.samples[hop[0]]
+        elif "loss_ratio" in direction.converted:
+            yield hop, [Sample(0.0, 1.0 - direction.converted["loss_ratio"])]
+
+
+def _replaying(spec: LinkSpec, series: Series | None) -> LinkSpec:
+    return replace(spec, loss_ratio=0.0, measured=series)
+
+
+def _series(samples: Sequence[Sample], settings: LinkSettings, spec: Spec) -> Series:
+    """The samples that fall into the run. One with only a signal gets the ratio of the profile's receiver."""
+    assert isinstance(spec.network, NetworkFile)
+    rows: list[tuple[float, float | None, float | None]] = []
+    for time_s, ratio, signal_dbm in samples:
+        if time_s >= spec.duration_s:
+            break
+        if ratio is None and signal_dbm is not None:
+            receiver = _receiver(settings.profile or "ideal", spec.network.survey.sensitivity_dbm)
+            rows.append((time_s, 1.0 - receiver.loss_ratio(signal_dbm), signal_dbm))
+        else:
+            rows.append((time_s, ratio, signal_dbm))
+    times_s, ratios, signals_dbm = zip(*rows, strict=True)
+    return Series(times_s, ratios, signals_dbm)
+
+
+@lru_cache
+def _receiver(profile: str, sensitivity_dbm: float | None) -> SignalModel:
+    """Only its sensitivity matters, because the signal is given."""
+    key = "network.survey.sensitivity_dbm"
+    if sensitivity_dbm is not None:
+        return SignalModel(tx_power_dbm=0, sensitivity_dbm=sensitivity_dbm, reference_loss_db=0, exponent=2)
+    try:
+        return signal_model(SignalSettings(), profile, key)
+    except InputError as error:
+        problem = f"the file gives a signal, but the profile {profile} has no sensitivity"
+        raise InputError(problem, key=key, hint="set this key, or choose a radio profile") from error

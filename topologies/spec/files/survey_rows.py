@@ -1,0 +1,127 @@
+"""Finds the measurements among the columns of a table of links, and parses its rows."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Sequence
+from datetime import UTC
+from functools import cache, partial
+from typing import NamedTuple
+
+from topologies.spec.files.quantities import Meaning, convert, meaning_of
+from underlay.data.tables.cells import number_of
+from underlay.data.times import parse_iso
+
+MISSING = ("", "-", "na", "n/a", "#n/a", "nan", "null", "none")
+_COLUMNS = {
+    "delivery": r"(mean|avg)?(pdr|prr|(packet)?(delivery|reception))(ratio|rate)?(%|pct|percent)?",
+    "signal": r"(mean|avg)?(rssi|signal(strength)?)(dbm)?",
+    "time": r"(time|timestamp|datetime|date)(s|utc)?",
+    "channel": r"channel",
+}
+
+
+class Row(NamedTuple):
+    time_s: float
+    delivery_ratio: float | None
+    signal_dbm: float | None
+    channel: int | None
+
+
+class Survey:
+    """The measurements of a table by sender and receiver. `columns` is empty if it has none.
+
+    Args:
+        rounds: whether a sender's rows list all receivers that heard it at that time, as in K7.
+    """
+
+    def __init__(self, names: Sequence[str], *, rounds: bool) -> None:
+        self.rounds = rounds
+        self.rows: dict[tuple[str, str], list[Row]] = {}
+        self.columns = _columns(names)
+        self._names = names
+        delivery = names[self.columns["delivery"]] if "delivery" in self.columns else ""
+        self._parsers: dict[str, Callable[[str], float]] = {
+            "time": cache(_time_s),
+            "delivery": cache(partial(_delivery_ratio, delivery)),
+            "signal": cache(_signal_dbm),
+            "channel": cache(_channel),
+        }
+
+    def add(self, hop: tuple[str, str], cells: Sequence[str], line: int) -> None:
+        """Raises ValueError."""
+        values = {}
+        for kind, at in self.columns.items():
+            if at < len(cells) and cells[at].lower() not in MISSING:
+                try:
+                    values[kind] = self._parsers[kind](cells[at])
+                except ValueError as error:
+                    raise ValueError(f"line {line}: {self._names[at]}: {error}") from error
+        rows = self.rows.setdefault(hop, [])
+        if "delivery" in values or "signal" in values:
+            if "time" in self.columns and "time" not in values:
+                raise ValueError(f"line {line} has no time")
+            channel = int(values["channel"]) if "channel" in values else None
+            rows.append(Row(values.get("time", 0.0), values.get("delivery"), values.get("signal"), channel))
+
+
+def is_loss(name: str) -> bool:
+    return bool((meaning := meaning_of(name)) and meaning.key == "loss_ratio")
+
+
+def _columns(names: Sequence[str]) -> dict[str, int]:
+    """A loss alone is an ordinary link value. Beside a time or a signal it is a measurement."""
+    keys = [re.sub(r"[^\w%]|_", "", name.lower()) for name in names]
+    found = {
+        kind: matches
+        for kind, pattern in _COLUMNS.items()
+        if (matches := [at for at, key in enumerate(keys) if re.fullmatch(pattern, key)])
+    }
+    if found.keys() & {"time", "signal"} and (losses := [at for at, n in enumerate(names) if is_loss(n)]):
+        found.setdefault("delivery", losses)
+    if not found.keys() & {"delivery", "signal"}:
+        return {}
+    for kind, matches in found.items():
+        if len(matches) > 1:
+            raise ValueError(
+                f"{names[matches[0]]} and {names[matches[1]]} both give the {kind}; use one column"
+            )
+    return {kind: matches[0] for kind, matches in found.items()}
+
+
+def _delivery_ratio(name: str, cell: str) -> float:
+    if loss := meaning_of(name):
+        ratio, has_unit = convert(cell, loss)
+        if loss.assumed and not has_unit:
+            raise ValueError("the unit is unclear; name the column loss_ratio or loss_percent")
+        return 1.0 - ratio
+    unit = "%" if re.search("%|pct|percent", name.lower()) else "ratio"
+    try:
+        return convert(cell.replace(",", "."), Meaning("loss_ratio", unit))[0]
+    except ValueError:
+        raise ValueError(f"{cell!r} must be 0 to 1, or 0 to 100 in a column named pdr_percent") from None
+
+
+def _signal_dbm(cell: str) -> float:
+    signal_dbm = number_of(cell.lower().removesuffix("dbm").replace(",", "."))
+    if not -200 <= signal_dbm <= 0:
+        raise ValueError(f"{cell!r} is outside -200 to 0 dBm")
+    return signal_dbm
+
+
+def _time_s(cell: str) -> float:
+    if re.fullmatch(r"[1-9]\d{0,2},\d{3}", cell):
+        raise ValueError(f"{cell!r} is ambiguous: use a decimal point and no thousands separator")
+    try:
+        time_s = number_of(cell.replace(",", "."))
+    except ValueError:
+        return parse_iso(cell, UTC).timestamp()
+    if not 0 <= time_s < 1e11:
+        raise ValueError(f"{cell!r} is not a time in seconds")
+    return time_s
+
+
+def _channel(cell: str) -> int:
+    if not (number := re.fullmatch(r"\[?(\d{1,10})([.,]0+)?\]?", cell)):
+        raise ValueError(f"{cell!r} is not the number of one channel")
+    return int(number[1])
