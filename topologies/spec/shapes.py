@@ -13,6 +13,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import islice, pairwise
 from math import ceil, cos, floor, hypot, isqrt, log10, pi, sin
 from pathlib import Path
@@ -22,6 +23,9 @@ import msgspec
 
 from topologies.spec.files.conversion import Part, to_layout
 from topologies.spec.files.formats import read_file
+from topologies.spec.files.sites.layout import RANGE_KEY, site_layout
+from topologies.spec.files.sites.model import SiteGraph
+from topologies.spec.files.survey import SurveySettings
 from topologies.spec.graph import hops_from
 from topologies.spec.layout import HUB, SINK, Attachment, Edge, Layout, Place, Role
 from topologies.spec.limits import PAIRS_MAX, check_devices, check_pairs
@@ -78,7 +82,8 @@ class Shape(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=Tru
             sink_reason=reason,
             sink_assumed=added and not self.sink_at,
         )
-        return Layout(tuple(places), tuple(_towards_sink(places, edges)), provenance)
+        turned = tuple(_towards_sink(places, edges))
+        return msgspec.structs.replace(base_layout, places=tuple(places), edges=turned, provenance=provenance)
 
     def base_layout(self, seed: int, folder: Path) -> Layout:
         """The layout before the sink is attached."""
@@ -285,7 +290,7 @@ class Geometric(GeneratedShape, frozen=True, tag="geometric", kw_only=True):
 
 
 class NetworkFile(Shape, frozen=True, tag="file", kw_only=True):
-    """A network from GraphML, GML, a script for Mininet, a MiniEdit file or a CSV of edges.
+    """A network from GraphML, GML, Mininet, MiniEdit, Cooja, a CSV of edges, or a map in GeoJSON or KML.
 
     A node without a role gets it from its name (`relay1`, `hub`, `sink`) or is a birdhouse. If there is no
     hub, the node with the highest betweenness becomes the hub. If there is no sink, one is added.
@@ -303,10 +308,35 @@ class NetworkFile(Shape, frozen=True, tag="file", kw_only=True):
     """Units of the file's bare numbers, such as `{ bandwidth = "kbit/s" }`."""
     link_values: bool = True
     """Whether links take converted values from the file, such as `LinkSpeedRaw`, `bw` and distances."""
+    survey: SurveySettings = SurveySettings()
+    """How to read the measured links of a CSV or K7 file."""
+    range_m: Metres | None = None
+    """For a map or a Cooja simulation: devices at most this far apart are neighbours. The default is the
+    file's range. If it has none, or with `links.radio.signal`, the signal decides.
+    """
 
-    def base_layout(self, seed: int, folder: Path) -> Layout:
+    def base_layout(self, seed: int, folder: Path, *, by_signal: bool = False) -> Layout:
+        """With `by_signal`, the spec's signal replaces the range in a file of positions."""
         graph = read_file(self.file, folder, seed)
-        return to_layout(graph, self.hub, self.part, self.units, link_values=self.link_values)
+        convert = partial(
+            to_layout,
+            hub=self.hub,
+            part=self.part,
+            units=self.units,
+            link_values=self.link_values,
+            survey=self.survey,
+        )
+        if self.range_m and not (isinstance(graph, SiteGraph) and graph.pairs is None):
+            raise InputError(
+                "does not apply, because the file defines the links", key=RANGE_KEY, hint="remove it"
+            )
+        if not isinstance(graph, SiteGraph):
+            return convert(graph)
+        if not self.link_values:
+            graph.delivery = None
+        return site_layout(
+            graph, convert, choose_hub=not self.hub, file_radio=not by_signal, range_m=self.range_m
+        )
 
 
 class GraphML(NetworkFile, frozen=True, tag="graphml", kw_only=True):

@@ -256,7 +256,7 @@ finally:
     [
         ('print "two hosts"', "Python 2"),
         ("xrange(2)", "line 11: NameError.*Python 2"),
-        ("from mn_wifi.net import Mininet_wifi", "Mininet-WiFi is not supported"),
+        ("from mininet.net import OtherFork", "only Mininet-WiFi and Containernet"),
         ('while not subprocess.getoutput("true"): time.sleep(1)', "keeps waiting.*give no output"),
         ("input()", "cannot ask for input"),
         ("threading.Thread().start()", "starting a thread is not allowed"),

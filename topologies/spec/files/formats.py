@@ -11,11 +11,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from topologies.spec.files.edge_list import read_edge_list
+from topologies.spec.files.edge_list import is_k7, read_edge_list
 from topologies.spec.files.gml import read_gml
 from topologies.spec.files.graph import FileGraph, file_error
 from topologies.spec.files.graphml import read_graphml
 from topologies.spec.files.mininet import read_miniedit
+from topologies.spec.files.sites.reading import kml_in_archive, read_sites
 from underlay.data.tables.encodings import unicode_form
 
 FILE_BYTES_MAX = 200_000_000
@@ -30,8 +31,6 @@ _OTHER_FORMATS = {
     "a containerlab file": r"^topology:\s*$(?s:.*)^\s+(nodes|kinds|links):",
     "a GEXF file": r"<gexf\b",
     "a draw.io file": r"<mxfile\b",
-    "a Cooja simulation": r"<simconf\b",
-    "a KML file": r"<kml\b",
     "a Graphviz DOT file": r"^\s*(strict\s+)?(di)?graph\b[^\n\[,;]*\s*\{",
     "a Pajek file": r"^\*[Vv]ertices\s+\d",
     "a BRITE file": r"\ATopology: \(",
@@ -44,6 +43,7 @@ _OTHER_SUFFIXES = {
     **dict.fromkeys((".dot", ".gv"), "a Graphviz DOT file"),
     **dict.fromkeys((".yml", ".yaml"), "a YAML file"),
     **dict.fromkeys((".xlsx", ".xls", ".ods"), "a workbook"),
+    **dict.fromkeys((".shp", ".gpkg", ".topojson"), "a GIS layer"),
     ".gephi": "a Gephi project",
     ".ned": "an OMNeT++ NED file",
     ".imn": "a CORE or IMUNES file",
@@ -59,13 +59,20 @@ def read_file(file: str, folder: Path, seed: int) -> FileGraph:
         return read_script(path, read_content(path), python[1], seed)
     path = folder / file
     data = read_content(path)
+    if is_k7(data):
+        return read_edge_list(path, data)
+    try:
+        if sites := read_sites(path, data):
+            return sites
+    except ValueError as error:
+        raise file_error(f"{path} {error}") from error
     suffix = (Path(path.stem) if path.suffix.lower() in _OPENERS else path).suffix.lower()
     start = data[:4096].decode(unicode_form(data[:4096]) or "utf-8", "replace").lstrip("\ufeff\0 \t\r\n")
     others = (name for name, pattern in _OTHER_FORMATS.items() if re.search(pattern, start, re.MULTILINE))
     if other := next(others, _OTHER_SUFFIXES.get(suffix)):
         raise file_error(
             f"{path} is {other}, which Birdhouse does not read",
-            "convert it to GraphML, GML, or a CSV with the columns source and target",
+            "convert it to GraphML, GML, GeoJSON, or a CSV with the columns source and target",
         )
     if start.startswith("<") or suffix in (".graphml", ".xml"):
         return read_graphml(path, data)
@@ -86,7 +93,7 @@ def read_content(path: Path) -> bytes:
     """A file's bytes, decompressed. Raises InputError."""
     try:
         with _OPENERS.get(path.suffix.lower(), open)(path, "rb") as file:
-            data: bytes = file.read(FILE_BYTES_MAX + 1)
+            data: bytes = kml_in_archive(path, FILE_BYTES_MAX + 1) or file.read(FILE_BYTES_MAX + 1)
     except (OSError, ValueError, EOFError, lzma.LZMAError, zlib.error) as error:
         raise file_error(f"cannot read {path}: {getattr(error, 'strerror', None) or error}") from error
     if len(data) > FILE_BYTES_MAX:

@@ -41,7 +41,7 @@ def add_recorded(graph: FileGraph, recorder: Recorder) -> None:
     routers = _routers(recorder)
     for node in nodes:
         role = "relay" if _is_a(node, "Switch") or node.name in routers else None
-        graph.add_node(node.name, _attributes({"role": role} | node.params))
+        graph.add_node(node.name, _attributes({"role": role} | recorder.params[node.name]))
     if routers:
         graph.taken.append(f"{counted(len(routers), 'router')} as relays: {listed(routers)}")
     for a, b in links:
@@ -54,6 +54,8 @@ def add_recorded(graph: FileGraph, recorder: Recorder) -> None:
                 graph.add_edge(b.node.name, a.node.name, backward, directed=True)
         for note in (*notes, *more):
             graph.report(rules.SCRIPT_DIFFERS, note, subjects=[f"{a.node.name} - {b.node.name}"])
+    if containers := [node.name for node in nodes if _is_a(node, "Docker") or "dimage" in node.params]:
+        graph.leave(len(containers), "container image", f"; these are ordinary devices: {listed(containers)}")
     graph.leave(len(recorder.net.controllers), "controller")
     _report_commands(graph, recorder)
 

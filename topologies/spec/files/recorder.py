@@ -92,6 +92,8 @@ class Recorder:
         self.used = False
         self.nodes: list[Any] = []
         self.links: list[tuple[End, End]] = []
+        self.params: dict[str, dict[str, Any]] = {}
+        """The parameters of each node at the first use."""
         self.forwarding: set[str] = set()
         """The nodes on which the script turns IP forwarding on."""
         self.changed: dict[str, None] = {}
@@ -141,6 +143,7 @@ class Recorder:
         self.used, self._steps_left = True, _STEPS_AFTER_USE
         controller = resolve_name("mininet.node.Controller")
         self.nodes = [node for node in self._nodes if not isinstance(node, controller)]
+        self.params = {node.name: dict(node.params) for node in self.nodes}
         known = set(self.nodes)
         self.links = [
             (self._end(link.intf1), self._end(link.intf2))
@@ -175,6 +178,9 @@ class Recorder:
         if self.net is not None and not self.built:
             self.net.build()
         self.on_use()
+        for node in self.nodes:
+            if any(value is not self.params[node.name].get(key) for key, value in node.params.items()):
+                self._change(node.name)
         self._ended = True
         raise Ended
 

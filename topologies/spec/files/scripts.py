@@ -18,22 +18,28 @@ from types import FrameType, ModuleType
 from typing import Any
 
 from topologies.rules import specs as rules
+from topologies.spec.files.arguments import parse_call
 from topologies.spec.files.child import read_in_child
 from topologies.spec.files.dry_run import dry_run
+from topologies.spec.files.forks.modules import install_forks
+from topologies.spec.files.forks.wifi import WifiNet, WifiTopo
 from topologies.spec.files.graph import KEY, FileGraph, file_error, listed
 from topologies.spec.files.mininet import add_recorded
 from topologies.spec.files.recorder import Ended, Recorder
+from topologies.spec.files.sites.wifi import with_radios
 from underlay.emulation.mininet import upstream
 from underlay.errors import InputError, unknown
 
 _MAIN, _MODULE = "__main__", "birdhouse_network_file"
 _MAIN_BLOCK = re.compile(rb"(?<![^\r\n])if\b[^\r\n]*__main__")
 _ADVICE = {
-    r"mn_wifi|mininet\.wifi": "Mininet-WiFi is not supported; describe radios by [[channel]] with `signal`, "
-    "and stations by [[device]] with `position_m`",
+    r"'(WifiNet|Station|AccessPoint|Containernet|Docker)' object has no": "only the calls of Mininet-WiFi "
+    "and Containernet that build a network are supported; remove this one",
     r"Missing parentheses|must be parenthesized|leading zeros|TabError|"
     r"'(xrange|raw_input|basestring|unicode|long|iter(items|keys|values)|has_key)'": "this looks like "
     "Python 2; convert the file to Python 3, for example with 2to3",
+    r"^(Import|ModuleNotFound)Error": "install the module, or remove the import; of Mininet's forks, "
+    "only Mininet-WiFi and Containernet can be read",
     r"^EOFError": "the script cannot ask for input; name a class or function, and give it arguments",
     r"^(Assertion|Index|Timeout|Value)Error": "commands are not run and give no output; "
     "if the script needs it, name a class or function that only builds the network",
@@ -47,7 +53,6 @@ def read_script(path: Path, source: bytes, call: str, seed: int) -> FileGraph:
     def read(entry: str) -> FileGraph:
         return read_in_child(partial(_record, path, source, entry, seed), path)
 
-    call = call.replace(", ", ",")
     if call or not _MAIN_BLOCK.search(source):
         return read(call)
     try:
@@ -67,7 +72,7 @@ def _record(path: Path, source: bytes, call: str, seed: int) -> FileGraph:
 class _Script:
     def __init__(self, path: Path, source: bytes, call: str) -> None:
         self._path, self._source, self._call = path, source, call
-        self._name, *self._words = call.split(",")
+        self._name, *self._words = re.split(", ?", call)
         self._folders = {os.path.dirname(path), str(path.resolve().parent)}
         self._graph = FileGraph(wired=True)
         self._recorder = Recorder()
@@ -77,6 +82,7 @@ class _Script:
     def read(self, seed: int) -> FileGraph:
         argv = [str(self._path), *(self._words if self._name == _MAIN else ())]
         _set_environment(self._path, argv, seed, self._output)
+        install_forks()
         with self._recorder.recording():
             dry_run(self._run, self._recorder)
         if self._error:
@@ -103,6 +109,8 @@ class _Script:
                 )
             self._follow(self._recorder.end)
             add_recorded(self._graph, self._recorder)
+            if isinstance(net := self._recorder.net, WifiNet):
+                self._graph = with_radios(self._graph, self._recorder.params, net.wifi_options)
         except InputError as error:
             self._error = InputError(error.problem, key=error.key, hint=error.hint)
         finally:
@@ -110,10 +118,11 @@ class _Script:
             namespace.clear()
 
     def _build(self, namespace: dict[str, Any]) -> None:
-        name, args, kwargs = upstream.splitArgs(self._call)
+        name, args, kwargs = parse_call(self._call)
         made = _factory(namespace, name, self._path)(*args, **kwargs)
         if isinstance(made, upstream.Topo) and self._recorder.net is None:
-            upstream.Mininet(topo=made, link=upstream.TCLink, controller=None)
+            network = WifiNet if isinstance(made, WifiTopo) else upstream.Mininet
+            network(topo=made, link=upstream.TCLink, controller=None)
 
     def _follow(self, step: Callable[[], Any]) -> Any:
         """An error is fatal only until the network is built. Later ones may come from missing output."""
@@ -150,7 +159,7 @@ class _Script:
         problem = f"{type(error).__name__}: {error}"
         hint = next((advice for pattern, advice in _ADVICE.items() if re.search(pattern, problem)), None)
         if isinstance(error, TypeError) and not lines:
-            hint = f'pass arguments as in "{self._path.name}:MyTopo,3,bw=10"'
+            hint = f'pass arguments as in "{self._path.name}:MyTopo,3,bw=10,sizes=[2,4]"'
         if isinstance(error, SystemExit):
             problem += f" after {listed(self._output.getvalue().strip().splitlines()[-1:]) or 'no output'}"
         if self._name == _MAIN and (isinstance(error, SystemExit) or "argv" in (frames[-1].line or "")):

@@ -29,7 +29,6 @@ with warnings.catch_warnings():
     from mininet.node import Host, Node, Switch
     from mininet.topo import LinearTopo, SingleSwitchTopo, Topo
     from mininet.topolib import TreeTopo
-    from mininet.util import splitArgs
 
 __all__ = [
     "CLI",
@@ -49,5 +48,4 @@ __all__ = [
     "lg",
     "output",
     "setLogLevel",
-    "splitArgs",
 ]

@@ -1,0 +1,51 @@
+"""Reads the call after a script's name: that of `mn --topo`, with lists, tuples and dicts as in Python."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+from topologies.spec.files.graph import file_error
+
+
+def parse_call(call: str) -> tuple[str, list[Any], dict[str, Any]]:
+    """The name, the arguments and the keyword arguments. Raises InputError.
+
+    >>> parse_call("Chain,[10, 2.5],delays=['1ms','2ms'],unit=5ms")
+    ('Chain', [[10, 2.5]], {'delays': ['1ms', '2ms'], 'unit': '5ms'})
+    """
+    name, *words = _words(call)
+    args, kwargs = [], {}
+    for word in words:
+        if keyword := re.fullmatch(r"([^=\[({]+)=(.*)", word, re.DOTALL):
+            kwargs[keyword[1].strip()] = _value(keyword[2].strip())
+        else:
+            args.append(_value(word))
+    return name, args, kwargs
+
+
+def _words(call: str) -> Iterator[str]:
+    """Split at the commas outside brackets and quotes."""
+    depth = start = 0
+    for token in re.finditer(r"""'[^']*'|"[^"]*"|[][(){},]""", call):
+        depth += (token[0] in "[({") - (token[0] in "])}")
+        if token[0] == "," and depth <= 0:
+            yield call[start : token.start()].strip()
+            start = token.end()
+    yield call[start:].strip()
+
+
+def _value(word: str) -> Any:
+    if word.startswith(("[", "(", "{")):
+        try:
+            return ast.literal_eval(word)
+        except (ValueError, SyntaxError, TypeError, RecursionError):
+            hint = "write it as in Python, such as [10, 5] or ['1ms', '2ms']"
+            raise file_error(f"cannot read the argument {word:.60}", hint) from None
+    for kind in (int, float):
+        with suppress(ValueError):
+            return kind(word)
+    return word

@@ -1,0 +1,165 @@
+"""The part of Mininet-WiFi's interface that describes a static network.
+
+Everything about a node's radio is kept in its `params`, which the recorder copies when the network is first
+used. `topologies.spec.files.sites.wifi` interprets them.
+"""
+
+from __future__ import annotations
+
+from functools import partialmethod
+from math import dist
+from typing import Any, NoReturn
+
+from topologies.spec.files.graph import file_error
+from topologies.spec.files.sites.wifi import GROUPS, PEERS, position_of
+from underlay.emulation.mininet import upstream
+
+_MESHES = ("adhoc", "mesh", "physicalMesh", "ITSLink", "WifiDirectLink", "PhysicalWifiDirectLink")
+_MININET_OPTIONS = ("topo", "switch", "host", "controller", "intf", "build", "ipBase")
+
+
+def refuse_motion(*_: Any, **__: Any) -> NoReturn:
+    raise file_error(
+        "the script moves its stations, and only static Mininet-WiFi scripts can be read",
+        "remove the mobility calls; in the spec, set links.radio.signal and give each [[device]] a `track`",
+    )
+
+
+def _skip(*_: Any, **__: Any) -> None:
+    """For calls that do not change the network's shape."""
+
+
+class Option:
+    """A class that a script only passes as an argument, such as `adhoc` or `wmediumd`."""
+
+    __init__ = _skip
+
+
+class _Radio:
+    name: str
+    params: dict[str, Any]
+
+    def __init__(self, name: str, **params: Any) -> None:
+        node: Any = super()
+        node.__init__(name, **params)
+        self.params["wlan"] = [f"{name}-wlan{n}" for n in range(params.get("wlans", 1))]
+        self.wintfs = dict.fromkeys(range(len(self.params["wlan"])), self)
+
+    def _set(self, key: str, *values: Any, intf: Any = None, **named: Any) -> None:
+        self.params[key] = [*values, *named.values()][0]
+
+    setPosition = partialmethod(_set, "position")
+    setRange = partialmethod(_set, "range")
+    setTxPower = partialmethod(_set, "txpower")
+    setAntennaGain = partialmethod(_set, "antennaGain")
+    setAntennaHeight = partialmethod(_set, "antennaHeight")
+    setChannel = partialmethod(_set, "channel")
+    setIP = setIP6 = setMAC = setARP = setDefaultRoute = setMediumId = set_circle_color = _skip
+
+    @property
+    def position(self) -> tuple[float, ...]:
+        return position_of(self.params["position"])
+
+    @position.setter
+    def position(self, value: Any) -> None:
+        self.params["position"] = value
+
+    def IP(self, intf: Any = None) -> str:
+        return str(self.params.get("ip", "")).partition("/")[0]
+
+    def MAC(self, intf: Any = None) -> str:
+        return str(self.params.get("mac", ""))
+
+    def get_distance_to(self, other: _Radio) -> float:
+        return dist(self.position, other.position)
+
+    def setAssociation(self, ap: Any, intf: Any = None) -> None:
+        self.params[PEERS] = (*self.params.get(PEERS, ()), str(ap))
+
+    def setMasterMode(self, *_: Any, **__: Any) -> None:
+        self.params["role"] = "relay"
+
+    def setAdhocMode(self, *_: Any, ssid: str = "", channel: Any = "", **__: Any) -> None:
+        self.params[GROUPS] = (*self.params.get(GROUPS, ()), (ssid, str(channel or 1)))
+
+    setMeshMode = setOCBMode = setAdhocMode
+
+
+class Station(_Radio, upstream.Host):  # type: ignore[misc]
+    pass
+
+
+class AccessPoint(_Radio, upstream.Switch):  # type: ignore[misc]
+    start = dpctl = _skip
+
+
+class WifiTopo(upstream.Topo):  # type: ignore[misc]
+    def addStation(self, name: str, **params: Any) -> Any:
+        return self.addHost(name, **{"cls": Station} | params)
+
+    def addAccessPoint(self, name: str, **params: Any) -> Any:
+        return self.addSwitch(name, **{"cls": AccessPoint} | params)
+
+
+class WifiNet(upstream.Mininet):  # type: ignore[misc]
+    def __init__(self, **options: Any) -> None:
+        self.wifi_options = options
+        super().__init__(
+            link=upstream.TCLink, **{key: options[key] for key in _MININET_OPTIONS if key in options}
+        )
+
+    @property
+    def stations(self) -> list[Station]:
+        return [node for node in self.hosts if isinstance(node, Station)]
+
+    @property
+    def aps(self) -> list[AccessPoint]:
+        return [node for node in self.switches if isinstance(node, AccessPoint)]
+
+    def addStation(self, name: str, cls: Any = Station, **params: Any) -> Any:
+        return self.addHost(name, cls=cls if hasattr(cls, "setRange") else Station, **params)
+
+    def addAccessPoint(self, name: str, cls: Any = AccessPoint, **params: Any) -> Any:
+        return self.addSwitch(name, cls=cls if hasattr(cls, "setRange") else AccessPoint, **params)
+
+    def addLink(
+        self,
+        node1: Any,
+        node2: Any = None,
+        port1: Any = None,
+        port2: Any = None,
+        cls: Any = None,
+        **params: Any,
+    ) -> Any:
+        a, kind = self[str(node1)], getattr(cls, "__name__", "")
+        if kind in _MESHES:
+            a.params |= {key: params[key] for key in ("txpower", "range") if key in params}
+            return a.setAdhocMode(**params)
+        b = self[str(node2)]
+        if isinstance(cls, type) and issubclass(cls, Option):
+            cls = None
+        a, b = (b, a) if isinstance(a, AccessPoint) and isinstance(b, Station) else (a, b)
+        if "error_prob" in params:
+            params["loss"] = 100 * float(params.pop("error_prob"))
+        if kind == "_4address" or (isinstance(a, Station) and isinstance(b, AccessPoint) and cls is None):
+            a.setAssociation(b)
+            if params.keys().isdisjoint(("bw", "delay", "loss")):
+                return None
+            port1 = port2 = None  # these number the radios
+        return super().addLink(node1, node2, port1, port2, cls, **params)
+
+    def setPropagationModel(self, **options: Any) -> None:
+        self.wifi_options |= options
+
+    def addSensor(self, *_: Any, **__: Any) -> NoReturn:
+        raise file_error(
+            "the script has 6LoWPAN, cellular or Bluetooth nodes, and only Wi-Fi nodes can be read",
+            "use addStation, and choose the radio with links.radio.profile",
+        )
+
+    addAPSensor = addModem = addBTDevice = addSensor
+    propagationModel = setPropagationModel
+    configureNodes = configureWifiNodes = auto_association = setAssociationCtrl = setModule = _skip
+    plotGraph = plotNode = plotEnergyMonitor = telemetry = socketServer = setInitialMediums = _skip
+    mobility = startMobility = setMobilityModel = useExternalProgram = refuse_motion
+    addCar = addAircraft = addSatellite = refuse_motion

@@ -1,0 +1,145 @@
+"""Turns positions and range into a layout."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from itertools import combinations, islice
+from math import comb, dist
+from statistics import fmean
+from typing import Any
+
+from msgspec.structs import replace
+
+from topologies.spec.files.graph import FileGraph, counted, file_error, listed
+from topologies.spec.files.names import identifier
+from topologies.spec.files.sites.model import Pair, Site, SiteGraph
+from topologies.spec.layout import HUB, SINK, Edge, Layout, Place, Sample
+from topologies.spec.limits import PAIRS_MAX, check_pairs
+from underlay.errors import InputError
+
+RANGE_KEY = "network.range_m"
+
+
+class SiteLayout(Layout, frozen=True, kw_only=True):
+    """A layout whose edges of the class `radio` come from positions."""
+
+    radio: dict[str, Any]
+    """Defaults for the keys of `[links.radio]`."""
+    needs_signal: bool
+    """Whether all pairs are edges, because there is no range."""
+
+
+def site_layout(
+    graph: SiteGraph,
+    convert: Callable[[FileGraph], Layout],
+    *,
+    choose_hub: bool,
+    file_radio: bool,
+    range_m: float | None,
+) -> SiteLayout:
+    """`convert` names the nodes and drops islands. Raises InputError.
+
+    Without `file_radio`, or with `range_m`, the file's range and loss are not used.
+    """
+    if len(graph.nodes) < 2:
+        hint = "a network needs two; to place the devices of another shape, name the file as their `track`"
+        raise file_error(f"the file has {counted(len(graph.nodes), 'position')}", hint)
+    cables = {frozenset((edge.a, edge.b)) for edge in graph.edges}
+    pairs = _pairs(graph, range_m, file_radio)
+    reason = _suggest_hub(graph, central=pairs is None) if choose_hub else ""
+    _describe(graph)
+    first, *others = graph.nodes
+    # Without a range no node is an island. A star says so with far fewer edges than all pairs.
+    for a, b in [(first, other) for other in others] if pairs is None else pairs:
+        if frozenset((a, b)) not in cables:
+            graph.add_edge(a, b, {})
+    layout = convert(graph)
+
+    nodes = {place.name: node for node, place in zip(graph.nodes, layout.places, strict=True)}
+    edges = [
+        replace(edge, link_class="backhaul")
+        if frozenset((nodes[edge.a], nodes[edge.b])) in cables
+        else Edge(edge.a, edge.b, link_class="radio")
+        for edge in layout.edges
+    ]
+    taken = layout.provenance.taken
+    if pairs is None:
+        edges = [Edge(a, b, link_class="radio") for a, b in combinations(nodes, 2)]
+        taken = (counted(len(nodes), "device"), *taken[1:])
+    elif graph.delivery and file_radio and range_m is None:
+        edges = [_with_delivery(edge, graph.delivery, nodes) for edge in edges]
+        taken = (*taken, "the radio medium's loss")
+    return SiteLayout(
+        tuple(_positioned(place, graph.sites.get(nodes[place.name])) for place in layout.places),
+        tuple(edges),
+        replace(layout.provenance, hub_reason=reason or layout.provenance.hub_reason, taken=taken),
+        radio=graph.radio,
+        needs_signal=pairs is None,
+    )
+
+
+def _pairs(graph: SiteGraph, range_m: float | None, file_radio: bool) -> list[Pair] | None:
+    """The radio links, or None if the signal must decide."""
+    own_m = {node: site.range_m for node, site in graph.sites.items() if site.range_m is not None}
+    if own_m and range_m is None and (file_radio or graph.pairs is not None):
+        ends = dict.fromkeys(f"{end(own_m.values()):,.0f}" for end in (min, max))
+        graph.taken.append(f"a range of {' to '.join(ends)} m")
+    elif own_m:
+        graph.left.append("the range and loss, which the spec overrides")
+        own_m = {}
+    if graph.pairs is not None:
+        return graph.pairs
+    ranges_m = dict.fromkeys(graph.sites, range_m) if range_m else own_m
+    if not ranges_m:
+        check_pairs(comb(len(graph.sites), 2), RANGE_KEY, "set it to the longest possible link")
+        return None
+    if missing := [graph.nodes[node]["label"] for node in graph.sites if node not in ranges_m]:
+        raise file_error(
+            f"range_m is missing for {listed(missing)}", f"give it to all points, or set {RANGE_KEY}"
+        )
+    pairs = list(islice(graph.in_range(ranges_m), PAIRS_MAX + 1))
+    check_pairs(len(pairs), RANGE_KEY, "use a shorter range")
+    if not pairs:
+        raise InputError(
+            "no two devices are in range of each other", key=RANGE_KEY, hint="set a longer range"
+        )
+    return pairs
+
+
+def _suggest_hub(graph: SiteGraph, *, central: bool) -> str:
+    """Give a node the role unless one has it, and return the reason."""
+    roles = {
+        node: data.get("role", identifier(data.get("label", node)).rstrip("0123456789")).lower()
+        for node, data in graph.nodes.items()
+    }
+    if HUB in roles.values() or not (graph.root or central):
+        return ""
+    if graph.root:
+        hub, reason = graph.root
+    else:
+        middle = [fmean(axis) for axis in zip(*(site.at_m for site in graph.sites.values()), strict=True)]
+        hub = min(roles, key=lambda node: (roles[node] == SINK, dist(graph.sites[node].at_m, middle)))
+        reason = "it is nearest to the centre"
+    graph.nodes[hub]["role"] = HUB
+    return f"{reason}; set network.hub to change it"
+
+
+def _describe(graph: SiteGraph) -> None:
+    """Give the nodes their places in drawings, with north at the top, and list what is not used."""
+    for node, site in graph.sites.items():
+        graph.nodes[node] |= {"x": str(site.at_m[0]), "y": str(-site.at_m[1])}
+    graph.leave(len(graph.lines), "line")
+    if graph.unused_properties:
+        graph.left.append(f"properties: {listed(graph.unused_properties, 20)}")
+
+
+def _with_delivery(edge: Edge, delivery: Callable[[str, str], float], nodes: dict[str, str]) -> Edge:
+    hops = (edge.a, edge.b), (edge.b, edge.a)
+    return replace(edge, samples={a: (Sample(0.0, delivery(nodes[a], nodes[b])),) for a, b in hops})
+
+
+def _positioned(place: Place, site: Site | None) -> Place:
+    if site is None:
+        return place
+    at = {"position_deg": site.at_deg} if site.at_deg else {"position_m": site.at_m[:2]}
+    return replace(place, attributes=place.attributes | at)

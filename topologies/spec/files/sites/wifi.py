@@ -1,0 +1,103 @@
+"""Finds the positions and radio links of a recorded Mininet-WiFi script.
+
+Defaults and ranges follow Mininet-WiFi 2.7 (`link.py`, and `SetSignalRange` in `propagationModels.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from itertools import combinations
+from math import comb, log10, pi
+from typing import Any
+
+from topologies.rules import specs as rules
+from topologies.spec.files.graph import KEY, FileGraph, file_error
+from topologies.spec.files.sites.model import Pair, Site, SiteGraph, metres, number
+from topologies.spec.limits import check_pairs
+
+GROUPS, PEERS = "ad_hoc_networks", "associations"
+"""Keys of a node's parameters: the SSID and channel of each mesh, and the nodes it is told to join."""
+_RADIO_KEYS = ("position", "range", "txpower", "antennaGain", "wlan", GROUPS, PEERS)
+_LIGHT_M_PER_US = 299.792458
+
+Params = Mapping[str, Any]
+
+
+def with_radios(cables: FileGraph, params: Mapping[str, Params], options: Params) -> FileGraph:
+    """`params` are those of each node, and `options` those of the network. Raises InputError."""
+    radios = {node: given for node, given in params.items() if "wlan" in given}
+    if not radios:
+        return cables
+    graph = SiteGraph(**vars(cables), radio={"profile": "wifi-good"})
+    meshes: dict[Pair, list[str]] = {}
+    for node, given in radios.items():
+        channel = {"channel": given[GROUPS][0][1]} if GROUPS in given else {}
+        try:
+            if "position" in given:
+                graph.sites[node] = Site(
+                    position_of(given["position"]), _range_m({**options, **given, **channel})
+                )
+        except ValueError as error:
+            raise file_error(f"{node}: {error}") from error
+        for group in given.get(GROUPS, ()):
+            meshes.setdefault(group, []).append(node)
+        for key in _RADIO_KEYS:
+            graph.nodes[node].pop(key, None)
+    graph.pairs = list(_associations(graph, radios, automatic=options.get("autoAssociation", True)))
+    if graph.pairs:  # stations of one cell are not neighbours, and CSMA would make them hidden terminals
+        graph.radio["access"] = "queue"
+    for members in meshes.values():
+        check_pairs(comb(len(members), 2), KEY, "use a smaller ad hoc network")
+        graph.pairs += [
+            (a, b) for a, b in combinations(members, 2) if _reaches(graph, a, b) and _reaches(graph, b, a)
+        ]
+    if options.get("model") == "logNormalShadowing" or options.get("fading_cof"):
+        hint = "Set links.radio.signal.shadowing_db."
+        graph.report(rules.SCRIPT_DIFFERS, "ranges leave out the script's random shadowing and fading", hint)
+    return graph
+
+
+def position_of(value: Any) -> tuple[float, ...]:
+    """Read `"10,20,0"` or a list. Raises ValueError."""
+    return metres(value if isinstance(value, list | tuple) else str(value).split(","))
+
+
+def _associations(graph: SiteGraph, radios: Mapping[str, Params], *, automatic: bool) -> Iterator[Pair]:
+    """Each radio that the script gives no other use joins the nearest access point that reaches it."""
+    access_points = [node for node in graph.sites if graph.nodes[node].get("role") in ("relay", "hub")]
+    for node, given in radios.items():
+        peers = [peer for peer in given.get(PEERS, ()) if peer in radios and _reaches(graph, peer, node)]
+        free = len(given["wlan"]) - len(peers) - len(given.get(GROUPS, ()))
+        if automatic and free > 0 and node in graph.sites and node not in access_points:
+            heard = (ap for ap in access_points if ap not in peers and _reaches(graph, ap, node))
+            peers += [ap for _, ap in sorted((graph.distance_m(node, ap), ap) for ap in heard)[:free]]
+        yield from ((node, peer) for peer in peers)
+
+
+def _reaches(graph: SiteGraph, sender: str, receiver: str) -> bool:
+    """A node without a position is in range of all."""
+    if sender not in graph.sites or receiver not in graph.sites:
+        return True
+    return graph.distance_m(sender, receiver) <= (graph.sites[sender].range_m or 0)
+
+
+def _range_m(given: Params) -> float:
+    def value(key: str, default: float, least: float, most: float) -> float:
+        found = given.get(key, default)  # with several radios, the first one counts
+        first = found[0] if isinstance(found, list | tuple) and found else str(found).split(",")[0]
+        return number(first, key, least, most)
+
+    if range_m := value("range", 0, 0, 1e8):
+        return range_m
+    channel, model = value("channel", 1, 0, 300), given.get("model", "logDistance")
+    band_mhz = 5950 if given.get("mode") in ("ax", "be") else 2407 if channel <= 14 else 5000
+    frequency_mhz = band_mhz + 5 * channel
+    budget_db = value("txpower", 14, -100, 100) + 2 * value("antennaGain", 5, -100, 100)
+    budget_db -= value("noise_th", -91, -200, 0)
+    if model == "ITU":
+        floors_db = value("lF", 0, 0, 100) * value("nFloors", 0, 0, 100)
+        return 10 ** ((budget_db - 20 * log10(frequency_mhz) - floors_db + 28) / 28)
+    if model not in ("friis", "logDistance", "logNormalShadowing"):
+        raise ValueError(f"the range in the model {model} is not known; give the node a `range`")
+    budget_db -= 20 * log10(4 * pi * frequency_mhz / _LIGHT_M_PER_US) + 10 * log10(value("sL", 1, 0.01, 1e6))
+    return 10 ** (budget_db / (20 if model == "friis" else 10 * value("exp", 3, 1, 10)))
