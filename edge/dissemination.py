@@ -67,6 +67,7 @@ class Placement(msgspec.Struct, frozen=True):
     subscribes: bool
     deliver_to: str | None
     """The local node that stores observations, on a sink."""
+    forwards: bool = True
 
 
 class DeviceContext:
@@ -93,6 +94,11 @@ class DeviceContext:
     def neighbours(self) -> tuple[str, ...]:
         """The devices one hop away, whether they are up or not. With motion, all that ever come in range."""
         return self._placement.neighbours
+
+    @property
+    def forwards(self) -> bool:
+        """False on a leaf, where messages that hold another device's observation are not sent."""
+        return self._placement.forwards
 
     @property
     def sinks(self) -> tuple[str, ...]:

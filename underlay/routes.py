@@ -5,6 +5,7 @@ signal, it is multiplied by the hop's expected transmissions (`underlay.transmis
 (1959) searches outwards from the destination, stops at the requested source, and resumes for the next one.
 This keeps large networks cheap when devices only talk to neighbours and a sink. A device that sends to many
 others, such as a broker, gets one tree of all its routes instead. Both methods give the same routes.
+A route may begin or end at a leaf (`Device.forwards`), but never passes through one.
 """
 
 from __future__ import annotations
@@ -65,8 +66,9 @@ def shortest_paths(
         for device in network.devices
         if device.name not in down and (sources is None or device.name in sources)
     }
+    leaves = network.leaves
     for destination in network.devices:
-        search = _Search(into, destination.name)
+        search = _Search(into, destination.name, leaves)
         for source, table in routes.items():
             if (route := search.reach(source)) and route[0]:
                 table[destination.name] = route[0]
@@ -89,6 +91,7 @@ class Router:
 
     def __init__(self, network: Network) -> None:
         self._healthy = self._into = _arcs_into(network)
+        self._leaves = network.leaves
         self._searches: dict[str, _Search] = {}
         self._trees: dict[str, _SourceTree] = {}
         self._steps: Counter[str] = Counter()
@@ -115,7 +118,7 @@ class Router:
     ) -> Router:
         """Like `change`, but as a second router that shares the healthy network with this one."""
         other = Router(Network(()))
-        other._healthy = self._healthy
+        other._healthy, other._leaves = self._healthy, self._leaves
         other.change(down, cut, moving)
         return other
 
@@ -130,12 +133,12 @@ class Router:
             if route := tree.route(source, destination):
                 return route
         if search is None:
-            search = self._searches[destination] = _Search(self._into, destination)
+            search = self._searches[destination] = _Search(self._into, destination, self._leaves)
         before = len(search.found)
         route = search.reach(source)
         self._steps[source] += len(search.found) - before
         if self._steps[source] > max(SEARCH_STEPS_MIN, 3 * len(self._into)):
-            self._trees[source] = _SourceTree(self._into, source)
+            self._trees[source] = _SourceTree(self._into, source, self._leaves)
         return route
 
     def next_hop(self, source: str, destination: str) -> str | None:
@@ -160,11 +163,12 @@ class _Search:
     The heap holds only the lightest unused arc of each device, so passing a hub with many links is cheap.
     """
 
-    __slots__ = ("_arcs", "_heap", "found")
+    __slots__ = ("_arcs", "_heap", "_leaves", "found")
 
-    def __init__(self, arcs: _Arcs, start: str) -> None:
+    def __init__(self, arcs: _Arcs, start: str, leaves: Collection[str]) -> None:
         self.found: dict[str, Route] = {}
         self._arcs = arcs
+        self._leaves = leaves
         self._heap = [(0, start, "", 0)]
 
     def reach(self, wanted: str | None) -> Route | None:
@@ -174,7 +178,8 @@ class _Search:
             cost, device, via, index = heappop(heap)
             if device not in found:
                 found[device] = (via, cost, found[via][2] + 1 if via else 0)
-                self._push(device, 0)
+                if not via or device not in self._leaves:
+                    self._push(device, 0)
             if via:
                 self._push(via, index + 1)
         return found.get(wanted) if wanted else None
@@ -195,9 +200,9 @@ class _SourceTree:
     gives the devices of each subtree consecutive numbers (interval routing).
     """
 
-    def __init__(self, into: _Arcs, root: str) -> None:
+    def __init__(self, into: _Arcs, root: str, leaves: Collection[str]) -> None:
         out_of = _reversed(into)
-        search = _Search(out_of, root)
+        search = _Search(out_of, root, leaves)
         search.reach(None)
         self._cost = cost = {device: route[1] for device, route in search.found.items()}
         self._number: dict[str, int] = {}
@@ -210,6 +215,8 @@ class _SourceTree:
                 self._number[device] = len(self._number)
                 self._depth[device] = self._depth[parent] + 1
                 self._children.setdefault(parent, []).append(device)
+                if parent and device in leaves:
+                    continue
                 onward = (peer for weight, peer in out_of[device] if cost[device] + weight == cost[peer])
                 stack += [(peer, device) for peer in sorted(onward, reverse=True)]
         self._last = dict(self._number)
@@ -246,9 +253,10 @@ def _arcs_into(network: Network) -> _Arcs:
         found[link.a].append((weight_of(link.backward), link.b))
     for channel in network.channels:
         weight = weight_of(channel.spec)
+        own = {(a, b): weight_of(spec) for a, b, spec in channel.pair_specs}
         for a, b in channel.pairs:
-            found[b].append((weight, a))
-            found[a].append((weight, b))
+            found[b].append((own.get((a, b), weight), a))
+            found[a].append((own.get((b, a), weight), b))
     for name in (device.name for device in network.devices if device.avoid_transit):
         found[name] = [(weight + _TRANSIT_PENALTY_PS, peer) for weight, peer in found[name]]
     fixed = {(a, b): count for a, b, count in network.transmissions or ()}

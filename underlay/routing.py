@@ -21,9 +21,8 @@ from underlay.node import Context
 from underlay.plan import Plan
 from underlay.radio.coverage import Coverage
 from underlay.radio.motion import Track
-from underlay.radio.path_loss import NEAREST_M
 from underlay.trace import Event, RoutesChanged
-from underlay.transmissions import SignalHops, signal_hops
+from underlay.transmissions import SignalHops, measured_changes, signal_hops
 
 
 class RadioContext(Context, Protocol):
@@ -81,6 +80,8 @@ class Routing:
         self._ranges = _Ranges(plan)
         self._fixed = plan.network.transmissions
         self._in_range, self.moving = self._ranges.changes(0)
+        self._measured = measured_changes(plan.network)
+        self.moving |= self._measured.pop(0, {})
 
     @property
     def cut(self) -> list[Pair]:
@@ -100,6 +101,9 @@ class Routing:
         self._write_counts(self.moving, 0)
         if self._in_range and self._convergence_s is not None:
             self._follow_ranges(0, self._convergence_s)
+        if self._convergence_s is not None:
+            for second in self._measured:
+                run.at(second + self._convergence_s, partial(self._follow_measurements, second))
 
     def changed(self) -> Callable[[], None]:
         """Call after each change of the network. Call the result `route_convergence_s` later."""
@@ -152,7 +156,12 @@ class Routing:
         following = self._ranges.next_second
         self._run.at(following + delay_s, partial(self._follow_ranges, following, delay_s))
 
-    def _write_counts(self, counts: dict[Pair, float], second: int) -> None:
+    def _follow_measurements(self, second: float) -> None:
+        self.moving |= self._measured[second]
+        self._write_counts(self._measured[second], second)
+        self._run.write(RoutesChanged(self._run.reroute(None)))
+
+    def _write_counts(self, counts: dict[Pair, float], second: float) -> None:
         if counts:
             self._run.write(HopsWeighed(tuple((a, b, count) for (a, b), count in counts.items()), second))
 
@@ -215,10 +224,8 @@ class _Ranges:
 
 def _inside_m(coverage: Coverage, a: str, b: str, time_s: float) -> float:
     """How far two devices are within their range; negative beyond it."""
-    model = coverage.model
     apart_m = dist(coverage.tracks[a].position_m(time_s), coverage.tracks[b].position_m(time_s))
-    margin_db = coverage.signal_dbm(a, b, time_s) - model.sensitivity_dbm
-    return float(max(apart_m, NEAREST_M) * 10.0 ** (margin_db / (10.0 * model.exponent)) - apart_m)
+    return coverage.range_m(a, b) - apart_m
 
 
 def _top_speed_mps(track: Track) -> float:

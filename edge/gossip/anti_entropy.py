@@ -104,7 +104,8 @@ class AntiEntropy(OnChannel):
             self._on_overheard_digest(ctx, peer, differing, agrees, now - grace_s)
         else:
             for theirs in differing:
-                fetch.on_announced(self.item_store.lacking(theirs), peer, now, hold_s)
+                if self.config.passes_on(peer, theirs.stream):
+                    fetch.on_announced(self.item_store.lacking(theirs), peer, now, hold_s)
             sent_all = self._push_missing(ctx, peer, differing, 0.0 if ihave.answer else grace_s)
             if agrees and sent_all:
                 self._replies.pop(peer, None)
@@ -118,13 +119,17 @@ class AntiEntropy(OnChannel):
         """On a channel nobody replies, since all would. The next announcement lists what `peer` lacks."""
         store, known, behind = self.item_store, len(self.requests.gaps), False
         for theirs in differing:
-            self._miss(ctx, peer, store.lacking(theirs), certain=True)
+            if self.config.passes_on(peer, theirs.stream):
+                self._miss(ctx, peer, store.lacking(theirs), certain=True)
+            if not self.config.passes_on(ctx.device, theirs.stream):
+                continue
             if any(item.since_s <= since_s for _, item in store.surplus(theirs)):
                 self._behind.put(theirs.stream, None)
                 behind = True
         self._inconsistent |= not agrees
         if agrees and not behind and known == len(self.requests.gaps):
-            self._consistent += 1
+            if peer not in self.config.leaves:  # Nobody can request this node's items from a leaf.
+                self._consistent += 1
         else:
             self._reset_interval(ctx)
 
@@ -135,6 +140,8 @@ class AntiEntropy(OnChannel):
         budget = 4 * self.config.part_bytes
         behind = 0
         for theirs in streams:
+            if not self.config.passes_on(ctx.device, theirs.stream):
+                continue
             for key, item in self.item_store.surplus(theirs):
                 if ctx.now - item.since_s >= grace_s:
                     if budget <= 0:
@@ -181,6 +188,8 @@ class AntiEntropy(OnChannel):
     def _serve(self, ctx: Context, peer: str, want: Want, at_most: int) -> int:
         """Send the available parts and register the peer for those still missing. Returns the budget used."""
         key = want.item
+        if not self.config.passes_on(ctx.device, key.stream):
+            return 0
         item = self.item_store.items.get(key)
         missing = self.fetch.missing.get(key)
         if not want.chunks:

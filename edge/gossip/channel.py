@@ -61,7 +61,7 @@ class OnChannel(Overlay):
         config = self.config
         unknown = {peer: () for peer in config.neighbours if peer in config.on_channel}
         trust_s = TRUST_INTERVALS * config.announce_interval_s
-        self.relay = Relay(ctx.device, {**unknown, **config.reach}, config.on_channel, trust_s)
+        self.relay = Relay(ctx.device, {**unknown, **config.reach}, config.on_channel, trust_s, config.leaves)
         super().on_start(ctx)
 
     def _relay(self, ctx: Context, content: Copy | Offer, source: str | None) -> None:

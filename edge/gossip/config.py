@@ -7,7 +7,7 @@ from math import ceil
 
 import msgspec
 
-from edge.gossip.messages import IP_UDP_BYTES, STREAMS_MAX
+from edge.gossip.messages import IP_UDP_BYTES, STREAMS_MAX, StreamId
 
 CONTROL_BYTES = 100
 """Size of a small packet: a reading, or an announcement or a request that names two or three streams."""
@@ -90,6 +90,12 @@ class GossipConfig(msgspec.Struct, frozen=True):
     """`exchange_s` for each neighbour on a link, which may be faster than the slowest."""
     other_speeds: tuple[Speed, ...] = ()
     """Neighbours on links that are much faster or slower than the values above."""
+    leaves: frozenset[str] = frozenset()
+    """Devices that send only their own items. A leaf has one eager edge, so no cycle passes through it."""
+
+    def passes_on(self, device: str, stream: StreamId) -> bool:
+        """Whether `device` sends this stream's items to others."""
+        return device not in self.leaves or stream.device == device
 
     @property
     def names_max(self) -> int:

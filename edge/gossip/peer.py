@@ -185,6 +185,8 @@ class GossipPeer(AntiEntropy):
 
     def _push(self, ctx: Context, message: Gossip | Offer, source: str | None) -> None:
         """Send to the eager neighbours, and broadcast on the channel if needed."""
+        if source is not None and ctx.device in self.config.leaves:
+            return
         name = self._name
         for peer in self.tree.eager:
             if peer != source:
@@ -227,7 +229,7 @@ class GossipPeer(AntiEntropy):
         if self.config.subscriber:
             if not self._sink_is_full():
                 ctx.emit(Delivered(str(observation.id), item.hops))
-        elif item.hops == 1:
+        elif item.hops == 1 and ctx.device not in self.config.leaves:
             ctx.emit(Copied(str(observation.id), ctx.device))
         self._send_to_sink(ctx, observation, key)
 

@@ -32,6 +32,7 @@ class Relay:
             broadcast also crosses them. So two gateways that are wired together do not both relay.
         on_channel: the neighbours that depend on this device's broadcasts.
         trust_s: how long the device relies on a neighbour after hearing it.
+        leaves: devices that repeat nothing.
     """
 
     def __init__(
@@ -40,11 +41,12 @@ class Relay:
         reach: Mapping[str, Collection[str]],
         on_channel: Collection[str],
         trust_s: float = inf,
+        leaves: Collection[str] = (),
     ) -> None:
         self.bits = {peer: 1 << n for n, peer in enumerate(reach)}
         self.everybody = sum(bit for peer, bit in self.bits.items() if peer in on_channel)
         own = rank(device, reach)
-        self._better = [peer for peer in reach if rank(peer, reach[peer]) > own]
+        self._better = [peer for peer in reach if peer not in leaves and rank(peer, reach[peer]) > own]
         self._reach = reach
         self._trust_s = trust_s
         self._masks: dict[str, int] = {}

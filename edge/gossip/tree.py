@@ -94,7 +94,10 @@ class Tree:
         """Return the initial eager neighbours: all of them if they fit, otherwise the parent by rank."""
         if len(self.edges) <= self._eager_max:
             return list(self.edges)
-        better = sorted(peer for peer in map(_rank, self.edges) if peer < _rank(device))
+        if self._eager_max == 1:
+            return [min(self.edges, key=lambda peer: self.edges[peer].exchange_s)]
+        parents = (peer for peer in self.edges if peer not in self._config.leaves)
+        better = sorted(peer for peer in map(_rank, parents) if peer < _rank(device))
         return [better[_parent(len(better), self._eager_max - 1)][1]] if better else []
 
     def count(self, now: float) -> None:

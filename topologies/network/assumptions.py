@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 
 from topologies.network.file_links import with_profile
 from topologies.network.links import class_of
@@ -39,10 +39,10 @@ def assumptions(spec: Spec, layout: Layout, network: Network, names: Roles) -> I
 
 
 def single_point(
-    edges: Sequence[tuple[str, str]], names: Roles, birdhouses: Sequence[str]
+    edges: Sequence[tuple[str, str]], names: Roles, birdhouses: Sequence[str], leaves: Collection[str] = ()
 ) -> Iterator[Diagnostic]:
     """Report a device on every path to the sink. `birdhouses` are those that have such a path."""
-    cut_off = cut_off_by(edges, birdhouses, names.sinks)
+    cut_off = cut_off_by(edges, birdhouses, names.sinks, leaves)
     fatal = [device for device, count in cut_off.items() if count == len(birdhouses) - (device in birdhouses)]
     if fatal:
         yield rules.SINGLE_POINT(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 import msgspec
@@ -46,29 +46,33 @@ def _radios(links: Iterable[Link], channels: Iterable[Channel]) -> dict[str, Rad
 
 
 def build_devices(
-    spec: Spec,
     layout: Layout,
-    names: Roles,
+    settings_of: Mapping[str, Sequence[DeviceSettings]],
+    leaves: Collection[str],
     links: Sequence[Link],
     channels: Sequence[Channel],
     origins: Origins,
 ) -> Iterator[Device]:
-    settings_of = _settings_by_device(spec, layout, names, origins)
     radios = _radios(links, channels)
     with_signal = {member for channel in channels if channel.signal for member in channel.members}
+    outdoor = (each for each in channels if each.signal and each.signal.environment not in (None, "indoor"))
+    with_height = {member for channel in outdoor for member in channel.members}
     described = any(edge.wired for edge in layout.edges)
     for place in layout.places:
         if place.name not in radios:
             origins.drop(place.name, "these devices have no radio", ["listen_ratio"])
         if place.name not in with_signal:
             origins.drop(place.name, "motion affects only channels with `signal`", ["track"])
+            origins.drop(place.name, "it needs a channel with `signal`", ["tx_power_dbm", "antenna_gain_dbi"])
+        if place.name not in with_height:
+            origins.drop(place.name, "it needs a channel with an outdoor signal.environment", ["height_m"])
         built = _device(place, settings_of[place.name], radios.get(place.name))
         # The links of an added sink must not bypass the delays and bottlenecks that a file describes.
         added = described and place.role == "sink" and not place.label
-        yield msgspec.structs.replace(built, avoid_transit=True) if added else built
+        yield msgspec.structs.replace(built, avoid_transit=added, forwards=place.name not in leaves)
 
 
-def _settings_by_device(
+def settings_by_device(
     spec: Spec, layout: Layout, names: Roles, origins: Origins
 ) -> dict[str, list[DeviceSettings]]:
     """A network file's attributes and then each `[[device]]`. Later settings override earlier ones."""

@@ -187,10 +187,13 @@ class _Guard(DeviceContext):
             raise TypeError("ctx.send takes the name of one device, and then a message")
         if device not in self._placement.roles:
             raise ValueError(f"no device {device!r} runs the protocol; see ctx.neighbours and ctx.sinks")
-        super().send(device, self._outgoing(message, (device,)))
+        if (twin := self._outgoing(message, (device,))) is not None:
+            super().send(device, twin)
 
     def broadcast(self, message: Message) -> None:
         twin = self._outgoing(message, self.neighbours)
+        if twin is None:
+            return
         if twin.transport == "stream":
             raise TypeError("a message on a stream cannot be broadcast; send it to each of ctx.neighbours")
         super().broadcast(twin)
@@ -225,8 +228,11 @@ class _Guard(DeviceContext):
         hash(key)  # set order: only to raise here for a key that cannot be one
         super().set_timer(key, delay_s)
 
-    def _outgoing(self, message: Message, to: Iterable[str]) -> Message:
+    def _outgoing(self, message: Message, to: Iterable[str]) -> Message | None:
+        """The message as it is sent, or None if a leaf would forward with it."""
         twin, observations = self._codec.outgoing(message)
+        if not self.forwards and any(each.id.device != self.device for each in observations):
+            return None
         if not self._sent_opaque and self._codec.is_opaque(message):
             self._sent_opaque = True
             self._ctx.emit(SentOpaque())

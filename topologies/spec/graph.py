@@ -3,15 +3,23 @@
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 
-def hops_from(edges: Iterable[tuple[str, str]], start: str) -> dict[str, int]:
-    """The hop count from `start` to every reachable device, nearest first."""
+def hops_from(edges: Iterable[tuple[str, str]], start: str, leaves: Collection[str] = ()) -> dict[str, int]:
+    """The hop count from `start` to every reachable device, nearest first. No path crosses `leaves`."""
     hops: dict[str, int] = {}
-    for device, parent in _reached(_peers(edges), start).items():
+    for device, parent in _reached(_peers(edges), start, leaves).items():
         hops[device] = hops[parent] + 1 if parent else 0
     return hops
+
+
+def senders_to(hops: Iterable[tuple[str, str]], target: str, leaves: Collection[str]) -> Collection[str]:
+    """The devices with a path to `target` along directed hops."""
+    senders: dict[str, list[str]] = {}
+    for sender, hearer in hops:
+        senders.setdefault(hearer, []).append(sender)
+    return _reached(senders, target, leaves)
 
 
 def bottlenecks(edges: Iterable[tuple[str, str]], birdhouses: Sequence[str]) -> dict[str, str]:
@@ -44,17 +52,36 @@ def part_sizes(edges: Iterable[tuple[str, str]], devices: Iterable[str]) -> list
 
 
 def cut_off_by(
-    edges: Iterable[tuple[str, str]], birdhouses: Iterable[str], sinks: Sequence[str]
+    edges: Iterable[tuple[str, str]],
+    birdhouses: Iterable[str],
+    sinks: Sequence[str],
+    leaves: Collection[str] = (),
 ) -> dict[str, int]:
     """For each device but the sinks, how many other birdhouses reach no sink without it, if any."""
     root = ""
     peers = _peers([*edges, *((root, sink) for sink in sinks)])
+    if leaves:
+        return _dominated(peers, Counter(birdhouses), sinks, leaves)
     below, cut_off = Counter(birdhouses), Counter[str]()
     for device, parent, separated in _depth_first(peers, root):
         below[parent] += below[device]
         if separated:
             cut_off[parent] += below[device]
     return {device: n for device, n in cut_off.items() if n and device != root and device not in sinks}
+
+
+def _dominated(
+    peers: dict[str, list[str]], below: Counter[str], sinks: Sequence[str], leaves: Collection[str]
+) -> dict[str, int]:
+    """`cut_off_by` where leaves make the graph directed: a device cuts off those that it dominates."""
+    import networkx as nx
+
+    graph: nx.DiGraph[str] = nx.DiGraph()
+    graph.add_edges_from((a, b) for a in peers if a not in leaves for b in peers[a])
+    dominator, cut_off = nx.immediate_dominators(graph, ""), Counter[str]()
+    for device in filter(None, reversed(_reached(peers, "", leaves))):
+        cut_off[dominator[device]] += below[device] + cut_off[device]
+    return {device: n for device, n in cut_off.items() if n and device and device not in sinks}
 
 
 def _depth_first(peers: dict[str, list[str]], root: str) -> Iterator[tuple[str, str, bool]]:
@@ -92,7 +119,7 @@ def _peers(edges: Iterable[tuple[str, str]]) -> dict[str, list[str]]:
     return peers
 
 
-def _reached(peers: dict[str, list[str]], start: str) -> dict[str, str]:
+def _reached(peers: dict[str, list[str]], start: str, leaves: Collection[str] = ()) -> dict[str, str]:
     """Breadth-first search from `start`: every reachable device with its predecessor."""
     found = {start: ""}
     queue = deque([start])
@@ -101,5 +128,6 @@ def _reached(peers: dict[str, list[str]], start: str) -> dict[str, str]:
         for peer in peers.get(device, ()):
             if peer not in found:
                 found[peer] = device
-                queue.append(peer)
+                if peer not in leaves:
+                    queue.append(peer)
     return found

@@ -8,6 +8,7 @@ from msgspec import Meta
 
 from topologies.spec.values import Seconds, Table
 from underlay.data.tables.options import TableOptions
+from underlay.radio.environments import Environment
 
 COORDINATE_MAX_M = 1e8
 
@@ -19,6 +20,7 @@ Length = Annotated[float, Meta(ge=1, le=COORDINATE_MAX_M)]
 Speed = Annotated[float, Meta(ge=1e-3, le=1e4)]
 # Not a fixed tuple: in a union with a bounded number, that crashes msgspec.
 Speeds = Annotated[tuple[Speed, ...], Meta(min_length=2, max_length=2)]
+Height = Annotated[float, Meta(ge=0.1, le=1e4)]
 Decibels = Annotated[float, Meta(ge=-200, le=200)]
 
 
@@ -30,7 +32,7 @@ class TrackSettings(Table, frozen=True, kw_only=True):
     path_m: Annotated[tuple[Position, ...], Meta(min_length=2)] | None = None
     """Waypoints as `[x, y]`, passed at `speed_mps`."""
     file: str | None = None
-    """A table, a GPX file or an ns-2 `setdest` script, relative to the spec.
+    """A table, a GPX, GeoJSON, KML or Cooja file, or an ns-2 `setdest` script, relative to the spec.
 
     A table without times gives fixed positions.
     """
@@ -56,7 +58,7 @@ class SignalSettings(Table, frozen=True, kw_only=True):
     """Makes a channel's rate and loss depend on distance. Omitted keys keep the profile's value."""
 
     tx_power_dbm: Decibels | None = None
-    """Transmit power, with the gain of both antennas."""
+    """Transmit power of the members that set none in a `[[device]]`."""
     sensitivity_dbm: Decibels | None = None
     """The signal at which a tenth of the frames is lost. It defines the range."""
     reference_loss_db: Decibels | None = None
@@ -69,3 +71,15 @@ class SignalSettings(Table, frozen=True, kw_only=True):
     """Standard deviation of the shadowing loss, drawn once for each pair of devices."""
     rates: tuple[tuple[Decibels, Annotated[float, Meta(ge=1e-4, le=1)]], ...] | None = None
     """Steps of the rate, as `[dB above the sensitivity, share of rate_kbps]`."""
+    environment: Environment | None = None
+    """The surroundings, in place of `reference_loss_db`, `reference_m` and `exponent`."""
+    frequency_mhz: Annotated[float, Meta(ge=30, le=1e5)] | None = None
+    """The carrier frequency, on which the path loss of an `environment` depends."""
+    height_m: Height | None = None
+    """The antenna height of the members that set none in a `[[device]]`. Default: 1.5."""
+    gateway_height_m: Height | None = None
+    """Replaces `height_m` for members other than birdhouses. Default: 15 on LoRaWAN, 30 on cellular."""
+    extra_loss_db: Decibels | None = None
+    """Added to every path, for example for an enclosure or as a fade margin."""
+    range_m: Annotated[float, Meta(ge=1, le=1e6)] | None = None
+    """A known range. It sets `extra_loss_db` so that devices with the channel's values reach this far."""

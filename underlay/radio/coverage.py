@@ -10,9 +10,11 @@ from math import cos, dist, log, sqrt, tau
 
 from underlay.radio.draws import draw
 from underlay.radio.motion import Point, Track
-from underlay.radio.path_loss import SignalModel
+from underlay.radio.path_loss import Antenna, LinkBudget, SignalModel
 
 Interval = tuple[float, float]
+_USUAL = Antenna()
+_PAIRS_KEPT = 1 << 17
 
 
 class Coverage:
@@ -22,15 +24,46 @@ class Coverage:
         self.model = model
         self.tracks = tracks
         self._seed = seed
+        self._antennas = dict(model.antennas)
+        self._common = None if model.antennas or model.shadowing_db else model.budget(_USUAL, _USUAL)
+        self._budgets: dict[tuple[str, str], LinkBudget] = {}
+        self._fixed_dbm: dict[tuple[str, str], float] = {}
+        self._symmetric = all(antenna.tx_power_dbm is None for _, antenna in model.antennas)
+        """Whether both directions of every pair have the same signal."""
 
     def signal_dbm(self, sender: str, hearer: str, time_s: float) -> float:
-        """The received power, which is the same in both directions."""
-        distance_m = dist(self.tracks[sender].position_m(time_s), self.tracks[hearer].position_m(time_s))
-        return self.model.mean_dbm(distance_m) + self._gain_db(sender, hearer)
+        """The received power."""
+        signal_dbm = self._fixed_dbm.get((sender, hearer))
+        if signal_dbm is None:
+            one, other = self.tracks[sender], self.tracks[hearer]
+            distance_m = dist(one.position_m(time_s), other.position_m(time_s))
+            signal_dbm = self._budget(sender, hearer).signal_dbm(distance_m)
+            if not (one.moves or other.moves) and len(self._fixed_dbm) < _PAIRS_KEPT:
+                self._fixed_dbm[sender, hearer] = signal_dbm
+        return signal_dbm
+
+    def reach_m(self, sender: str, hearer: str, margin_db: float = 0.0) -> float:
+        """The distance at which the signal is `margin_db` above the sensitivity."""
+        return self._budget(sender, hearer).reach_m(self.model.sensitivity_dbm + margin_db)
+
+    def range_m(self, a: str, b: str) -> float:
+        """The distance up to which at least one of two devices hears the other."""
+        return self.reach_m(a, b) if self._symmetric else max(self.reach_m(a, b), self.reach_m(b, a))
+
+    def mean_range_m(self, sender: str, hearer: str) -> float:
+        """How far the sender reaches without shadowing."""
+        ends = self._antennas.get(sender, _USUAL), self._antennas.get(hearer, _USUAL)
+        return self.model.budget(*ends).reach_m(self.model.sensitivity_dbm)
 
     def contacts(self, a: str, b: str, until_s: float) -> Iterator[Interval]:
         """The periods from time 0 on in which two devices are in range, split at their way-points."""
-        range_m = self.model.range_m * 10.0 ** (self._gain_db(a, b) / (10.0 * self.model.exponent))
+        return self._periods_within(self.range_m(a, b), a, b, until_s)
+
+    def ever_reaches(self, sender: str, hearer: str, until_s: float) -> bool:
+        """Whether there is a contact in this direction."""
+        return any(self._periods_within(self.reach_m(sender, hearer), sender, hearer, until_s))
+
+    def _periods_within(self, range_m: float, a: str, b: str, until_s: float) -> Iterator[Interval]:
         one, other = self.tracks[a], self.tracks[b]
         if not one.moves and not other.moves:
             if dist(one.points_m[0], other.points_m[0]) <= range_m:
@@ -45,6 +78,15 @@ class Coverage:
         for (from_s, start), (to_s, end) in pairwise(turns):
             if from_s < to_s and (shares := _inside_circle(start, end, range_m)):
                 yield from_s + shares[0] * (to_s - from_s), to_s - (1.0 - shares[1]) * (to_s - from_s)
+
+    def _budget(self, sender: str, hearer: str) -> LinkBudget:
+        budget = self._common or self._budgets.get((sender, hearer))
+        if budget is None:
+            ends = self._antennas.get(sender, _USUAL), self._antennas.get(hearer, _USUAL)
+            budget = self.model.budget(*ends, self._gain_db(sender, hearer))
+            if len(self._budgets) < _PAIRS_KEPT:
+                self._budgets[sender, hearer] = budget
+        return budget
 
     def _gain_db(self, a: str, b: str) -> float:
         deviation_db = self.model.shadowing_db

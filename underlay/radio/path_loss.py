@@ -1,4 +1,4 @@
-"""Signal by distance (log-distance path loss), and rate and loss by signal.
+"""Signal by distance and antennas, and rate and loss by signal.
 
 A weaker signal never gives a higher rate or less loss. Interference is not decided here.
 """
@@ -6,9 +6,12 @@ A weaker signal never gives a higher rate or less loss. Interference is not deci
 from __future__ import annotations
 
 from itertools import pairwise
-from math import exp, log10
+from math import exp
+from typing import NamedTuple
 
 import msgspec
+
+from underlay.radio.environments import Environment, PathLoss, Slope, distance_at_m, path_loss_in
 
 NEAREST_M = 1.0
 """Shorter distances count as this one: the model holds only in the far field."""
@@ -18,20 +21,53 @@ _EDGE_DB = 5.0
 """This far above the sensitivity no frame is lost, and this far below it every frame is."""
 
 
+class Antenna(msgspec.Struct, frozen=True):
+    """One device's radio. None stands for the channel's value."""
+
+    tx_power_dbm: float | None = None
+    antenna_gain_dbi: float = 0.0
+    height_m: float | None = None
+
+
+class LinkBudget(NamedTuple):
+    """The signal from one antenna to another."""
+
+    power_dbm: float
+    """The transmit power with all gains and losses that do not depend on the distance."""
+    path: PathLoss
+
+    def signal_dbm(self, distance_m: float) -> float:
+        return self.power_dbm - self.path.loss_db(max(distance_m, NEAREST_M))
+
+    def reach_m(self, signal_dbm: float) -> float:
+        """Where the signal falls to this level; 0 if it is below that everywhere."""
+        reach_m = distance_at_m(self.path, self.power_dbm - signal_dbm)
+        return reach_m if reach_m >= NEAREST_M else 0.0
+
+
 class SignalModel(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The radios of a channel and their surroundings."""
 
     tx_power_dbm: float
     sensitivity_dbm: float
     """The signal at which a tenth of the frames is lost at the lowest rate."""
-    reference_loss_db: float
+    reference_loss_db: float = 40.0
     """The path loss at `reference_m`."""
     reference_m: float = 1.0
-    exponent: float
+    exponent: float = 2.0
     shadowing_db: float = 0.0
     """Standard deviation of the loss by obstacles."""
     rates: tuple[tuple[float, float], ...] = ((0.0, 1.0),)
     """Steps of the rate: dB above the sensitivity, and the share of the channel's rate from there on."""
+    environment: Environment | None = None
+    """Replaces the log-distance path loss of `reference_loss_db`, `reference_m` and `exponent`."""
+    frequency_mhz: float = 2440.0
+    height_m: float = 1.5
+    gateway_height_m: float | None = None
+    """Where gateways stand on masts, `range_m` is that between one of them and a device at `height_m`."""
+    extra_loss_db: float = 0.0
+    antennas: tuple[tuple[str, Antenna], ...] = ()
+    """The members that differ from the channel's values."""
 
     def __post_init__(self) -> None:
         if not self.rates or any(a[0] >= b[0] or a[1] > b[1] for a, b in pairwise(self.rates)):
@@ -40,9 +76,12 @@ class SignalModel(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     @property
     def range_m(self) -> float:
         """Where the mean signal falls to the sensitivity; 0 if it is below that everywhere."""
-        budget_db = self.tx_power_dbm - self.reference_loss_db - self.sensitivity_dbm
-        range_m: float = self.reference_m * 10.0 ** (budget_db / (10.0 * self.exponent))
-        return range_m if range_m >= NEAREST_M else 0.0
+        return self.usual_budget.reach_m(self.sensitivity_dbm)
+
+    @property
+    def usual_budget(self) -> LinkBudget:
+        """Between devices without settings of their own."""
+        return self.budget(Antenna(), Antenna(height_m=self.gateway_height_m))
 
     @property
     def basic_rate_ratio(self) -> float:
@@ -51,8 +90,18 @@ class SignalModel(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
 
     def mean_dbm(self, distance_m: float) -> float:
         """The signal without shadowing."""
-        decades = log10(max(distance_m, NEAREST_M) / self.reference_m)
-        return self.tx_power_dbm - self.reference_loss_db - 10.0 * self.exponent * decades
+        return self.usual_budget.signal_dbm(distance_m)
+
+    def budget(self, sender: Antenna, hearer: Antenna, shadowing_gain_db: float = 0.0) -> LinkBudget:
+        power_dbm = self.tx_power_dbm if sender.tx_power_dbm is None else sender.tx_power_dbm
+        power_dbm += (
+            sender.antenna_gain_dbi + hearer.antenna_gain_dbi + shadowing_gain_db - self.extra_loss_db
+        )
+        if self.environment is None:
+            slope = Slope(self.reference_m, self.reference_loss_db, 10.0 * self.exponent)
+            return LinkBudget(power_dbm, PathLoss((slope,)))
+        heights_m = sorted((sender.height_m or self.height_m, hearer.height_m or self.height_m))
+        return LinkBudget(power_dbm, path_loss_in(self.environment, self.frequency_mhz, *heights_m))
 
     def audible(self, signal_dbm: float) -> bool:
         return signal_dbm >= self.sensitivity_dbm

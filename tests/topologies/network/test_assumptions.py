@@ -12,7 +12,9 @@ warmup_s = 60
 deadline_s = 40
 architectures = ["unconfirmed"]
 network = { shape = "star", birdhouses = 4 }
-channel = [{ name = "air", profile = "lora-sf7", members = ["hub", "cam*"], loss_ratio = 0, signal = {} }]
+channel = [
+  { name = "air", profile = "lora-sf7", members = ["hub", "cam*"], loss_ratio = 0, signal.range_m = 129 },
+]
 sensor = [{ kind = "temperature", period_s = 60 }]
 device = [
   { devices = "hub", position_m = [0, 0] },

@@ -69,6 +69,10 @@ class Reachability:
     def neighbours(self) -> dict[str, tuple[str, ...]]:
         return self.network.neighbours()
 
+    @cached_property
+    def leaves(self) -> frozenset[str]:
+        return self.network.leaves
+
     def epoch(self, t_s: float) -> int:
         """Epoch 0, before the start of the run, is the healthy network."""
         return bisect_right(self._epochs[0], t_s) - 1
@@ -99,6 +103,8 @@ class Reachability:
             reached, seen, found = [source], {source}, dict[str | Pair, None]()
             for device in reached:
                 for peer in (each for each in self.neighbours[device] if each not in seen):
+                    if peer in self.leaves and peer != target:
+                        continue
                     if peer not in down and (device, peer) not in cut:
                         seen.add(peer)
                         reached.append(peer)
@@ -107,7 +113,8 @@ class Reachability:
                     elif (device, peer) not in cut:
                         found[peer] = None
             breaks = [each for each in found if self._leads_on(epoch, each, target)]
-            self._breaks |= {(epoch, device, target): breaks for device in reached}
+            alike = [source] if source in self.leaves else reached
+            self._breaks |= {(epoch, device, target): breaks for device in alike}
         return self._breaks[epoch, source, target]
 
     def _leads_on(self, epoch: int, gap: str | Pair, target: str) -> bool:
@@ -115,7 +122,11 @@ class Reachability:
         beyond = (
             gap[1:] if isinstance(gap, tuple) else [b for b in self.neighbours[gap] if (gap, b) not in cut]
         )
-        return any(self._route(epoch, device, target) for device in beyond)
+        return any(
+            self._route(epoch, device, target)
+            for device in beyond
+            if device == target or device not in self.leaves
+        )
 
     def cut_off_s(self, source: str, targets: tuple[str, ...]) -> float:
         """Since when permanent faults alone leave `source` no path to any target; inf if they never do."""
@@ -248,7 +259,10 @@ def media_of(manifest: Manifest) -> dict[Pair, LinkInfo]:
 def network_of(manifest: Manifest) -> Network:
     """The graph of a run. Each pair of a channel becomes a link."""
     media = media_of(manifest)
-    devices = tuple(Device(each.name, avoid_transit=each.avoid_transit) for each in manifest.devices)
+    devices = tuple(
+        Device(each.name, avoid_transit=each.avoid_transit, forwards=each.forwards)
+        for each in manifest.devices
+    )
     links = (Link(a, b, spec_of(media[a, b]), spec_of(media[b, a])) for a, b in media if a < b)
     return Network(devices, tuple(links))
 

@@ -175,10 +175,11 @@ class Resources:
     def _background(self) -> dict[Resource, dict[str, None]]:
         """The keys of the background traffic that uses each resource in the healthy network."""
         found: defaultdict[Resource, dict[str, None]] = defaultdict(dict)
+        bulk = {flow.table for flow in self._trace.schedule.flows if flow.protocol == "tcp"}
         for n, ends in enumerate(self._trace.schedule.traffic):
             for hop in pairwise(self._reachability.route(*ends, -inf)):
                 for resource in self.of_hop(self._reachability.media[hop], *hop):
-                    found[resource][f"traffic[{n}].rate_kbps"] = None
+                    found[resource][f"traffic[{n}]" if n in bulk else f"traffic[{n}].rate_kbps"] = None
         return found
 
     def table_of(self, medium: LinkInfo) -> str:

@@ -1,4 +1,4 @@
-"""Reads track files. The content decides the format: GPX, an ns-2 `setdest` script, or a table."""
+"""Reads track files. The content decides the format: GPX, a map, Cooja, ns-2's `setdest`, or a table."""
 
 from __future__ import annotations
 
@@ -11,7 +11,9 @@ from typing import NamedTuple
 from xml.etree.ElementTree import Element, ParseError
 
 from topologies.network.motion.recording import Recording
+from topologies.network.motion.sites import recording_of
 from topologies.network.motion.tables import read_table
+from topologies.spec.files.sites.reading import kml_in_archive, read_sites
 from topologies.spec.limits import TRACK_BYTES_MAX
 from topologies.spec.text_files import parse_xml
 from underlay.data.tables.cells import name_of, number_of
@@ -44,13 +46,20 @@ def read_tracks(path: Path, columns: dict[str, str], options: TableOptions) -> R
     """`columns` and `options` apply to a table. Raises InputError."""
     if path.exists() and not path.is_file():
         raise InputError("is not a regular file")
-    with unpacked(path, packing_of(path)) as file:
-        data = file.read(TRACK_BYTES_MAX + 1)
+    try:
+        data = kml_in_archive(path, TRACK_BYTES_MAX + 1)
+    except ValueError as error:
+        raise InputError(str(error)) from error
+    if data is None:
+        with unpacked(path, packing_of(path)) as file:
+            data = file.read(TRACK_BYTES_MAX + 1)
     if len(data) > TRACK_BYTES_MAX:
         raise InputError(f"is larger than {TRACK_BYTES_MAX // 10**6} MB", hint="keep fewer points")
     text = data.decode(unicode_form(data[:1024]) or "utf-8", "replace").lstrip("\ufeff")
     try:
-        if re.match(r"\s*<", text):
+        if not columns and (sites := read_sites(path, data)):
+            recording = recording_of(sites)
+        elif re.match(r"\s*<", text):
             recording = _gpx(data)
         elif re.search(r"\$\S{1,40}\s+(setdest|set\s+[XY]_)\s", text):
             recording = _setdest(text)
@@ -69,7 +78,7 @@ def _gpx(data: bytes) -> Recording:
     except (ParseError, LookupError) as error:
         raise ValueError(f"is not valid XML: {error}") from error
     if root.tag.rpartition("}")[2] != "gpx":
-        raise InputError("is XML, but not GPX", hint="export the track as GPX or CSV")
+        raise InputError("is XML, but not GPX or KML", hint="export the track as GPX, KML or CSV")
     recording, time_of = Recording(geographic=True, dated=True), time_parser("iso")
     for number, (element, points) in enumerate(_gpx_ways(root), 1):
         name = name_of(element.findtext("{*}name", "")) or str(number)

@@ -2,24 +2,21 @@
 
 from __future__ import annotations
 
-import tomllib
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from fnmatch import fnmatchcase
-from importlib import resources
+from itertools import combinations_with_replacement, islice
 from math import dist
-from typing import Any
 
 import msgspec
 
 from topologies.network.file_links import with_profile
+from topologies.network.motion.signals import range_bound_m, signal_model
 from topologies.network.roles import Roles
 from topologies.rules import specs as rules
 from topologies.spec.files.graph import listed
-from topologies.spec.graph import hops_from
+from topologies.spec.graph import senders_to
 from topologies.spec.limits import PAIR_LEGS_MAX
 from topologies.spec.model import Spec
-from topologies.spec.motion import SignalSettings
 from topologies.spec.shapes import Geometric
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -27,32 +24,14 @@ from underlay.network import Channel, Link, Network
 from underlay.radio.access_rules import DB_PER_FACTOR
 from underlay.radio.coverage import Coverage
 from underlay.radio.motion import Track
-from underlay.radio.path_loss import SignalModel
+from underlay.radio.path_loss import Antenna, SignalModel
+from underlay.wording import abridged_list
 
 _SAMPLES = 200
 _SAMPLED_PAIRS_MAX = 200_000
 _DESCRIBED_MAX = 6
-_SHADOWING_SIGMAS = 5
-
-
-def signal_model(settings: SignalSettings, profile: str, key: str) -> SignalModel:
-    """The profile's model with the spec's overrides. Raises InputError."""
-    text = resources.files("topologies").joinpath("profile_data", "signals.toml").read_text(encoding="utf-8")
-    values: dict[str, Any] = {}
-    for pattern, table in tomllib.loads(text).items():
-        if fnmatchcase(profile, pattern):
-            values |= table
-    values |= {name: value for name, value in msgspec.structs.asdict(settings).items() if value is not None}
-    if missing := [
-        f.name for f in msgspec.structs.fields(SignalModel) if f.required and f.name not in values
-    ]:
-        raise InputError(
-            f"the profile {profile} has no signal parameters", key=key, hint=f"give {', '.join(missing)}"
-        )
-    try:
-        return msgspec.convert(values, SignalModel)
-    except msgspec.ValidationError as error:
-        raise InputError(str(error), key=key) from error
+_Spare = tuple[float, int, str, str]
+"""A pair out of range: its distance, the number of its channel, and its ends."""
 
 
 def heard_m(spec: Spec, side_m: float) -> float:
@@ -62,12 +41,15 @@ def heard_m(spec: Spec, side_m: float) -> float:
     if any(each.track or each.position_m or each.position_deg for each in spec.device):
         return 2 * side_m  # They are not where the shape put them.
     model = signal_model(radio.signal, radio.profile or "ideal", "links.radio.signal")
-    luckiest_dbm = model.sensitivity_dbm - _SHADOWING_SIGMAS * model.shadowing_db
-    return max(1.0, msgspec.structs.replace(model, sensitivity_dbm=luckiest_dbm).range_m)
+    return max(1.0, range_bound_m(model, spec.device))
 
 
 def within_range(
-    channels: Sequence[Channel], links: Sequence[Link], tracks: Mapping[str, Track], spec: Spec
+    channels: Sequence[Channel],
+    links: Sequence[Link],
+    tracks: Mapping[str, Track],
+    spec: Spec,
+    leaves: Collection[str] = (),
 ) -> list[Channel]:
     """The channels without the pairs that are never in range. Raises InputError.
 
@@ -77,6 +59,10 @@ def within_range(
     if not any(channel.signal for channel in channels):
         return list(channels)
     kept = [set(_meeting(channel, tracks, spec)) for channel in channels]
+    if leaves and isinstance(spec.network, Geometric) and spec.network.range_m is None:
+        channels = [
+            _with_detours(each, tracks, leaves) if each.name == "radio" else each for each in channels
+        ]
     moving = {name for name, track in tracks.items() if track.moves}
     starts_m = {name: track.position_m(0.0) for name, track in tracks.items()}
     edges, spare = [(link.a, link.b) for link in links], []
@@ -89,16 +75,56 @@ def within_range(
             else:
                 spare.append((dist(starts_m[a], starts_m[b]), number, a, b))
     if spare:
-        from networkx.utils import UnionFind
-
-        parts: UnionFind[str] = UnionFind()
-        for edge in edges:
-            parts.union(*edge)
-        for _, number, a, b in sorted(spare):
-            if parts[a] != parts[b] or not kept[number]:
-                parts.union(a, b)
-                kept[number].add((a, b))
+        _keep_connected(kept, edges, spare, leaves)
     return [_with_pairs(channel, pairs) for channel, pairs in zip(channels, kept, strict=True)]
+
+
+def _keep_connected(
+    kept: Sequence[set[tuple[str, str]]],
+    edges: Iterable[tuple[str, str]],
+    spare: Iterable[_Spare],
+    leaves: Collection[str],
+) -> None:
+    """Add the nearest spare pairs to `kept` that join two parts, or a leaf to its first forwarding device."""
+    from networkx.utils import UnionFind
+
+    parts: UnionFind[str] = UnionFind()
+    attached: set[str] = set()
+
+    def joins(a: str, b: str) -> bool:
+        ends = [end for end in (a, b) if end in leaves]
+        if len(ends) == 2 or not attached.isdisjoint(ends) or parts[a] == parts[b]:
+            return False
+        attached.update(ends)
+        parts.union(a, b)
+        return True
+
+    for edge in edges:
+        joins(*edge)
+    for _, number, a, b in sorted(spare):
+        if joins(a, b) or not kept[number]:
+            kept[number].add((a, b))
+
+
+def _with_detours(channel: Channel, tracks: Mapping[str, Track], leaves: Collection[str]) -> Channel:
+    """A `geometric` layout lists only near pairs. Add a far one for each device that is behind a leaf."""
+    members = channel.members
+    forwarding = [name for name in members if name not in leaves]
+    if channel.signal is None or not forwarding:
+        return channel
+    reached = senders_to(_both_ways(channel.pairs), forwarding[0], leaves)
+    starts_m = {name: tracks[name].position_m(0.0) for name in members}
+    anchors = [name for name in forwarding if name in reached]
+    added = (
+        (name, min((dist(starts_m[name], starts_m[anchor]), anchor) for anchor in anchors)[1])
+        for name in members
+        if name not in reached
+    )
+    return msgspec.structs.replace(channel, pairs=(*channel.pairs, *added))
+
+
+def _both_ways(pairs: Iterable[tuple[str, str]]) -> list[tuple[str, str]]:
+    return [hop for a, b in pairs for hop in ((a, b), (b, a))]
 
 
 def _meeting(channel: Channel, tracks: Mapping[str, Track], spec: Spec) -> Iterable[tuple[str, str]]:
@@ -139,7 +165,8 @@ def describe_motion(network: Network, duration_s: float) -> Iterator[str]:
         if model := channel.signal:
             fast = msgspec.structs.replace(model, sensitivity_dbm=model.sensitivity_dbm + model.rates[-1][0])
             slower = f", and is slower beyond {fast.range_m:,.0f} m" if len(model.rates) > 1 else ""
-            yield f"{channel.name} reaches {model.range_m:,.0f} m{slower}"
+            yield f"{channel.name} reaches {model.range_m:,.0f} m{slower}{_site(model)}"
+            yield from _own_ranges(channel, model)
     moving = [
         (device.name, device.track) for device in network.devices if device.track and device.track.moves
     ]
@@ -148,6 +175,32 @@ def describe_motion(network: Network, duration_s: float) -> Iterator[str]:
         yield f"{name} moves {track.length_m(duration_s):,.0f} m, from {start} to {end}"
     if len(moving) > _DESCRIBED_MAX:
         yield f"and {len(moving) - _DESCRIBED_MAX:,} more"
+
+
+def _site(model: SignalModel) -> str:
+    if model.environment in (None, "indoor"):
+        return " (indoor)" if model.environment else ""
+    gateways = f", gateways at {model.gateway_height_m:g} m" if model.gateway_height_m else ""
+    return f" ({model.environment}, antennas at {model.height_m:g} m{gateways})"
+
+
+def _own_ranges(channel: Channel, model: SignalModel) -> list[str]:
+    """The ranges between the groups of members that have the same antenna, if the spec sets any."""
+    antennas, groups = dict(model.antennas), dict[Antenna, list[str]]()
+    if all(each == Antenna(height_m=model.gateway_height_m) for each in antennas.values()):
+        return []
+    for name in channel.members:
+        groups.setdefault(antennas.get(name, Antenna()), []).append(name)
+    pairs = ((a, b) for a, b in combinations_with_replacement(groups, 2) if a != b or len(groups[a]) > 1)
+    lines = []
+    for a, b in islice(pairs, _DESCRIBED_MAX):
+        there, back = (
+            f"{model.budget(*ends).reach_m(model.sensitivity_dbm):,.0f} m" for ends in ((a, b), (b, a))
+        )
+        hearers = "each other" if a == b else abridged_list(groups[b], 2)
+        ranges = there if there == back else f"{there}, and {back} back"
+        lines.append(f"from {abridged_list(groups[a], 2)} to {hearers}: {ranges}")
+    return lines
 
 
 def motion_diagnostics(
@@ -172,8 +225,16 @@ def motion_diagnostics(
 def _range_diagnostics(network: Network, spec: Spec, unheard: Sequence[str]) -> Iterator[Diagnostic]:
     if unheard:
         channels = [each for each in network.channels if set(each.members) & set(unheard)]
-        why = [f"{each.name} reaches {each.signal.range_m:,.0f} m" for each in channels if each.signal]
-        if any(each.access and each.access.class_a for each in channels):
+        why = [
+            line
+            for each in channels
+            if (model := each.signal)
+            for line in _own_ranges(each, model)
+            or [f"{each.name} reaches {model.range_m:,.0f} m{_site(model)}"]
+        ]
+        if any(network.leaves.intersection(each.members).difference(unheard) for each in channels):
+            why.append("leaves and end devices do not forward")
+        elif any(each.access and each.access.class_a for each in channels):
             why.append("devices in class_a do not hear each other")
         message = "; ".join(("never in range of a device with a path to the sink", *why))
         yield rules.NEVER_IN_RANGE(message, subjects=unheard)
@@ -189,21 +250,21 @@ def _range_diagnostics(network: Network, spec: Spec, unheard: Sequence[str]) -> 
 def silent_pairs(network: Network, names: Roles, spec: Spec) -> frozenset[tuple[str, str]]:
     """The neighbours that join a device to the sink's part of the network, but never hear each other.
 
-    They are out of range for the whole run, or both in class A. Routes use them for want of anything better,
-    but whatever counts paths or gives reasons must not.
+    They are out of range towards the sink for the whole run, or both in class A. Routes use them for want of
+    anything better, but whatever counts paths or gives reasons must not.
     """
-    heard, silent = [(link.a, link.b) for link in network.links], list[tuple[str, str]]()
+    heard, silent = _both_ways((link.a, link.b) for link in network.links), list[tuple[str, str]]()
     for channel in network.channels:
         coverage = network.coverage(channel, spec.seed)
         class_a = set(channel.access.class_a if channel.access else ())
-        for pair in channel.pairs:
-            near = coverage is None or any(coverage.contacts(*pair, spec.duration_s))
-            (heard if near and not class_a.issuperset(pair) else silent).append(pair)
+        for hop in _both_ways(channel.pairs):
+            awake = not class_a.issuperset(hop)
+            passes = awake and (coverage is None or coverage.ever_reaches(*hop, spec.duration_s))
+            (heard if passes else silent).append(hop)
     if not silent:
         return frozenset()
-    reached, wired = hops_from(heard, names.sink), {frozenset(pair) for pair in heard}
-    unheard = ((a, b) for a, b in silent if not (a in reached and b in reached))
-    return frozenset(hop for a, b in unheard if frozenset((a, b)) not in wired for hop in ((a, b), (b, a)))
+    reached, working = senders_to(heard, names.sink, network.leaves), set(heard)
+    return frozenset(_both_ways(hop for hop in silent if hop[0] not in reached and hop not in working))
 
 
 def _cut_off_shares(network: Network, names: Roles, spec: Spec) -> list[tuple[str, float]]:
@@ -212,17 +273,17 @@ def _cut_off_shares(network: Network, names: Roles, spec: Spec) -> list[tuple[st
     channels = [(each, network.coverage(each, spec.seed), _handicaps_db(each)) for each in network.channels]
     cut_off = Counter[str]()
     for time_s in ((n + 0.5) * spec.duration_s / samples for n in range(samples)):
-        edges = [(link.a, link.b) for link in network.links]
+        edges = _both_ways((link.a, link.b) for link in network.links)
         edges += [
             pair
             for channel, coverage, handicaps_db in channels
-            for pair in channel.pairs
+            for pair in _both_ways(channel.pairs)
             if coverage is None
             or coverage.model.audible(
                 coverage.signal_dbm(*pair, time_s) - max(handicaps_db.get(end, 0.0) for end in pair)
             )
         ]
-        reached = hops_from(edges, names.sink)
+        reached = senders_to(edges, names.sink, network.leaves)
         cut_off.update(name for name in names.birdhouses if name not in reached)
     return [(name, count / samples) for name, count in cut_off.most_common()]
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate, groupby, pairwise
-from math import cos, dist, radians
+from math import dist
 from operator import itemgetter
 from pathlib import Path
 
 from topologies.network.motion.files import read_tracks
 from topologies.network.motion.recording import Recording
 from topologies.network.roles import Roles
-from topologies.spec.files.positions import EARTH_RADIUS_KM
+from topologies.spec.files.sites.model import projected
 from topologies.spec.layout import Layout
 from topologies.spec.limits import check_waypoints
 from topologies.spec.model import DeviceSettings, Spec
@@ -40,6 +40,9 @@ def tracks_of(spec: Spec, layout: Layout, names: Roles, folder: Path) -> dict[st
     if isinstance(spec.network, Geometric):
         side_m = spec.network.side_m
         builder.tracks = {p.name: Track.fixed(p.x * side_m, p.y * side_m) for p in layout.places}
+    for place in layout.places:
+        if at := {key: value for key, value in place.attributes.items() if key.startswith("position_")}:
+            builder.apply(DeviceSettings(devices=place.name, **at), "network.file")
     for n, settings in enumerate(spec.device):
         builder.apply(settings, f"device[{n}]")
     return builder.tracks
@@ -148,8 +151,7 @@ class _Builder:
     def _projected(self, latitude: float, longitude: float) -> Point:
         """Metres east and north of the spec's first geographic point (equirectangular)."""
         origin = self._origin_deg = self._origin_deg or (latitude, longitude)
-        east = ((longitude - origin[1] + 180) % 360 - 180) * cos(radians(origin[0]))
-        return radians(east) * EARTH_RADIUS_KM * 1e3, radians(latitude - origin[0]) * EARTH_RADIUS_KM * 1e3
+        return projected((latitude, longitude), origin)
 
 
 def _check_unnamed_places(rows: Sequence[str], devices: Sequence[str]) -> None:

@@ -34,7 +34,10 @@ def ways_of(network: Network, duration_s: float, seed: int) -> tuple[Way, ...]:
             Way(
                 name,
                 tuple((t, round(x, 2), round(y, 2)) for t, x, y in (kept if track.moves else kept[:1])),
-                max((each.model.range_m for peer, each in peers[name] if tracks[peer].moves), default=0.0),
+                max(
+                    (each.mean_range_m(name, peer) for peer, each in peers[name] if tracks[peer].moves),
+                    default=0.0,
+                ),
                 _margins_db(name, peers[name], duration_s) if name in followed else (),
             )
         )

@@ -193,12 +193,16 @@ class Parents(Mapping[str, tuple[str, ...]]):
 def _caches(experiment: Experiment, options: CachingOptions) -> frozenset[str]:
     topology = experiment.topology
     birdhouses = topology.birdhouses if options.caches == "all" else ()
-    return frozenset((*birdhouses, *topology.relays, topology.hub))
+    return frozenset((*birdhouses, *topology.relays, topology.hub)) - topology.network.leaves
 
 
 def _side_routes(topology: Topology, fallbacks: int) -> Mapping[str, Sequence[str]]:
     """The neighbours through which each device looks for fallback caches."""
-    neighbours = topology.network.neighbours()
+    leaves = topology.network.leaves
+    neighbours = {
+        device: [peer for peer in peers if peer not in leaves]
+        for device, peers in topology.network.neighbours().items()
+    }
     if len(neighbours) <= SIDE_ROUTES_DEVICES_MAX:
         return neighbours
     behind = {*topology.sinks, *topology.storage}

@@ -53,6 +53,11 @@ def deploy(experiment: Experiment) -> Deployment:
     memory_bytes = options.memory_bytes or experiment.default_capacity(GossipConfig(()).memory_bytes)
     media = _media(network)
     neighbours, heard = peers_of(experiment)
+    leaves = network.leaves
+    for leaf in sorted(leaves):  # Its only eager edge must not lead to another leaf.
+        neighbours[leaf] = tuple(
+            peer for peer in neighbours[leaf] if peer not in leaves or peer in heard[leaf]
+        )
     reach = reach_of(neighbours, heard)
     slowest = {
         device: channel
@@ -64,10 +69,11 @@ def deploy(experiment: Experiment) -> Deployment:
         main, *others = _speeds(options, media[device])
         knobs = msgspec.structs.asdict(options) | msgspec.structs.asdict(main) | {"neighbours": peers}
         knobs |= {"part_bytes": sizes.get(device, largest_part_bytes), "memory_bytes": memory_bytes}
-        knobs["eager_max"] = options.eager_max or _eager_max(peers, neighbours)
+        knobs["eager_max"] = 1 if device in leaves else options.eager_max or _eager_max(peers, neighbours)
         if device in slowest:
             knobs |= channel_knobs(options, slowest[device], len(heard[device]))
         config = GossipConfig(
+            leaves=leaves,
             on_channel=heard[device],
             reach={peer: reach[peer] for peer in peers if peer in reach and device in reach},
             exchanges_s={each.peer: each.exchange_s for each in media[device] if each.peer},

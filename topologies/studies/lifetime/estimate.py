@@ -31,7 +31,7 @@ class Predictor:
     ) -> None:
         """`healthy` is what each source adds to delivery. `without` has the same for each failed device."""
         self._sinks, self._healthy, self._without = topology.sinks, healthy, without
-        self._neighbours = topology.network.neighbours()
+        self._neighbours = topology.network.neighbours() | dict.fromkeys(sorted(topology.network.leaves), ())
 
     def delivered(self, down: tuple[str, ...]) -> float:
         reached = [sink for sink in self._sinks if sink not in down]

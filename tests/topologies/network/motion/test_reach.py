@@ -5,7 +5,7 @@ from itertools import pairwise
 import pytest
 
 import topologies
-from topologies.network.motion.reach import signal_model
+from topologies.network.motion.signals import signal_model
 from topologies.network.topology import build_topology
 from topologies.spec.motion import SignalSettings
 from topologies.spec.reader import parse_spec
@@ -77,6 +77,7 @@ def test_check_knows_the_range_of_a_lower_spreading_factor(spec, factor, warned)
     settings = {
         "device.2.track": [[0, 300, 0]],
         "channel.0.profile": "lora-sf12",
+        "channel.0.signal.exponent": 2.08,
         "channel.0.spreading_factors": {"cam1": factor},
     }
     gap = found(spec, settings).get("out-of-range")
@@ -98,7 +99,7 @@ def test_a_run_is_silent_out_of_range_and_its_report_draws_the_way(spec, tmp_pat
     ("key", "value", "problem"),
     [
         ("device.0.devices", "cam2", "needs the position of hub"),
-        ("channel.0.profile", "lte", "give sensitivity_dbm, reference_loss_db, exponent"),
+        ("channel.0.profile", "geo", "give sensitivity_dbm, reference_loss_db, exponent"),
         ("channel.0.signal.rates", [[0, 1], [5, 0.5]], "rates must ascend"),
         ("links.radio.signal", {}, "shared = true"),
     ],

@@ -145,7 +145,7 @@ def test_random_waypoints_depend_on_seed_and_device_and_never_end(tracks):
         ('"walk"', "name,x,y\ncam1,,0", "line 2: x is missing"),
         ('"walk"', "time,x,y\nmin,m,m\n0,0,0\n1,5,5", "cannot use the unit"),
         ('"walk"', GPX[:-9], "not valid XML"),
-        ('"walk"', "<kml/>", "not GPX"),
+        ('"walk"', "<svg/>", "not GPX"),
         ('"walk"', SETDEST + '$ns_ at $t "$node_(0) setdest 1 2 3"', "line 7"),
         ('"walk"', SETDEST.replace("Y_", "Z_"), "node 0 has no initial position"),
     ],

@@ -142,6 +142,7 @@ class GossipJourneys(Journeys):
                     and self.ways.suspects.memory_losses(peer).first_after(t_s) is None
                     and not any(reachability.route(peer, target, end_s) for target in targets)
                     and peer not in targets
+                    and peer not in reachability.leaves
                 ):
                     return peer
         return None

@@ -42,7 +42,7 @@ class ProtocolJourneys(Journeys):
     def __init__(self, trace: TraceData, ways: Ways) -> None:
         super().__init__(trace, ways)
         edges = [(link.a, link.b) for link in trace.manifest.links]
-        self._hops_to = cache(lambda target: hops_from(edges, target))
+        self._hops_to = cache(lambda target: hops_from(edges, target, ways.reachability.leaves))
         self._stop = lru_cache(maxsize=1)(self._find_stop)
         self._datagrams = UnconfirmedJourneys(trace, ways)
 

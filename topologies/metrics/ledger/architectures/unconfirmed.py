@@ -123,7 +123,8 @@ class UnconfirmedJourneys(Journeys):
         """The devices that lie between two others at the start or the end of the run."""
         manifest, route = self.trace.manifest, self.ways.reachability.route
         if manifest.subscribers == "all":
-            return {name for name, peers in self.ways.reachability.neighbours.items() if len(peers) > 1}
+            graph = self.ways.reachability
+            return {name for name, peers in graph.neighbours.items() if len(peers) > 1} - graph.leaves
         ends = product(sorted(self.trace.counted.sources), sorted(manifest.sinks), (0.0, manifest.duration_s))
         return {device for source, sink, t_s in ends for device in route(source, sink, t_s)[1:-1]}
 

@@ -1,0 +1,116 @@
+"""Leaves send and receive, but nothing passes through them."""
+
+from itertools import combinations, permutations
+from pathlib import Path
+from random import Random
+
+import pytest
+
+import birdhouse
+from topologies.network.topology import build_topology
+from topologies.spec.graph import cut_off_by, hops_from
+from topologies.spec.reader import parse_spec
+from underlay.errors import InputError
+from underlay.link import LinkSpec
+from underlay.network import Device, Link, Network
+from underlay.routes import Router, path, shortest_paths
+
+FLOODING = str(Path(__file__).parents[3] / "examples" / "flooding.py")
+DETOUR = """
+duration_s = 30
+warmup_s = 5
+deadline_s = 10
+route_convergence_s = 0.1
+network = { shape = "star", birdhouses = 3, relays = 0, sink_at = ["hub"] }
+sensor = [{ kind = "temperature", period_s = 1, devices = ["cam1", "cam3"] }]
+device = [{ devices = "cam1", forwards = false }]
+fault = [{ kind = "crash", devices = "cam2", at_s = 0.1 }]
+links.radio.profile = "ethernet-100m"
+"""
+"""With either medium below, cam3 reaches the hub through cam2, which crashes, or through cam1."""
+LINKS = """link = [
+  { between = ["cam3", "hub"], remove = true },
+  { between = ["cam3", "cam1"] }, { between = ["cam3", "cam2"] },
+]"""
+CHANNEL = """link = [{ between = ["cam3", "hub"], remove = true }]
+[[channel]]
+name = "air"
+profile = "wifi-good"
+loss_ratio = 0
+members = ["hub", "cam*"]
+pairs = [["cam1", "hub"], ["cam2", "hub"], ["cam3", "cam1"], ["cam3", "cam2"]]
+"""
+
+
+def summary_of(folder, text, architecture, settings, fabric="simulation"):
+    folder.mkdir(exist_ok=True)
+    (spec := folder / "spec.toml").write_text(text)
+    return birdhouse.run(
+        spec, architecture, fabric=fabric, settings=settings, out=folder / "run", report=False
+    ).summary
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_routes_and_single_points_of_failure_match_a_plain_search(seed, monkeypatch):
+    monkeypatch.setattr("underlay.routes.SEARCH_STEPS_MIN", 0)
+    rng, names = Random(seed), list("abcdefghijkl")
+    edges, leaves = rng.sample(list(combinations(names, 2)), 20), rng.sample(names[1:], 4)
+    devices = tuple(Device(name, forwards=name not in leaves) for name in names)
+    network = Network(devices, tuple(Link(a, b, LinkSpec(), LinkSpec()) for a, b in edges))
+    router, routes = Router(network).without((), ()), shortest_paths(network)
+    for a, b in permutations(names, 2):
+        route = router.path(a, b)
+        assert route == path(routes, a, b)
+        assert (route and len(route) - 1) == hops_from(edges, a, leaves).get(b)
+        assert set(leaves).isdisjoint((route or [])[1:-1])
+    reached, cut_off = hops_from(edges, "a", leaves), cut_off_by(edges, names, ["a"], leaves)
+    for name in names[1:]:
+        assert cut_off.get(name, 0) == len(reached) - len(hops_from(edges, "a", [*leaves, name]))
+
+
+@pytest.mark.parametrize("medium", [LINKS, CHANNEL], ids=["links", "channel"])
+@pytest.mark.parametrize(
+    "architecture", ["unconfirmed", "star", "caching", "gossip", pytest.param(FLOODING, id="flooding")]
+)
+def test_a_leaf_delivers_only_its_own_observations(tmp_path, architecture, medium):
+    for forwards, ratio in ((True, 1.0), (False, 0.5)):
+        summary = summary_of(
+            tmp_path / str(forwards), DETOUR + medium, architecture, {"device.0.forwards": forwards}
+        )
+        assert summary.row["scheduled_ratio"] == summary.survivors.reachable_ratio == ratio
+
+
+@pytest.mark.parametrize("medium", [LINKS, CHANNEL], ids=["links", "channel"])
+@pytest.mark.parametrize("architecture", ["caching", "gossip"])
+def test_leaves_exchange_large_observations_with_everybody(tmp_path, architecture, medium):
+    settings = {
+        "fault": [],
+        "subscribers": "all",
+        "device.0.devices": ["cam1", "cam3"],
+        "sensor.0.payload_bytes": 3000,
+    }
+    assert summary_of(tmp_path, DETOUR + medium, architecture, settings).row["scheduled_ratio"] == 1.0
+
+
+@pytest.mark.parametrize(
+    ("devices", "message"),
+    [("cam*", "from cam3 to hub .* does not forward: cam1, cam2"), ("hub", "hub cannot be a leaf")],
+)
+def test_rejects_a_network_that_needs_a_leaf_to_forward(devices, message):
+    with pytest.raises(InputError, match=message):
+        build_topology(parse_spec(DETOUR + LINKS, [("device.0.devices", devices)]))
+
+
+def test_leaves_beyond_the_range_of_every_forwarding_device_are_reported():
+    topology = build_topology(
+        parse_spec("""
+        network = { shape = "geometric", birdhouses = 30, relays = 0, side_m = 400 }
+        links.radio = { profile = "wifi-good", shared = true, signal = { range_m = 120 } }
+        device = [{ devices = "cam*", forwards = false }]
+    """)
+    )
+    network = topology.network
+    coverage = network.coverage(network.channels[0], 0)
+    far = {name for name in topology.birdhouses if coverage.signal_dbm(name, "hub", 0) < -88}
+    (found,) = (each for each in topology.diagnostics if each.code == "never-in-range")
+    assert set(found.subjects) == far

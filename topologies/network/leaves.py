@@ -1,0 +1,57 @@
+"""Decides which devices do not forward, and checks that the others connect the network.
+
+If those are connected among themselves and every leaf has one as a neighbour, any two devices have a route.
+Planning relies on that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from topologies.network.roles import Roles
+from topologies.spec.graph import hops_from
+from topologies.spec.model import DeviceSettings
+from underlay.errors import InputError
+from underlay.network import Channel, Link, Network
+from underlay.wording import abridged_list
+
+
+def leaves_of(
+    settings_of: Mapping[str, Sequence[DeviceSettings]],
+    names: Roles,
+    links: Sequence[Link],
+    channels: Sequence[Channel],
+) -> frozenset[str]:
+    """The devices with `forwards = false`, and by default LoRaWAN's end devices. Raises InputError."""
+    others = {end for link in links if not link.profile.startswith("lorawan-") for end in (link.a, link.b)}
+    others.update(member for channel in channels for member in channel.members)
+    forwards = {name: name in others for name in names.birdhouses}
+    forwards |= {name: False for channel in channels for name in channel.end_devices}
+    forwards |= dict.fromkeys((names.hub, *names.sinks), True)
+    for name, settings in settings_of.items():
+        forwards.update((name, each.forwards) for each in settings if each.forwards is not None)
+    for name in (names.hub, *names.sinks):
+        if not forwards[name]:
+            raise InputError(
+                f"{name} cannot be a leaf: the hub and the sinks pass on other devices' data",
+                key="device.forwards",
+                hint="leave it out of `devices`, or set forwards = true for it in a later [[device]]",
+            )
+    return frozenset(name for name, does in forwards.items() if not does)
+
+
+def check_leaves(network: Network, names: Roles) -> None:
+    """Raise InputError if a device of a connected network needs a leaf to reach the hub."""
+    if not (leaves := network.leaves):
+        return
+    reached = hops_from(network.edges(), names.hub, leaves)
+    if lost := [name for name in names.roles if name not in reached]:
+        neighbours = network.neighbours()
+        blocking = list(dict.fromkeys(peer for name in lost for peer in neighbours[name] if peer in reached))
+        raise InputError(
+            f"every path from {abridged_list(lost, 5)} to {names.hub} passes through a device "
+            f"that does not forward: {abridged_list(blocking, 5)}",
+            key="network",
+            hint="add a [[link]] around it, or set forwards = true in a [[device]]; "
+            "a LoRa mesh needs a lora-* profile, not lorawan-*",
+        )

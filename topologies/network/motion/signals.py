@@ -1,0 +1,101 @@
+"""Builds a channel's signal model from its profile, its `signal` table and its members' antennas."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from fnmatch import fnmatchcase
+from importlib import resources
+from typing import Any
+
+import msgspec
+from msgspec.structs import asdict, replace
+
+from topologies.network.roles import Roles
+from topologies.spec.model import DeviceSettings
+from topologies.spec.motion import SignalSettings
+from underlay.errors import InputError
+from underlay.network import Channel
+from underlay.radio.path_loss import Antenna, SignalModel
+
+_LOG_DISTANCE_KEYS = ("reference_loss_db", "reference_m", "exponent")
+_ENVIRONMENT_KEYS = ("frequency_mhz", "height_m", "gateway_height_m")
+_SHADOWING_SIGMAS = 5
+
+
+def signal_model(settings: SignalSettings, profile: str, key: str) -> SignalModel:
+    """The profile's model with the spec's overrides. Raises InputError."""
+    given = {name: value for name, value in asdict(settings).items() if value is not None}
+    values = _defaults(profile)
+    site = values.pop("site", {})
+    if given.keys().isdisjoint(_LOG_DISTANCE_KEYS):
+        values |= site
+    values |= given
+    _check_keys(given, values, profile, key)
+    range_m = values.pop("range_m", None)
+    try:
+        model = msgspec.convert(values, SignalModel)
+    except msgspec.ValidationError as error:
+        raise InputError(str(error), key=key) from error
+    if range_m is None:
+        return model
+    # Rounding must not exclude a device at exactly this distance.
+    return replace(model, extra_loss_db=model.mean_dbm(range_m) - model.sensitivity_dbm - 1e-7)
+
+
+def with_antennas(
+    channels: Iterable[Channel], settings_of: Mapping[str, Sequence[DeviceSettings]], names: Roles
+) -> Iterator[Channel]:
+    """Give each signal model the antennas of its members."""
+    for channel in channels:
+        if (model := channel.signal) is None:
+            yield channel
+            continue
+        antennas = []
+        for name in channel.members:
+            values = {"height_m": None if names.roles[name] == "birdhouse" else model.gateway_height_m}
+            for key in Antenna.__struct_fields__:
+                values.update((key, value) for value in _given(settings_of[name], key))
+            if (antenna := msgspec.convert(values, Antenna)) != Antenna():
+                antennas.append((name, antenna))
+        yield replace(channel, signal=replace(model, antennas=tuple(antennas)))
+
+
+def range_bound_m(model: SignalModel, settings: Sequence[DeviceSettings]) -> float:
+    """A distance that no pair exceeds, even with the best of all antennas and lucky shadowing."""
+    best = Antenna(
+        max([model.tx_power_dbm, *_given(settings, "tx_power_dbm")]),
+        max([0.0, *_given(settings, "antenna_gain_dbi")]),
+        max([model.height_m, model.gateway_height_m or 0.0, *_given(settings, "height_m")]),
+    )
+    return model.budget(best, best, _SHADOWING_SIGMAS * model.shadowing_db).reach_m(model.sensitivity_dbm)
+
+
+def _given(settings: Iterable[DeviceSettings], key: str) -> list[float]:
+    return [getattr(each, key) for each in settings if getattr(each, key) is not None]
+
+
+def _defaults(profile: str) -> dict[str, Any]:
+    text = resources.files("topologies").joinpath("profile_data", "signals.toml").read_text(encoding="utf-8")
+    values: dict[str, Any] = {}
+    for pattern, table in tomllib.loads(text).items():
+        if fnmatchcase(profile, pattern):
+            values |= table
+    return values
+
+
+def _check_keys(given: Mapping[str, Any], values: Mapping[str, Any], profile: str, key: str) -> None:
+    """`values` are the `given` ones with the profile's defaults."""
+    for one, other in (*(("environment", each) for each in _LOG_DISTANCE_KEYS), ("range_m", "extra_loss_db")):
+        if one in given and other in given:
+            raise InputError(f"{one} and {other} cannot be combined", key=key, hint="remove one of them")
+    named = "environment" in values
+    for name in _ENVIRONMENT_KEYS:
+        if name in given and not named:
+            hint = 'set one, such as environment = "rural", or remove this key'
+            raise InputError("applies only to a named environment", key=f"{key}.{name}", hint=hint)
+    path_keys = ["frequency_mhz"] if named else ["reference_loss_db", "exponent"]
+    if missing := [name for name in ("tx_power_dbm", "sensitivity_dbm", *path_keys) if name not in values]:
+        raise InputError(
+            f"the profile {profile} has no signal parameters", key=key, hint=f"give {', '.join(missing)}"
+        )

@@ -1,0 +1,88 @@
+"""Median path loss in named environments, by frequency and antenna heights.
+
+The ground is flat: there are no hills and no horizon. No environment loses less than free space, and none
+outdoors less than `open`. That bounds the empirical formulas where they are extrapolated, to short distances
+and low antennas.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from math import expm1, inf, log10
+from typing import Literal, NamedTuple
+
+Environment = Literal["open", "rural", "woodland", "urban", "indoor"]
+
+_FOLIAGE = ((466, 0.12, 18.0), (949, 0.17, 26.5), (1852, 0.30, 29.0), (2118, 0.34, 34.1))
+"""ITU-R P.833: the frequency in MHz, the loss in dB per metre, and its limit in dB."""
+_WALLS_DB_PER_M = 0.5
+"""3GPP TR 38.901, for the indoor part of a path."""
+_BISECTIONS = 40
+
+
+class Slope(NamedTuple):
+    """A loss that grows with the logarithm of the distance."""
+
+    reference_m: float
+    reference_db: float
+    db_per_decade: float
+
+
+class PathLoss(NamedTuple):
+    """The greatest of some slopes, plus absorption by foliage or walls. It grows with the distance."""
+
+    slopes: tuple[Slope, ...]
+    absorption_db_per_m: float = 0.0
+    absorption_db_max: float = inf
+    """Absorption levels off in a wood, because the signal then travels above the trees."""
+
+    def loss_db(self, distance_m: float) -> float:
+        absorbed_db = self.absorption_db_per_m * distance_m
+        if self.absorption_db_max < inf:
+            absorbed_db = -self.absorption_db_max * expm1(-absorbed_db / self.absorption_db_max)
+        return absorbed_db + max([db + slope * log10(distance_m / at_m) for at_m, db, slope in self.slopes])
+
+
+@lru_cache(maxsize=1 << 14)
+def distance_at_m(path: PathLoss, loss_db: float) -> float:
+    """The inverse of `path.loss_db`."""
+    far_m: float = min(at_m * 10.0 ** ((loss_db - db) / slope) for at_m, db, slope in path.slopes)
+    if path.absorption_db_per_m:
+        near_m = min(far_m, 1e-3)
+        for _ in range(_BISECTIONS):
+            middle_m = (near_m * far_m) ** 0.5
+            near_m, far_m = (middle_m, far_m) if path.loss_db(middle_m) < loss_db else (near_m, middle_m)
+    return far_m
+
+
+@lru_cache(maxsize=1 << 12)
+def path_loss_in(environment: Environment, mhz: float, low_m: float, high_m: float) -> PathLoss:
+    """The path loss between a lower and a higher antenna."""
+    free_space = Slope(1.0, 20 * log10(mhz) - 27.55, 20.0)
+    two_ray = free_space, Slope(1.0, -20 * log10(low_m * high_m), 40.0)
+    match environment:
+        case "open":
+            return PathLoss(two_ray)
+        case "rural":
+            return PathLoss((*two_ray, _egli(mhz, low_m, high_m)))
+        case "woodland":
+            _, db_per_m, db_max = min(_FOLIAGE, key=lambda row: abs(log10(row[0] / mhz)))
+            return PathLoss(two_ray, db_per_m, db_max)
+        case "urban":
+            return PathLoss((*two_ray, _hata(mhz, min(low_m, 10.0), min(high_m, 200.0))))
+        case "indoor":
+            return PathLoss((free_space,), _WALLS_DB_PER_M)
+
+
+def _egli(mhz: float, low_m: float, high_m: float) -> Slope:
+    """Egli (1957). The lower antenna gains 10 dB per decade of height up to about 10 m, and 20 dB above."""
+    low_db = min(76.3 - 10 * log10(low_m), 85.9 - 20 * log10(low_m))
+    return Slope(1000.0, 20 * log10(mhz / high_m) + low_db, 40.0)
+
+
+def _hata(mhz: float, low_m: float, high_m: float) -> Slope:
+    """Hata (1980) for a medium city, and its extension by COST 231 above 1500 MHz."""
+    log_mhz = log10(mhz)
+    base_db = 69.55 + 26.16 * log_mhz if mhz <= 1500 else 46.3 + 33.9 * log_mhz
+    low_db = (1.1 * log_mhz - 0.7) * low_m - 1.56 * log_mhz + 0.8
+    return Slope(1000.0, base_db - 13.82 * log10(high_m) - low_db, 44.9 - 6.55 * log10(high_m))
