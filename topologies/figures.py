@@ -14,9 +14,20 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, ClassVar, Literal, NamedTuple
 
-from topologies.formats import age, count, dollars, joules, per_second, percent, plain, seconds, size
+from topologies.formats import (
+    age,
+    bit_rate,
+    count,
+    dollars,
+    joules,
+    per_second,
+    percent,
+    plain,
+    seconds,
+    size,
+)
 
-REVISION = 6
+REVISION = 7
 """Raise it when a figure is added or corrected, so that stored summaries are computed again."""
 
 Better = Literal["more", "less"] | None
@@ -39,6 +50,7 @@ AGE = Unit("s", age)
 BYTES = Unit("bytes", size)
 JOULES = Unit("J", joules)
 RATE = Unit("1/s", per_second)
+BIT_RATE = Unit("kbit/s", bit_rate)
 DOLLARS = Unit("US dollars", dollars)
 COUNT = Unit("count", count)
 NUMBER = Unit("number", plain)
@@ -462,6 +474,17 @@ class Verdict(Section, title="Verdict"):
     """The utilisation of the busiest link, channel or duty cycle."""
     device_utilisation_max = Figure("verdict.busiest_device.utilisation", RATIO, "less")
     """The utilisation of the busiest processor."""
+
+
+class Flows(Section, title="All flows"):
+    flow_goodput_kbps = Figure("flows.goodput_kbps", BIT_RATE, "more")
+    """The total goodput of the [flows](traffic.md)."""
+    flow_goodput_min_kbps = Figure("flows.goodput_min_kbps", BIT_RATE, "more")
+    """The goodput of the slowest flow."""
+    flow_loss_ratio_max = Figure("flows.loss_ratio_max", RATIO, "less")
+    """The highest share of its datagrams that a UDP flow lost."""
+    flow_delay_p99_max_s = Figure("flows.delay_p99_max_s", SECONDS, "less")
+    """The highest 99th percentile of a UDP flow's one-way delay."""
 
 
 class Kill(Section, title="Only with `--kill`"):

@@ -77,6 +77,15 @@ def size(bytes_: float) -> str:
     return f"{scaled:.0f} {unit}" if unit == "B" or scaled >= 99.95 else f"{scaled:.1f} {unit}"
 
 
+def bit_rate(value_kbps: float) -> str:
+    """
+    >>> bit_rate(0.25), bit_rate(980.4), bit_rate(999.7), bit_rate(94_120)
+    ('0.25 kbit/s', '980 kbit/s', '1 Mbit/s', '94.1 Mbit/s')
+    """
+    scaled, unit = (value_kbps, "kbit/s") if value_kbps < 999.5 else (value_kbps / 1e3, "Mbit/s")
+    return f"{scaled:.3g} {unit}" if scaled < 100 else f"{scaled:.0f} {unit}"
+
+
 def joules(value_j: float) -> str:
     """Format an energy.
 

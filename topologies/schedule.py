@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import ceil
 from pathlib import Path
 from typing import Any, Literal
 
@@ -22,6 +23,35 @@ class PlacedClients(msgspec.Struct, frozen=True):
     closed: bool
     start_s: float
     stop_s: float
+
+
+class Flow(msgspec.Struct, frozen=True):
+    """One `[[traffic]]`. The times are on the trace's clock."""
+
+    table: int
+    source: str
+    target: str
+    rate_kbps: float | None
+    """None for a bulk transfer over TCP."""
+    packet_bytes: int
+    start_s: float
+    stop_s: float
+
+    @property
+    def protocol(self) -> Literal["udp", "tcp"]:
+        return "tcp" if self.rate_kbps is None else "udp"
+
+    @property
+    def interval_s(self) -> float:
+        assert self.rate_kbps is not None, "only datagrams have a schedule"
+        return self.packet_bytes * 8e-3 / self.rate_kbps
+
+    def due_s(self, number: int) -> float:
+        return self.start_s + number * self.interval_s
+
+    def due_before(self, t_s: float) -> int:
+        """The number of datagrams that are due before a time, if the flow does not stop."""
+        return max(0, ceil((t_s - self.start_s) / self.interval_s - 1e-6))
 
 
 class StorageDisk(msgspec.Struct, frozen=True):
@@ -64,6 +94,8 @@ class RunSchedule(msgspec.Struct, frozen=True, kw_only=True):
     replicas: dict[str, tuple[str, ...]] = {}
     """The names of the replicas that each storage host ever has."""
     disks: dict[str, StorageDisk] = {}
+    flows: list[Flow] = []
+    """The flows whose arrivals the trace records."""
 
     def write(self, folder: Path) -> None:
         (folder / FILE).write_bytes(msgspec.json.encode(self) + b"\n")

@@ -28,7 +28,11 @@ def test_every_public_name_and_event_has_a_heading(generated):
     names = re.findall(r"^### \w+ `(\w+)", generated["docs/reference/python.md"], re.MULTILINE)
     assert set(names) == set(birdhouse.__all__)
     events = re.findall(r"^### `(.*)`", generated["docs/reference/events.md"], re.MULTILINE)
-    ours = (each for each in Event.__subclasses__() if re.match("underlay|edge|kv|gateway", each.__module__))
+    ours = (
+        each
+        for each in Event.__subclasses__()
+        if re.match("underlay|edge|kv|gateway|topologies", each.__module__)
+    )
     assert sorted(events) == sorted(each.__struct_config__.tag for each in ours)
 
 

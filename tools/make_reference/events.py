@@ -34,6 +34,7 @@ _TITLES = {
     "edge": "Observations and protocols",
     "kv": "The store and its clients",
     "gateway": "Gateway, names and jobs",
+    "topologies": "Traffic flows",
 }
 _WORDS = {
     inspect.StrType: "text",

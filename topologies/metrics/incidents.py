@@ -7,6 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from topologies.formats import seconds
 from topologies.metrics.energy import EnergyUse
+from topologies.metrics.flows import Flows
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 from topologies.rules import runs as rules
@@ -35,6 +36,12 @@ def unstarted_groups(trace: TraceData, storage_outages: Sequence[Outage]) -> Ite
     if leaderless and storage_outages and trace.manifest.storage in ("paxos", "sharded"):
         message = "a group of the store never started, because a new group needs all its replicas"
         yield rules.GROUP_NOT_STARTED(message, "Schedule the faults later.", subjects=leaderless)
+
+
+def idle_flows(flows: Flows | None) -> Iterator[Diagnostic]:
+    if flows and (idle := [f"traffic[{each.table}]" for each in flows.each if each.goodput_kbps is None]):
+        message = "a flow has no results, because it was not active in the measurement window"
+        yield rules.IDLE_FLOW(message, "Change its times, or lower warmup_s or deadline_s.", subjects=idle)
 
 
 def dead_letters(by_reason: Mapping[str, int]) -> Iterator[Diagnostic]:

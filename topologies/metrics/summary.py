@@ -28,13 +28,16 @@ from topologies.metrics.convergence import Convergence, convergence
 from topologies.metrics.delivery import Delivery, delivery
 from topologies.metrics.effects import DeliverySeries, OutageEffect, delivery_series, effects
 from topologies.metrics.energy import EnergyUse, energy_use
+from topologies.metrics.flows import Flows, flow_results
 from topologies.metrics.job_traffic import JobTraffic
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.reasons import ranked_faults
 from topologies.metrics.ledger.totals import LIMIT_RATIO, Ledger
 from topologies.metrics.losses import DiskLoss, disk_losses
 from topologies.metrics.outages import Outage
+from topologies.metrics.reception import GatewayReception
 from topologies.metrics.roaming import Roaming
+from topologies.metrics.route_repair import assumed_repair
 from topologies.metrics.survivors import Survivors, survivors
 from topologies.metrics.tier import Tier, storage_outages, tier
 from topologies.metrics.tier_cost import TierCost, tier_cost
@@ -137,6 +140,9 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     tier_cost: TierCost | None = None
     diagnostics: tuple[Diagnostic, ...] = ()
     """All warnings, assumptions and notes about the run, including those of its manifest."""
+    flows: Flows | None = None
+    reception: tuple[GatewayReception, ...] = ()
+    """The uplinks that each LoRaWAN gateway received."""
 
     @property
     def main_limit(self) -> str:
@@ -249,11 +255,14 @@ def summary_of(trace: TraceData) -> Summary:
     at_edge = [each for each in found if each not in behind]
     delivered = delivery(pairs)
     blamed = ranked_faults(each for each in books.accounts.misses if each.fate != "never_made")
+    flows = flow_results(trace)
     in_trace = [
         *trace.programs.diagnostics(),
         *incidents.skipped_faults(trace),
         *incidents.unstarted_groups(trace, behind),
         *books.accounts.resources.backlog_diagnostics(),
+        *incidents.idle_flows(flows),
+        *assumed_repair(books),
     ]
     if trace.sightings.storm:
         in_trace.append(STORM)
@@ -268,6 +277,7 @@ def summary_of(trace: TraceData) -> Summary:
         age=age(curves, start_s, stop_s, threshold_s=manifest.deadline_s),
         traffic=traffic(trace, pairs),
         links=link_traffic(trace.usage),
+        reception=tuple(trace.reception.by_gateway()),
         access=most_collisions_first(trace.access.values()),
         load=load(trace),
         energy=energy_use(trace, found),
@@ -295,7 +305,8 @@ def summary_of(trace: TraceData) -> Summary:
         disk_losses=disk_losses(trace),
         dead_letters=dict(sorted(Counter(trace.dead_letters.values()).items())),
         roaming=books.roaming,
-        verdict=judge(books, use),
+        verdict=judge(books, use, flows),
+        flows=flows,
         clients=use.clients,
         changes=use.changes,
         tier_cost=tier_cost(trace),

@@ -19,6 +19,7 @@ from topologies.metrics.records import handlers, reads
 from topologies.metrics.records.clients import ClientRecords
 from topologies.metrics.records.deliveries import DeliveryRecords
 from topologies.metrics.records.faults import FaultRecords
+from topologies.metrics.records.flows import FlowRecords
 from topologies.metrics.records.programs import ProgramRecords
 from topologies.metrics.records.storage import StorageRecords
 from topologies.metrics.records.traffic import TrafficRecords
@@ -48,13 +49,14 @@ def has_end_record(folder: Path) -> bool:
 
 @dataclass(repr=False)
 class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
-    """The data extracted from a trace: the fields of its four topics, and five readers that stand alone."""
+    """The data extracted from a trace: the fields of its four topics, and the readers that stand alone."""
 
     custody: Custody = field(init=False)
     clients: ClientRecords = field(default_factory=ClientRecords)
     programs: ProgramRecords = field(default_factory=ProgramRecords)
     sightings: Sightings = field(default_factory=Sightings)
     series: UsageSeries = field(default_factory=UsageSeries)
+    flows: FlowRecords = field(default_factory=FlowRecords)
     job: JobTraffic | None = None
 
     def __post_init__(self) -> None:
@@ -68,7 +70,7 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
         manifest = Manifest.read(folder)
         trace = TraceData(manifest, RunSchedule.read(folder) or rebuilt_schedule(folder, manifest))
         find = handlers(
-            trace, trace.custody, trace.clients, trace.programs, trace.sightings, trace.series
+            trace, trace.custody, trace.clients, trace.flows, trace.programs, trace.sightings, trace.series
         ).get
         for record in read_written(folder / "trace.jsonl"):
             for take in find(record["event"], ()):

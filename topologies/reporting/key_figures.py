@@ -7,8 +7,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from math import inf
 from typing import NamedTuple
 
-from topologies.figures import Age, Changes, Clients, Cost, Delivery, Figure, StorageCost
+from topologies.figures import Age, Changes, Clients, Cost, Delivery, Figure, Flows, StorageCost
+from topologies.metrics.summary import Summary
 from topologies.metrics.verdict import STATES
+from topologies.reporting import flows
 from topologies.reporting.answer import contenders as figures
 from topologies.reporting.answer.clients import only_clients
 from topologies.reporting.answer.contenders import (
@@ -25,6 +27,7 @@ KINDS_MAX = 4
 _OF_GENERATED = "on-time rate, of generated"
 _FATES = (Delivery.late, Delivery.under_way, Delivery.lost_on_the_way, Delivery.no_path, Delivery.never_made)
 _INCIDENTS = (Delivery.dead_letters, Delivery.collisions, Delivery.queue_dropped, Delivery.reordered)
+_FLOW = (("goodput", flows.GOODPUT, 2), ("loss", flows.LOSS, 3), ("delay p50", flows.DELAY, 4))
 _STORE = (
     (Clients.client_success_ratio, 0),
     (Clients.client_shed, 2),
@@ -62,11 +65,11 @@ class Entry(NamedTuple):
     """Whether a mean leaves out runs that lack the figure."""
 
 
-def entries(contenders: Sequence[Contender]) -> list[Entry]:
+def entries(contenders: Sequence[Contender], summaries: Sequence[Summary]) -> list[Entry]:
     """The figures worth showing. Under `--kill`, all but the first are about the runs with most victims."""
     runs = [run for each in contenders for run in each.runs]
     if only_clients(runs):
-        return [*_store(contenders, 0), *_verdicts(contenders)]
+        return [*_store(contenders, 0), *_flows(contenders, summaries), *_verdicts(contenders)]
     numbers = sorted({run.k for run in runs})
     delivery = figures.delivery_figure(runs)
     found: list[Entry] = []
@@ -99,7 +102,26 @@ def entries(contenders: Sequence[Contender]) -> list[Entry]:
     if any(each.mean(figures.STORAGE_LOST) for each in contenders):
         label = Delivery.lost_after_arrival.label
         found += _entry(label, contenders, figures.STORAGE_LOST, 3, judged=False)
+    found += _flows(contenders, summaries)
     return [*found, *_counts(contenders, _INCIDENTS, 3), *_store(contenders, 3), *_verdicts(contenders)]
+
+
+def _flows(contenders: Sequence[Contender], summaries: Sequence[Summary]) -> Iterator[Entry]:
+    """The rows of each flow, or the totals of many. `summaries` must have the contenders' names."""
+    by_flow = flows.by_flow(summaries)
+    if len(by_flow) > flows.SHOWN_MAX:
+        yield from _entry(
+            f"goodput of {len(by_flow)} flows", contenders, compared(Flows.flow_goodput_kbps), 2
+        )
+        yield from _entry("highest loss of a flow", contenders, compared(Flows.flow_loss_ratio_max), 3)
+        return
+    for results in by_flow.values():
+        table = next(iter(results.values()))[0].table
+        for label, figure, priority in _FLOW:
+            means = [flows.mean(figure, results.get(each.name, ())) for each in contenders]
+            if any(each is not None for each in means):
+                cells = ["–" if each is None else figure.unit.format(each) for each in means]
+                yield Entry(f"traffic[{table}] {label}", cells, priority)
 
 
 def heading(contender: Contender) -> str:

@@ -7,12 +7,12 @@ from pathlib import Path
 
 from topologies.notebook_view import View, location_note
 from topologies.reporting.answer.contenders import contenders_of, naming
-from topologies.reporting.answer.sentences import answer
 from topologies.reporting.diagnostics import diagnostics_of
 from topologies.reporting.grouping import fabric_label
 from topologies.reporting.key_figures import entries, footnotes, heading
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.verdicts import worst_runs
+from topologies.reporting.without_sensors import answer_to
 
 
 def runs_view(runs: Sequence[ShownRun], folder: Path) -> View:
@@ -28,9 +28,10 @@ def runs_view(runs: Sequence[ShownRun], folder: Path) -> View:
         for met, text in worst.expectations
         if not met
     ]
-    figures = entries(contenders)
+    k = max(row.k for row in rows)
+    figures = entries(contenders, [each for each, row in zip(summaries, rows, strict=True) if row.k == k])
     notes = [*footnotes(figures), location_note(folder)]
-    if k := max(row.k for row in rows):
+    if k:
         notes.insert(0, f"Unless a row says otherwise, it shows the runs with {k} down.")
     headings, table = ["", *map(heading, contenders)], [[each.label, *each.cells] for each in figures]
-    return View(title, answer(rows), unmet, headings, table, notes=notes, diagnostics=diagnostics_of(runs))
+    return View(title, answer_to(runs), unmet, headings, table, notes=notes, diagnostics=diagnostics_of(runs))

@@ -15,6 +15,7 @@ from topologies.metrics.naming import describe_outage
 from topologies.metrics.outages import Outage
 from topologies.metrics.summary import Summary
 from topologies.metrics.survivability import SurvivalCurve, survivability
+from topologies.reporting import flows
 from topologies.reporting.grouping import (
     architectures,
     counted,
@@ -27,6 +28,7 @@ from topologies.reporting.grouping import (
     tier_effect_of,
     tier_kinds,
 )
+from topologies.reporting.reception import reception_rows
 from topologies.statistics.estimates import Estimate, mean_of
 
 PARTIAL = "†"
@@ -126,6 +128,8 @@ def lines(
             found += table.storage()
         if section is figures.Outages:
             found += table.outages(outages_max)
+    found += flow_lines(summaries)
+    found += table.reception()
     curves = survivability(killed)
     for k in sorted({point.k for curve in curves for point in curve.points}):
         found += _survival_lines(curves, k, table.groups)
@@ -136,6 +140,17 @@ def store_lines(summaries: Sequence[Summary]) -> list[Line]:
     """The rows about the store's clients, its changes and its cost."""
     table, sections = _Table(counted(summaries)), (figures.Clients, figures.Changes, figures.StorageCost)
     return [line for each in sections for line in table.section(each.title, each.figures)]
+
+
+def flow_lines(summaries: Sequence[Summary]) -> list[Line]:
+    """A section for each `[[traffic]]` flow."""
+    found, names = [], architectures(summaries)
+    for part, results in flows.by_flow(summaries).items():
+        for figure in flows.FIGURES:
+            spreads = {name: Spread.of(map(figure.of, results.get(name, ()))) for name in names}
+            if any(spreads.values()):
+                found.append(Line(figure.label, None, figure.unit.format, spreads, part))
+    return found
 
 
 def left_out(found: Iterable[Line]) -> list[str]:
@@ -216,6 +231,9 @@ class _Table:
             label = figure.label.format(deadline=self._deadline, kind=figure.kind)
             found += self._row(part, label, figure.of, figure.unit, figure.better, figure.name)
         return found
+
+    def reception(self) -> list[Line]:
+        return [line for row in reception_rows(self.summaries) for line in self._row(*row, RATIO, None)]
 
     def storage(self) -> list[Line]:
         """The storage tier's figures, and two rows for each of its outages that all runs share."""

@@ -25,6 +25,7 @@ CHECK_TITLES = {
     "died": "No process died",
     "unanswered": "Clients answered",
     "unfinished": "Changes finished",
+    "flow_loss": "Flows carried",
 }
 
 

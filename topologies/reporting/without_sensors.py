@@ -6,9 +6,11 @@ from collections.abc import Sequence
 
 from topologies.figures import BYTES, COUNT, Cost, Delivery, Figure
 from topologies.metrics.summary import Summary
+from topologies.reporting import flows
+from topologies.reporting.answer.contenders import naming
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.grouping import architectures, counted
-from topologies.reporting.rows import Line, Spread, store_lines
+from topologies.reporting.rows import Line, Spread, flow_lines, store_lines
 from topologies.reporting.shown_runs import ShownRun
 
 _FIGURES = (
@@ -37,14 +39,19 @@ def only_traffic(summaries: Sequence[Summary]) -> bool:
 def answer_to(runs: Sequence[ShownRun]) -> list[str]:
     """The sentences of the answer, also for runs that have nothing to rank."""
     if only_traffic([run.summary for run in runs]):
-        return ["The spec has no sensors, so only traffic and energy were measured."]
+        name = naming([run.row for run in runs])
+        summaries = [run.summary.called(name(run.row)) for run in runs]
+        return [
+            *flows.sentences(summaries),
+            "The spec has no sensors, so only traffic and energy were measured.",
+        ]
     return answer([run.row for run in runs])
 
 
 def lines(summaries: Sequence[Summary]) -> list[Line]:
-    """No row of the traffic has a best value: nothing says what it achieved."""
     groups = architectures(counted(summaries))
     found = [] if only_traffic(summaries) else store_lines(summaries)
+    found += flow_lines(summaries)
     for figure in _FIGURES:
         spreads = {name: Spread.of(map(figure.of, runs)) for name, runs in groups.items()}
         if any(spread and (spread.mean or not figure.rare) for spread in spreads.values()):
@@ -56,4 +63,4 @@ def counted_time(summary: Summary) -> str:
     run = summary.run
     if summary.clients:
         return f"calls from {run.warmup_s:g} to {run.stop_s:g} s, deadline {run.deadline_s:g} s"
-    return f"traffic from {run.warmup_s:g} to {run.duration_s:g} s, energy to {run.stop_s:g} s"
+    return f"traffic from {run.warmup_s:g} to {run.duration_s:g} s, flows and energy to {run.stop_s:g} s"

@@ -25,6 +25,8 @@ DATA_LOST = Rule("data-lost", "note", "Storage lost observations, or a fault des
 FAILED_DEVICES = Rule("failed-devices", "note", "Lists the devices that failed permanently in each run.")
 WEIGHTED_RUNS = Rule("weighted-runs", "note", "`--kill` sampled the failure sets with unequal weights.")
 NEVER_FAILED = Rule("never-failed", "note", "`--kill` never chose some devices. More seeds cover more.")
+ROUTE_REPAIR = Rule("route-repair", "assumption", "Routes in use changed after the default delay of 5 s.")
+IDLE_FLOW = Rule("idle-flow", "note", "A flow had nothing to send between the warm-up and the cool-down.")
 
 UNCERTAIN_REASON = Rule("uncertain-reason", "note", "`why` lacks the data to be sure of a fate or a reason.")
 PARTIAL_TEST = Rule("partial-test", "note", "`why --test` could not test each fault against the run itself.")

@@ -10,9 +10,11 @@ from typing import Any
 from topologies.manifest import Manifest
 from topologies.metrics.checks import clients, service, stored_data
 from topologies.metrics.checks.blame import Blame
+from topologies.metrics.checks.flows import flow_loss
 from topologies.metrics.checks.recovery import not_recovered
 from topologies.metrics.checks.store_history import not_linearizable
 from topologies.metrics.clients.totals import StoreUse
+from topologies.metrics.flows import Flows
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.resources import NOUNS
 from topologies.metrics.ledger.totals import Limit
@@ -28,7 +30,7 @@ _INVALID = "The run is INVALID, so it says nothing about the protocol."
 _NOT_JUDGED = Check("unknown", "The links did not behave as specified.")
 
 
-def judge(books: Books, use: StoreUse) -> RunVerdict:
+def judge(books: Books, use: StoreUse, flows: Flows | None) -> RunVerdict:
     """Run every check."""
     trace, accounts, outages, limits = books.trace, books.accounts, books.outages, books.ledger.limits
     blame, victims = Blame(trace, outages), _victims(trace.manifest, outages)
@@ -51,15 +53,17 @@ def judge(books: Books, use: StoreUse) -> RunVerdict:
         observations = checks["not_linearizable"] if trace.manifest.has_sensors else None
         checks["not_linearizable"] = clients.with_client_history(observations, use, blame)
         checks["unanswered"] = clients.unanswered(use, use.clients, trace, blame)
+    elif flows and not trace.manifest.has_sensors:
+        checks["flow_loss"] = flow_loss(flows)
     if use.changes:
         checks["unfinished"] = clients.unfinished(use.changes, trace, blame)
     state, sentence = _conclusion(checks)
     if state == "safe" and not trace.manifest.has_sensors:
-        said = ("unanswered", "not_linearizable") if use.clients else ("died",)
-        sentence = " ".join(checks[name].sentence for name in said)
+        said = ("unanswered", "not_linearizable") if use.clients else ("flow_loss", "died")
+        sentence = " ".join(checks[name].sentence for name in said if name in checks)
     if trace.manifest.verdict.validity == "invalid":
         checks |= {name: _NOT_JUDGED for name in _TIMED if checks[name].result != "not applicable"}
-        checks |= {name: _NOT_JUDGED for name in ("unanswered", "unfinished") if name in checks}
+        checks |= {name: _NOT_JUDGED for name in ("unanswered", "unfinished", "flow_loss") if name in checks}
         broken = [check.sentence for check in checks.values() if check.result == "broken"]
         state, sentence = "not judged", " ".join([_INVALID, *broken])
     unavailable_s: defaultdict[str, float] = defaultdict(float)

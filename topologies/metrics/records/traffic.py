@@ -12,6 +12,7 @@ from gateway.messages import NODE as GATEWAY
 from kv.workload.clients import NODE as CLIENTS
 from kv.workload.operator import NODE as OPERATOR
 from topologies.metrics.access import DeviceAccess
+from topologies.metrics.reception import ReceptionCounts
 from topologies.metrics.records import Topic, reads
 from underlay.trace import Record
 
@@ -55,6 +56,7 @@ class TrafficRecords(Topic):
     """In the edge network after the set-up, by type."""
     access: dict[tuple[str, str], DeviceAccess] = field(default_factory=dict)
     """By (channel, sender), over the whole run."""
+    reception: ReceptionCounts = field(default_factory=ReceptionCounts)
 
     @reads("link-usage")
     def _on_link_usage(self, record: Record) -> None:
@@ -84,6 +86,10 @@ class TrafficRecords(Topic):
         total.retries += record["retries"]
         total.abandoned += record["abandoned"]
         total.airtime_s = round(total.airtime_s + record["airtime_s"], 9)
+
+    @reads("uplink")
+    def _on_uplink(self, record: Record) -> None:
+        self.reception.add(record)
 
     @reads("messages-sent")
     def _on_messages_sent(self, record: Record) -> None:

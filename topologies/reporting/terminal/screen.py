@@ -77,7 +77,8 @@ class _Content:
         answer, contenders = answer_with_causes(rows), contenders_of(rows)
         self._title, self._footer = _title(runs, contenders), footer(runs, folder, folded=True)
         self._sentences = _wrapped_answer(answer.sentences)
-        self._names, self._figures = [heading(each) for each in contenders], entries(contenders)
+        self._names, k = [heading(each) for each in contenders], max(row.k for row in rows)
+        self._figures = entries(contenders, [run.summary for run in runs if run.row.k == k])
         self._in_columns = side_by_side(self._names, self._figures, WIDTH) is not None
         self._order, self._rows_max = _by_delivery(contenders), len(contenders)
         self._hidden_notes = 0

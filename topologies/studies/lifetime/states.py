@@ -25,6 +25,7 @@ from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.running.runner import manifest_of
 from topologies.spec.model import FaultSettings, Spec
+from topologies.spec.route_repair import repair_s
 from underlay.energy import RadioTime, energy
 from underlay.errors import InputError
 from underlay.simulation import Simulation
@@ -56,7 +57,7 @@ class Measurement(NamedTuple):
 
 
 def state_spec(spec: Spec, down: tuple[str, ...]) -> Spec:
-    routes_s = 0.0 if spec.route_convergence_s == "never" else spec.route_convergence_s
+    routes_s = repair_s(spec.route_convergence_s) or 0.0
     settle_s = routes_s + spec.lifetime.settle_s
     return replace(
         spec,

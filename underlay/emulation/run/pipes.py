@@ -20,6 +20,11 @@ def shared_file(run: str, device: str, name: str) -> Path:
     return state_directory() / run / f"{device}.{name}"
 
 
+def started_file(run: str) -> Path:
+    """Exists once the links are probed and the run's clock is set. Programs start before that."""
+    return state_directory() / run / "clock-started"
+
+
 def new_input(path: Path) -> int:
     """The descriptor for the program. It can write too, so its input does not end if the nodes stop."""
     path.unlink(missing_ok=True)

@@ -17,7 +17,7 @@ from pathlib import Path
 from subprocess import DEVNULL, Popen
 from typing import Any
 
-from underlay.emulation.run.pipes import Terminal, new_input, shared_file
+from underlay.emulation.run.pipes import Terminal, new_input, shared_file, started_file
 from underlay.errors import InputError
 from underlay.kernel import dilation
 from underlay.kernel.processes import hostname
@@ -65,6 +65,7 @@ class Program:
             "BIRDHOUSE_NEIGHBOURS": " ".join(self._neighbours),
             "BIRDHOUSE_DILATION": f"{dilation.factor():g}",
             "BIRDHOUSE_DIR": str(self._folder),
+            "BIRDHOUSE_STARTED": str(started_file(self._run)),
             **({"PYTHONUNBUFFERED": "1"} if self.plan.dilated is None else {}),
             **{name: self._expand(value) for name, value in self.plan.environment.items()},
         }

@@ -41,6 +41,7 @@ from underlay.emulation.run.machine import Machine
 from underlay.emulation.run.medium import Medium, hop_counts
 from underlay.emulation.run.messages import Ended, Notice, Started
 from underlay.emulation.run.network_builder import addresses, build_network
+from underlay.emulation.run.pipes import started_file
 from underlay.emulation.run.trace_follower import TraceFollower
 from underlay.emulation.verify.health import CpuMonitor, assess_validity
 from underlay.emulation.verify.lateness import MEAN_WAIT_MAX_MS, WAKE_LAG_MAX_MS, CoreWaits, WakeLagMonitor
@@ -204,6 +205,7 @@ class Supervisor:
             run = WatchedRun(self._state, self.t, self.at, self._failures.schedule, self.write)
             TraceFollower(self._layout.shards, self._plan.watcher(run)).follow(run)
         self._failures.start()
+        started_file(self._journal.directory.name).touch()
         return self._t0_s
 
     def _start_monitors(self, before: LinkVerification | None) -> None:

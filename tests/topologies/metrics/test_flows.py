@@ -1,0 +1,159 @@
+"""The results of `[[traffic]]` flows agree with arithmetic and with iperf3, and are shown everywhere."""
+
+import json
+
+import pytest
+
+import topologies
+from birdhouse.cli.outcome import print_run
+from underlay.errors import InputError
+
+UDP = {"source": "cam1", "target": "hub", "rate_kbps": 80}
+"""20 datagrams a second."""
+FLOOD = UDP | {"rate_kbps": 3000, "packet_bytes": 1400}
+TCP = {"source": "cam1", "target": "hub", "protocol": "tcp"}
+UDP_KBPS, TCP_KBPS = 1000 * 1400 / 1428, 1000 * 1448 / 1500
+SENSORS = [{"kind": "temperature", "period_s": 1, "devices": "cam2"}]
+
+
+def links(**changes):
+    return {"radio": {"profile": "ideal", "rate_kbps": 1000, "delay_ms": 10, "queue_bytes": 15_000} | changes}
+
+
+@pytest.fixture
+def run(tmp_path):
+    def run(*traffic, fabric="simulation", **changes):
+        spec = {
+            "duration_s": 14,
+            "warmup_s": 2,
+            "deadline_s": 2,
+            "sensor": [],
+            "architectures": ["unconfirmed"],
+            "network": {"shape": "star", "birdhouses": 4, "relays": 0, "sink_at": ["hub"]},
+            "links": links(),
+            "traffic": list(traffic),
+        }
+        return topologies.run(spec | changes, fabric=fabric, out=tmp_path / "run")
+
+    return run
+
+
+def test_an_overloaded_flow_gets_the_links_rate_and_is_not_safe(run):
+    summary = run(FLOOD, expect={"flow_loss_ratio_max": "< 0.1"}).summary
+    (flow,) = summary.flows.each
+    assert flow.goodput_kbps == pytest.approx(UDP_KBPS, rel=0.003)
+    assert flow.loss_ratio == pytest.approx(1 - UDP_KBPS / 3000, rel=0.003)
+    assert flow.delay_p50_s == pytest.approx(0.01 + 15_000 * 8e-6, abs=1428 * 8e-6)
+    assert summary.verdict.causes == ("flow_loss",)
+    assert [each.actual for each in summary.unmet] == [flow.loss_ratio]
+
+
+def test_a_queue_that_drains_later_does_not_inflate_goodput(run):
+    burst = FLOOD | {"start_s": 3, "stop_s": 5}
+    (flow,) = run(burst, links=links(queue_bytes=10**6, delay_ms=600)).summary.flows.each
+    assert (flow.goodput_kbps, flow.loss_ratio) == (pytest.approx(UDP_KBPS, rel=0.01), 0)
+
+
+@pytest.mark.parametrize("size", [16, 259, 261, 1400])
+def test_delay_is_propagation_plus_airtime_whatever_the_clocks_say(run, size):
+    clocks = [{"devices": "cam1", "clock_offset_s": 7, "drift_ppm": 100}]
+    (flow,) = run(UDP | {"rate_kbps": 8, "packet_bytes": size}, device=clocks).summary.flows.each
+    assert (flow.goodput_kbps, flow.loss_ratio) == (8, 0)
+    assert flow.delay_p99_s == pytest.approx(0.01 + (size + 28) * 8e-6, abs=2e-6)
+
+
+@pytest.mark.parametrize("device", ["cam1", "hub"])
+def test_a_crash_of_either_end_is_a_gap(run, device):
+    crash = {"kind": "crash", "device": device, "at_s": 4.03, "for_s": 2}
+    (flow,) = run(UDP, fault=[crash]).summary.flows.each
+    assert (flow.datagrams, flow.loss_ratio, flow.gap_max_s, flow.goodput_kbps) == (200, 0.2, 2, 64)
+
+
+def test_duplicates_count_once(run):
+    twice = {"kind": "duplicate-frames", "between": ["cam1", "hub"], "at_s": 1, "ratio": 1}
+    assert run(UDP, fault=[twice]).summary.flows.goodput_kbps == 80
+
+
+def test_tcp_flows_between_the_same_devices_share_the_link(run):
+    flows = run(TCP, TCP).summary.flows
+    assert flows.goodput_kbps == pytest.approx(TCP_KBPS, rel=0.02)
+    assert flows.goodput_min_kbps > TCP_KBPS / 4
+
+
+def test_tcp_fills_a_long_fast_link(run):
+    fat = links(rate_kbps=10_000, delay_ms=150, queue_bytes=10**7)
+    assert run(TCP, links=fat, warmup_s=10).summary.flows.goodput_kbps == pytest.approx(
+        10 * TCP_KBPS, rel=0.02
+    )
+
+
+def test_tcp_frees_the_link_when_it_stops(run):
+    _, later = run(TCP | {"stop_s": 5}, UDP | {"start_s": 6}).summary.flows.each
+    assert later.delay_p99_s < 0.015
+
+
+@pytest.mark.parametrize("device", ["cam1", "hub"])
+def test_tcp_resumes_after_a_crash(run, device):
+    crash = {"kind": "crash", "device": device, "at_s": 2, "for_s": 1}
+    flows = run(TCP, fault=[crash], warmup_s=8, duration_s=20).summary.flows
+    assert flows.goodput_kbps == pytest.approx(TCP_KBPS, rel=0.02)
+
+
+def test_a_flow_outside_the_window_has_no_results(run):
+    summary = run(UDP | {"start_s": 13}, TCP | {"stop_s": 1}).summary
+    assert summary.flows.goodput_kbps is None
+    assert [d.subjects for d in summary.diagnostics if d.code == "idle-flow"] == [
+        ("traffic[0]", "traffic[1]")
+    ]
+
+
+@pytest.mark.parametrize("sensors", [[], SENSORS], ids=["alone", "beside sensors"])
+def test_goodput_is_on_the_screen_and_in_the_report(run, sensors, capsys):
+    result = run(UDP, sensor=sensors, fault=[{"kind": "crash", "device": "cam1", "at_s": 4.03, "for_s": 2}])
+    for show_all in (False, True):
+        print_run(result, show_all=show_all)
+        assert "64 kbit/s" in capsys.readouterr().out
+    for page in ((result.folder / "report.html").read_text(), result._repr_html_()):
+        assert "64 kbit/s" in " ".join(page.split())
+    assert result.verdict.state == ("safe" if sensors else "degraded")
+
+
+@pytest.mark.parametrize(
+    ("keys", "wrong"),
+    [
+        ({"protocol": "udp"}, "rate_kbps"),
+        ({"rate_kbps": 5}, "rate_kbps"),
+        ({"packet_bytes": 99}, "packet_bytes"),
+    ],
+)
+def test_keys_must_fit_the_protocol(run, keys, wrong):
+    with pytest.raises(InputError, match=rf"traffic\[0\].{wrong}"):
+        run(TCP | keys)
+
+
+@pytest.mark.slow
+@pytest.mark.emulation
+@pytest.mark.needs("iperf3")
+def test_flows_agree_with_iperf3(run):
+    """Four equal links carry our two flows and iperf3's two. The links' rate decides all results."""
+    programs = []
+    for device, port, options in (("cam3", 5301, "-u -b 3M -l 1400"), ("cam4", 5302, "")):
+        wait = 'until [ -e "$BIRDHOUSE_STARTED" ]; do sleep 0.1; done'
+        for name, host, command in (
+            (f"server-{device}", "hub", f"iperf3 -s -1 -J -B {{ip}} -p {port}"),
+            ("client", device, f"{wait}; iperf3 -c hub -p {port} -t 13 {options}"),
+        ):
+            programs.append(
+                {"name": name, "devices": host, "argv": ["sh", "-c", command], "expected_to_end": True}
+            )
+    result = run(
+        FLOOD, TCP | {"source": "cam2"}, program=programs, fabric="mininet", duration_s=18, deadline_s=6
+    )
+    for flow, device in zip(result.summary.flows.each, ("cam3", "cam4"), strict=True):
+        log = json.loads((result.folder / "logs" / f"hub-server-{device}.log").read_text())
+        seconds = [each["sum"] for each in log["intervals"][2:12]]
+        kbps = sum(each["bytes"] for each in seconds) * 8e-3 / sum(each["seconds"] for each in seconds)
+        assert flow.goodput_kbps == pytest.approx(kbps, rel=0.05)
+        if flow.protocol == "udp":
+            lost = sum(each["lost_packets"] for each in seconds) / sum(each["packets"] for each in seconds)
+            assert flow.loss_ratio == pytest.approx(lost, rel=0.05)

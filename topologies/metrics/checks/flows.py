@@ -1,0 +1,29 @@
+"""Checks the flows of a run that has no other workload. Beside sensors or clients they are only load."""
+
+from __future__ import annotations
+
+from topologies.formats import percent
+from topologies.metrics.flows import FlowResult, Flows
+from topologies.metrics.verdict import EVIDENCE_MAX, Check, Evidence
+
+LOSS_RATIO_MAX = 0.05
+
+
+def flow_loss(flows: Flows) -> Check:
+    if flows.goodput_kbps is None:
+        return Check("not applicable", "No flow was active in the measurement window.")
+    failed = sorted((each for each in flows.each if _loss(each) > LOSS_RATIO_MAX), key=_loss, reverse=True)
+    if not failed:
+        return Check("passed", f"Every flow carried data, and none lost over {LOSS_RATIO_MAX * 100:g} %.", 0)
+    evidence = tuple(Evidence(f.name, f.start_s, f.stop_s, _problem(f)) for f in failed[:EVIDENCE_MAX])
+    worst = failed[0]
+    sentence = f"The flow from {worst.source} to {worst.target} {_problem(worst)}."
+    return Check("degraded", sentence, len(failed), evidence)
+
+
+def _loss(flow: FlowResult) -> float:
+    return float(flow.goodput_kbps == 0) if flow.loss_ratio is None else flow.loss_ratio
+
+
+def _problem(flow: FlowResult) -> str:
+    return f"lost {percent(flow.loss_ratio)} of its datagrams" if flow.loss_ratio else "carried no data"

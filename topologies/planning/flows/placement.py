@@ -1,0 +1,51 @@
+"""Turns the `[[traffic]]` tables into flows, and places their nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from math import inf
+
+from topologies.network.roles import Roles
+from topologies.planning.flows.tcp import BulkReceiver, BulkSender
+from topologies.planning.flows.udp import UdpFlows
+from topologies.schedule import Flow
+from topologies.spec.model import Spec
+from underlay.errors import InputError
+from underlay.plan import NodePlan
+
+_FIRST_TCP_PORT = 20_000
+"""Above the ports of all other nodes, and below Linux's ephemeral ports."""
+
+
+def flows_of(spec: Spec, names: Roles, end_s: float) -> list[Flow]:
+    """Raises InputError for an unknown device."""
+    flows = []
+    for n, each in enumerate(spec.traffic):
+        source = names.device(each.source, f"traffic[{n}].source")
+        target = names.device(each.target, f"traffic[{n}].target")
+        if source == target:
+            raise InputError(f"{source} cannot send to itself", key=f"traffic[{n}].target")
+        stop_s = end_s if each.stop_s is None else min(each.stop_s, end_s)
+        flows.append(Flow(n, source, target, each.rate_kbps, each.packet_bytes, each.start_s, stop_s))
+    return flows
+
+
+def traffic_nodes(
+    spec: Spec, names: Roles, name: str, udp_port: int, *, unending: bool
+) -> Iterator[tuple[str, NodePlan]]:
+    """A device's UDP flows share a node. Two nodes have only one stream, so each TCP flow gets its own.
+
+    An unending run has no results, and records no arrivals.
+    """
+    udp: dict[str, list[Flow]] = {}
+    for flow in flows_of(spec, names, inf if unending else spec.duration_s):
+        if flow.protocol == "udp":
+            udp.setdefault(flow.source, []).append(flow)
+            udp.setdefault(flow.target, [])
+        else:
+            node, port = f"{name}{flow.table}", _FIRST_TCP_PORT + flow.table
+            yield flow.source, NodePlan(node, partial(BulkSender, flow), port)
+            yield flow.target, NodePlan(node, partial(BulkReceiver, flow, record=not unending), port)
+    for device, flows in udp.items():
+        yield device, NodePlan(name, partial(UdpFlows, tuple(flows), record=not unending), udp_port)

@@ -1,0 +1,69 @@
+"""What is shown of each `[[traffic]]` flow: its rows in the tables, and its sentence in the answer."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from statistics import fmean
+
+from topologies.figures import BIT_RATE, RATIO, SECONDS, Figure
+from topologies.metrics.flows import FlowResult
+from topologies.metrics.summary import Summary
+from topologies.reporting.grouping import architectures, counted
+
+OFFERED = Figure("offered_kbps", BIT_RATE, label="offered")
+GOODPUT = Figure("goodput_kbps", BIT_RATE, label="goodput")
+LOSS = Figure("loss_ratio", RATIO, label="datagrams lost")
+DELAY = Figure("delay_p50_s", SECONDS, label="one-way delay p50")
+FIGURES = (
+    OFFERED,
+    GOODPUT,
+    LOSS,
+    DELAY,
+    Figure("delay_p99_s", SECONDS, label="one-way delay p99"),
+    Figure("jitter_s", SECONDS, label="jitter"),
+    Figure("gap_max_s", SECONDS, label="longest gap"),
+)
+"""Their paths start at a `FlowResult`."""
+SHOWN_MAX = 3
+"""The short table and the answer show this many flows. With more, they show totals."""
+
+
+def by_flow(summaries: Sequence[Summary]) -> dict[str, dict[str, list[FlowResult]]]:
+    """The results of all seeds, by the flow's name and by architecture."""
+    found: dict[str, dict[str, list[FlowResult]]] = {}
+    for architecture, runs in architectures(counted(summaries)).items():
+        for flow in (flow for run in runs if run.flows for flow in run.flows.each):
+            found.setdefault(flow.name, {}).setdefault(architecture, []).append(flow)
+    return found
+
+
+def sentences(summaries: Sequence[Summary]) -> Iterator[str]:
+    """Means over the seeds. Where architectures or settings differ, their range."""
+    flows = by_flow(summaries)
+    if len(flows) > SHOWN_MAX:
+        every = [results for groups in flows.values() for results in groups.values()]
+        if goodput := _span(GOODPUT, every):
+            yield f"The goodput of the {len(flows)} flows was {goodput} each."
+        return
+    for groups in flows.values():
+        results = list(groups.values())
+        flow = results[0][0]
+        text = f"{flow.protocol.upper()} from {flow.source} to {flow.target}"
+        if not (goodput := _span(GOODPUT, results)):
+            yield f"{text} was not active in the measurement window."
+        elif flow.protocol == "tcp":
+            yield f"{text}: {goodput} arrived."
+        else:
+            text += f": {goodput} of {_span(OFFERED, results)} arrived, with {_span(LOSS, results)} loss"
+            delay = _span(DELAY, results)
+            yield f"{text} and a median delay of {delay}." if delay else f"{text}."
+
+
+def mean(figure: Figure, results: Sequence[FlowResult]) -> float | None:
+    values = [value for value in map(figure.of, results) if value is not None]
+    return fmean(values) if values else None
+
+
+def _span(figure: Figure, groups: Sequence[Sequence[FlowResult]]) -> str:
+    means = sorted(value for results in groups if (value := mean(figure, results)) is not None)
+    return " to ".join(dict.fromkeys(map(figure.unit.format, means[:1] + means[-1:])))
