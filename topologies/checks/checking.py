@@ -93,7 +93,7 @@ def _check_plans(loaded: Spec, path: Path, draw: Draw | None) -> tuple[Checked, 
         # All architectures have the same workload and faults, and no spec can redefine the star.
         first = experiments[0] if experiments else build_experiment(loaded, "star", path.parent, topology)
     diagnostics = grouped(each for experiment in experiments for each in diagnose(experiment))
-    hops = hops_from(topology.network.edges(), topology.sink)
+    hops = hops_from(topology.network.edges(), topology.sink, topology.network.leaves)
     if draw is not None:
         draw(topology, loaded.name)
     behind = {*topology.sinks, *topology.storage}

@@ -46,6 +46,7 @@ def _of_spec(experiment: Experiment) -> Iterator[Diagnostic]:
     yield from routes.overloaded_links(experiment)
     yield from routes.reversed_links(experiment)
     yield from radio.contention(experiment)
+    yield from radio.missing_gateways(experiment)
     yield from radio.always_listening(experiment)
     yield from defaults.idle_hosts(experiment)
     yield from workload.sensors(experiment)

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import exp
 
+from msgspec.structs import asdict
+
 from topologies.checks.first_hop import FirstHop, first_hops
+from topologies.network.access import is_lorawan
 from topologies.planning.airtime import HEADER_BYTES, airtime_s, observation_bytes
 from topologies.planning.experiment import Experiment
 from topologies.rules import capacity as rules
@@ -32,10 +35,23 @@ def contention(experiment: Experiment) -> Iterator[Diagnostic]:
                     message, 'Use access = "queue" for the full rate.', subjects=[channel.name]
                 )
         elif (
-            ratio := 1.0 - exp(-2.0 * _competing_load(experiment, channel, hops))
+            ratio := 1.0 - exp(-2.0 * _competing_load(experiment, channel, hops) / channel.access.frequencies)
         ) > COLLISION_WARNING_RATIO:
             message = f"up to {ratio:.0%} of packets collide, because ALOHA does not listen before sending"
             yield rules.ALOHA_COLLISIONS(message, subjects=[channel.name], magnitude=ratio)
+
+
+def missing_gateways(experiment: Experiment) -> Iterator[Diagnostic]:
+    spec = experiment.spec
+    settings = asdict(spec.links) | {each.name: each for each in spec.channel}
+    for channel in experiment.topology.network.channels:
+        if (
+            is_lorawan(channel.profile)
+            and not channel.end_devices
+            and settings[channel.name].end_devices is None
+        ):
+            message = "the members' roles do not tell gateways from end devices, so all of them forward"
+            yield rules.LORAWAN_MESH(message, "Set end_devices on the channel.", subjects=[channel.name])
 
 
 def always_listening(experiment: Experiment) -> Iterator[Diagnostic]:
@@ -72,7 +88,7 @@ def lockstep(experiment: Experiment, options: UnconfirmedOptions) -> Iterator[Di
         sensors = (sensor for member in channel.members for sensor in experiment.sources.get(member, ()))
         periods = [s.period_s for s in sensors if not s.jitter_s and not s.kind.startswith("motion")]
         if len(set(periods)) < len(periods):
-            message = "sensors share the same period, so two that collide once collide every time"
+            message = "sensors share the same period, so two that overlap once overlap every time"
             yield rules.SENSOR_LOCKSTEP(message, "Set sensor.jitter_s.", subjects=[channel.name])
 
 

@@ -61,11 +61,11 @@ def neighbour_detours(experiment: Experiment) -> Iterator[Diagnostic]:
 
 
 def _background_kbps(experiment: Experiment, router: Router) -> dict[tuple[str, str], float]:
-    """The mean rate of `[[traffic]]` over the run, by hop."""
+    """The mean rate of `[[traffic]]` over the run, by hop. TCP adapts, and does not count."""
     kbps, end_s = defaultdict[tuple[str, str], float](float), experiment.spec.duration_s
     for flow in experiment.spec.traffic:
         active_s = max(0.0, min(flow.stop_s or end_s, end_s) - flow.start_s)
         source, target = (experiment.topology.device(name, "traffic") for name in (flow.source, flow.target))
         for hop in pairwise(router.path(source, target) or ()):
-            kbps[hop] += flow.rate_kbps * active_s / end_s
+            kbps[hop] += (flow.rate_kbps or 0.0) * active_s / end_s
     return kbps

@@ -44,7 +44,7 @@ def tcp_timeouts(experiment: Experiment) -> Iterator[Diagnostic]:
 
 def distant_broker(experiment: Experiment) -> Iterator[Diagnostic]:
     network, hub = experiment.topology.network, experiment.topology.hub
-    hops = hops_from(network.edges(), hub)
+    hops = hops_from(network.edges(), hub, network.leaves)
     if far := [device for device in experiment.sources if hops[device] > TTL]:
         yield rules.TTL_EXCEEDED(f"the broker is over {TTL} hops away, so IP packets expire", subjects=far)
     # The TCP and MQTT handshakes take a round trip each.

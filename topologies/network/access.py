@@ -7,18 +7,19 @@ from math import inf
 from msgspec.structs import replace
 
 from topologies.network.roles import Roles
-from topologies.spec.model import ChannelSettings
+from topologies.spec.model import ChannelSettings, ExplicitChannel
 from topologies.spec.profiles import LinkProfile, link_profile
 from underlay.errors import InputError
 from underlay.link import LinkSpec
 from underlay.network import Channel
-from underlay.radio.access_rules import STANDARDS, Access, Spreading
+from underlay.radio.access_rules import FREQUENCIES, STANDARDS, Access, Spreading
 
 _APPLIES_TO = {
     "capture_db": ("aloha", "csma"),
     "retries": ("csma",),
     "spreading_factors": ("aloha",),
     "class_a": ("aloha",),
+    "frequencies": ("aloha",),
 }
 
 
@@ -31,6 +32,8 @@ def with_access(channel: Channel, settings: ChannelSettings, names: Roles, key: 
         if getattr(settings, name) is not None and kind not in kinds:
             hint = f'remove it, or set access = "{kinds[0]}"'
             raise InputError(f'has no effect with access = "{kind}"', key=f"{key}.{name}", hint=hint)
+    class_a = _class_a(channel, settings, profile, names, f"{key}.class_a")
+    channel = _with_gateways(channel, settings, _end_devices(channel, settings, class_a, names, key))
     if kind == "queue":
         return channel
     if unlimited:
@@ -40,15 +43,47 @@ def with_access(channel: Channel, settings: ChannelSettings, names: Roles, key: 
     if csma and settings.retries is not None:
         csma = replace(csma, retries=settings.retries)
     capture_db = settings.capture_db or profile.capture_db
+    frequencies = settings.frequencies or ("EU868" if is_lorawan(channel.profile) and not csma else 1)
     access = Access(
         csma=csma,
         capture_db=None if capture_db == "never" else capture_db,
         spreading_factor=profile.spreading_factor,
         spreading=_spreading(channel, settings, profile, names, f"{key}.spreading_factors"),
-        class_a=_class_a(channel, settings, profile, names, f"{key}.class_a"),
+        class_a=class_a,
+        frequencies=frequencies if isinstance(frequencies, int) else FREQUENCIES[frequencies],
     )
     spec = _without_access_delay(channel.spec, settings, profile) if csma else channel.spec
     return replace(channel, spec=spec, access=access)
+
+
+def is_lorawan(profile: str) -> bool:
+    return profile.startswith("lorawan-")
+
+
+def _end_devices(
+    channel: Channel, settings: ChannelSettings, class_a: tuple[str, ...], names: Roles, key: str
+) -> tuple[str, ...]:
+    """If the default would leave no gateway, only the devices in class A are end devices."""
+    members, key = channel.members, f"{key}.end_devices"
+    if settings.end_devices is None:
+        if not is_lorawan(channel.profile):
+            return ()
+        wanted = {*names.birdhouses, *class_a}
+        return class_a if wanted.issuperset(members) else tuple(each for each in members if each in wanted)
+    wanted = set(names.devices(settings.end_devices, key))
+    devices = tuple(each for each in members if each in wanted)
+    if wanted and not 0 < len(devices) < len(members):
+        problem = "leaves no member as a gateway" if devices else "matches no member of the channel"
+        raise InputError(problem, key=key, hint='name the end devices, such as "birdhouses"')
+    return devices
+
+
+def _with_gateways(channel: Channel, settings: ChannelSettings, end_devices: tuple[str, ...]) -> Channel:
+    """Gateways reach each other over their backhaul, unless the spec makes them neighbours on the channel."""
+    pairs, ends = channel.pairs, set(end_devices)
+    if ends and isinstance(settings, ExplicitChannel) and not settings.pairs:
+        pairs = tuple((a, b) for a, b in pairs if a in ends or b in ends)
+    return replace(channel, pairs=pairs, end_devices=end_devices)
 
 
 def _without_access_delay(spec: LinkSpec, settings: ChannelSettings, profile: LinkProfile) -> LinkSpec:
@@ -85,7 +120,7 @@ def _spreading(
             problem = (
                 f"the profile must be LoRa at the highest spreading factor in use, not {channel.profile}"
             )
-            family = "lorawan" if channel.profile.startswith("lorawan") else "lora"
+            family = "lorawan" if is_lorawan(channel.profile) else "lora"
             raise InputError(problem, key=key, hint=f'set profile = "{family}-sf{factor}"')
         devices = [device for device in names.devices(pattern, key) if device in members]
         if not devices:

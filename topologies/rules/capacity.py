@@ -22,6 +22,7 @@ CSMA_LIMIT = Rule("csma-rate-limit", "warning", "CSMA's timing keeps a channel b
 ALOHA_COLLISIONS = Rule("aloha-collisions", "warning", "Over 10 % of the packets on a channel may collide.")
 SENSOR_LOCKSTEP = Rule("sensor-lockstep", "warning", "Equal periods cause repeated collisions on ALOHA.")
 CLASS_A_DOWNLINK = Rule("class-a-downlink", "warning", "Class A devices cannot receive what the run sends.")
+LORAWAN_MESH = Rule("lorawan-mesh", "warning", "A LoRaWAN channel has only birdhouses, or none.")
 PAYLOAD_ELIDED = Rule("payload-elided", "warning", "`elided_bytes` removes more than the headers.")
 LORA_LISTENING = Rule("lora-always-listening", "assumption", "LoRa radios never sleep unless configured to.")
 

@@ -201,7 +201,9 @@ def _check_keys(kind: inspect.Type, value: Any, path: str) -> None:
                     if path and hints.is_top_level(key, item):
                         hint = f"for the whole spec, move it above the first [table]; otherwise, {hint}"
                     raise InputError("unknown key", key=_join(path, key), hint=hint)
-        case inspect.UnionType(types=(inspect.FloatType(), inspect.LiteralType(values=words))):
+        case inspect.UnionType(
+            types=(inspect.FloatType() | inspect.IntType(), inspect.LiteralType(values=words), *_)
+        ):
             if isinstance(value, str | bool) and value not in words:
                 hint = f"use a number or {' or '.join(map(repr, words))}"
                 raise InputError(f"{_shown(value)} is not known", key=path, hint=hint)

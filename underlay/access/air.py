@@ -42,6 +42,8 @@ class Transmission(msgspec.Struct, eq=False):
     factor: int | None = None
     """LoRa's spreading factor."""
     overlaps: list[Transmission] = []
+    frequency: int = 0
+    """The number of its frequency. A radio that sends is deaf on all of them."""
 
 
 class Air:
@@ -102,6 +104,8 @@ class Air:
         )
 
     def _drowns(self, other: Transmission, frame: Transmission, hearer: str) -> bool:
+        if other.frequency != frame.frequency:
+            return False
         least_db = self._access.capture_db
         if frame.factor and other.factor and frame.factor != other.factor:
             least_db = REJECTION_DB[frame.factor][other.factor]

@@ -13,7 +13,7 @@ A LoRaWAN device of class A sleeps, except in two short windows after each of it
 it is held, in a queue for that device alone. When the holder hears the device, it sends one frame in the
 first window in which it is idle and its duty cycle allows that. A broadcast never reaches such a device.
 
-The spec's `loss_ratio` is what remains after retries, as on a link. Its random stream advances once for each
+The spec's `loss_ratio` is what remains after retries, as on a link. It is applied once for each
 packet and addressee, and all other draws are keyed. One differing collision therefore shifts no later draw.
 """
 
@@ -28,6 +28,7 @@ from heapq import heappush
 
 from underlay.access.air import Air, Transmission
 from underlay.access.backoff import backoff_of
+from underlay.access.measured_air import MeasuredAir
 from underlay.access.station import Decided, Packet, Process, Station
 from underlay.channel import ChannelBase, ChannelModel
 from underlay.event_queue import EventQueue
@@ -92,7 +93,10 @@ class ContendedChannel(ChannelBase):
         self._factor = channel.access.spreading_factor
         self._spreading = dict(channel.access.spreading)
         self._class_a = frozenset(channel.access.class_a)
-        self._air = Air(channel.access, coverage)
+        self._end_devices = frozenset(channel.end_devices)
+        self._frequencies = channel.access.frequencies
+        measured = channel.measured
+        self._air = MeasuredAir(channel.access, measured) if measured else Air(channel.access, coverage)
         self._backoff = backoff_of(self._csma, self._air)
         self._tallies: defaultdict[str, _Tally] = defaultdict(_Tally)
         neighbours: defaultdict[str, dict[str, None]] = defaultdict(dict)
@@ -102,11 +106,23 @@ class ContendedChannel(ChannelBase):
             name: Station(name, list(near), frozenset(near)) for name, near in neighbours.items()
         }
 
-    def send(self, sender: str, target: str | None, size_bytes: int, data: bool, decided: Decided) -> None:
-        """Queue an IP packet for a neighbour, or with None for all. `decided` is called exactly once."""
+    def send(
+        self,
+        sender: str,
+        target: str | None,
+        size_bytes: int,
+        data: bool,
+        decided: Decided,
+        gateways: list[str] | None = None,
+    ) -> None:
+        """Queue an IP packet for a neighbour, or with None for all. `decided` is called exactly once.
+
+        An uplink is for all `gateways`, of which `target` is one.
+        """
         station = self._stations[sender]
-        hearers = station.neighbours if target is None else [target]
-        missed = {} if target in station.reach else {h: CUT for h in hearers if h not in station.reach}
+        hearers = station.neighbours if target is None else gateways or [target]
+        reachable = station.reach.issuperset(hearers)
+        missed = {} if reachable else {h: CUT for h in hearers if h not in station.reach}
         if len(missed) == len(hearers):
             decided(missed)
             return
@@ -267,7 +283,7 @@ class ContendedChannel(ChannelBase):
     def _send_fragment(self, station: Station, packet: Packet, fragment: int) -> Generator[float, None, bool]:
         """Send one frame until it is acknowledged, if it needs to be. Returns False after giving up."""
         csma, target, spec = self._csma, packet.target, packet.spec
-        retries = csma.retries if csma and target else 0
+        retries = csma.retries if csma and target and station.name not in self._end_devices else 0
         rest_bytes = spec.compressed_bytes(packet.size_bytes) - fragment * spec.mtu_bytes
         frame_bytes = min(rest_bytes, spec.mtu_bytes) + spec.overhead_bytes
         missing = {hearer: LOST for hearer in packet.hearers if hearer not in packet.missed}
@@ -339,7 +355,11 @@ class ContendedChannel(ChannelBase):
             end_s = now_s + frame_bytes * 8e-3 / (packet.spec.rate_kbps * ratio)
         else:
             end_s = now_s + csma.preamble_s + frame_bytes * self._byte_s(csma, packet.spec, ratio)
-        return Transmission(station.name, station.reach, now_s, end_s, end_s, packet.factor)
+        frame = Transmission(station.name, station.reach, now_s, end_s, end_s, packet.factor)
+        if self._frequencies > 1:
+            share = draw(self._key, "frequency", station.name, packet.number, packet.fragments_sent)
+            frame.frequency = int(share * self._frequencies)
+        return frame
 
     def _count(self, sender: str, packet: Packet, frame_bytes: int, attempt: int) -> None:
         tally = self._tallies[sender]
@@ -382,9 +402,13 @@ def model_of(
 ) -> ChannelModel | ContendedChannel:
     """The model for the channel's kind of access."""
     key = f"{seed}/{channel.name}"
+    model: ChannelModel | ContendedChannel
     if channel.access is None:
-        return ChannelModel(channel.spec, channel.duty_cycle_ratio, coverage, key)
-    return ContendedChannel(channel, events, coverage, key)
+        model = ChannelModel(channel.spec, channel.duty_cycle_ratio, coverage, key)
+    else:
+        model = ContendedChannel(channel, events, coverage, key)
+    model.set_losses(channel.common, channel.pair_specs)
+    return model
 
 
 class _PowerCut(Exception):

@@ -9,6 +9,7 @@ from operator import add
 import msgspec
 
 from underlay.access.contention import ContendedChannel
+from underlay.access.gateways import Copies, Gateways, copies_of
 from underlay.event_queue import Call, EventQueue
 from underlay.faults import Crash, Degrade, FrameFault, OneWayCut, Recharge, Restart
 from underlay.faults.frames import FaultyHops
@@ -35,6 +36,8 @@ class Packet(msgspec.Struct):
     call: Call
     a: object
     b: object
+    copies: Copies | None = None
+    """Set once several LoRaWAN gateways have received it."""
 
 
 class Machine:
@@ -75,7 +78,7 @@ class Machine:
 
     def relay(self, packet: Packet, ttl: int) -> bool:
         """Deliver a packet or forward it one hop; return False if there is no route."""
-        if not self.up:
+        if not self.up or (packet.copies and not packet.copies.first_at(self.name)):
             return True
         if packet.machine is self:
             packet.call(packet.a, packet.b)
@@ -84,6 +87,8 @@ class Machine:
         if step is None:
             return False
         hop, following = step
+        if hop.gateways and ttl and self._ip_layer.take_lorawan(hop.gateways, hop, packet, ttl - 1):
+            return True
         if not hop.open:
             hop.count_cut()
         elif ttl and hop.contended:
@@ -156,6 +161,20 @@ class IpLayer:
         for n, size_bytes in enumerate(sizes):
             receivers = (parts, n, None) if len(sizes) > 1 else (hearers, a, b)
             channel.send(hearers[0][0].source, None, size_bytes, data, partial(self.on_decided, *receivers))
+
+    def take_lorawan(self, gateways: Gateways, hop: Hop, packet: Packet, ttl: int) -> bool:
+        """Send an uplink to all gateways, or drop a duplicate downlink. Returns False for other packets."""
+        if not gateways.is_uplink(hop.source, hop.target):
+            return hop.open and packet.copies is not None and not packet.copies.first_for(hop.target)
+        hops = self.media.uplinks[gateways, hop.source]
+
+        def decided(fates: dict[str, float]) -> None:
+            packet.copies = copies_of(fates)
+            self.on_decided([(each, self.machines[each.target].relay) for each in hops], packet, ttl, fates)
+
+        passes = {each.target: each.open for each in hops}
+        gateways.send(hop.source, hop.target, passes, packet.size_bytes, packet.data, decided)
+        return True
 
     def on_decided(
         self, hearers: list[tuple[Hop, Call]], a: object, b: object, fates: dict[str, float]

@@ -11,11 +11,12 @@ from random import Random
 from typing import Protocol
 
 from underlay.access.contention import AccessUsage, ContendedChannel, model_of
+from underlay.access.gateways import Gateways, Uplink
 from underlay.channel import ChannelModel
 from underlay.event_queue import EventQueue
 from underlay.link import DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter, sleepers_of
-from underlay.network import Channel, Link, Network, hearer_rng, link_rng
+from underlay.network import Channel, Link, Network, hearer_rng, link_key, link_rng
 from underlay.trace import LinkUsage, Overheard
 
 ArrivalOf = Callable[[float, int, bool], float]
@@ -33,6 +34,8 @@ class Hop(Protocol):
     arrival_of: ArrivalOf
     contended: ContendedChannel | None
     """A channel that decides later. It takes the packets in place of `arrival_of`."""
+    gateways: Gateways | None
+    """Those of its channel, if that is LoRaWAN."""
 
     def count_cut(self) -> None:
         """Count a packet dropped because the hop is closed."""
@@ -45,8 +48,8 @@ class LinkHop:
     """One direction of a point-to-point link. The model is created on first use, as many links stay idle."""
 
     __slots__ = (
-        "_duty", "_link", "_meter", "_seed", "arrival_of", "contended", "cut", "model", "open", "planned",
-        "source", "spec", "target",
+        "_duty", "_link", "_meter", "_seed", "arrival_of", "contended", "cut", "gateways", "model", "open",
+        "planned", "source", "spec", "target",
     )  # fmt: skip
 
     def __init__(self, seed: int, link: Link, source: str, duty: DutyCycle) -> None:
@@ -60,6 +63,7 @@ class LinkHop:
         self.open = True
         self.cut = 0
         self.contended: ContendedChannel | None = None
+        self.gateways: Gateways | None = None
         self.model: LinkModel | None = None
         self.arrival_of: ArrivalOf = self._first_arrival
 
@@ -84,9 +88,9 @@ class LinkHop:
         return self._make_model().arrival_of(now_s, size_bytes, data)
 
     def _make_model(self) -> LinkModel:
-        random_needed = self.spec.loss_ratio or self.spec.jitter_ms
+        random_needed = self.spec.loss_ratio or self.spec.jitter_ms or self.spec.measured
         rng = link_rng(self._seed, self._link, self.source) if random_needed else _UNUSED
-        self.model = LinkModel(self.spec, rng, self._duty)
+        self.model = LinkModel(self.spec, rng, self._duty, link_key(self._seed, self._link, self.source))
         self.arrival_of = self.model.arrival_of
         return self.model
 
@@ -95,8 +99,8 @@ class ChannelHop:
     """The hop from one sender to one hearer of a channel. A unicast occupies the whole channel."""
 
     __slots__ = (
-        "_channel", "_seed", "arrival_of", "contended", "cut", "model", "open", "planned", "source", "spec",
-        "target",
+        "_channel", "_seed", "arrival_of", "contended", "cut", "gateways", "model", "open", "planned",
+        "source", "spec", "target",
     )  # fmt: skip
 
     def __init__(
@@ -104,9 +108,10 @@ class ChannelHop:
     ) -> None:
         self._seed = seed
         self._channel = channel
-        self.planned = self.spec = channel.spec
+        self.planned = self.spec = channel.spec_between(source, target)
         self.model = model
         self.contended = model if isinstance(model, ContendedChannel) else None
+        self.gateways: Gateways | None = None
         self.source = source
         self.target = target
         self.open = True
@@ -178,6 +183,9 @@ class Media:
         self.contended: list[ContendedChannel] = []
         self.hops: dict[str, dict[str, list[Hop]]] = {device.name: {} for device in network.devices}
         self.antennas: dict[str, list[Antenna]] = {device.name: [] for device in network.devices}
+        self.uplinks: dict[tuple[Gateways, str], list[Hop]] = {}
+        """The hops from each end device to its gateways."""
+        self._gateways: list[Gateways] = []
         self._links: list[LinkHop] = []
         self._sleepers = sleepers_of(network)
         duties = {device.name: DutyCycle() for device in network.devices}
@@ -207,6 +215,15 @@ class Media:
                 self.hops[source].setdefault(target, []).append(hop)
         for source, hops in heard_by.items():
             self.antennas[source].append(Antenna(channel, model, source, hops, self._sleepers))
+        if channel.end_devices:
+            self._add_gateways(Gateways(channel, model, self._events), heard_by)
+
+    def _add_gateways(self, gateways: Gateways, heard_by: dict[str, list[ChannelHop]]) -> None:
+        self._gateways.append(gateways)
+        for source, hops in heard_by.items():
+            self.uplinks[gateways, source] = [hop for hop in hops if gateways.is_uplink(source, hop.target)]
+            for hop in hops:
+                hop.gateways = gateways
 
     def links_from(self, source: str) -> list[Hop]:
         """The point-to-point hops that leave `source`."""
@@ -216,7 +233,7 @@ class Media:
         """The hops from `source` to `target`; empty if they are not neighbours."""
         return self.hops[source].get(target, [])
 
-    def usage(self, now_s: float) -> Iterator[LinkUsage | Overheard | AccessUsage]:
+    def usage(self, now_s: float) -> Iterator[LinkUsage | Overheard | AccessUsage | Uplink]:
         """Yield the usage of all active hops since the last call."""
         for hop in self._links:
             record = hop.usage(now_s)
@@ -229,6 +246,8 @@ class Media:
             for source in channel.active:
                 yield from next(each for each in self.antennas[source] if each.model is channel).usage(now_s)
             yield from channel.take_usage()
+        for gateways in self._gateways:
+            yield from gateways.take_uplinks(now_s)
 
 
 _UNUSED = Random(0)

@@ -64,7 +64,12 @@ class Transports:
         target = self._endpoints.get(peer)
         step = here.next_step(there)
         transport: Transport
-        if step is not None and step[1] is there and target is not None and not step[0].contended:
+        if (
+            step is not None
+            and step[1] is there
+            and target is not None
+            and not (step[0].contended or step[0].gateways)
+        ):
             transport = OneHopTransport(self, peer, [(step[0], target.receive)], [])
         else:
             receive = _discard if target is None else target.receive

@@ -10,13 +10,15 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 import msgspec
 
 from underlay.access.contention import AccessUsage, ContendedChannel, model_of
+from underlay.access.gateways import Gateways, Uplink
 from underlay.channel import ChannelModel
+from underlay.emulation.ether.duplicates import Duplicates
 from underlay.event_queue import EventQueue
 from underlay.faults import AnyFrameFault
 from underlay.faults.frames import FaultyHops, FrameFaults
 from underlay.link import CUT, DutyCycle, LinkModel, LinkSpec
 from underlay.link_usage import ChannelMeter, LinkMeter, sleepers_of
-from underlay.network import Channel, Link, Network, hearer_rng, link_rng
+from underlay.network import Channel, Link, Network, hearer_rng, link_key, link_rng
 from underlay.trace import LinkUsage
 
 ETHERNET_BYTES = 14
@@ -76,6 +78,10 @@ class Hop:
         """The number of frames in flight."""
         return self.offered - self.cut - self.dropped - self.cut_late - self.refused - self.written
 
+    def addressed(self, frame: bytes) -> bytes:
+        """The frame as the target gets it."""
+        return frame
+
 
 class LinkHop(Hop):
     """A direction of a point-to-point link."""
@@ -91,8 +97,9 @@ class LinkHop(Hop):
 
     def restart(self) -> None:
         """Reset the model: planned spec, empty queue, no usage and a fresh random stream."""
+        names = self._seed, self._link, self.source
         self.model = LinkModel(
-            self._link.spec_from(self.source), link_rng(self._seed, self._link, self.source), self._duty
+            self._link.spec_from(self.source), link_rng(*names), self._duty, link_key(*names)
         )
         self._duty.ready_s = 0.0
         self._meter = LinkMeter(self.medium, self.source, self.target, self.cut + self.cut_late)
@@ -119,6 +126,10 @@ class ChannelHop(Hop):
         super().__init__(channel.name, source, out.port.device, out)
         self.mac = out.port.mac
 
+    def addressed(self, frame: bytes) -> bytes:
+        """A gateway also gets the uplinks for others, which its kernel would ignore."""
+        return frame if frame[0] & 1 else self.mac + frame[6:]
+
 
 Outcome = tuple[Hop, float]
 """A hop and the frame's arrival time, or `LOST`, `COLLIDED`, `QUEUE_FULL` or `CUT` in place of the time."""
@@ -137,7 +148,9 @@ class SharedChannel:
         channel: Channel,
         tap_at: Mapping[tuple[str, str], Tap],
         agenda: EventQueue,
+        duplicates: Duplicates,
     ) -> None:
+        self.duplicates = duplicates
         self._agenda = agenda
         self._coverage = network.coverage(channel, seed)
         self._seed = seed
@@ -156,6 +169,8 @@ class SharedChannel:
     def restart(self) -> None:
         """Reset the model to the planned spec."""
         self._use(model_of(self.channel, self._agenda, self._coverage, self._seed))
+        if self.channel.end_devices:
+            self.gateways = Gateways(self.channel, self.model, self._agenda)
 
     def use_probe_specs(self, spec: LinkSpec) -> None:
         """Use `spec` until the next restart, without the duty cycle, which would prevent measuring."""
@@ -163,6 +178,7 @@ class SharedChannel:
 
     def _use(self, model: ChannelModel | ContendedChannel) -> None:
         self.model = model
+        self.gateways: Gateways | None = None
         for transmitter in self.transmitters:
             transmitter.restart()
         for hop in self.hops:
@@ -208,23 +224,28 @@ class Transmitter:
         model, source = self._shared.model, self.source
         hops = self.hops if frame[0] & 1 else self._by_mac.get(frame[:6], [])
         target = hops[0].target if hops and not frame[0] & 1 else None
+        gateways, duplicates = self._shared.gateways, self._shared.duplicates
+        uplinks = self._uplinks(target)
+        hops = uplinks or hops
         size_bytes = len(frame) - ETHERNET_BYTES
         data = frame_class is not None and frame_class(memoryview(frame)[ETHERNET_BYTES:])
         for hop in hops:
             hop.offered += 1
 
         def count(fates: dict[str, float]) -> None:
-            outcomes: list[Outcome] = [(hop, fates.get(hop.target, CUT)) for hop in hops]
-            for hop, arrival_s in outcomes:
-                if arrival_s == CUT:
-                    hop.cut += 1
-                elif arrival_s < 0.0:
-                    hop.dropped += 1
-            decided(outcomes)
+            if uplinks:
+                duplicates.add(frame, fates)
+            decided(_counted(hops, fates))
 
         hearers = [hop.target for hop in hops if not hop.is_cut]
-        if hops and not hearers:
+        if gateways and target and uplinks:
+            gateways.send(
+                source, target, {hop.target: not hop.is_cut for hop in hops}, size_bytes, data, count
+            )
+        elif hops and not hearers:
             count({})
+        elif gateways and target and not duplicates.first_for(frame, target):
+            hops[0].dropped += 1
         elif isinstance(model, ContendedChannel):
             model.send(source, target, size_bytes, data, count)
         else:
@@ -240,8 +261,26 @@ class Transmitter:
         """Return the sender's usage since the last call, followed by each receiver's."""
         return self._meter.read(self._shared.model, now_s, self._cuts())
 
+    def _uplinks(self, target: str | None) -> list[ChannelHop]:
+        """The hops to all gateways, if a frame for `target` is a LoRaWAN uplink."""
+        gateways = self._shared.gateways
+        if gateways is None or target is None or not gateways.is_uplink(self.source, target):
+            return []
+        return [hop for hop in self.hops if gateways.is_uplink(self.source, hop.target)]
+
     def _cuts(self) -> Iterator[tuple[str, int]]:
         return ((hop.target, hop.cut + hop.cut_late) for hop in self.hops)
+
+
+def _counted(hops: Sequence[Hop], fates: dict[str, float]) -> list[Outcome]:
+    """Each hop's outcome, after counting those that are no arrival."""
+    outcomes = [(hop, fates.get(hop.target, CUT)) for hop in hops]
+    for hop, arrival_s in outcomes:
+        if arrival_s == CUT:
+            hop.cut += 1
+        elif arrival_s < 0.0:
+            hop.dropped += 1
+    return outcomes
 
 
 class HopTotals(msgspec.Struct, frozen=True):
@@ -254,7 +293,7 @@ class HopTotals(msgspec.Struct, frozen=True):
     cut: int
     """Dropped by a fault, before sending or in flight."""
     dropped: int
-    """Dropped by the model: lost, or the queue was full."""
+    """Dropped by the model: lost, a duplicate of an uplink, or the queue was full."""
     refused: int
     """Rejected by the receiver's kernel."""
     written: int
@@ -276,6 +315,7 @@ class Media:
     def __init__(self, network: Network, ports: Sequence[Port], seed: int) -> None:
         self._faulty = FaultyHops(seed)
         self.agenda = EventQueue()
+        self.duplicates = Duplicates()
         self.taps = [Tap(port) for port in ports]
         tap_at = {(tap.port.medium, tap.port.device): tap for tap in self.taps}
         self.link_hops: list[LinkHop] = []
@@ -285,7 +325,10 @@ class Media:
                 hop = LinkHop(seed, link, source, duties[source], tap_at[link.name, link.other(source)])
                 tap_at[link.name, source].hop = hop
                 self.link_hops.append(hop)
-        self.channels = [SharedChannel(seed, network, each, tap_at, self.agenda) for each in network.channels]
+        self.channels = [
+            SharedChannel(seed, network, each, tap_at, self.agenda, self.duplicates)
+            for each in network.channels
+        ]
 
     def hops(self) -> Iterator[Hop]:
         """Every direction, links first, in the order of the network."""
@@ -336,7 +379,7 @@ class Media:
                 if (heard.medium, heard.source, heard.target) == (medium, source, target):
                     shared.reconfigure(heard, spec, nth)
 
-    def usage(self, now_s: float) -> Iterator[LinkUsage | AccessUsage | None]:
+    def usage(self, now_s: float) -> Iterator[LinkUsage | AccessUsage | Uplink | None]:
         """Yield each direction's usage since the last call. Idle links yield None, so callers can pause."""
         for hop in self.link_hops:
             yield hop.usage(now_s)
@@ -345,6 +388,8 @@ class Media:
                 yield from transmitter.usage(now_s)
             if isinstance(shared.model, ContendedChannel):
                 yield from shared.model.take_usage()
+            if shared.gateways:
+                yield from shared.gateways.take_uplinks(now_s)
 
     def hop_totals(self) -> list[HopTotals]:
         """Return the counters of every direction."""

@@ -30,6 +30,7 @@ from itertools import count
 from math import inf
 from typing import Any
 
+from underlay.emulation.ether.duplicates import Duplicates
 from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Hop, LinkHop, Outcome, Tap
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagHistogram
 from underlay.event_queue import EventQueue
@@ -56,9 +57,14 @@ class EtherLoop:
     """Moves frames until `stop`. `origin_s` is the monotonic time at which the models' time is zero."""
 
     def __init__(
-        self, taps: Sequence[Tap], agenda: EventQueue, frame_class: FrameClass | None = None
+        self,
+        taps: Sequence[Tap],
+        agenda: EventQueue,
+        duplicates: Duplicates,
+        frame_class: FrameClass | None = None,
     ) -> None:
         self._agenda = agenda
+        self._duplicates = duplicates
         self._alarm_s = inf
         self.origin_s = monotonic()
         self.observer: Observer | None = None
@@ -185,7 +191,7 @@ class EtherLoop:
         scheduled = [(hop, due_s + self.origin_s if due_s >= 0.0 else due_s) for hop, due_s in outcomes]
         for hop, due_s in scheduled:
             if due_s >= 0.0:
-                self._schedule(due_s, hop, frame, waited_s)
+                self._schedule(due_s, hop, hop.addressed(frame), waited_s)
         if self.observer is not None:
             self.observer(tap, frame, read_s, scheduled)
 
@@ -213,6 +219,7 @@ class EtherLoop:
     def _deliver(self) -> None:
         """Write every frame that is due, and run every action."""
         heap, clock, pop, put, lags = self._heap, monotonic, heappop, write, self.lag.current
+        copied = self._duplicates.known
         now_s = clock()
         while heap and heap[0][0] <= now_s:
             due_s, _, hop, frame, waited_s = pop(heap)
@@ -222,6 +229,8 @@ class EtherLoop:
                 now_s = clock()
             elif hop.is_cut:
                 hop.cut_late += 1
+            elif copied and not self._duplicates.first_at(frame, hop.target):
+                hop.dropped += 1
             else:
                 try:
                     put(hop.out_fd, frame)

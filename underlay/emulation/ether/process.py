@@ -75,7 +75,7 @@ class EtherProcess:
         self._control = control
         self._trace = trace
         self._interval_s = usage_interval_s
-        self._loop = EtherLoop(media.taps, media.agenda, frame_class)
+        self._loop = EtherLoop(media.taps, media.agenda, media.duplicates, frame_class)
         self._loop.on_readable(control.fileno(), self._on_command)
         self._capture: FrameCapture | None = None
         self._probes: list[FrameOutcome] | None = None

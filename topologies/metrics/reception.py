@@ -1,0 +1,51 @@
+"""How many uplinks each LoRaWAN gateway received, over the whole run."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+
+import msgspec
+
+from underlay.trace import Record
+
+ANY_GATEWAY = "*"
+
+
+class GatewayReception(msgspec.Struct, frozen=True):
+    """What one gateway received. The gateway `"*"` stands for any of the channel's."""
+
+    channel: str
+    gateway: str
+    uplinks: int
+    """The packets of all end devices on the channel, in range or not."""
+    received: int
+    exclusive: int
+    """Those that no second gateway received."""
+
+    @property
+    def ratio(self) -> float:
+        return self.received / self.uplinks
+
+
+class ReceptionCounts:
+    """Sums `uplink` records."""
+
+    def __init__(self) -> None:
+        self._uplinks = Counter[str]()
+        self._received: defaultdict[tuple[str, str], int] = defaultdict(int)
+        self._exclusive = Counter[tuple[str, str]]()
+
+    def add(self, record: Record) -> None:
+        channel, received = record["channel"], record["received"]
+        self._uplinks[channel] += 1
+        for gateway in (ANY_GATEWAY, *record["missed"]):
+            self._received.setdefault((channel, gateway), 0)
+        if received:
+            for gateway in (ANY_GATEWAY, *received):
+                self._received[channel, gateway] += 1
+                self._exclusive[channel, gateway] += len(received) == 1
+
+    def by_gateway(self) -> Iterator[GatewayReception]:
+        for key, received in sorted(self._received.items()):
+            yield GatewayReception(*key, self._uplinks[key[0]], received, self._exclusive[key])

@@ -1,0 +1,32 @@
+"""The rows of the comparison that show each LoRaWAN gateway's reception."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+
+from topologies.metrics.reception import ANY_GATEWAY
+from topologies.metrics.summary import Summary
+
+
+def reception_rows(
+    summaries: Sequence[Summary],
+) -> Iterator[tuple[str, str, Callable[[Summary], float | None]]]:
+    """The section and label of each row, and how to read its share of the uplinks from a run."""
+    keys = sorted({(each.channel, each.gateway) for run in summaries for each in run.reception})
+    for channel in dict.fromkeys(channel for channel, _ in keys):
+        part = f"Uplinks received on {channel}"
+        gateways = [gateway for name, gateway in keys if name == channel and gateway != ANY_GATEWAY]
+        if several := len(gateways) > 1:
+            yield part, "by any gateway", partial(_share, channel, ANY_GATEWAY)
+        for gateway in gateways:
+            yield part, f"by {gateway}", partial(_share, channel, gateway)
+            if several:
+                yield part, f"only by {gateway}", partial(_share, channel, gateway, exclusive=True)
+
+
+def _share(channel: str, gateway: str, run: Summary, *, exclusive: bool = False) -> float | None:
+    for each in run.reception:
+        if (each.channel, each.gateway) == (channel, gateway):
+            return each.exclusive / each.uplinks if exclusive else each.ratio
+    return None

@@ -1,0 +1,104 @@
+"""LoRaWAN's uplinks on both fabrics: every gateway in range receives, and duplicates are removed.
+
+An end device's route names one gateway, but its frame has no addressee. Each gateway that receives the frame
+forwards its own copy over its own backhaul. Choosing one copy on reception would be cheaper, but the chosen
+one could still be lost behind its gateway. So a copy is dropped only at a device that another has reached
+already. From there both would take the same route. That device stands for the network server.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from underlay.access.contention import ContendedChannel
+from underlay.access.station import Decided
+from underlay.channel import ChannelModel
+from underlay.event_queue import EventQueue
+from underlay.link import CUT, QUEUE_FULL
+from underlay.network import Channel
+from underlay.trace import Event
+
+
+class Uplink(Event, frozen=True, tag="uplink"):
+    """Which gateways received a packet of a LoRaWAN end device."""
+
+    channel: str
+    source: str
+    ended_s: float
+    """When its transmission ended."""
+    received: tuple[str, ...]
+    missed: tuple[str, ...]
+    """The source's other gateways, including those that were down."""
+
+
+class Gateways:
+    """The gateways of one channel, with any kind of access."""
+
+    def __init__(self, channel: Channel, model: ChannelModel | ContendedChannel, events: EventQueue) -> None:
+        self._name = channel.name
+        self._model = model
+        self._events = events
+        self._uplinks: list[Uplink] = []
+        self.end_devices = frozenset(channel.end_devices)
+
+    def is_uplink(self, sender: str, target: str) -> bool:
+        return sender in self.end_devices and target not in self.end_devices
+
+    def send(
+        self, sender: str, target: str, passes: dict[str, bool], size_bytes: int, data: bool, decided: Decided
+    ) -> None:
+        """Transmit once. `passes` has the sender's gateways, with False for those that a fault cuts off."""
+        model, end_s = self._model, self._events.now
+
+        def record(fates: dict[str, float]) -> None:
+            if QUEUE_FULL not in fates.values():
+                received = tuple(gateway for gateway in passes if fates[gateway] >= 0.0)
+                missed = tuple(gateway for gateway in passes if fates[gateway] < 0.0)
+                ended_s = round(max(end_s, self._events.now), 6)
+                self._uplinks.append(Uplink(self._name, sender, ended_s, received, missed))
+            decided(fates)
+
+        if isinstance(model, ContendedChannel):
+            model.send(sender, target, size_bytes, data, record, list(passes))
+            return
+        fates = dict.fromkeys(passes, CUT)
+        if hearers := [gateway for gateway, is_open in passes.items() if is_open]:
+            end_s = model.transmit(sender, end_s, size_bytes, data, target)
+            for hearer in hearers:
+                fates[hearer] = end_s if end_s < 0.0 else model.hear(sender, hearer, end_s, size_bytes)
+        record(fates)
+
+    def take_uplinks(self, now_s: float) -> list[Uplink]:
+        """The uplinks that have ended since the last call. An ideal queue decides them in advance."""
+        ended = [each for each in self._uplinks if each.ended_s <= now_s]
+        if ended:
+            self._uplinks = [each for each in self._uplinks if each.ended_s > now_s]
+        return ended
+
+
+class Copies:
+    """Where the copies of one uplink have been. `gateways` are those that received it."""
+
+    __slots__ = ("_addressed", "_reached")
+
+    def __init__(self, gateways: Iterable[str]) -> None:
+        self._addressed = set(gateways)
+        self._reached: set[str] = set()
+
+    def first_at(self, device: str) -> bool:
+        """Note that a copy arrives. Returns False for a duplicate."""
+        first = device not in self._reached
+        self._reached.add(device)
+        return first
+
+    def first_for(self, device: str) -> bool:
+        """Note that a gateway is about to transmit a copy. Only the first may, or they would collide."""
+        first = device not in self._addressed
+        self._addressed.add(device)
+        return first
+
+
+def copies_of(fates: dict[str, float]) -> Copies | None:
+    """None unless several gateways received the uplink."""
+    received = [gateway for gateway, arrival_s in fates.items() if arrival_s >= 0.0]
+    return Copies(received) if len(received) > 1 else None

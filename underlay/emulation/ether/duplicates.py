@@ -1,0 +1,36 @@
+"""Recognises the copies of a LoRaWAN uplink after the gateways' kernels have forwarded them."""
+
+from __future__ import annotations
+
+from underlay.access.gateways import Copies, copies_of
+from underlay.support.bounded import BoundedMap
+
+UPLINKS_MAX = 16_384
+"""A copy is recognised until this many later uplinks have had copies."""
+
+
+class Duplicates:
+    """The recent uplinks that several gateways received."""
+
+    def __init__(self) -> None:
+        self.known = BoundedMap[bytes, Copies](UPLINKS_MAX)
+
+    def add(self, frame: bytes, fates: dict[str, float]) -> None:
+        """Note a new uplink. It is no duplicate of an earlier one with the same bytes."""
+        if copies := copies_of(fates):
+            self.known.put(_identity(frame), copies)
+        else:
+            self.known.pop(_identity(frame), None)
+
+    def first_at(self, frame: bytes, device: str) -> bool:
+        copies = self.known.get(_identity(frame))
+        return copies is None or copies.first_at(device)
+
+    def first_for(self, frame: bytes, device: str) -> bool:
+        copies = self.known.get(_identity(frame))
+        return copies is None or copies.first_for(device)
+
+
+def _identity(frame: bytes) -> bytes:
+    """An Ethernet frame without what a router changes: MAC addresses, TTL and IPv4's header checksum."""
+    return frame[12:22] + frame[23:24] + frame[26:]
