@@ -6,7 +6,7 @@ packets to a crashed device are lost silently. A device with one neighbour gets 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from itertools import islice
 from pathlib import Path
 from typing import Any
@@ -37,13 +37,15 @@ Media = Mapping[str, Mapping[str, str]]
 """For each device and neighbour, the name of a link or channel."""
 
 
-def configure_unnumbered(network: upstream.Mininet, addresses: Mapping[str, str], routes: RouteTable) -> None:
+def configure_unnumbered(
+    network: upstream.Mininet, addresses: Mapping[str, str], routes: RouteTable, leaves: Collection[str] = ()
+) -> None:
     """Give every device its IPv4 address, permanent neighbours and routes, in one batch per device."""
     # The kernel combines this with the interface's setting, and a namespace may inherit it from the host.
     strict = Path("/proc/sys/net/ipv4/conf/all/rp_filter").read_text() != "0\n"
     for name, address in addresses.items():
         host = network[name]
-        settings = _INTERFACE_SETTINGS | {IPV4_FORWARDING: int(not _is_leaf(host))}
+        settings = _INTERFACE_SETTINGS | {IPV4_FORWARDING: int(name not in leaves and not _is_leaf(host))}
         requests = [add_address(LOOPBACK, address, 32)]
         for interface in host.interfaces:
             interface.ip, interface.prefixLen, interface.borrowed = address, 32, True
