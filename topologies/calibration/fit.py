@@ -85,8 +85,8 @@ def _recurrence_of_any(specs: Sequence[LinkSpec], lags_s: Reals) -> Reals:
 
 
 def _best(log: Log, heard: Flags, loss_ratio: float, others: Recurrence) -> Settings:
-    if not loss_ratio:
-        return {"loss_ratio": 0.0, "fade_s": 0.0}
+    if not 0.0 < loss_ratio < 1.0:
+        return {"loss_ratio": loss_ratio, "fade_s": 0.0}
     likelihood = GapLikelihood(log, heard, others)
     ranges = {
         "fade_s": _durations_s("fade_s", log),

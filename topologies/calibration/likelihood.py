@@ -47,6 +47,7 @@ class GapLikelihood:
         self._silent = np.bincount([each[0] for each in runs if len(each) == 1], minlength=size)
         self._delivery_ratio = float(heard.mean())
         self._directions = log.directions
+        self._duration_s = len(heard) * log.period_s
         steps = np.arange(1 << (4 * size).bit_length())
         # The Fourier transform is circular. Damping makes the terms that wrap around negligible.
         self._damping = _PRECISION ** (steps / len(steps))
@@ -55,7 +56,13 @@ class GapLikelihood:
         self._weights = [others(lags_s) * self._damping for lags_s in self._lags_s]
 
     def __call__(self, spec: LinkSpec) -> float:
-        """The logarithm of the likelihood."""
+        """The logarithm of the likelihood.
+
+        Settings are ruled out if the average lost frame lies in an outage longer than the log. The log
+        is no evidence for those, and they would make a link dead in some runs and too good in the others.
+        """
+        if sum(ratio * (mean_s - self._duration_s) for ratio, mean_s in layers_of(spec)) > 0:
+            return -np.inf
         exactly = self.distribution(spec)
         at_least = 1.0 - np.cumsum(exactly) + exactly
         silent = 1.0 - self._delivery_ratio * (np.cumsum(at_least) - at_least)

@@ -81,7 +81,7 @@ def toml_of(fitted: Fit) -> str:
     if len(fitted.links) == 1:
         (settings,) = fitted.links.values()
         return "\n".join(["# In [links.radio], a [[link]] or a [[channel]]:", *_assignments(settings), ""])
-    lines = ["# In a [[channel]]. Each receiver is the device that stands for a gateway."]
+    lines = ["# In a [[channel]], with the names of your devices:"]
     if fitted.common:
         best = min(each["loss_ratio"] for each in fitted.links.values())
         lines.append(f"loss_ratio = {best}  # for downlinks, which the log does not show: the best uplink's")

@@ -56,3 +56,8 @@ def test_intervals_cover_the_next_log_and_fades_are_not_drift():
     covered = [prediction(a).low <= b.mean() <= prediction(a).high for a, b in logs]
     assert 0.9 < np.mean(covered) < 0.99
     assert np.mean([drifts(a) for a, _ in logs]) < 0.08
+
+
+def test_a_gateway_that_heard_nothing_is_dead():
+    dead = {"loss_ratio": 1.0, "fade_s": 0.0}
+    assert fit(generated(FADES, dead, frames=500)).links["b"] == dead

@@ -1,0 +1,66 @@
+"""`birdhouse calibrate`, from a log to a run with the printed settings."""
+
+import json
+from pathlib import Path
+from random import Random
+
+import pytest
+from typer.testing import CliRunner
+
+import birdhouse
+from birdhouse.cli.app import app
+
+SPEC = """
+duration_s = 1500
+architectures = ["unconfirmed"]
+network = { shape = "custom", birdhouses = 1, relays = 1, sink_at = ["hub", "relay1"] }
+sensor = [{ kind = "temperature", period_s = 1 }]
+[[channel]]
+name = "air"
+profile = "lorawan-sf7"
+members = ["hub", "relay1", "cam1"]
+duty_cycle_ratio = 1
+"""
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def test_a_run_with_the_printed_settings_reproduces_the_log():
+    rng = Random(1)
+    sent = [n for n in range(3000) if rng.random() < 0.6]
+    rows = [
+        f"{n},{n},{name}" for n in sent for name, ratio in (("a", 0.9), ("b", 0.5)) if rng.random() < ratio
+    ]
+    Path("up.csv").write_text("\n".join(["time,fcnt,gateway", *rows]))
+    result = CliRunner().invoke(app, ["calibrate", "up.csv"])
+    Path("site.toml").write_text(SPEC + result.stdout)
+    run = birdhouse.run("site.toml", fabric="simulation", report=False)
+    ratios = {each.gateway: each.ratio for each in run.summary.reception}
+    assert ratios == pytest.approx({"hub": 0.54, "relay1": 0.3, "*": 0.57}, abs=0.04)
+    assert "Gaps, combined" in Path("up-calibration.svg").read_text(encoding="utf-8")
+
+
+def test_reports_drift():
+    Path("log").write_text("\n".join(str(n) for n in range(400) if n % (2 if n < 200 else 10) != 1))
+    result = CliRunner().invoke(app, ["calibrate", "log", "--period", "1", "--json", "--strict"])
+    found = json.loads(result.stdout)
+    assert (result.exit_code, [each["code"] for each in found["diagnostics"]]) == (3, ["link-drift"])
+    assert found["receivers"][0]["halves"] == [0.5, 0.9]
+
+
+def test_a_log_without_loss_still_has_an_interval():
+    Path("log").write_text("\n".join(map(str, range(300))))
+    result = birdhouse.calibrate("log", period_s=1, chart="chart.png")
+    assert result.links == {"link": {"loss_ratio": 0, "fade_s": 0}}
+    assert result.receivers[0].prediction.low == pytest.approx(0.99, abs=0.003)
+    assert "300 frames" in result._repr_html_()
+
+
+def test_one_long_gap_is_reported_as_weak_evidence():
+    Path("log").write_text("\n".join(map(str, [*range(5000), *range(10_000, 15_000)])))
+    result = birdhouse.calibrate("log", period_s=1)
+    assert [each.code for each in result.diagnostics] == ["few-gaps"]
+    assert 2500 < result.links["link"]["fade_s"] <= 15_000
