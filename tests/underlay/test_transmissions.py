@@ -14,7 +14,7 @@ from underlay.routes import Router, shortest_paths
 from underlay.routing import Routing
 from underlay.simulation import World
 
-WIFI, LORA = 'profile = "wifi-good"', 'profile = "lora-sf9"'
+WIFI, LORA = 'profile = "wifi-good", signal = {}', 'profile = "lora-sf9", signal.exponent = 2.08'
 
 
 def spec_text(channel, place, halfway_m):
@@ -24,7 +24,7 @@ def spec_text(channel, place, halfway_m):
     route_convergence_s = 1
     network = {{ shape = "custom", birdhouses = 2, relays = 0 }}
     link = [{{ between = ["hub", "sink"] }}]
-    channel = [{{ name = "air", members = ["hub", "cam*"], signal = {{}}, {channel} }}]
+    channel = [{{ name = "air", members = ["hub", "cam*"], {channel} }}]
     sensor = [{{ kind = "temperature", period_s = 5, devices = "cam1" }}]
     device = [
         {{ devices = "hub", position_m = [0, 0] }},

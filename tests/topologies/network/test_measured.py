@@ -147,6 +147,15 @@ def test_repeated_rows_of_a_spreadsheet_are_averaged(tmp_path):
     assert ratios(tmp_path, table) == {("cam1", "hub"): (0.25,), ("hub", "cam1"): (0.25,)}
 
 
+@pytest.mark.parametrize(
+    ("column", "first", "second"),
+    [("time_ms", 0, 135_000), ("Time (min)", 1, 3.25), ("date", 45000, 45000.0015625)],
+)
+def test_times_in_other_units(tmp_path, column, first, second):
+    table = f"{column},src,dst,pdr\n{second},cam1,hub,0\n{first},cam1,hub,1\n"
+    assert topology(tmp_path, table).network.measured[0][2].times_s == (0, 135)
+
+
 def test_an_explicit_channel_has_only_the_surveyed_pairs(tmp_path):
     more = "channel = [{ name = 'air', profile = '802.15.4', members = ['hub', 'cam*'] }]"
     (channel,) = topology(tmp_path, PDR + "cam2,hub,1\n", more=more).network.channels

@@ -28,7 +28,7 @@ _LABELS = ("label", "Label", "LinkLabel", "Edge Label", "edgelabel")
 _WHOLE_LINK = ("profile", "down_rate_kbps", *(name for name, key in LINK_KEYS.items() if key.symmetric))
 _LIKE_A_VALUE = re.compile(
     r"bandw|throughput|capacity|speed|delay|latenc|jitter|loss|queue|reliab|error|[kmg]bps|^per$"
-    r"|(?<![a-z])(bw|rate|rtt|ber|fer|plr|mtu|pdr|prr|etx|owd|ping|ms)(?![a-z])",
+    r"|(?<![a-z])(bw|rate|rtt|ber|fer|plr|mtu|pdr|prr|rssi|etx|owd|ping|ms)(?![a-z])",
     re.IGNORECASE,
 )
 

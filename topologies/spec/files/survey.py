@@ -55,6 +55,10 @@ def take_samples(graph: FileGraph, settings: SurveySettings) -> dict[Hop, tuple[
     _direct_opposite_edges(graph)
     if blank := [f"{e.a} - {e.b}" for e in graph.edges if (e.a, e.b) not in rows and (e.b, e.a) not in rows]:
         graph.report(rules.VALUE_MISSING, "links without a measurement keep their usual loss", subjects=blank)
+    if "time" not in survey.columns and (again := [f"{a} to {b}" for a, b in rows if len(rows[a, b]) > 1]):
+        graph.report(
+            rules.VALUE_MISSING, "there is no column time_s, so repeated rows are averaged", "", again
+        )
     first_s = min(each[0].time_s for each in rows.values())
     span_s = max(each[-1].time_s for each in rows.values()) - first_s
     if settings.start_s > span_s:

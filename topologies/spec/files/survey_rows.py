@@ -16,9 +16,12 @@ MISSING = ("", "-", "na", "n/a", "#n/a", "nan", "null", "none")
 _COLUMNS = {
     "delivery": r"(mean|avg)?(pdr|prr|(packet)?(delivery|reception))(ratio|rate)?(%|pct|percent)?",
     "signal": r"(mean|avg)?(rssi|signal(strength)?)(dbm)?",
-    "time": r"(time|timestamp|datetime|date)(s|utc)?",
+    "time": r"(time|timestamp|datetime|date)(ms|s|min|h|utc)?",
     "channel": r"channel",
 }
+_UNITS_S = {"ms": 1e-3, "min": 60.0, "h": 3600.0}
+_SERIAL_DAYS = 30_000, 60_000
+"""The years 1982 to 2064, as spreadsheets count them."""
 
 
 class Row(NamedTuple):
@@ -40,10 +43,10 @@ class Survey:
         self.rows: dict[tuple[str, str], list[Row]] = {}
         self.columns = _columns(names)
         self._names = names
-        delivery = names[self.columns["delivery"]] if "delivery" in self.columns else ""
+        named = {kind: names[at] for kind, at in self.columns.items()}
         self._parsers: dict[str, Callable[[str], float]] = {
-            "time": cache(_time_s),
-            "delivery": cache(partial(_delivery_ratio, delivery)),
+            "time": cache(partial(_time_s, _key(named.get("time", "")))),
+            "delivery": cache(partial(_delivery_ratio, named.get("delivery", ""))),
             "signal": cache(_signal_dbm),
             "channel": cache(_channel),
         }
@@ -69,14 +72,24 @@ def is_loss(name: str) -> bool:
     return bool((meaning := meaning_of(name)) and meaning.key == "loss_ratio")
 
 
+def _key(name: str) -> str:
+    return re.sub(r"[^\w%]|_", "", name.lower())
+
+
 def _columns(names: Sequence[str]) -> dict[str, int]:
-    """A loss alone is an ordinary link value. Beside a time or a signal it is a measurement."""
-    keys = [re.sub(r"[^\w%]|_", "", name.lower()) for name in names]
+    """A loss alone is an ordinary link value. Beside a time or a signal it is a measurement.
+
+    A table with rates or delays describes its links itself, so it is a survey only with a delivery ratio.
+    """
+    keys = list(map(_key, names))
     found = {
         kind: matches
         for kind, pattern in _COLUMNS.items()
         if (matches := [at for at, key in enumerate(keys) if re.fullmatch(pattern, key)])
     }
+    quantities = {meaning.key for name in names if (meaning := meaning_of(name))}
+    if "delivery" not in found and quantities & {"rate_kbps", "delay_ms"}:
+        return {}
     if found.keys() & {"time", "signal"} and (losses := [at for at, n in enumerate(names) if is_loss(n)]):
         found.setdefault("delivery", losses)
     if not found.keys() & {"delivery", "signal"}:
@@ -109,13 +122,16 @@ def _signal_dbm(cell: str) -> float:
     return signal_dbm
 
 
-def _time_s(cell: str) -> float:
+def _time_s(key: str, cell: str) -> float:
     if re.fullmatch(r"[1-9]\d{0,2},\d{3}", cell):
         raise ValueError(f"{cell!r} is ambiguous: use a decimal point and no thousands separator")
     try:
         time_s = number_of(cell.replace(",", "."))
     except ValueError:
         return parse_iso(cell, UTC).timestamp()
+    if key.startswith("date") and _SERIAL_DAYS[0] < time_s < _SERIAL_DAYS[1]:
+        return round(time_s * 86_400, 3)
+    time_s *= next((scale for unit, scale in _UNITS_S.items() if key.endswith(unit)), 1.0)
     if not 0 <= time_s < 1e11:
         raise ValueError(f"{cell!r} is not a time in seconds")
     return time_s
