@@ -70,16 +70,21 @@ def survivors(
     component = _components(manifest, since, silent)
     # Several gateways count as one receiver, which survives if any of them does.
     receivers = [
-        {
-            component[each]
-            for each in (sorted(manifest.sinks) if name == manifest.sink else [name])
-            if each in component
-        }
+        frozenset[str]().union(
+            *(
+                component.get(each, ())
+                for each in (sorted(manifest.sinks) if name == manifest.sink else [name])
+            )
+        )
         for name in pairs.subscribers
     ]
     rows = np.array([made.t_s >= since_s and made.source not in since for made in pairs.made], dtype=bool)
     left = pairs.where(rows, np.array([bool(each) for each in receivers], dtype=bool))
-    receivers_in = Counter(each for components in receivers for each in sorted(components))
+    alike = Counter(receivers)
+    receivers_in = {
+        own: sum(count for theirs, count in alike.items() if not own.isdisjoint(theirs))
+        for own in dict.fromkeys(component.values())
+    }
     subscribers = set(left.subscribers)
     reachable = sum(
         receivers_in[component[made.source]] - (made.source in subscribers)
@@ -124,8 +129,12 @@ def _ratio(pairs: Pairs) -> float:
 
 def _components(
     manifest: Manifest, failed: Collection[str], silent: Collection[tuple[str, str]]
-) -> dict[str, str]:
-    """For each surviving device, one device that names its connected component."""
+) -> dict[str, frozenset[str]]:
+    """Each survivor's connected components, each named by a device. Devices that share one have a path.
+
+    A leaf belongs to those of all its neighbours, but does not join them.
+    """
+    leaves = dict.fromkeys(each.name for each in manifest.devices if not each.forwards)
     peers: defaultdict[str, list[str]] = defaultdict(list)
     for link in manifest.links:
         if (min(link.a, link.b), max(link.a, link.b)) not in silent:
@@ -136,7 +145,11 @@ def _components(
         stack = [root]
         while stack:
             device = stack.pop()
-            if device not in component and device not in failed:
+            if device not in component and device not in failed and device not in leaves:
                 component[device] = root
                 stack += peers[device]
-    return component
+    found = {device: frozenset([root]) for device, root in component.items()}
+    for leaf in (each for each in leaves if each not in failed):
+        alive = (peer for peer in (leaf, *peers[leaf]) if peer not in failed)
+        found[leaf] = frozenset(component.get(peer) or " ".join(sorted((leaf, peer))) for peer in alive)
+    return found

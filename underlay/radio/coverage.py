@@ -57,18 +57,19 @@ class Coverage:
 
     def contacts(self, a: str, b: str, until_s: float) -> Iterator[Interval]:
         """The periods from time 0 on in which two devices are in range, split at their way-points."""
-        return self._periods_within(self.range_m(a, b), a, b, until_s)
+        if self.tracks[a].moves or self.tracks[b].moves:
+            yield from self._periods_within(self.range_m(a, b), a, b, until_s)
+        elif self.ever_reaches(a, b, until_s) or (not self._symmetric and self.ever_reaches(b, a, until_s)):
+            yield 0.0, until_s
 
     def ever_reaches(self, sender: str, hearer: str, until_s: float) -> bool:
         """Whether there is a contact in this direction."""
+        if not (self.tracks[sender].moves or self.tracks[hearer].moves):
+            return self.model.audible(self.signal_dbm(sender, hearer, 0.0))
         return any(self._periods_within(self.reach_m(sender, hearer), sender, hearer, until_s))
 
     def _periods_within(self, range_m: float, a: str, b: str, until_s: float) -> Iterator[Interval]:
         one, other = self.tracks[a], self.tracks[b]
-        if not one.moves and not other.moves:
-            if dist(one.points_m[0], other.points_m[0]) <= range_m:
-                yield 0.0, until_s
-            return
 
         def offset_m(time_s: float) -> Point:
             (xa, ya), (xb, yb) = one.position_m(time_s), other.position_m(time_s)

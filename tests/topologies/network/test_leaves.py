@@ -78,6 +78,7 @@ def test_a_leaf_delivers_only_its_own_observations(tmp_path, architecture, mediu
             tmp_path / str(forwards), DETOUR + medium, architecture, {"device.0.forwards": forwards}
         )
         assert summary.row["scheduled_ratio"] == summary.survivors.reachable_ratio == ratio
+    assert summary.survivors.reason == "cam2 was down"
 
 
 @pytest.mark.parametrize("medium", [LINKS, CHANNEL], ids=["links", "channel"])

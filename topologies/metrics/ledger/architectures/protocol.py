@@ -237,7 +237,11 @@ class ProtocolJourneys(Journeys):
         if track is None or arrived_s < inf or (self.trace.sightings.opaque and not track.held_s):
             return Stop()
 
+        ends = min(track.reached_s, key=track.reached_s.__getitem__), *self.targets(receiver)
+
         def distance(device: str) -> float:
+            if device in self.ways.reachability.leaves and device not in ends:
+                return inf  # Its copy leads nowhere.
             return min(self._hops_to(target).get(device, inf) for target in self.targets(receiver))
 
         holder = min(track.reached_s, key=distance)
