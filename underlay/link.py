@@ -20,7 +20,7 @@ import msgspec
 
 from underlay.loss import LossProcess as LossProcess  # noqa: PLC0414 (released under this name)
 from underlay.loss import arrival_ratio, loss_process
-from underlay.radio.measured import Series
+from underlay.measured import Series
 
 LOST = -1.0
 """In place of an arrival time: the packet was transmitted and lost."""

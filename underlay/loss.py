@@ -11,11 +11,9 @@ from hashlib import blake2b
 from math import exp, expm1, floor, inf, log, log1p
 from random import Random
 from struct import Struct
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
-if TYPE_CHECKING:
-    from underlay.link import LinkSpec
-    from underlay.radio.measured import Series
+from underlay.measured import Series
 
 OUTAGE_SCALES = (1, 4, 16, 64, 256, 1024)
 """The relative mean durations of the layers that outages consist of."""
@@ -28,20 +26,46 @@ _ONSETS_PER_CELL = 2.0
 _NEGLIGIBLE_RATIO = 1e-12
 
 
+class LossSpec(Protocol):
+    """The part of `underlay.link.LinkSpec` that describes loss."""
+
+    @property
+    def loss_ratio(self) -> float: ...
+    @property
+    def burst_frames(self) -> float: ...
+    @property
+    def fade_s(self) -> float: ...
+    @property
+    def outage_ratio(self) -> float: ...
+    @property
+    def outage_s(self) -> float: ...
+    @property
+    def outage_shape(self) -> float: ...
+    @property
+    def fragment_interval_s(self) -> float: ...
+    @property
+    def fades(self) -> bool: ...
+    @property
+    def measured(self) -> Series | None: ...
+
+
 class Loss(Protocol):
     def lost(self, fragments: int, time_s: float) -> bool:
         """Whether a packet loses any of its fragments. The last one ends at `time_s`."""
 
 
-def loss_process(spec: LinkSpec, rng: Random, key: str | None = None) -> Loss | None:
+def loss_process(spec: LossSpec, rng: Random, key: str | None = None) -> Loss | None:
     """The loss of one direction, or None if it has none.
 
     Args:
         rng: decides independent losses and bursts of frames.
         key: names the run and the direction, and decides fades and outages. By default it is drawn.
     """
-    if spec.measured is not None:
-        return MeasuredLoss(spec.measured, rng, loss_process(spec.changed({"measured": None}), rng, key))
+    modelled = _modelled_loss(spec, rng, key)
+    return modelled if spec.measured is None else MeasuredLoss(spec.measured, rng, modelled)
+
+
+def _modelled_loss(spec: LossSpec, rng: Random, key: str | None) -> Loss | None:
     if not spec.loss_ratio:
         return None
     if spec.loss_ratio >= 1.0 or not (spec.fades or spec.outage_ratio):
@@ -60,7 +84,7 @@ def remaining_ratio(total_ratio: float, part_ratio: float) -> float:
     return (total_ratio - part_ratio) / (1.0 - part_ratio) if part_ratio < 1.0 else 0.0
 
 
-def arrival_ratio(spec: LinkSpec, fragments: int) -> float:
+def arrival_ratio(spec: LossSpec, fragments: int) -> float:
     """The probability that so many consecutive fragments all arrive."""
     if fragments == 1 or spec.loss_ratio >= 1.0:
         return 1.0 - spec.loss_ratio
@@ -70,7 +94,7 @@ def arrival_ratio(spec: LinkSpec, fragments: int) -> float:
     return (1.0 - spec.loss_ratio) * stay ** (fragments - 1)
 
 
-def layers_of(spec: LinkSpec) -> list[tuple[float, float]]:
+def layers_of(spec: LossSpec) -> list[tuple[float, float]]:
     """Fades and outages as independent two-state processes: each one's share of time and mean duration.
 
     Fades are one layer. Measured outages are heavy-tailed: most are short, and a few last a hundred times as
@@ -207,7 +231,7 @@ class CommonLoss:
 
     __slots__ = ("_loss", "_lost", "_packet")
 
-    def __init__(self, spec: LinkSpec, key: str) -> None:
+    def __init__(self, spec: LossSpec, key: str) -> None:
         self._loss = loss_process(spec, Random(key), key)
         self._packet = 0, 0.0
         self._lost = False
@@ -276,7 +300,7 @@ def _log_of_staying(probability_to_go: float) -> float:
     return log1p(-probability_to_go) if probability_to_go < 1.0 else -inf
 
 
-def _frame_loss_ratio(spec: LinkSpec) -> float:
+def _frame_loss_ratio(spec: LossSpec) -> float:
     """The loss that is decided frame by frame, outside fades and outages."""
     return 0.0 if spec.fades else remaining_ratio(spec.loss_ratio, spec.loss_ratio * spec.outage_ratio)
 
