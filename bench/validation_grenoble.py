@@ -44,6 +44,7 @@ def replayed(k7: Path, channel: int = 11) -> list[LinkDelivery]:
     duration_s = round(longest[-1][0] * len(longest) / (len(longest) - 1))
     spec = {
         "duration_s": duration_s,
+        "ignore": ["neighbour-detour"],
         "network": {"shape": "file", "file": str(k7.absolute()), "survey": {"channel": channel}},
         "links": {"radio": {"profile": "802.15.4", "shared": True}},
         "sensor": [{"kind": "temperature", "period_s": duration_s / 2}],

@@ -14,9 +14,9 @@ from underlay.clock import DeviceClock
 from underlay.device_usage import Drive
 from underlay.energy import Radio
 from underlay.link import LinkSpec
+from underlay.measured import MeasuredHops
 from underlay.radio.access_rules import Access
 from underlay.radio.coverage import Coverage
-from underlay.radio.measured import MeasuredHops
 from underlay.radio.motion import Track
 from underlay.radio.path_loss import SignalModel
 

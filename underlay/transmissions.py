@@ -15,10 +15,10 @@ from math import ceil, dist, inf
 import msgspec
 
 from underlay.faults.verb import Pair
+from underlay.measured import Series
 from underlay.network import Channel, Link, Network
 from underlay.radio.access_rules import DB_PER_FACTOR
 from underlay.radio.coverage import Coverage
-from underlay.radio.measured import Series
 from underlay.routes import hop_weight
 
 TRANSMISSIONS_MAX = 1000.0

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from topologies.network.access import with_access
+from topologies.network.access import with_access, with_radio_backhaul
 from topologies.network.channel_loss import with_losses
 from topologies.network.file_links import edge_settings, from_file, with_profile
 from topologies.network.measured import measured_channel, measured_link, without_unheard_pairs
@@ -60,7 +60,7 @@ def build_links(
     links, class_channels = _links(spec, edges, names, folder, origins)
     channels += class_channels
     _check_names(spec, class_channels)
-    return links, channels
+    return links, with_radio_backhaul(channels, links, spec.channel)
 
 
 def link_specs(settings: LinkSettings, key: str, folder: Path = Path()) -> tuple[LinkSpec, LinkSpec]:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from underlay.access.air import Air, Transmission
+from underlay.measured import MeasuredHops
 from underlay.radio.access_rules import Access
-from underlay.radio.measured import MeasuredHops
 
 
 class MeasuredAir(Air):

@@ -38,7 +38,7 @@ SPECS = [
     architectures = ["star", "caching", "gossip", "unconfirmed", "mine"]
     variant.mine = { of = "star" }
     storage = { kind = "sharded", hosts = 3 }
-    link = [{ between = ["cam1", "cam2"] }]
+    link = [{ between = ["cam1", "cam2"], down = {} }]
     channel = [{ name = "air", members = ["cam3", "cam4"], profile = "802.15.4" }]
     sensor = [{ kind = "temperature", period_s = 1 }]
     traffic = [{ source = "cam1", target = "hub", rate_kbps = 1 }]
