@@ -82,7 +82,7 @@ def _default_loss(spec: Spec, network: Network) -> Iterator[Diagnostic]:
     """A user who sets the radios' rate or delay may not expect the default profile's loss."""
     radio, default = spec.links.radio, RadioLinks().profile
     media = [*(link.profile for link in network.links), *(channel.profile for channel in network.channels)]
-    customized = radio.given().keys() & {"rate_kbps", "delay_ms"}
+    customized = not network.measured and radio.given().keys() & {"rate_kbps", "delay_ms"}
     if radio.profile == default and default in media and customized and "loss_ratio" not in radio.given():
         message = f"not set, so the {link_profile(default).loss_ratio:.0%} frame loss of {default} applies"
         yield rules.DEFAULT_LOSS(message, key="links.radio.loss_ratio")

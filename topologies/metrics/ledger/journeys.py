@@ -17,6 +17,7 @@ from gateway.delivery.spool import OVER_SHARE
 from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, Finding, by_fault
 from topologies.metrics.ledger.flows import STEADY_RUN, Case
 from topologies.metrics.ledger.obstacles import Blockage, Obstacles, blocks
+from topologies.metrics.ledger.reachability import mean_loss_ratio
 from topologies.metrics.ledger.suspects import CUTTING_FAULTS, stops
 from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
 from topologies.metrics.outages import Outage
@@ -202,7 +203,7 @@ class Journeys:
             return None
         ended_s = max(each.until(inf) for each in finding.faults)
         never_works = not case.flow.ever_on_time and ended_s < case.flow.made_s[-1]
-        lossy = {hop: link for hop, link in way.hops.items() if link.loss_ratio >= HEAVY_LOSS_RATIO}
+        lossy = {hop: link for hop, link in way.hops.items() if mean_loss_ratio(link) >= HEAVY_LOSS_RATIO}
         if not lossy or not (never_works or ended_s < case.made_s):
             return None
         end_s = self.trace.manifest.duration_s

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.causes import Finding, by_fault
 from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.reachability import mean_loss_ratio
 from topologies.metrics.ledger.resources import Resource
 from topologies.metrics.ledger.suspects import CUTS, Timeline, stops
 from topologies.metrics.ledger.ways import Leg, Way, Ways
@@ -149,7 +150,7 @@ class Obstacles:
         for outage in (each for line in way.timelines for each in line.during(start_s, end_s)):
             if isinstance(verb := self._ways.suspects.verb(outage), CorruptFrames):
                 # Beside a link that loses twice as much by itself, the fault is not the main cause.
-                if 2 * verb.ratio >= max((hop.loss_ratio for hop in way.hops.values()), default=0.0):
+                if 2 * verb.ratio >= max(map(mean_loss_ratio, way.hops.values()), default=0.0):
                     return by_fault(outage)
             elif 0 < self._added_s(way, outage) >= least_s:
                 return by_fault(outage)
@@ -202,8 +203,12 @@ class Obstacles:
             return Finding("collisions", source, keys=("sensor.period_s", f"{table}.access", *lossy))
         for outage in self._ways.suspects.at(hop).during(start_s, end_s):
             verb = self._ways.suspects.verb(outage)
-            if isinstance(verb, Degrade) and verb.changes.get("loss_ratio", 0.0) > 2 * hops[hop].loss_ratio:
+            if isinstance(verb, Degrade) and verb.changes.get("loss_ratio", 0.0) > 2 * mean_loss_ratio(
+                hops[hop]
+            ):
                 return by_fault(outage)
+        if hops[hop].measured_loss:
+            return Finding("air", f"{source} → {target}", keys=("network.file",))
         key = "loss_ratio" if hops[hop].loss_ratio or not hops[hop].channel else "signal.tx_power_dbm"
         return Finding("air", f"{source} → {target}", keys=(f"{table}.{key}",))
 

@@ -250,6 +250,8 @@ def media_of(manifest: Manifest) -> dict[Pair, LinkInfo]:
         back = link
         if link.back is not None:
             back = replace(link, rate_kbps=link.back[0], delay_ms=link.back[1], loss_ratio=link.back[2])
+        if link.measured_loss is not None:
+            back = replace(back, measured_loss=link.measured_loss[::-1])
         for hop, medium in (((link.a, link.b), link), ((link.b, link.a), back)):
             if hop not in found or hop_weight(spec_of(medium)) < hop_weight(spec_of(found[hop])):
                 found[hop] = medium
@@ -265,6 +267,11 @@ def network_of(manifest: Manifest) -> Network:
     )
     links = (Link(a, b, spec_of(media[a, b]), spec_of(media[b, a])) for a, b in media if a < b)
     return Network(devices, tuple(links))
+
+
+def mean_loss_ratio(medium: LinkInfo) -> float:
+    """The loss of a hop of `media_of`, whether it was set or measured."""
+    return max(medium.loss_ratio, medium.measured_loss[0]) if medium.measured_loss else medium.loss_ratio
 
 
 def spec_of(medium: LinkInfo) -> LinkSpec:
