@@ -7,7 +7,7 @@ from typing import Any
 from underlay.emulation.mininet import upstream
 
 
-class Docker(upstream.Host):  # type: ignore[misc]
+class Docker(upstream.Host):
     def start(self, *_: Any, **__: Any) -> None:
         """The image is not run."""
 
@@ -18,7 +18,7 @@ class Docker(upstream.Host):  # type: ignore[misc]
     updateCpuLimit = updateMemoryLimit = update_resources
 
 
-class Containernet(upstream.Mininet):  # type: ignore[misc]
+class Containernet(upstream.Mininet):
     def __init__(self, *args: Any, dimage: str = "", **options: Any) -> None:
         super().__init__(*args, **options)
 

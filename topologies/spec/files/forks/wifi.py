@@ -85,15 +85,15 @@ class _Radio:
     setMeshMode = setOCBMode = setAdhocMode
 
 
-class Station(_Radio, upstream.Host):  # type: ignore[misc]
+class Station(_Radio, upstream.Host):
     pass
 
 
-class AccessPoint(_Radio, upstream.Switch):  # type: ignore[misc]
+class AccessPoint(_Radio, upstream.Switch):
     start = dpctl = _skip
 
 
-class WifiTopo(upstream.Topo):  # type: ignore[misc]
+class WifiTopo(upstream.Topo):
     def addStation(self, name: str, **params: Any) -> Any:
         return self.addHost(name, **{"cls": Station} | params)
 
@@ -101,7 +101,7 @@ class WifiTopo(upstream.Topo):  # type: ignore[misc]
         return self.addSwitch(name, **{"cls": AccessPoint} | params)
 
 
-class WifiNet(upstream.Mininet):  # type: ignore[misc]
+class WifiNet(upstream.Mininet):
     def __init__(self, **options: Any) -> None:
         self.wifi_options = options
         super().__init__(

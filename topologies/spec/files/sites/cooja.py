@@ -43,7 +43,7 @@ def _motes(root: Element) -> Iterator[tuple[Element, str]]:
     """Each mote with the name of its firmware. Newer files nest motes in their type."""
     names = {}
     for kind in root.iterfind("simulation/motetype"):
-        source = kind.findtext("source") or kind.findtext("contikiapp") or kind.findtext("firmware", "")
+        source = kind.findtext("source") or kind.findtext("contikiapp") or kind.findtext("firmware") or ""
         name = names[kind.findtext("identifier", "").strip()] = re.split(r"[/\\]", source.strip())[-1]
         yield from ((mote, name) for mote in kind.iterfind("mote"))
     for mote in root.iterfind("simulation/mote"):
