@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from itertools import combinations
 from math import inf
 
 from msgspec.structs import replace
 
 from topologies.network.roles import Roles
+from topologies.spec.graph import hops_from
 from topologies.spec.model import ChannelSettings, ExplicitChannel
 from topologies.spec.profiles import LinkProfile, link_profile
 from underlay.errors import InputError
 from underlay.link import LinkSpec
-from underlay.network import Channel
+from underlay.network import Channel, Link
 from underlay.radio.access_rules import FREQUENCIES, STANDARDS, Access, Spreading
 
 _APPLIES_TO = {
@@ -54,6 +57,23 @@ def with_access(channel: Channel, settings: ChannelSettings, names: Roles, key: 
     )
     spec = _without_access_delay(channel.spec, settings, profile) if csma else channel.spec
     return replace(channel, spec=spec, access=access)
+
+
+def with_radio_backhaul(
+    channels: Sequence[Channel], links: Sequence[Link], tables: Sequence[ExplicitChannel]
+) -> list[Channel]:
+    """Gateways that no backhaul joins become neighbours on their channel, so that they relay over the air."""
+    implied = {table.name for table in tables if not table.pairs}
+    found = list(channels)
+    for n, channel in enumerate(channels):
+        if channel.end_devices and channel.name in implied and not channel.measured:
+            ends = set(channel.end_devices)
+            edges = [(link.a, link.b) for link in links]
+            edges += [pair for other in channels if other is not channel for pair in other.pairs]
+            reached = {each: hops_from(edges, each, ends) for each in channel.members if each not in ends}
+            apart = ((a, b) for a, b in combinations(reached, 2) if b not in reached[a])
+            found[n] = replace(channel, pairs=(*channel.pairs, *apart))
+    return found
 
 
 def is_lorawan(profile: str) -> bool:

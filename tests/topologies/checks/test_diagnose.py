@@ -104,7 +104,8 @@ def test_gossip_control_load_is_two_messages_per_announcement():
 
 def test_fragment_loss_follows_the_burst_model():
     """1,080 bytes are 12 fragments, and 15 % of fragments are lost in bursts of three."""
-    loss = found(LOSSY_PICTURES | GOSSIP | {"gossip.part_bytes": 1024})["fragment-loss"]
+    bursts = {"links.radio.burst_frames": 3}
+    loss = found(LOSSY_PICTURES | GOSSIP | {"gossip.part_bytes": 1024} | bursts)["fragment-loss"]
     assert loss.magnitude == pytest.approx(0.56, abs=0.005)
 
 

@@ -94,6 +94,11 @@ def test_a_failed_gateway_loses_nothing_that_another_received(site, fault, acces
     assert run(site, settings | {"channel.0.end_devices": []}, name="mesh").summary.delivery.ratio < 0.5
 
 
+def test_gateways_without_a_backhaul_relay_what_the_hub_missed(site):
+    summary = run(site, {"network.shape": "custom", "network.sink_at": ["hub"]}).summary
+    assert summary.delivery.ratio == pytest.approx(0.5 + 0.5 * 0.75 * 0.5, abs=0.04)
+
+
 def test_only_one_gateway_sends_a_packet_on_to_another_end_device(site):
     pairs = [[device, gateway] for device in ("cam1", "cam2") for gateway in ("hub", "relay1", "relay2")]
     settings = {"network.birdhouses": 2, "channel.0.pairs": pairs, "subscribers": "all"}

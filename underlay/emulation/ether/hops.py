@@ -151,6 +151,7 @@ class SharedChannel:
         duplicates: Duplicates,
     ) -> None:
         self.duplicates = duplicates
+        self.gateways: Gateways | None = None
         self._agenda = agenda
         self._coverage = network.coverage(channel, seed)
         self._seed = seed
@@ -178,7 +179,7 @@ class SharedChannel:
 
     def _use(self, model: ChannelModel | ContendedChannel) -> None:
         self.model = model
-        self.gateways: Gateways | None = None
+        self.gateways = None
         for transmitter in self.transmitters:
             transmitter.restart()
         for hop in self.hops:
