@@ -26,11 +26,17 @@ def _waits_for_routes(books: Books) -> bool:
     ends = [*((source, sink) for source in schedule.due), *schedule.traffic]
     ends += [(clients.device, host) for clients in schedule.clients for host in schedule.replicas]
     route = books.accounts.ways.reachability.route
+    through: dict[str, list[tuple[str, str]]] = {}
+    for pair in ends if books.outages else ():
+        for device in route(*pair, -inf) or pair:
+            through.setdefault(device, []).append(pair)
     for outage in books.outages:
         if outage.kind == "handover":  # roaming installs its routes at once
             continue
         returns = DEFAULT_REPAIR_S < outage.until(inf) - outage.start_s < inf
-        for source, target in ends:
+        for source, target in dict.fromkeys(
+            pair for each in outage.devices for pair in through.get(each, ())
+        ):
             during = route(source, target, outage.start_s + 1e-6)
             if (during or returns) and during != route(source, target, outage.start_s - 1e-6):
                 return True

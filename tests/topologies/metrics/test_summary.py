@@ -39,6 +39,7 @@ def test_every_field_is_documented() -> None:
         DOCS,
         DOCS.with_name("why.md"),
         DOCS.with_name("clients.md"),
+        DOCS.with_name("traffic.md"),
         DOCS.parent / "reference/figures.md",
     )
     text = "".join(page.read_text(encoding="utf-8") for page in pages)

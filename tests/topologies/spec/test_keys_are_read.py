@@ -23,7 +23,8 @@ from topologies.spec.reader import parse_spec
 
 ROOT = Path(__file__).parents[3]
 RECORDED_MODULES = {
-    f"topologies.spec.{name}" for name in ("model", "options", "shapes", "motion", "roaming", "clients")
+    f"topologies.spec.{name}"
+    for name in ("model", "options", "shapes", "motion", "roaming", "clients", "traffic")
 }
 RECORDED_MODULES |= {f"topologies.spec.architectures.{name}" for name in ("star", "caching", "gossip")}
 PASSED_ON = (GossipOptions, model.SignalSettings)

@@ -81,7 +81,8 @@ def _silent_sources(accounts: Accounts, ended_s: float) -> Iterator[Evidence]:
         if not since or heard_s.get(source, inf) > ended_s:
             continue
         legs = tuple(Leg(Host(source), Host(target)) for target in journeys.targets(sink))
-        lossy = any(each.loss_ratio > LOSS_RATIO_MAX for each in accounts.ways.at(legs, end_s).hops.values())
+        hops = accounts.ways.at(legs, end_s).hops.values()
+        lossy = any(max((each.loss_ratio, *(each.measured_loss or ()))) > LOSS_RATIO_MAX for each in hops)
         if not lossy and all(_unexplained(miss) for miss in since):
             yield Evidence(source, heard_s[source], end_s, "nothing arrived", labels(ranked_faults(found)))
 

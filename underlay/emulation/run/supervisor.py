@@ -155,7 +155,8 @@ class Supervisor:
         self._hops = hop_counts(routes)
         network = build_network(graph, self._options.emulator.link_class)
         try:
-            configure_unnumbered(network, self._addresses, route_table(network, routes, best_media(graph)))
+            table = route_table(network, routes, best_media(graph))
+            configure_unnumbered(network, self._addresses, table, graph.leaves)
             if self._plan.duration_s < inf:
                 silence_routers(network)
             assembly = Assembly(self._plan, self._layout, self._journal, self._addresses, lambda: self._hops)
