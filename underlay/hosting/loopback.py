@@ -6,11 +6,10 @@ are not replayed: clocks show Unix time, and each incarnation has a new random s
 
 from __future__ import annotations
 
-import asyncio
 import os
 import select
 import signal
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from ipaddress import IPv4Address
 from math import inf
@@ -22,10 +21,7 @@ from time import monotonic, time
 import msgspec
 
 from underlay.clock import DeviceClock
-from underlay.errors import InputError, RunFailed, unknown
-from underlay.faults import DiskFault, FailDisk, LoseDisk, RotDisk, SlowDisk, inverse_of
-from underlay.hosting.dilated_loop import new_loop
-from underlay.hosting.disks.opening import lose, rot
+from underlay.errors import RunFailed, unknown
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.logs import last_lines
 from underlay.hosting.preload import preload
@@ -36,12 +32,9 @@ from underlay.hosting.process import (
     Ready,
     Stop,
     fork_device,
-    open_driver,
     receive_message,
-    run_until_stopped,
     send_message,
 )
-from underlay.hosting.trace_file import open_trace
 from underlay.kernel.processes import wait_for_exit
 from underlay.kernel.sockets import require_loopback
 from underlay.plan import DevicePlan
@@ -109,27 +102,6 @@ def loopback_addresses(devices: Iterable[str], first: str = "127.0.1.1") -> dict
     return {device: str(IPv4Address(first) + n) for n, device in enumerate(devices)}
 
 
-def serve(site: Site, device: str, *, ready: Callable[[], None] = lambda: None) -> None:
-    """Run a device in this process until SIGTERM or SIGINT, calling `ready` once its ports are bound.
-
-    Raises a handler's exception, or OSError if a port is in use or the disk fails.
-    """
-    incarnation = site.next_incarnation(device)
-    with open_trace(incarnation) as trace, asyncio.Runner(loop_factory=new_loop) as runner:
-
-        async def main() -> None:
-            loop = asyncio.get_running_loop()
-            stopped = asyncio.Event()
-            for number in (signal.SIGTERM, signal.SIGINT):
-                loop.add_signal_handler(number, stopped.set)
-            driver = await open_driver(incarnation, trace)
-            driver.start(_zero_s(incarnation))
-            ready()
-            await run_until_stopped(driver, stopped)
-
-        runner.run(main())
-
-
 class Ended(msgspec.Struct, frozen=True):
     """A device whose process ended by itself."""
 
@@ -190,30 +162,9 @@ class LocalDevices:
         os.kill(process.pid, signal.SIGKILL)
         process.collect()
 
-    def pause(self, device: str) -> None:
-        """Suspend the device's process."""
-        os.kill(self.pid(device), signal.SIGSTOP)
-
-    def resume(self, device: str) -> None:
-        os.kill(self.pid(device), signal.SIGCONT)
-
-    def disturb_disk(self, fault: DiskFault) -> None:
-        """Apply a disk fault. `SlowDisk` and `FailDisk` need a running device, `LoseDisk` a stopped one."""
-        device, store = fault.device, self.site.store(fault.device)
-        match fault:
-            case SlowDisk():
-                send_message(
-                    self._running[device].channel,
-                    DiskState(fault.commit_s(nominal_ms=1.0) if inverse_of(fault) else 0.0),
-                )
-            case FailDisk():
-                send_message(self._running[device].channel, DiskState(fails=True))
-            case LoseDisk():
-                if device in self._running:
-                    raise InputError(f"{device} is running", hint="kill it before it loses its disk")
-                lose(store)
-            case RotDisk():
-                rot(store, SystemRandom().getrandbits(64))
+    def disturb_disk(self, device: str, state: DiskState) -> None:
+        """Slow down or fail the commits of a running device."""
+        send_message(self._running[device].channel, state)
 
     def stop(self, *devices: str) -> None:
         """Stop these devices (default: all), and kill any that take longer than `STOP_TIMEOUT_S`."""
@@ -248,12 +199,8 @@ class LocalDevices:
         message = receive_message(process.channel)
         if not isinstance(message, Ready):
             self.kill(device)
-            lines = last_lines(self.site.log(device))
-            reason = (
-                message.problem
-                if isinstance(message, Failed)
-                else (lines[-1] if lines else "it gave no error message")
-            )
+            lines = last_lines(self.site.log(device)) or ("it gave no error message",)
+            reason = message.problem if isinstance(message, Failed) else lines[-1]
             raise RunFailed(f"{device} does not start: {reason}")
 
 
@@ -264,7 +211,8 @@ class _Process:
         self.exit_fd, held = os.pipe()  # Only the child holds the other end, so its exit makes this readable.
         self.pid, self.channel = fork_device(incarnation, None, held)
         os.close(held)
-        self.zero_s = _zero_s(incarnation)
+        self.zero_s = monotonic() - (time() - incarnation.clock.read(0.0))
+        """The monotonic time of the device's t = 0. Using its ready time would skew the clocks."""
 
     def collect(self) -> int:
         """Wait for the exit, and return the status or the negated signal number."""
@@ -272,11 +220,6 @@ class _Process:
         os.close(self.exit_fd)
         self.channel.close()
         return status
-
-
-def _zero_s(incarnation: Incarnation) -> float:
-    """Return the monotonic time of the device's t = 0. Using its ready time would skew the clocks."""
-    return monotonic() - (time() - incarnation.clock.read(0.0))
 
 
 def _reported_error(channel: socket) -> tuple[str, ...]:

@@ -8,7 +8,7 @@ import os
 import socket
 import traceback
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 
 import msgspec
 
@@ -19,7 +19,7 @@ from underlay.hosting.disks.wear import WornOut
 from underlay.hosting.driver import Driver
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.preload import loaded
-from underlay.hosting.trace_file import open_trace
+from underlay.hosting.trace_file import trace_file
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.processes import (
     CLONE_NEWNET,
@@ -129,7 +129,7 @@ def receive_message(channel: socket.socket) -> FromDevice | None:
     return msgspec.msgpack.decode(data, type=FromDevice) if data else None
 
 
-async def open_driver(incarnation: Incarnation, trace: TraceFile | None) -> Driver:
+async def _open_driver(incarnation: Incarnation, trace: TraceFile | None) -> Driver:
     """Create and open a driver. Any unhandled exception in the running loop will fail it."""
     loop = asyncio.get_running_loop()
     driver = Driver(incarnation, loop, trace)
@@ -138,15 +138,6 @@ async def open_driver(incarnation: Incarnation, trace: TraceFile | None) -> Driv
     )
     await driver.open()
     return driver
-
-
-async def run_until_stopped(driver: Driver, stopped: asyncio.Event) -> None:
-    """Wait for `stopped` and close the driver, or raise the driver's failure."""
-    waiting = driver.loop.create_task(stopped.wait())
-    await asyncio.wait((waiting, driver.failure), return_when=asyncio.FIRST_COMPLETED)
-    if driver.failure.done():
-        driver.failure.result()
-    await driver.close()
 
 
 def _child(
@@ -165,7 +156,8 @@ def _child(
     runner = asyncio.Runner(loop_factory=new_loop)
     try:
         incarnation.store.parent.mkdir(parents=True, exist_ok=True)
-        with open_trace(incarnation) as trace:
+        path = incarnation.trace
+        with trace_file(path, incarnation.trace_bytes_max) if path else nullcontext() as trace:
             runner.run(_serve(incarnation, channel, trace))
     except Exception as error:
         with suppress(OSError):  # the disk may be full
@@ -184,7 +176,7 @@ def _cause(error: Exception) -> Cause:
 
 async def _serve(incarnation: Incarnation, channel: socket.socket, trace: TraceFile | None) -> None:
     shared = loaded()
-    driver = await open_driver(incarnation, trace)
+    driver = await _open_driver(incarnation, trace)
     driver.associate = lambda name, silent_s: send_message(channel, Associate(name, silent_s))
     gc.freeze()  # Scanning the start-up objects would cause pauses.
     stopped = asyncio.Event()
@@ -209,6 +201,10 @@ async def _serve(incarnation: Incarnation, channel: socket.socket, trace: TraceF
     driver.loop.add_reader(channel, listen)
     send_message(channel, Ready(sorted(loaded() - shared)))
     try:
-        await run_until_stopped(driver, stopped)
+        waiting = driver.loop.create_task(stopped.wait())
+        await asyncio.wait((waiting, driver.failure), return_when=asyncio.FIRST_COMPLETED)
+        if driver.failure.done():
+            driver.failure.result()  # raises the handler's exception
+        await driver.close()
     finally:
         driver.loop.remove_reader(channel)

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager, closing, nullcontext
+from contextlib import AbstractContextManager, closing
 from pathlib import Path
 
-from underlay.hosting.incarnation import Incarnation
 from underlay.trace import TraceFile
 
 
@@ -40,12 +39,6 @@ class RotatingFile:
 def rotated_path(path: Path) -> Path:
     """Return the path that a full file is renamed to."""
     return path.with_name(path.name + ".1")
-
-
-def open_trace(incarnation: Incarnation) -> AbstractContextManager[TraceFile | None]:
-    """Open the incarnation's trace file, or give None if it has none."""
-    path = incarnation.trace
-    return nullcontext() if path is None else trace_file(path, incarnation.trace_bytes_max)
 
 
 def trace_file(path: Path, bytes_max: int | None) -> AbstractContextManager[TraceFile]:

@@ -6,7 +6,7 @@ from kv import service
 from kv.service import scrubbing
 from kv.service.hosting import read_damage
 from tests.kv.service.running import PATIENCE_S, contents, do, running, until, write_backup
-from underlay.faults import FailDisk, SlowDisk
+from underlay.hosting.process import DiskState
 
 
 def all_vote(now):
@@ -18,9 +18,9 @@ def test_slow_and_failing_disks_lose_no_acknowledged_write(tmp_path):
     service.restore(write_backup(tmp_path / "file", []), folder)
     with running(folder) as hosts:
         for host in hosts.running:
-            hosts.disturb_disk(SlowDisk(host, commit_ms=20.0))
+            hosts.disturb_disk(host, DiskState(commit_s=0.02))
         count = do(folder, b"INCR", b"n")
-        hosts.disturb_disk(FailDisk("store1"))
+        hosts.disturb_disk("store1", DiskState(fails=True))
         while not (ended := hosts.ended(0.05)):
             count += 1
             assert do(folder, b"INCR", b"n") == count

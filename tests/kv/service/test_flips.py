@@ -1,6 +1,8 @@
 """Flipped bits on one of three real hosts: all keep running, and every acknowledged write stays."""
 
+import os
 import shutil
+import signal
 from random import Random
 
 import msgspec
@@ -72,10 +74,10 @@ def test_flips_before_a_start_and_while_serving(tmp_path, monkeypatch, seed):
         flip_somewhere(rng.choice(kinds[kind]), rng)
     with running(store.folder) as hosts:
         store.check(hosts)
-        hosts.pause(host.name)  # Or it might delete the file meanwhile.
+        os.kill(hosts.pid(host.name), signal.SIGSTOP)  # Or it might delete the file meanwhile.
         for table in files_by_kind(host).get(".sst", ()):
             flip_somewhere(table, rng)
-        hosts.resume(host.name)
+        os.kill(hosts.pid(host.name), signal.SIGCONT)
         store.check(hosts)
     assert not any(read_damage(store.folder / other) for other in HOSTS if other != host.name)
     shutil.rmtree(store.folder)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import select
 import signal
 import socket
 import struct
@@ -17,11 +16,12 @@ import msgspec
 import pytest
 
 from tests.underlay.emulation.lab import Broken, Echo, Framed, FramedAnswer
-from underlay.errors import InputError, RunFailed
-from underlay.faults import FailDisk, LoseDisk, RotDisk, SlowDisk
-from underlay.hosting.loopback import LocalDevices, Site, loopback_addresses, serve
+from underlay.errors import RunFailed
+from underlay.hosting.disks.opening import lose, rot
+from underlay.hosting.loopback import LocalDevices, Site, loopback_addresses
+from underlay.hosting.process import DiskState
 from underlay.hosting.streams import Hello
-from underlay.kernel.processes import Identity, default_signals, run_to_end
+from underlay.kernel.processes import Identity
 from underlay.messages import Message
 from underlay.node import Context, Node
 from underlay.plan import DevicePlan, NodePlan
@@ -159,11 +159,9 @@ def test_durable_data_survives_a_kill_and_incarnations_count_up(
             hosts.start("a")
             assert call(here.addresses["a"]).ask(1) == incarnation
             hosts.kill("a")
-        hosts.disturb_disk(LoseDisk("a"))
+        lose(here.store("a"))
         hosts.start("a")
         assert call(here.addresses["a"]).ask(1) == 1
-        with pytest.raises(InputError, match="is running"):
-            hosts.disturb_disk(LoseDisk("a"))
     records = read_trace(here.folder / "a" / "trace.jsonl")
     assert [r["incarnation"] for r in records if r["event"] == "node-started"] == [1, 2, 3, 4]
 
@@ -226,9 +224,9 @@ def test_a_failing_disk_ends_the_process_and_keeps_acknowledged_writes(
     with LocalDevices(here) as hosts:
         hosts.start()
         caller = call(here.addresses["a"])
-        hosts.disturb_disk(SlowDisk("a", 3.0))
+        hosts.disturb_disk("a", DiskState(commit_s=0.003))
         assert [caller.ask(0), caller.ask(0)] == [1, 2]
-        hosts.disturb_disk(FailDisk("a"))
+        hosts.disturb_disk("a", DiskState(fails=True))
         caller.ask_until_reset()
         (ended,) = hosts.ended(wait_s=10.0)
         assert "DiskFailed" in ended.last_lines[-1]
@@ -244,7 +242,7 @@ def test_a_rotten_disk_is_noticed_by_whoever_reads_it(
         hosts.start()
         assert call(here.addresses["a"]).ask(0) == 1
         hosts.kill("a")
-        hosts.disturb_disk(RotDisk("a"))
+        rot(here.store("a"), 12345)
         hosts.start()
         with pytest.raises(ConnectionError):
             call(here.addresses["a"]).ask(0)
@@ -260,28 +258,9 @@ def test_a_paused_process_answers_when_it_goes_on(
         hosts.start()
         caller = call(here.addresses["a"])
         assert caller.ask(1) == 1
-        hosts.pause("a")
-        hosts.resume("a")
+        os.kill(hosts.pid("a"), signal.SIGSTOP)
+        os.kill(hosts.pid("a"), signal.SIGCONT)
         assert caller.ask(1) == 2
-
-
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT], ids=["SIGTERM", "SIGINT"])
-def test_serve_runs_until_a_signal(
-    number: signal.Signals, site: Callable[..., Site], call: Callable[[str], Caller]
-) -> None:
-    here = site(a=Counter)
-    read_end, write_end = os.pipe()
-    pid = os.fork()
-    if pid == 0:
-        default_signals()
-        run_to_end(lambda: serve(here, "a", ready=lambda: os.close(write_end)))
-    os.close(write_end)
-    select.select([read_end], [], [], 10.0)
-    assert call(here.addresses["a"]).ask(1) == 1
-    os.kill(pid, number)
-    _, status = os.waitpid(pid, 0)
-    os.close(read_end)
-    assert os.waitstatus_to_exitcode(status) == 0
 
 
 def test_a_trace_keeps_the_recent_past_only(site: Callable[..., Site], call: Callable[[str], Caller]) -> None:
