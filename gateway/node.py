@@ -110,9 +110,9 @@ class Gateway(Node):
             entries_max=routing.spool_observations or bounds.entries_max,
         )
         batched = msgspec.structs.replace(bounds, batch_max=routing.batch_observations or bounds.batch_max)
-        spool = Spool(batched, STORE, self._table.leading_to(STORE))
+        stored = Spool(batched, STORE, self._table.leading_to(STORE))
         self._tier = StoreDestination(self._client, self._on_stored)
-        self._writers = {STORE: self._writer(STORE, STORE, self._tier.write, spool, writes_max)}
+        self._writers = {STORE: self._writer(STORE, STORE, self._tier.write, stored, writes_max)}
         for name, destination in self._config.routing.destination.items():
             write = self._destinations.write_to(name, destination, partial(self._on_failed, name))
             spool_bounds, lanes = bounds_of(destination, bounds)
@@ -137,12 +137,7 @@ class Gateway(Node):
         self._parts = PartAssembler()
         self._backoff = Backoff()
         self._audit = Audit(self._client, self._config.read_back_at_s)
-        self._sweeper = Sweeper(
-            self._config.retention,
-            self._client,
-            self._writers[STORE].spool,
-            self._audit.on_expired,
-        )
+        self._sweeper = Sweeper(self._config.retention, self._client, stored, self._audit.on_expired)
 
     def on_start(self, ctx: Context) -> None:
         self._dead.load(ctx.store)

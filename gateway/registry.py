@@ -85,9 +85,7 @@ class Registry:
         known.numbers.drop_lowest(GAPS_MAX)
         known.newest = max(known.newest, made_s)
         before = known.latest.get(observation.kind)
-        if (before is None and len(known.latest) < KINDS_MAX) or (
-            before is not None and before.t_event <= observation.t_event
-        ):
+        if before.t_event <= observation.t_event if before else len(known.latest) < KINDS_MAX:
             self._set_latest(observation.id.device, _latest(observation, size_bytes, now))
         return reused
 

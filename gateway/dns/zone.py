@@ -19,6 +19,7 @@ import dns.opcode
 import dns.rcode
 import dns.rdata
 import dns.rdataclass
+import dns.reversename
 import msgspec
 from dns.rdatatype import RdataType
 from dns.rdtypes.ANY.NS import NS
@@ -81,7 +82,7 @@ class Zone:
         self._under: dict[Labels, list[str]] = {}
         """The devices at or below each in-addr.arpa name."""
         for device, ip in addresses.items():
-            labels = _reversed(ip).labels
+            labels = dns.reversename.from_address(ip).labels
             self._pointers[labels] = device
             for n in range(len(labels) - 3):  # from the address to its first octet
                 self._under.setdefault(labels[n:], []).append(device)
@@ -259,10 +260,6 @@ def reverse_zones(ips: Iterable[str]) -> tuple[str, ...]:
             same += 1
         common[octets[0]] = known[:same]
     return tuple(".".join((*reversed(octets), "in-addr.arpa.")) for octets in common.values())
-
-
-def _reversed(ip: str) -> dns.name.Name:
-    return dns.name.from_text(".".join((*reversed(ip.split(".")), "in-addr.arpa.")))
 
 
 def _header(wire: bytes, rcode: dns.rcode.Rcode) -> bytes:

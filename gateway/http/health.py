@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from fastapi import FastAPI, Response
 
 from gateway.http.errors import json_response
 from gateway.http.node_client import NodeClient
-from gateway.messages import DestinationStates, Devices, DeviceState, Readiness, RouteStates
+from gateway.messages import DestinationStates, Devices, Readiness, RouteStates
 
 
 def add_health(app: FastAPI, node: NodeClient) -> None:
@@ -29,9 +29,8 @@ def add_health(app: FastAPI, node: NodeClient) -> None:
     @app.get("/metrics")
     async def metrics() -> Response:
         """Get this gateway's metrics, without its peers', in the Prometheus text format 0.0.4."""
-        devices: tuple[DeviceState, ...] = await node.ask(Devices(), alone=True)
         lines = [
-            *_metrics("device", _DEVICE, devices),
+            *_metrics("device", _DEVICE, await node.ask(Devices(), alone=True)),
             *_metrics("route", _ROUTE, await node.ask(RouteStates(), alone=True)),
             *_metrics("destination", _DESTINATION, await node.ask(DestinationStates(), alone=True)),
         ]
@@ -65,14 +64,13 @@ _DESTINATION: tuple[_Figure, ...] = (
 )
 
 
-def _metrics(label: str, figures: tuple[_Figure, ...], items: Iterable[Any]) -> Iterator[str]:
+def _metrics(label: str, figures: tuple[_Figure, ...], items: Sequence[Any]) -> Iterator[str]:
     """Yield the samples grouped by metric, as the format requires."""
-    found = list(items)
     for attribute, name, help_ in figures:
         metric = f"birdhouse_{label}_{name}"
         yield f"# HELP {metric} {help_}"
         yield f"# TYPE {metric} {'counter' if name.endswith('_total') else 'gauge'}"
-        for each in found:
+        for each in items:
             yield f'{metric}{{{label}="{_escaped(each.name)}"}} {getattr(each, attribute)}'
 
 

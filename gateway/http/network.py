@@ -20,10 +20,12 @@ from underlay.faults import AnyFault, Heal
 from underlay.faults.requests import FaultRequest, parse_request
 
 FAULT_BYTES_MAX = 64 * 1024
+WATCHERS_MAX = 50
 
 
 def add_network(app: FastAPI, supervisor: SupervisorClient, feed: state.Feed, bodies: BodyReader) -> None:
     """Register the network endpoints."""
+    watchers = asyncio.Semaphore(WATCHERS_MAX)
 
     @app.get("/api/v1/network")
     async def network() -> Response:
@@ -65,11 +67,10 @@ def add_network(app: FastAPI, supervisor: SupervisorClient, feed: state.Feed, bo
     @app.get("/api/v1/events")
     async def events(request: Request) -> Response:
         """Stream the dashboard's state as Server-Sent Events."""
-        try:
-            watching = feed.watching()
-            await watching.__aenter__()
-        except state.TooManyStreams as error:
-            raise Problem(503, str(error), retry_after_s=5.0) from error
+        if watchers.locked():
+            limit = f"the limit of {WATCHERS_MAX} event streams is reached"
+            raise Problem(503, limit, retry_after_s=5.0)
+        await watchers.acquire()
 
         async def stream() -> AsyncIterator[bytes]:
             try:
@@ -80,7 +81,7 @@ def add_network(app: FastAPI, supervisor: SupervisorClient, feed: state.Feed, bo
             except (NodeUnavailable, NodeError):
                 return  # the dashboard reconnects
             finally:
-                await watching.__aexit__(None, None, None)
+                watchers.release()
 
         headers = {"Cache-Control": "no-store"}
         return StreamingResponse(stream(), media_type="text/event-stream", headers=headers)

@@ -10,6 +10,7 @@ import logging
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import Any, cast
 
 import h11
@@ -80,9 +81,7 @@ class HttpBinding:
         logging.getLogger("uvicorn.error").addHandler(logging.NullHandler())  # do not log client errors
         limiter = _ConnectionLimiter(config.connections_max)
 
-        def protocol(*args: Any, **kwargs: Any) -> _TimeoutProtocol:
-            return _TimeoutProtocol(limiter, config.request_s, *args, **kwargs)
-
+        protocol = partial(_TimeoutProtocol, limiter, config.request_s)
         self._server = _Server(
             uvicorn.Config(
                 app,

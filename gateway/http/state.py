@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
 from typing import Any
 
 import msgspec
@@ -28,13 +26,8 @@ from underlay.node import device_of
 INTERVAL_S = 0.5
 STORAGE_INTERVAL_S = 2.0
 """Replicas are polled less often, because polling adds traffic to the tier's links."""
-WATCHERS_MAX = 50
 DEAD_LETTERS_SHOWN = 10
 _LETTER_FIELDS = DashboardDeadLetter.__struct_fields__
-
-
-class TooManyStreams(Exception):
-    """The limit on event streams is reached."""
 
 
 class Feed:
@@ -49,18 +42,6 @@ class Feed:
         self._storage: list[dict[str, Any]] = []
         self._storage_s = -STORAGE_INTERVAL_S
         self._leaders: dict[str, str] = {}
-        self._watchers = 0
-
-    @asynccontextmanager
-    async def watching(self) -> AsyncIterator[None]:
-        """Count an event stream for the duration of the block. Raises TooManyStreams."""
-        if self._watchers >= WATCHERS_MAX:
-            raise TooManyStreams(f"the limit of {WATCHERS_MAX} event streams is reached")
-        self._watchers += 1
-        try:
-            yield
-        finally:
-            self._watchers -= 1
 
     async def document(self) -> dict[str, Any]:
         """Return the state, rebuilt at most once per `INTERVAL_S`."""

@@ -7,7 +7,7 @@ traces. All I/O runs in a thread, so that it does not block the device's nodes.
 from __future__ import annotations
 
 import asyncio
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -21,7 +21,7 @@ from underlay.emulation.run import control
 from underlay.errors import BirdhouseError
 from underlay.faults import AnyFault
 from underlay.faults.requests import FaultRequest
-from underlay.network import Link, Network
+from underlay.network import Network
 from underlay.trace import LinkUsage
 
 USAGE_WINDOW_S = 3.0
@@ -116,16 +116,27 @@ class SupervisorClient:
             for name, told in status["devices"].items()
         ]
         up = {device["name"]: device["up"] for device in devices}
-        links = [
-            self._link(link, frozenset((link.a, link.b)) in cut, up, rates)
-            for link in self.place.network.links
-        ]
-        for channel in self.place.network.channels:
+
+        def described(a: str, b: str, profile: str, loss_ratio: float) -> dict[str, Any]:
+            """If one of a link's devices is down, it is neither `up` nor `cut`."""
+            pair = frozenset((a, b))
+            return {
+                "a": a,
+                "b": b,
+                "up": pair not in cut and up.get(a, False) and up.get(b, False),
+                "cut": pair in cut,
+                "profile": profile,
+                "loss_ratio": loss_ratio,
+                **rates[pair],
+            }
+
+        network = self.place.network
+        links = [described(each.a, each.b, each.profile, each.forward.loss_ratio) for each in network.links]
+        for channel in network.channels:
             for a, b in channel.pairs:
-                link = Link(a, b, channel.spec, channel.spec, channel.profile)
-                told = self._link(link, frozenset((a, b)) in cut, up, rates)
-                sent = (rates.get(frozenset((device, "*")), {}).get("bytes_per_s", 0.0) for device in (a, b))
-                links.append({**told, "channel": channel.name, "bytes_per_s": sum(sent)})
+                link = described(a, b, channel.profile, channel.spec.loss_ratio)
+                sent = (rates[frozenset((device, "*"))]["bytes_per_s"] for device in (a, b))
+                links.append({**link, "channel": channel.name, "bytes_per_s": sum(sent)})
         self.faults = status["events"]
         return {
             "t_s": status["t_s"],
@@ -142,24 +153,6 @@ class SupervisorClient:
             },
         }
 
-    def _link(
-        self,
-        link: Link,
-        cut: bool,
-        up: Mapping[str, bool],
-        rates: Mapping[frozenset[str], Mapping[str, float]],
-    ) -> dict[str, Any]:
-        """Describe a link. If one of its devices is down, it is neither `up` nor `cut`."""
-        return {
-            "a": link.a,
-            "b": link.b,
-            "up": not cut and up.get(link.a, False) and up.get(link.b, False),
-            "cut": cut,
-            "profile": link.profile,
-            "loss_ratio": link.forward.loss_ratio,
-            **rates.get(frozenset((link.a, link.b)), {"bytes_per_s": 0.0, "lost_per_s": 0.0}),
-        }
-
     def _take_usage(self, lines: list[bytes]) -> None:
         """Collect the link usage records from new trace lines."""
         wanted = LinkUsage.__struct_config__.tag
@@ -171,14 +164,12 @@ class SupervisorClient:
             if record.event == wanted:
                 self._usage.append(record)
 
-    def _rates(self, now_s: float) -> dict[frozenset[str], dict[str, float]]:
+    def _rates(self, now_s: float) -> defaultdict[frozenset[str], dict[str, float]]:
         while self._usage and self._usage[0].t < now_s - USAGE_WINDOW_S:
             self._usage.popleft()
-        found: dict[frozenset[str], dict[str, float]] = {}
+        found = defaultdict[frozenset[str], dict[str, float]](lambda: {"bytes_per_s": 0.0, "lost_per_s": 0.0})
         for used in self._usage:
-            rates = found.setdefault(
-                frozenset((used.source, used.target)), {"bytes_per_s": 0.0, "lost_per_s": 0.0}
-            )
+            rates = found[frozenset((used.source, used.target))]
             rates["bytes_per_s"] += used.bytes_on_air / USAGE_WINDOW_S
             rates["lost_per_s"] += (used.lost + used.queue_dropped + used.cut) / USAGE_WINDOW_S
         return found

@@ -22,7 +22,8 @@ class Tail:
         found = self._read()
         if self._was_rotated():
             found += self._read()  # lines written just before the rotation
-            self._open()
+            self.close()
+            self._file = self._path.open("rb")
             found += self._read()
         return found
 
@@ -39,10 +40,6 @@ class Tail:
         except OSError:
             return False  # not created yet, or being rotated
         return self._file is None or not os.path.samestat(named, os.fstat(self._file.fileno()))
-
-    def _open(self) -> None:
-        self.close()
-        self._file = self._path.open("rb")
 
     def _read(self) -> list[bytes]:
         if self._file is None:

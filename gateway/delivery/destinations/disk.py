@@ -183,7 +183,6 @@ def _opened(
         case Lines(file, rotate_bytes, rotate_s):
             return LinesFile(folder / file, rotate_bytes, rotate_s, now)
         case Images(name):
-            (folder / name).mkdir(parents=True, exist_ok=True)
             return ImagesFolder(folder / name)
         case Columnar(name):
             return ColumnarFolder(folder / name)

@@ -36,7 +36,7 @@ def records_of_file(
 
 def layout_of(split: FileSplit) -> Layout | None:
     """How to read a split, or None for text. A split from an older job log has no layout yet."""
-    return split.layout or ExpectedInput(records=False).layout_of(Path(split.path))
+    return split.layout or ExpectedInput(records=False).layouts_of([Path(split.path)])[0]
 
 
 def blocks_of(split: FileSplit, size_bytes: int = BLOCK_BYTES) -> Iterator[Block]:

@@ -313,9 +313,7 @@ class JobRun:
             reduces_done=len(self.commits),
             submitted_s=log.submitted_s,
             seconds=(now if self.runs else log.ended_s) - log.submitted_s,
-            chunks=tuple(self.commits[part].chunks for part in sorted(self.commits))
-            if log.state == "done"
-            else (),
+            chunks=tuple(each.done.chunks for each in log.commits) if log.state == "done" else (),
             tasks=tuple(map(_task_state, (*self.work.maps, *self.work.reduces))) if tasks else (),
             **summary,
         )

@@ -18,6 +18,7 @@ from gateway.mapreduce.model.inputs import StoreSplit
 from kv.client import Client, Reply
 from kv.slots import SLOTS
 from underlay.node import Address, Context
+from underlay.support.intervals import union
 
 KEYS_PER_SPLIT = 20_000
 SPLITS_PER_WORKER = 4
@@ -146,13 +147,7 @@ def cut(
 
 
 def _ranges(slots: list[int]) -> tuple[tuple[int, int], ...]:
-    found: list[list[int]] = []
-    for slot in slots:
-        if found and found[-1][1] == slot - 1:
-            found[-1][1] = slot
-        else:
-            found.append([slot, slot])
-    return tuple((first, last) for first, last in found)
+    return tuple((int(first), int(end) - 1) for first, end in union((slot, slot + 1) for slot in slots))
 
 
 def _windows(wanted: Iterable[tuple[int, int]]) -> Iterator[tuple[int, int]]:

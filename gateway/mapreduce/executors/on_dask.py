@@ -9,6 +9,7 @@ from __future__ import annotations
 import tempfile
 from collections.abc import Sequence
 from math import inf
+from operator import getitem
 from pathlib import Path
 
 from gateway.mapreduce.compute.scratch import DiskScratch
@@ -57,7 +58,7 @@ def run_with(cluster: DaskCluster, source: JobSource, paths: Sequence[Path], spl
     job = load(source)
     splits = split_files(paths, split_bytes, expected_input(source))
     mapped = [cluster.start(_map, source, split, number == 0) for number, split in enumerate(splits)]
-    heads: list[Mapped] = cluster.gather([cluster.start(_head, each) for each in mapped])
+    heads: list[Mapped] = cluster.gather([cluster.start(getitem, each, 0) for each in mapped])
     _raise_first_failure(heads)
     check_bad_records(source, heads)
     watermark_s = max((head.watermark_s for head in heads), default=-inf)
@@ -91,10 +92,6 @@ def _map(source: JobSource, split: FileSplit, checks: bool) -> Runs:
         except JobFailed as error:
             return Mapped("m", failure=str(error)), ()
         return mapped, tuple(Path(folder, f"m.{part}").read_bytes() for part in range(len(mapped.sizes)))
-
-
-def _head(runs: Runs) -> Mapped:
-    return runs[0]
 
 
 def _part(runs: Runs, part: int) -> bytes:

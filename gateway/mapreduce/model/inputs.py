@@ -146,10 +146,6 @@ class ExpectedInput(msgspec.Struct, frozen=True):
     counts_rows: bool = False
     """Whether a row is one record even if it has a column for each kind."""
 
-    def layout_of(self, path: Path) -> Layout | None:
-        """The layout of a file that is read alone, or None if it is read as text. Raises BadFile."""
-        return self.layouts_of([path])[0]
-
     def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
         """The layouts of a job's files, which agree on devices and units. Raises BadFile."""
         from underlay.data.tables.series import layouts_of  # noqa: PLC0415 (imports numpy)

@@ -214,12 +214,9 @@ def _execute(source: JobSource) -> ModuleType:
     sys.modules[module.__name__] = module  # dataclasses of a job look their module up
     try:
         exec(compile(source.text, source.file, "exec", dont_inherit=True), module.__dict__)
-    except ModuleNotFoundError as error:
-        raise JobFailed(
-            f"job {source.name}: {describe_error(error, source.file)} (is it installed on every worker?)"
-        ) from error
     except Exception as error:
-        raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}") from error
+        hint = " (is it installed on every worker?)" if isinstance(error, ModuleNotFoundError) else ""
+        raise JobFailed(f"job {source.name}: {describe_error(error, source.file)}{hint}") from error
     except SystemExit as error:
         raise JobFailed(f"job {source.name}: {source.file} calls exit() while it is loaded") from error
     return module

@@ -117,17 +117,13 @@ class Table(msgspec.Struct, frozen=True):
         return "".join(line.decode() + "\n" for line in lines)
 
 
-def table_of(
-    key_names: tuple[str, ...], window_s: float, rows: list[tuple[Any, Any]], timezone: str = ""
-) -> Table:
-    """Build a table. Dicts with string keys become columns, two levels deep (`numbers.missing`)."""
-    return _table(key_names, window_s, [key for key, _ in rows], [row for _, row in rows], timezone)
-
-
 def _table(
     key_names: tuple[str, ...], window_s: float, found: list[Any], rows: list[Any], timezone: str
 ) -> Table:
-    """Works column by column, which is several times faster than cell by cell."""
+    """Dicts with string keys become columns, two levels deep (`numbers.missing`).
+
+    Works column by column, which is several times faster than cell by cell.
+    """
     width = len(key_names)
     flat = (
         set(map(type, rows)) == {dict}

@@ -26,8 +26,8 @@ from edge.observation import Observation, ObservationId
 from gateway.http.app import make_app
 from gateway.http.ingest import BODY_BYTES_MAX
 from gateway.http.job_client import JobClient
+from gateway.http.network import WATCHERS_MAX
 from gateway.http.node_client import NodeClient
-from gateway.http.state import WATCHERS_MAX
 from gateway.http.supervisor_client import NetworkInfo, SupervisorClient
 from tests.gateway.http.contract import Contract
 from tests.gateway.http.hosting import Cluster, document, running
