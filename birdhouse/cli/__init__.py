@@ -25,7 +25,7 @@ def main() -> NoReturn:
     disable_bytecode()
     if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.encoding != "utf-8":
         sys.stdout.reconfigure(encoding="utf-8")  # results hold users' names, which the locale may lack
-    signal.signal(signal.SIGTERM, _interrupt)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # cleans up like Ctrl-C
     if POSIX and signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # not under nohup
         signal.signal(signal.SIGHUP, _hang_up)
     with loading():
@@ -40,9 +40,4 @@ def main() -> NoReturn:
 def _hang_up(number: int, _frame: object) -> NoReturn:
     """A closed terminal cleans up like Ctrl-C. Shell and kernel both send SIGHUP; the second is ignored."""
     signal.signal(number, signal.SIG_IGN)
-    raise KeyboardInterrupt
-
-
-def _interrupt(_number: int, _frame: object) -> NoReturn:
-    """SIGTERM cleans up like Ctrl-C."""
     raise KeyboardInterrupt

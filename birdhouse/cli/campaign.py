@@ -23,6 +23,7 @@ from birdhouse.cli.options import (
     log,
     with_dilation,
 )
+from underlay.diagnostics import texts
 
 if TYPE_CHECKING:
     from topologies.studies.campaigns.results import Campaign
@@ -122,7 +123,7 @@ def campaign(
                 "shrunk": result.shrunk,
                 "leads": result.leads,
                 "answer": wording.answer(result),
-                "left_out": list(wording.left_out(result)),
+                "left_out": texts(wording.exclusions(result)),
             }
         )
     else:

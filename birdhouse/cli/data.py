@@ -12,6 +12,7 @@ import typer
 
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
+from birdhouse.cli.options import JsonOption
 from underlay.data.tables.options import TableOptions
 
 app = typer.Typer(
@@ -19,7 +20,6 @@ app = typer.Typer(
     cls=Commands,
     help="Inspect your own data files: CSV, Excel, JSON or Parquet.",
     no_args_is_help=True,
-    context_settings={"help_option_names": ["-h", "--help"]},
 )
 
 _FLAGS: dict[str, tuple[Any, str, str]] = {
@@ -74,7 +74,7 @@ def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
 @with_table_options
 def look(
     file: Annotated[Path, typer.Argument(metavar="FILE", help="A data file, optionally compressed.")],
-    as_json: Annotated[bool, typer.Option("--json", help="Print the result as JSON.")] = False,
+    as_json: JsonOption = False,
     *,
     table: TableOptions,
 ) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from enum import StrEnum
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import Annotated, Any
 
 import typer
 from typer.core import TyperCommand
@@ -13,14 +13,9 @@ from typer.core import TyperCommand
 from birdhouse.cli.data import with_table_options
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
-from birdhouse.cli.sudo import owned_by_caller
+from birdhouse.cli.options import JsonOption
 from birdhouse.cli.tokens import TokenFileOption, TokenOption, read_token
 from underlay.data.tables.options import TableOptions
-from underlay.diagnostics import report, visible
-
-if TYPE_CHECKING:
-    from gateway.mapreduce import JobSource
-    from topologies.running.job_runs import Outcome
 
 ROOT_NOTE = (
     "`birdhouse up` starts a gateway and needs root. Without root, run a job on files with --input, "
@@ -33,7 +28,6 @@ app = typer.Typer(
     help="Run MapReduce jobs over the birdhouses' data or your own files.",
     epilog=ROOT_NOTE,
     no_args_is_help=True,
-    context_settings={"help_option_names": ["-h", "--help"]},
 )
 
 
@@ -65,7 +59,6 @@ SetOption = Annotated[
         "`birdhouse job list` shows them.",
     ),
 ]
-JsonOption = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
 InputOption = Annotated[
     list[Path] | None,
     typer.Option(
@@ -117,12 +110,13 @@ def run(
 
     For example: birdhouse job run hourly --input garden.csv --plot hourly.png
     """
-    from birdhouse.cli.job_tables import live_progress
+    from birdhouse.cli.job_tables import live_progress, output, print_columns, save_plot
     from topologies.running import job_runs
+    from underlay.data.tables.containers import table_files
 
-    paths = _files(inputs)
+    paths = table_files(inputs or [])
     job_runs.check_output(out, form.value, [*paths, Path(job)])
-    _check_plot(plot, plot_column, plot_unit)
+    job_runs.check_plot(plot, plot_column, plot_unit)
     source = job_runs.source_of(job, _parameters(settings), table)
     kind = executor or (Executor.local if paths else Executor.birdhouse)
     with live_progress(quiet=not sys.stderr.isatty()) as on_progress:
@@ -136,9 +130,9 @@ def run(
             scheduler=scheduler,
             on_progress=on_progress,
         )
-    _print_columns(paths, source)
-    _output(outcome, form, out, rows)
-    _plot(outcome, plot, plot_column, plot_unit, source)
+    print_columns(paths, source)
+    output(outcome, form, out, rows)
+    save_plot(outcome, plot, plot_column, plot_unit, source)
 
 
 class _SqlCommand(TyperCommand):
@@ -180,17 +174,19 @@ def sql(
 
     For example: birdhouse job sql "select kind, max(value) from readings group by all" --input garden.csv
     """
+    from birdhouse.cli.job_tables import output, print_columns, save_plot
     from topologies.running import job_runs
+    from underlay.data.tables.containers import table_files
 
-    inputs = _files(inputs)
+    inputs = table_files(inputs or [])
     quoted = job_runs.files_of_query(query)
     job_runs.check_output(out, form.value, [*inputs, *quoted])
-    _check_plot(plot, plot_column, plot_unit)
+    job_runs.check_plot(plot, plot_column, plot_unit)
     token = read_token(token, token_file)
     outcome = job_runs.run_sql(query, inputs, table, since=since, until=until, at=at, token=token)
-    _print_columns(inputs, table)
-    _output(outcome, form, out, rows)
-    _plot(outcome, plot, plot_column, plot_unit)
+    print_columns(inputs, table)
+    output(outcome, form, out, rows)
+    save_plot(outcome, plot, plot_column, plot_unit)
 
 
 @app.command("list")
@@ -236,10 +232,11 @@ def result(
     rows: RowsOption = 40,
 ) -> None:
     """Fetch the result of a finished job."""
+    from birdhouse.cli.job_tables import output
     from topologies.running import job_runs
 
     job_runs.check_output(out, form.value)
-    _output(job_runs.fetch_result(id_, at, read_token(token, token_file)), form, out, rows)
+    output(job_runs.fetch_result(id_, at, read_token(token, token_file)), form, out, rows)
 
 
 @app.command()
@@ -271,68 +268,11 @@ def explain(
     """Show a job's plan: its splits, their readers and the data sent over the network."""
     from birdhouse.cli.job_tables import print_plan
     from topologies.running import job_runs
-
-    source = job_runs.source_of(job, _parameters(settings), table)
-    plan = job_runs.explain_job(source, _files(inputs), at, read_token(token, token_file))
-    print_plan(plan, as_json=as_json)
-
-
-def _print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:
-    from gateway.mapreduce.model.inputs import ExpectedInput
-    from gateway.mapreduce.model.job import expected_input
-    from underlay.data.tables.series import summary
-
-    if isinstance(job, TableOptions):
-        expected = ExpectedInput(job, records=True, missed_keys="add")
-    else:
-        expected = expected_input(job)
-    if line := summary(filter(None, expected.layouts_of(paths))):
-        print(f"columns: {line}", file=sys.stderr)
-
-
-def _output(outcome: Outcome, form: Format, out: Path | None, rows: int) -> None:
-    from birdhouse.cli.job_tables import print_result, summary_lines
-    from topologies.running import job_runs
-
-    if out is None:
-        print_result(outcome, form.value, rows)
-    summary, diagnostics = summary_lines(outcome), visible(outcome.diagnostics)
-    summary += [each.labelled() for each in diagnostics if each.severity != "warning"]
-    warnings = [each for each in diagnostics if each.severity == "warning"]
-    print("\n".join(summary), file=sys.stderr)
-    report(warnings)
-    if out is not None:
-        summary += [each.labelled() for each in warnings]
-        with owned_by_caller(out):
-            written = job_runs.write(outcome.result, out, form.value, summary)
-        print(f"result: {written}", file=sys.stderr)
-
-
-def _files(inputs: list[Path] | None) -> list[Path]:
     from underlay.data.tables.containers import table_files
 
-    return table_files(inputs or [])
-
-
-def _check_plot(plot: Path | None, columns: list[str] | None, unit: str) -> None:
-    from topologies.running import job_runs
-
-    if plot is not None:
-        job_runs.check_plot(plot)
-    elif columns or unit:
-        raise typer.BadParameter("--plot-column and --plot-unit need --plot FILE")
-
-
-def _plot(
-    outcome: Outcome, plot: Path | None, columns: list[str] | None, unit: str, source: JobSource | None = None
-) -> None:
-    from topologies.running import job_runs
-
-    if plot is None:
-        return
-    with owned_by_caller(plot):
-        job_runs.draw(outcome, plot, columns or (), unit, source)
-    print(f"plot: {plot}", file=sys.stderr)
+    source = job_runs.source_of(job, _parameters(settings), table)
+    plan = job_runs.explain_job(source, table_files(inputs or []), at, read_token(token, token_file))
+    print_plan(plan, as_json=as_json)
 
 
 def _parameters(settings: list[str] | None) -> dict[str, str]:

@@ -12,20 +12,25 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from birdhouse.cli.diagnostics import print_json_result
+from birdhouse.cli.sudo import owned_by_caller
 from gateway.mapreduce import jobs as ready
+from gateway.mapreduce.engine.messages import JobState, TaskState
+from gateway.mapreduce.model.inputs import ExpectedInput
+from gateway.mapreduce.model.job import JobSource, expected_input
 from gateway.mapreduce.model.sorted_runs import pairs_of
 from gateway.mapreduce.output.results import Table
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics, user_counters
 from topologies.formats import cell_text, size
-from underlay.diagnostics import report
+from topologies.running import job_runs
+from topologies.running.job_runs import JobPlan, Outcome
+from underlay.data.tables.options import TableOptions
+from underlay.diagnostics import report, visible
 from underlay.wording import counted
 
 if TYPE_CHECKING:
     from rich.table import Table as RichTable
 
-    from gateway.mapreduce.engine.messages import JobState, TaskState
     from topologies.job_results import JobResult
-    from topologies.running.job_runs import JobPlan, Outcome
 
 PREVIEW_ROWS = 12
 _TRAFFIC_COLUMNS = ("read", "from other hosts", "between workers", "result", "saved")
@@ -46,7 +51,43 @@ def live_progress(*, quiet: bool) -> Iterator[Callable[[JobState], None]]:
         yield lambda state: live.update(_progress(state))
 
 
-def print_result(outcome: Outcome, form: str, rows_max: int) -> None:
+def print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:
+    from underlay.data.tables.series import summary
+
+    if isinstance(job, TableOptions):
+        expected = ExpectedInput(job, records=True, missed_keys="add")
+    else:
+        expected = expected_input(job)
+    if line := summary(filter(None, expected.layouts_of(paths))):
+        print(f"columns: {line}", file=sys.stderr)
+
+
+def output(outcome: Outcome, form: str, out: Path | None, rows: int) -> None:
+    if out is None:
+        _print_result(outcome, form, rows)
+    summary, diagnostics = summary_lines(outcome), visible(outcome.diagnostics)
+    summary += [each.labelled() for each in diagnostics if each.severity != "warning"]
+    warnings = [each for each in diagnostics if each.severity == "warning"]
+    print("\n".join(summary), file=sys.stderr)
+    report(warnings)
+    if out is not None:
+        summary += [each.labelled() for each in warnings]
+        with owned_by_caller(out):
+            written = job_runs.write(outcome.result, out, form, summary)
+        print(f"result: {written}", file=sys.stderr)
+
+
+def save_plot(
+    outcome: Outcome, plot: Path | None, columns: list[str] | None, unit: str, source: JobSource | None = None
+) -> None:
+    if plot is None:
+        return
+    with owned_by_caller(plot):
+        job_runs.draw(outcome, plot, columns or (), unit, source)
+    print(f"plot: {plot}", file=sys.stderr)
+
+
+def _print_result(outcome: Outcome, form: str, rows_max: int) -> None:
     table = outcome.result.table()
     if form == "csv":
         sys.stdout.write(table.csv())

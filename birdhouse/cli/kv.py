@@ -13,7 +13,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from birdhouse.cli.group import Commands
+from birdhouse.cli.options import argument_bytes, log
 from birdhouse.cli.sudo import owned_by_caller
+from underlay.errors import InputError, RunFailed
+from underlay.wording import counted
 
 if TYPE_CHECKING:
     from kv.service import Backup, Where
@@ -84,7 +87,7 @@ def serve(
             port=port,
             only=host,
             respawn=respawn,
-            say=_log,
+            say=log,
         )
 
 
@@ -117,9 +120,8 @@ def get(
 ) -> None:
     """Print a value. Exit code 1 if the key does not exist."""
     from kv import service
-    from underlay.errors import RunFailed
 
-    value = service.get(_where(folder, at), _bytes(key), stale=stale, deadline_s=deadline_s)
+    value = service.get(_where(folder, at), os.fsencode(key), stale=stale, deadline_s=deadline_s)
     if value is None:
         raise RunFailed(f"key {key!r} does not exist")
     sys.stdout.flush()
@@ -138,7 +140,8 @@ def put(
     """Write a value and wait until it is replicated and durable."""
     from kv import service
 
-    service.put(_where(folder, at), _bytes(key), _value(value), deadline_s=deadline_s)
+    data = argument_bytes(value, stdin="@-")
+    service.put(_where(folder, at), os.fsencode(key), data, deadline_s=deadline_s)
 
 
 @app.command()
@@ -151,7 +154,7 @@ def delete(
     """Delete keys and print how many existed."""
     from kv import service
 
-    print(service.delete(_where(folder, at), *map(_bytes, keys), deadline_s=deadline_s))
+    print(service.delete(_where(folder, at), *map(os.fsencode, keys), deadline_s=deadline_s))
 
 
 @app.command()
@@ -163,7 +166,7 @@ def scan(
     """Print all keys with a prefix, one per line."""
     from kv import service
 
-    _print_lines((key,) for key in service.scan(_where(folder, at), _bytes(prefix)))
+    _print_lines((key,) for key in service.scan(_where(folder, at), os.fsencode(prefix)))
 
 
 @app.command("range")
@@ -180,7 +183,7 @@ def range_(
     """
     from kv import service
 
-    _print_lines(service.range_(_where(folder, at), _bytes(start), _bytes(end), limit=limit))
+    _print_lines(service.range_(_where(folder, at), os.fsencode(start), os.fsencode(end), limit=limit))
 
 
 @app.command()
@@ -283,7 +286,7 @@ def restore(
         )
     expired = f"; {restored.expired:,} of them had expired and are left out" * bool(restored.expired)
     print(f"restored {_contents(restored)}{expired}")
-    _log(f"birdhouse kv serve --dir {folder} starts the store")
+    log(f"birdhouse kv serve --dir {folder} starts the store")
 
 
 @app.command()
@@ -309,22 +312,19 @@ def refound(
     with owned_by_caller(folder):
         service.refound(folder, group, source=source, confirm=confirm)
     if not yes:
-        _log("nothing was changed; add --yes to proceed")
+        log("nothing was changed; add --yes to proceed")
         raise typer.Exit(1)
-    _log(f"{group} is rebuilt; birdhouse kv serve --dir {folder} starts the store")
+    log(f"{group} is rebuilt; birdhouse kv serve --dir {folder} starts the store")
 
 
 def _contents(backup: Backup) -> str:
     from kv.service.diagnosis import utc
 
-    keys = "1 key" if backup.keys == 1 else f"{backup.keys:,} keys"
-    return f"{keys} as of {utc(backup.header.unix_s)}, {backup.size_bytes:,} bytes"
+    return f"{counted(backup.keys, 'key')} as of {utc(backup.header.unix_s)}, {backup.size_bytes:,} bytes"
 
 
 def _where(folder: Path, at: list[str] | None) -> Where:
     """The folder, or the addresses of `--at`: each is `store1=10.0.0.7` or a resolvable name."""
-    from underlay.errors import InputError
-
     if not at:
         return folder
     hosts = {}
@@ -339,29 +339,7 @@ def _where(folder: Path, at: list[str] | None) -> Where:
     return hosts
 
 
-def _bytes(text: str) -> bytes:
-    """The argument's original bytes, in any locale."""
-    return os.fsencode(text)
-
-
-def _value(text: str) -> bytes:
-    from underlay.errors import InputError
-
-    if text == "@-":
-        return sys.stdin.buffer.read()
-    if not text.startswith("@"):
-        return _bytes(text)
-    try:
-        return Path(text[1:]).read_bytes()
-    except OSError as error:
-        raise InputError(f"cannot be read: {error.strerror}", file=text[1:]) from error
-
-
 def _print_lines(rows: Iterable[Iterable[bytes]]) -> None:
     """Print tab-separated fields, escaping bytes that are not UTF-8."""
     for row in rows:
         print("\t".join(field.decode(errors="backslashreplace") for field in row))
-
-
-def _log(text: str) -> None:
-    print(f"birdhouse: {text}", file=sys.stderr, flush=True)

@@ -16,6 +16,8 @@ from typing import Annotated
 
 import typer
 
+from underlay.errors import InputError
+
 EXIT_UNMET = 3
 
 
@@ -143,3 +145,13 @@ def with_dilation(settings: list[str] | None, dilation: str | None) -> list[str]
 
 def command_line() -> str:
     return shlex.join(["birdhouse", *sys.argv[1:]])
+
+
+def argument_bytes(text: str, *, stdin: str) -> bytes:
+    """The argument itself, the contents of `@FILE`, or standard input if the argument is `stdin`."""
+    if text == stdin:
+        return sys.stdin.buffer.read()
+    try:
+        return Path(text[1:]).read_bytes() if text.startswith("@") else os.fsencode(text)
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", file=text[1:]) from error

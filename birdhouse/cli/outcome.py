@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
+import typer
 from rich.table import Table
 from rich.text import Text
 
 from birdhouse.cli.diagnostics import print_notes
 from birdhouse.cli.full_tables import comparison_tables, survival_table
+from birdhouse.cli.options import EXIT_UNMET
 from birdhouse.cli.tables import console
 from topologies.captures import read_analysis
 from topologies.job_results import read_jobs
@@ -39,6 +42,14 @@ def print_comparison(comparison: Comparison, *, show_all: bool) -> None:
         _print_all([survival_table(comparison)], runs, comparison.folder)
     else:
         _print_all(comparison_tables(comparison), runs, comparison.folder)
+
+
+def exit_if_unmet(runs: Iterable[Run]) -> None:
+    """Name each unmet expectation on stderr, and exit if there is any."""
+    lines = [f"birdhouse: {run.folder}: {each}" for run in runs for each in run.summary.unmet]
+    if lines:
+        print("\n".join(lines), file=sys.stderr)
+        raise typer.Exit(EXIT_UNMET)
 
 
 def answer_of(comparison: Comparison) -> list[str]:

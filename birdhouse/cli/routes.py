@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from birdhouse.cli.group import Commands
-from birdhouse.cli.options import JsonOption
+from birdhouse.cli.options import JsonOption, argument_bytes
 from underlay.errors import InputError
 
 if TYPE_CHECKING:
@@ -20,7 +19,6 @@ app = typer.Typer(
     cls=Commands,
     help="Show where a gateway would send an observation, and why.",
     no_args_is_help=True,
-    context_settings={"help_option_names": ["-h", "--help"]},
 )
 
 
@@ -37,7 +35,7 @@ def explain(
     """Show which routes match an observation, and why."""
     from birdhouse.cli.tables import console, print_json, rows_table
 
-    steps = explain_routing(spec, _text(observation), age_s)
+    steps = explain_routing(spec, argument_bytes(observation, stdin="-"), age_s)
     if as_json:
         print_json(steps)
     else:
@@ -62,14 +60,3 @@ def explain_routing(spec: Path, observation: bytes, age_s: float = 0.0) -> tuple
     if len(found) != 1:
         raise InputError(f"expected one observation, got {len(found)}", key="OBSERVATION")
     return table.explain(found[0], len(found[0].encode()), age_s)
-
-
-def _text(given: str) -> bytes:
-    if given == "-":
-        return sys.stdin.buffer.read()
-    if given.startswith("@"):
-        try:
-            return Path(given[1:]).read_bytes()
-        except OSError as error:
-            raise InputError(f"cannot be read: {error.strerror}", file=Path(given[1:])) from error
-    return given.encode()

@@ -52,8 +52,7 @@ def run(
 ) -> None:
     """Run one architecture of a spec."""
     with loading():
-        from birdhouse.cli.expectations import exit_if_unmet
-        from birdhouse.cli.outcome import print_run
+        from birdhouse.cli.outcome import exit_if_unmet, print_run
 
     result = topologies.run(
         spec,
@@ -116,8 +115,7 @@ def compare(
 ) -> None:
     """Run all architectures of a spec on the same network and compare them."""
     with loading():
-        from birdhouse.cli.expectations import exit_if_unmet
-        from birdhouse.cli.outcome import answer_of, print_comparison
+        from birdhouse.cli.outcome import answer_of, exit_if_unmet, print_comparison
 
     comparison = topologies.compare(
         spec,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
+from textwrap import fill
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -72,7 +73,5 @@ def _print(answer: Why, everything: bool) -> None:
 
 
 def _wrapped(line: str) -> None:
-    from textwrap import fill
-
     indent = " " * min(len(line) - len(line.lstrip()) + 3, 5) if line.startswith(" ") else ""
     print(fill(line, 80, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False))

@@ -7,8 +7,7 @@ and neither does an architecture of real programs.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from pathlib import Path
-from typing import Any, Literal, get_args
+from typing import Literal, get_args
 
 from topologies.manifest import FabricChoice
 from topologies.planning.commands import not_simulated
@@ -18,7 +17,6 @@ from topologies.spec.limits import MININET_DEVICES_MAX
 from topologies.spec.model import Spec
 from underlay.errors import InputError, Unavailable, unknown
 from underlay.kernel.system import require_linux
-from underlay.plan import Plan
 
 Asked = Literal["auto", "simulation", "mininet"]
 
@@ -53,21 +51,6 @@ def choose_fabric(
             raise
         return FabricChoice("simulation", "simulation", asked, f"Mininet is not available: {error}")
     return FabricChoice("mininet", enforcer, asked, why if asked == "auto" else f"as requested; {why}")
-
-
-def run_plan(plan: Plan, chosen: FabricChoice, folder: Path, **options: Any) -> None:
-    """Run `plan` and write the fabric's output to `folder`. Raises RunFailed.
-
-    `options` are those of the chosen fabric's `run`.
-    """
-    if chosen.fabric == "simulation":
-        from underlay.simulation import Simulation
-
-        Simulation().run(plan, folder, **options)
-    else:
-        from underlay.emulation.run.fabric import Emulation
-
-        Emulation().run(plan, folder.absolute(), enforcer=enforcer_of(chosen), **options)
 
 
 def enforcer_of(chosen: FabricChoice) -> Literal["ether", "netem"]:

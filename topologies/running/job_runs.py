@@ -263,8 +263,12 @@ def write(result: Result, path: Path, form: str, summary: Sequence[str] = ()) ->
     return str(path)
 
 
-def check_plot(path: Path) -> None:
-    """Raise InputError if the suffix is not a plot format or the folder is missing."""
+def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: str = "") -> None:
+    """Raise InputError if the suffix is not a plot format, or the folder or a needed path is missing."""
+    if path is None:
+        if columns or unit:
+            raise InputError("--plot-column and --plot-unit need --plot FILE")
+        return
     if path.suffix.lower() not in PLOTS:
         raise InputError(f"a plot's file name must end in {' or '.join(PLOTS)}", file=path)
     _check_folder(path, "--plot")

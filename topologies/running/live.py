@@ -52,13 +52,7 @@ def keep_up(
     file: str = "",
 ) -> None:
     """Run the experiment until interrupted. The arguments are as in `topologies.up`."""
-    from topologies.planning.deployment import (
-        describe_endpoints,
-        live_plan,
-        ports_to_forward,
-        unending,
-        with_redis_listeners,
-    )  # imports FastAPI
+    from topologies.planning import deployment  # imports FastAPI
     from topologies.running.data_folder import kept_folder, temporary_folder
     from underlay.emulation.run.fabric import Emulation
     from underlay.emulation.run.forwarding import bind_ports
@@ -68,14 +62,14 @@ def keep_up(
         problem = "a dilated clock falls behind real time, so it would jump forward at the next start"
         raise InputError(problem, key="--keep", hint="omit it, or use --dilation 1")
     with temporary_folder(f"{experiment.spec.name}-up") if keep is None else kept_folder(keep) as folder:
-        experiment = unending(experiment)
+        experiment = deployment.unending(experiment)
         with errors_in_file(folder.path):
             experiment, start = resume(experiment, folder.last, time.time())
-        plan = resumed_plan(live_plan(experiment, token, file), start)
+        plan = resumed_plan(deployment.live_plan(experiment, token, file), start)
         factor = allowed_factors(experiment.spec, plan)[0]
-        ways = bind_ports(ports_to_forward(experiment, plan, ports or {}))
+        ways = bind_ports(deployment.ports_to_forward(experiment, plan, ports or {}))
         plan = msgspec.structs.replace(
-            with_redis_listeners(plan, ways, token), trace_bytes_max=TRACE_BYTES_MAX
+            deployment.with_redis_listeners(plan, ways, token), trace_bytes_max=TRACE_BYTES_MAX
         )
 
         def up() -> None:
@@ -87,7 +81,7 @@ def keep_up(
             if factor > 1:
                 say(f"dilation {factor:g}: a second in the network takes {factor:g} real seconds")
             say(_UP)
-            ready(describe_endpoints(experiment, ways))
+            ready(deployment.describe_endpoints(experiment, ways))
 
         try:
             folder.begin(start)

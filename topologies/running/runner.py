@@ -28,7 +28,7 @@ from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.rules import runs as rules
 from topologies.running.dilation import Attempts, emulate
-from topologies.running.fabrics import run_plan
+from topologies.running.fabrics import enforcer_of
 from topologies.spec.inputs import digests, located, with_files
 from topologies.spec.model import Spec
 from topologies.spec.network_copy import with_network_copy
@@ -127,8 +127,10 @@ def record_run(
     spec = experiment.spec
 
     def attempt(factor: float, stop_if_late: bool) -> EmulationValidity:
-        timing = {"dilation": factor, "stop_if_late": stop_if_late, "warmup_s": spec.warmup_s}
-        run_plan(plan, chosen, folder, pcap=spec.pcap, **timing)
+        from underlay.emulation.run.fabric import Emulation
+
+        timing: dict[str, Any] = {"dilation": factor, "stop_if_late": stop_if_late, "warmup_s": spec.warmup_s}
+        Emulation().run(plan, folder.absolute(), enforcer=enforcer_of(chosen), pcap=spec.pcap, **timing)
         return _validity(folder, chosen)
 
     def tell(text: str) -> None:
@@ -137,7 +139,9 @@ def record_run(
     if chosen.fabric == "mininet":
         made = emulate(spec, plan, folder, attempt, tell, repeat=repeat_late)
     else:
-        run_plan(plan, chosen, folder, pauses=pauses)
+        from underlay.simulation import Simulation
+
+        Simulation().run(plan, folder, pauses=pauses)
         made = Attempts(_validity(folder, chosen))
     if experiment.protocol:
         from topologies.protocols.audit import audit

@@ -57,10 +57,8 @@ class Sample:
         if not pairs:
             return None
         weights, victims, exact = self._sampling(list(pairs))
-        a, b = (
-            [self._values[figure][run] for run in pairs],
-            [other._values[figure][run] for run in pairs.values()],
-        )
+        a = [self._values[figure][run] for run in pairs]
+        b = [other._values[figure][run] for run in pairs.values()]
         their_weights, their_victims, _ = other._sampling(list(pairs.values()))
         if (their_weights, their_victims) != (weights, victims):
             return difference(*reweighted(a, weights, b, their_weights), negligible=SHARE_TIE, share=True)

@@ -18,7 +18,7 @@ from topologies.statistics.estimates import unseen_share
 from topologies.studies.campaigns.coverage import read_coverage
 from topologies.studies.campaigns.folder import CampaignFolder
 from topologies.studies.campaigns.trial import FIGURES, STATES, Outcome
-from underlay.diagnostics import Diagnostic, texts
+from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 
 FAULTS_SHOWN = 20
@@ -68,11 +68,6 @@ def verdicts(campaign: CampaignFolder) -> str:
     text = f"{counted(counts['runs'], 'run')}: {', '.join(states)}."
     unmet = counts["failed"] - counts["broken"] - counts["error"]
     return f"{text} {unmet:,} missed an expectation." if unmet else text
-
-
-def left_out(campaign: CampaignFolder) -> tuple[str, ...]:
-    """The value of the JSON key `left_out`."""
-    return texts(exclusions(campaign))
 
 
 def exclusions(campaign: CampaignFolder) -> Iterator[Diagnostic]:

@@ -35,9 +35,7 @@ class LifetimeStudy(Displayed, StudyRecord, frozen=True, kw_only=True):
         return msgspec.json.format(msgspec.json.encode(self, enc_hook=str)) + b"\n"
 
     def _view(self) -> View:
-        title, notes = (
-            f"{self.name} · lifetime, MODELLED",
-            [wording.INTERVALS_NOTE, location_note(self.folder)],
-        )
+        title = f"{self.name} · lifetime, MODELLED"
+        notes = [wording.INTERVALS_NOTE, location_note(self.folder)]
         view = View(title, wording.answer(self), notes=notes, diagnostics=self.diagnostics)
         return view.with_table(table.short_rows(self.outlooks))

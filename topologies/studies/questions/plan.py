@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import msgspec
 import tomli_w
+from msgspec.structs import replace
 
 from topologies.given import AnySpec, Given, given, plain
 from topologies.network.topology import build_topology
@@ -154,9 +154,9 @@ class _Specs:
         if self._question.choice:
             choices = self._question.choice.items()
             found = {name: self._spec([*_flat(own), *changes]) for name, own in choices}
-            return {name: _of(spec, spec.architectures[0]) for name, spec in found.items()}
+            return {name: replace(spec, architectures=spec.architectures[:1]) for name, spec in found.items()}
         spec = self._spec(changes)
-        return {name: _of(spec, name) for name in spec.architectures}
+        return {name: replace(spec, architectures=(name,)) for name in spec.architectures}
 
     def stretch(self, changes: Sequence[Override] = ()) -> Stretch | None:
         """None if the question's faults keep their times."""
@@ -196,7 +196,7 @@ class _Specs:
 
 def _alike(a: Spec, b: Spec, folder: Path) -> bool:
     """Whether two specs are equal, or spell one network differently."""
-    if a == b or msgspec.structs.replace(a, network=b.network) != b:
+    if a == b or replace(a, network=b.network) != b:
         return a == b
     one, other = build_topology(a, folder), build_topology(b, folder)
     return (one.network, one.roles) == (other.network, other.roles)
@@ -226,10 +226,6 @@ def _overruled(
             raise InputError("has no effect, because every choice sets it", key=key, hint=hint)
         if names := by_choices + by_cases:
             yield f"Your {key} is replaced in {', '.join(map(repr, names))}."
-
-
-def _of(spec: Spec, architecture: str) -> Spec:
-    return msgspec.structs.replace(spec, architectures=(architecture,))
 
 
 def _add(plan: QuestionPlan, case: str, specs: Mapping[str, Spec], seeds: int, file: Path) -> None:

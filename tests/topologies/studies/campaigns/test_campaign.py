@@ -113,7 +113,7 @@ def test_a_run_that_is_left_out_of_a_mean_is_reported(edit, code, text):
     found = result.cells[0].figures["availability"]
     assert (found.mean, found.runs, result.counts["runs"]) == (1, 2, 3)
     assert code in [each.code for each in result.diagnostics]
-    assert text in " ".join(wording.left_out(result))
+    assert text in " ".join(map(str, wording.exclusions(result)))
 
 
 def test_availability_counts_birdhouses_that_died_before_their_first_reading():
