@@ -11,7 +11,7 @@ from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from importlib.util import find_spec
-from types import ModuleType
+from types import CodeType, ModuleType
 
 RENAMED = {
     "kv.client.sync_client": "kv.client.tcp_client",
@@ -91,6 +91,11 @@ class _Aliases(MetaPathFinder, Loader):
     def exec_module(self, module: ModuleType) -> None:
         assert module.__spec__ is not None
         sys.modules[module.__name__] = import_module(module.__spec__.loader_state)
+
+    def get_code(self, name: str) -> CodeType:
+        """What `python -m old.name` runs."""
+        source = f"import runpy; runpy.run_module({current_name(name)!r}, run_name='__main__')"
+        return compile(source, name, "exec")
 
 
 # First in the list: the usual finder would load `old_package.module` a second time, from the new folder.

@@ -84,3 +84,7 @@ def test_a_moved_module_is_one_object_under_both_names(order):
 @pytest.mark.parametrize("path", DOCUMENTED)
 def test_a_released_path_can_be_imported(path):
     assert resolve_name(path) is not None
+
+
+def test_a_moved_module_runs_under_its_released_name():
+    assert b'"$defs"' in subprocess.check_output([sys.executable, "-m", "topologies.schema"])

@@ -1,6 +1,7 @@
 """Follows each recipe of CONTRIBUTING.md in a copy of the source."""
 
 import csv
+import json
 import os
 import re
 import shlex
