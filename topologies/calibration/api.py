@@ -105,7 +105,7 @@ def read_log(
         elif device or any((columns or {}).values()):
             raise InputError("is the output of ping", hint="--device and the column options are for tables")
         else:
-            log = read_ping([line[:500].strip() for line in lines], period_s, timeout_s)
+            log = read_ping([" ".join(line[:500].split()) for line in lines], period_s, timeout_s)
     except InputError as error:
         raise InputError(error.problem, file=path, key=error.key, hint=error.hint) from None
     if timeout_s and not log.timeout_s:

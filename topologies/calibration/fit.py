@@ -124,7 +124,9 @@ def _maximum(
 
     def score(point: tuple[float, ...]) -> float:
         if point not in scores:
-            scores[point] = likelihood(spec_of(settings(point)))
+            spec = spec_of(settings(point))
+            swapped = spec.outage_ratio > 0 and spec.fade_s > spec.outage_s  # fits as well, but misleads
+            scores[point] = -math.inf if swapped else likelihood(spec)
         return scores[point]
 
     for point in sorted(product((1 / 8, 1 / 2, 7 / 8), repeat=len(ranges)), key=score)[-2:]:

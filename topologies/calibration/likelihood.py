@@ -51,7 +51,7 @@ class GapLikelihood:
         steps = np.arange(1 << (4 * size).bit_length())
         # The Fourier transform is circular. Damping makes the terms that wrap around negligible.
         self._damping = _PRECISION ** (steps / len(steps))
-        after_loss_s = steps * float(log.timeout_s or log.period_s)
+        after_loss_s = steps.astype(np.float64) * (log.timeout_s or log.period_s)
         self._lags_s = log.period_s + after_loss_s, after_loss_s
         self._weights = [others(lags_s) * self._damping for lags_s in self._lags_s]
 

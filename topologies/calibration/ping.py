@@ -40,7 +40,7 @@ def read_ping(lines: list[str], period_s: float | None, timeout_s: float | None)
     replies = [line for line in lines if _ROUND_TRIP.search(line)]
     if not replies:
         raise InputError("has no replies", hint="ping a host that answers, and do not use -q or -f")
-    hosts = sorted({found[-1] for line in replies if (found := _ADDRESS.findall(line))})
+    hosts = sorted({host for line in replies for host in _ADDRESS.findall(line)[-1:]})
     if len(hosts) > 1:
         raise InputError(f"has replies from {abridged_list(hosts, 3)}", hint="use one file for each host")
     if _SEQUENCE.search(replies[0]):

@@ -61,3 +61,11 @@ def test_intervals_cover_the_next_log_and_fades_are_not_drift():
 def test_a_gateway_that_heard_nothing_is_dead():
     dead = {"loss_ratio": 1.0, "fade_s": 0.0}
     assert fit(generated(FADES, dead, frames=500)).links["b"] == dead
+
+
+def test_the_longer_interruptions_are_the_outages():
+    log = generated(FADES, frames=10_000)
+    log.heard[0, 3000:3400] = False
+    found = fit(log).links["a"]
+    assert found["fade_s"] == pytest.approx(8, rel=0.2)
+    assert found["outage_s"] > found["fade_s"]
