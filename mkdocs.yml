@@ -33,6 +33,9 @@ nav:
       - Run a campaign: campaigns.md
       - Estimate years of use: lifetime.md
       - Use your own network: network-files.md
+      - Use measured links: measured-links.md
+      - Calibrate a link: calibration.md
+      - Measure traffic flows: traffic.md
       - Use your own readings: tables.md
       - Run a job: jobs.md
       - Use Python: python.md
@@ -61,6 +64,7 @@ nav:
       - Emulation: emulation.md
       - Time dilation: dilation.md
       - Results: results.md
+      - Validation: validation.md
       - Statistics: statistics.md
       - Performance: performance.md
       - Architecture: architecture.md
