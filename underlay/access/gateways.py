@@ -79,16 +79,16 @@ class Gateways:
 class Copies:
     """Where the copies of one uplink have been. `gateways` are those that received it."""
 
-    __slots__ = ("_addressed", "_reached")
+    __slots__ = ("_addressed", "_visited")
 
     def __init__(self, gateways: Iterable[str]) -> None:
         self._addressed = set(gateways)
-        self._reached: set[str] = set()
+        self._visited: set[str] = set()
 
     def first_at(self, device: str) -> bool:
         """Note that a copy arrives. Returns False for a duplicate."""
-        first = device not in self._reached
-        self._reached.add(device)
+        first = device not in self._visited
+        self._visited.add(device)
         return first
 
     def first_for(self, device: str) -> bool:
