@@ -18,9 +18,13 @@ from typing import Annotated, Any, get_args, get_type_hints
 
 import msgspec
 
-from underlay.loss import LossProcess as LossProcess  # noqa: PLC0414 (released under this name)
-from underlay.loss import arrival_ratio, loss_process
+from underlay.loss import LossProcess, arrival_ratio, loss_process
 from underlay.measured import Series
+
+__all__ = [
+    "COLLIDED", "CUT", "LINK_KEYS", "LOSS_KEYS", "LOST", "QUEUE_FULL", "WHOLE_LINK_KEYS", "DutyCycle", "Key",
+    "LinkModel", "LinkSpec", "LossProcess", "SendQueue", "without_replaced",
+]  # fmt: skip
 
 LOST = -1.0
 """In place of an arrival time: the packet was transmitted and lost."""

@@ -33,7 +33,7 @@ def svg_texts(name):
     ("spec", "sink_at", "reason"),
     [
         ("", ["hub", "relay2"], "a backhaul relay"),
-        ('network = {shape = "line", relays = 0}', ["hub"], "the hub"),
+        ('network = {shape = "line", relays = 0}', ["hub"], "the default"),
         ('network = {shape = "grid", sink_at = ["cam1", "cam2"]}', ["cam1", "cam2"], "network.sink_at"),
         ('link = [{between = ["cam1", "sink"]}]', ["hub", "relay2", "cam1"], "[[link]]"),
         ('storage = {kind = "paxos", gateways = 2}', ["hub", "relay2"], "a backhaul relay"),
@@ -41,7 +41,7 @@ def svg_texts(name):
 )
 def test_it_says_where_the_sink_is_attached_and_why(spec, sink_at, reason):
     assert json.loads(check(spec, "--json"))["sink_at"] == sink_at
-    assert reason in check(spec).split(f"attached to {', '.join(sink_at)}: ")[1]
+    assert reason in check(spec).split(f"attached to {', '.join(sink_at)} (")[1]
 
 
 @pytest.mark.parametrize(("charset", "line"), [("utf-8", "⠤"), ("latin-1", ".")])
