@@ -151,7 +151,7 @@ def _option(name, option):
 
 
 def spec_keys():
-    root = json.loads(subprocess.check_output([sys.executable, "-m", "topologies.spec.schema"]))
+    root = json.loads(subprocess.check_output([sys.executable, "-m", "topologies.schema"]))
 
     def walk(name, schema):
         if "$ref" in schema:
