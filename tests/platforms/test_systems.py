@@ -100,7 +100,7 @@ class Machine:
 @pytest.fixture(scope="module")
 def linux_trace(tmp_path_factory):
     linux = Machine(tmp_path_factory.mktemp("linux"), "linux")
-    linux.expect((f"{SIMULATE} --no-report", 0, "on time"))
+    linux.expect((f"{SIMULATE} --no-report", 0, "on-time rate"))
     return linux.trace()
 
 
@@ -145,8 +145,8 @@ def test_simulations_reports_and_jobs_work(other, linux_trace):
     short = "--set lifetime.years=0.01 --set lifetime.histories=5 --set lifetime.states=10"
     other.expect(
         ("check s.toml", 0, "2 birdhouses"),
-        (f"{SIMULATE} --no-report", 0, "on time"),
-        ("why run", 0, "on time"),
+        (f"{SIMULATE} --no-report", 0, "on-time rate"),
+        ("why run", 0, "on-time rate"),
         ("replay run --out replay.html", 0, "replay.html"),
         ("report run --out report.html", 0, "report.html"),
         ("compare s.toml --workers 2 --no-report", 0, "gossip"),

@@ -49,7 +49,8 @@ def test_no_two_headings_of_a_page_share_an_anchor(generated):
         "| `fault.N.when.nth` | integer (≥ 1) | | |",
         "| `gateway.route.N.continue` | boolean | `false` | |",
         "| `links.radio.delay_ms` | number | | ms |",
-        "| `traffic.N.rate_kbps` | number (≥ 0.001, ≤ 1e9) | required | kbit/s |",
+        "| `traffic.N.rate_kbps` | number (≥ 0.001, ≤ 1e9) | | kbit/s |",
+        "| `traffic.N.source` | text | required | |",
         "| `variant.NAME.options` | table | | |",
     ],
 )
