@@ -32,6 +32,9 @@ def calibrate(
     device: Annotated[
         str | None, typer.Option(metavar="NAME", help="The sender, if the table has several.")
     ] = None,
+    host: Annotated[
+        str | None, typer.Option(metavar="NAME", help="The pinged name or address, if the log has several.")
+    ] = None,
     sequence_column: ColumnOption = None,
     time_column: ColumnOption = None,
     gateway_column: ColumnOption = None,
@@ -50,6 +53,7 @@ def calibrate(
         period_s=period,
         timeout_s=timeout,
         device=device,
+        host=host,
         sequence_column=sequence_column,
         time_column=time_column,
         gateway_column=gateway_column,

@@ -15,13 +15,13 @@ from topologies.calibration.comparison import (
     simulate,
     with_combined,
 )
-from topologies.calibration.fit import fit, independent
+from topologies.calibration.fit import Fit, fit, independent
 from topologies.calibration.log import Flags, Log
 from topologies.calibration.ping import is_ping, read_ping
-from topologies.calibration.results import Calibration, ReceiverResult, toml_of
+from topologies.calibration.results import Calibration, ReceiverResult, delivery_text, toml_of
 from topologies.calibration.table import read_table
-from topologies.formats import percent
-from topologies.rules.studies import FEW_GAPS, LINK_DRIFT
+from topologies.formats import seconds
+from topologies.rules.studies import CENSORED_GAPS, FEW_GAPS, LINK_DRIFT
 from underlay.data.tables.containers import packing_of, unpacked
 from underlay.data.tables.encodings import encoding_of, unicode_form
 from underlay.diagnostics import Diagnostic, report, visible
@@ -31,6 +31,7 @@ from underlay.wording import counted
 FRAMES_MIN = 200
 RECEPTIONS_MIN = 20
 GAPS_MIN = 20
+_CENSORED_LOSS_MAX_RATIO = 0.25
 _SIMULATED_FRAMES = 100_000
 _SIMULATIONS_MAX = 20
 
@@ -41,6 +42,7 @@ def calibrate(
     period_s: float | None = None,
     timeout_s: float | None = None,
     device: str | None = None,
+    host: str | None = None,
     sequence_column: str | None = None,
     time_column: str | None = None,
     gateway_column: str | None = None,
@@ -53,6 +55,7 @@ def calibrate(
         period_s: the time between frames; defaults to what the log shows.
         timeout_s: for Windows' ping, the time from a lost request to the next; defaults to 5.
         device: the sender, if a table has several.
+        host: the name or address that was pinged, if the log has several.
         sequence_column: a heading that is not recognised; `time_column` and `gateway_column` likewise.
         chart: an SVG or PNG file to write.
     """
@@ -62,7 +65,7 @@ def calibrate(
     if chart is not None and Path(chart).suffix.lower() not in (".svg", ".png"):
         raise InputError("a chart's name must end in .svg or .png", file=chart)
     columns = {"sequence": sequence_column, "time": time_column, "gateway": gateway_column}
-    measured = read_log(Path(log), columns, device, period_s, timeout_s)
+    measured = read_log(Path(log), columns, device, period_s, timeout_s, host)
     fitted = fit(measured)
     seeds = range(min(_SIMULATED_FRAMES // len(measured.times_s) + 1, _SIMULATIONS_MAX))
     runs = [[simulate(measured, each, seed) for seed in seeds] for each in (fitted, independent(measured))]
@@ -71,10 +74,11 @@ def calibrate(
         from topologies.calibration.charts import draw
 
         draw(measured, receivers, Path(chart))
-    diagnostics = visible([*measured.diagnostics, *_diagnostics(receivers)])
+    diagnostics = visible([*measured.diagnostics, *_diagnostics(measured, fitted, receivers)])
     report(diagnostics)
+    best_first = dict(sorted(fitted.links.items(), key=lambda each: each[1]["loss_ratio"]))
     return Calibration(
-        toml=toml_of(fitted),
+        toml=toml_of(Fit(best_first, fitted.common)),
         links=fitted.links,
         common=fitted.common,
         receivers=receivers,
@@ -93,6 +97,7 @@ def read_log(
     device: str | None = None,
     period_s: float | None = None,
     timeout_s: float | None = None,
+    host: str | None = None,
 ) -> Log:
     """The content decides the format."""
     with unpacked(path, packing_of(path)) as file:
@@ -101,11 +106,15 @@ def read_log(
     lines = text.strip("\ufeff\x1a\0").splitlines()
     try:
         if not is_ping(lines):
+            if host:
+                raise InputError("is not the output of ping", key="--host", hint="use --device for a table")
             log = read_table(lines, columns or {}, device, period_s)
         elif device or any((columns or {}).values()):
-            raise InputError("is the output of ping", hint="--device and the column options are for tables")
+            raise InputError(
+                "is the output of ping", hint="--device and the column options are for tables; use --host"
+            )
         else:
-            log = read_ping([" ".join(line[:500].split()) for line in lines], period_s, timeout_s)
+            log = read_ping([" ".join(line[:500].split()) for line in lines], host, period_s, timeout_s)
     except InputError as error:
         raise InputError(error.problem, file=path, key=error.key, hint=error.hint) from None
     if timeout_s and not log.timeout_s:
@@ -140,17 +149,31 @@ def compared(
     )
 
 
-def _diagnostics(receivers: Sequence[ReceiverResult]) -> Iterator[Diagnostic]:
-    for each in receivers:
+def _diagnostics(log: Log, fitted: Fit, receivers: Sequence[ReceiverResult]) -> Iterator[Diagnostic]:
+    for each, settings in zip(receivers, [*fitted.links.values(), fitted.common], strict=False):
         (first, second), gaps = each.halves, sum(each.measured.gaps.values())
         subjects = [each.name] if len(receivers) > 1 else []
         if each.drifts:
             yield LINK_DRIFT(
-                f"delivery is {percent(first)} in the first half and {percent(second)} in the second",
+                f"delivery is {delivery_text(first)} in the first half "
+                f"and {delivery_text(second)} in the second",
                 "The settings describe the average; also try both ends of the interval.",
                 subjects=subjects,
                 magnitude=abs(first - second),
             )
-        if 0 < gaps < GAPS_MIN:
+        if not (key := next((key for key in ("outage_s", "fade_s") if settings.get(key)), None)):
+            continue
+        lost = {length: length * count for length, count in each.measured.gaps.items()}
+        censored = sum(lost[length] for length in lost if length > each.measured.complete_gap_max_frames)
+        if censored > _CENSORED_LOSS_MAX_RATIO * sum(lost.values()):
+            bound_s = max(lost) * (log.timeout_s or log.period_s)
+            yield CENSORED_GAPS(
+                f"the log gives only a lower bound of {seconds(bound_s)} for the longest gap, "
+                f"so {key} is extrapolated and may be far too short",
+                "Record without pauses, until the link has failed and recovered several times.",
+                subjects=subjects,
+                magnitude=bound_s,
+            )
+        elif gaps < GAPS_MIN:
             problem = f"the durations are estimated from only {counted(gaps, 'gap')}"
             yield FEW_GAPS(problem, "Record a longer log.", subjects=subjects, magnitude=-gaps)

@@ -28,6 +28,8 @@ class Reception(msgspec.Struct, frozen=True):
     """99 % of the runs of lost frames are at most this long."""
     gaps: dict[int, int]
     """How many runs of lost frames had each length."""
+    complete_gap_max_frames: int
+    """The longest gap between two receptions. Longer ones are censored: the log lacks their start or end."""
 
 
 def reception(log: Log, samples: Sequence[Flags]) -> Reception:
@@ -35,7 +37,9 @@ def reception(log: Log, samples: Sequence[Flags]) -> Reception:
     gaps = np.concatenate([log.gaps(each) for each in samples])
     lengths, counts = np.unique(gaps, return_counts=True)
     p99 = int(np.quantile(gaps, 0.99, method="inverted_cdf")) if len(gaps) else 0
-    return Reception(float(np.mean(samples)), p99, dict(zip(lengths.tolist(), counts.tolist(), strict=True)))
+    complete = max(int(runs[1:-1].max(initial=0)) for each in samples for runs in log.runs(each))
+    histogram = dict(zip(lengths.tolist(), counts.tolist(), strict=True))
+    return Reception(float(np.mean(samples)), p99, histogram, complete)
 
 
 def with_combined(heard: Flags) -> Flags:
@@ -44,15 +48,23 @@ def with_combined(heard: Flags) -> Flags:
 
 
 def simulate(log: Log, fitted: Fit, seed: int) -> Flags:
-    """Send the log's frames through the loss processes that both fabrics use."""
+    """Send the log's frames through the loss processes that both fabrics use.
+
+    Segments are independent, as in the likelihood, because a log need not show the pauses between them.
+    """
     rng = Random(seed)
+    _, sizes = np.unique(log.segments, return_counts=True)
+    return np.hstack([_simulate_segment(log, fitted, frames, rng) for frames in sizes])
+
+
+def _simulate_segment(log: Log, fitted: Fit, frames: int, rng: Random) -> Flags:
     common = loss_process(spec_of(fitted.common), rng)
     paths = [
         [loss for _ in range(log.directions) if (loss := loss_process(spec_of(link, fitted.common), rng))]
         for link in fitted.links.values()
     ]
-    heard, time_s = np.ones_like(log.heard), 0.0
-    for frame in range(heard.shape[1]):
+    heard, time_s = np.ones((len(paths), frames), dtype=bool), 0.0
+    for frame in range(frames):
         shared = common is not None and common.lost(1, time_s)
         for row, path in enumerate(paths):
             if shared or any(loss.lost(1, time_s) for loss in path):

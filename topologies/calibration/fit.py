@@ -10,21 +10,25 @@ import math
 from collections.abc import Sequence
 from functools import partial
 from itertools import product
+from operator import itemgetter
 from typing import NamedTuple
 
 import numpy as np
 
 from topologies.calibration.likelihood import GapLikelihood, Recurrence, recurrence
 from topologies.calibration.log import Flags, Log, Reals
-from underlay.link import LINK_KEYS, LinkSpec
+from underlay.link import LINK_KEYS, LOSS_KEYS, LinkSpec
 from underlay.loss import remaining_ratio
 
 Settings = dict[str, float]
 
 _OUTAGES = ("outage_ratio", "outage_s", "outage_shape")
 _CANDIDATES = ((), ("fade_s",), _OUTAGES, ("fade_s", *_OUTAGES))
-_QUARTILE_RANGE_PER_JITTER = 4 * (1 - math.sqrt(0.5))
-"""Of a round trip: the sum of two uniform delays has a triangular distribution."""
+_SHAPE_MAX = 6.0
+_SIGNIFICANT = 1.92
+"""The gain in log-likelihood that a likelihood-ratio test requires at 95 %."""
+_STEP_PER_JITTER = 14 / 15
+"""Two round trips differ by a sum of four uniform terms. This is its mean magnitude (Irwin-Hall)."""
 
 
 class Fit(NamedTuple):
@@ -92,18 +96,24 @@ def _best(log: Log, heard: Flags, loss_ratio: float, others: Recurrence) -> Sett
         "fade_s": _durations_s("fade_s", log),
         "outage_s": _durations_s("outage_s", log),
         "outage_ratio": (0.005, 1.0),
-        "outage_shape": (1.1, 6.0),
+        "outage_shape": (1.1, _SHAPE_MAX),
         "loss_ratio": (loss_ratio / 2, 0.999),
     }
     # A sender that waits after a loss sends less during outages, so it understates their share of the time.
     always = ("loss_ratio",) if log.timeout_s else ()
     penalty = math.log(max(len(log.gaps(heard)), 20)) / 2
-    rated = []
-    for keys in _CANDIDATES:
-        free = {key: ranges[key] for key in (*keys, *always)} if keys else {}
-        score, settings = _maximum(likelihood, {"loss_ratio": loss_ratio, "fade_s": 0.0}, free)
-        rated.append((score - penalty * len(keys), settings))
-    return {key: _rounded(value) for key, value in max(rated, key=lambda each: each[0])[1].items()}
+
+    def rated(keys: tuple[str, ...], **fixed: float) -> tuple[float, Settings]:
+        free = {key: ranges[key] for key in (*keys, *always) if key not in fixed} if keys else {}
+        score, settings = _maximum(likelihood, {"loss_ratio": loss_ratio, "fade_s": 0.0, **fixed}, free)
+        return score - penalty * len(keys), settings
+
+    score, settings = max(map(rated, _CANDIDATES), key=itemgetter(0))
+    # Censored gaps favour ever longer outages. A heavy tail reaches the limit on durations while its mean is
+    # still short, and the search stops there. So the result is tested against the lightest tail.
+    lightest = (rated(keys, outage_shape=_SHAPE_MAX) for keys in _CANDIDATES if "outage_shape" in keys)
+    _, settings = max((score + _SIGNIFICANT, settings), *lightest, key=itemgetter(0))
+    return {key: _rounded(settings[key]) for key in LOSS_KEYS if key in settings}
 
 
 def _durations_s(key: str, log: Log) -> tuple[float, float]:
@@ -144,11 +154,14 @@ def _maximum(
 
 
 def _delays(log: Log) -> Settings:
+    """Jitter is drawn for each packet, so it is fitted to consecutive replies, without slow changes."""
     if not log.round_trips_ms:
         return {}
-    lower, middle, upper = np.quantile(log.round_trips_ms, [0.25, 0.5, 0.75])
-    delay_ms = min(middle / 2, LINK_KEYS["delay_ms"].high)
-    jitter_ms = min((upper - lower) / _QUARTILE_RANGE_PER_JITTER, delay_ms)
+    delay_ms = min(float(np.median(log.round_trips_ms)) / 2, LINK_KEYS["delay_ms"].high)
+    steps_ms = np.abs(np.diff(log.round_trips_ms))
+    # The limit removes spikes and the steps between runs. A median would often be 0, because ping rounds.
+    step_ms = float(np.minimum(steps_ms, np.quantile(steps_ms, 0.95)).mean())
+    jitter_ms = min(step_ms / _STEP_PER_JITTER, delay_ms)
     return {"delay_ms": _rounded(delay_ms), "jitter_ms": _rounded(jitter_ms)}
 
 

@@ -7,6 +7,7 @@ exactly one line for each request.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 
 import numpy as np
 from msgspec.structs import replace
@@ -20,11 +21,13 @@ from underlay.wording import abridged_list
 
 WINDOWS_TIMEOUT_S = 5.0
 """Assumed: the default wait of 4 s for a reply, and the pause of 1 s."""
+_HOSTS_SHOWN = 30
 _MODULUS = 1 << 16
 _SEQUENCE = re.compile(r"(?:icmp_[sr]eq[= ]|\bseq=)(\d{1,10})")
 _ROUND_TRIP = re.compile(r"\w([=<])(\d{1,9}(?:[.,]\d+)?) ?(?:ms|мс)\b")
 _STAMP = re.compile(r"\[(\d{9,10}\.\d+)\]")
 _HEADER = re.compile(r"\bPING(?:6\(.*-->)? ([^\s(]+)")
+_FOOTER = re.compile(r"--- (\S+) ")
 _SUMMARY = re.compile(r"(?<!\d)(\d{1,10}) [^\d,]+, \d+ [^\d,]+,.*%(?:.* (\d{1,15}) ?ms)?")
 _WINDOWS_HEADER = re.compile(r"(?i)^(?=.*(?:ping|обмен|disparando))(?=.*\s\d+\s).*:$")
 _ADDRESS = re.compile(r"\d+(?:\.\d+){3}|[\da-f]*:[\da-f]*:[\da-f:]*[\da-f]")
@@ -35,14 +38,13 @@ def is_ping(lines: list[str]) -> bool:
     return any(pattern.search(line[:200]) for line in lines[:200] for pattern in patterns)
 
 
-def read_ping(lines: list[str], period_s: float | None, timeout_s: float | None) -> Log:
-    """A file may hold several runs of ping to one host."""
+def read_ping(lines: list[str], host: str | None, period_s: float | None, timeout_s: float | None) -> Log:
+    """A file may hold several runs of ping. `host` selects those to one name or address."""
+    lines = _of_host(lines, host)
     replies = [line for line in lines if _ROUND_TRIP.search(line)]
     if not replies:
-        raise InputError("has no replies", hint="ping a host that answers, and do not use -q or -f")
-    hosts = sorted({host for line in replies for host in _ADDRESS.findall(line)[-1:]})
-    if len(hosts) > 1:
-        raise InputError(f"has replies from {abridged_list(hosts, 3)}", hint="use one file for each host")
+        problem = f"has no replies from {host}" if host else "has no replies"
+        raise InputError(problem, hint="ping a host that answers, and do not use -q or -f")
     if _SEQUENCE.search(replies[0]):
         log = _numbered(lines, period_s)
     else:
@@ -50,6 +52,45 @@ def read_ping(lines: list[str], period_s: float | None, timeout_s: float | None)
     times = (found for line in replies if "DUP!" not in line and (found := _ROUND_TRIP.search(line)))
     round_trips_ms = (float(each[2].replace(",", ".")) / (2 if each[1] == "<" else 1) for each in times)
     return replace(log, round_trips_ms=tuple(round_trips_ms))
+
+
+def _of_host(lines: list[str], host: str | None) -> list[str]:
+    targets = list(_targets(lines))
+    first_lines: dict[str, int] = {}
+    known = {""}
+    for number, (name, address) in enumerate(targets, 1):
+        if name not in known and address not in known:
+            first_lines[name] = number
+        known.update((name, address))
+    hosts = abridged_list([f"{name} (line {number})" for name, number in first_lines.items()], _HOSTS_SHOWN)
+    if not host:
+        if len(first_lines) > 1:
+            raise InputError(f"has {len(first_lines):,} hosts: {hosts}", hint="choose one with --host")
+        return lines
+    if host not in known:
+        hint = f"choose one of {hosts}" if hosts else "leave out the option"
+        raise InputError(f"there is no host {host!r}", key="--host", hint=hint)
+    addresses = {address for name, address in targets if host in (name, address)}
+    return [line for line, (_, address) in zip(lines, targets, strict=True) if address in addresses]
+
+
+def _targets(lines: list[str]) -> Iterator[tuple[str, str]]:
+    """The name and address that each line is about. Errors come from routers, so their address is ignored."""
+    name = address = ""
+    addresses: dict[str, str] = {}
+    for line in lines:
+        found = "".join(_ADDRESS.findall(line)[-1:])
+        if header := _HEADER.search(line):
+            name, address = header[1], found or header[1]
+        elif found and _WINDOWS_HEADER.search(line):
+            named = re.search(r"(\S+) \[", line)
+            name, address = named[1] if named else found, found
+        elif found and found != address and _ROUND_TRIP.search(line):
+            name = address = found
+        elif (footer := _FOOTER.search(line)) and footer[1] in addresses:  # of commands that ran together
+            name, address = footer[1], addresses[footer[1]]
+        addresses[name] = address
+        yield name, address
 
 
 class _Run:

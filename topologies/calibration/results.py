@@ -6,7 +6,7 @@ import msgspec
 
 from topologies.calibration.comparison import Reception
 from topologies.calibration.fit import Fit, Settings
-from topologies.formats import percent, seconds
+from topologies.formats import seconds
 from topologies.notebook_view import Displayed, View
 from topologies.statistics.estimates import Estimate
 from underlay.diagnostics import Diagnostic
@@ -56,13 +56,11 @@ class Calibration(Displayed, msgspec.Struct, frozen=True):
         return [
             {
                 "receiver": each.name,
-                "delivery": percent(each.measured.delivery_ratio),
-                "fitted": percent(each.fitted.delivery_ratio),
+                "delivery": delivery_text(each.measured.delivery_ratio),
+                "fitted": delivery_text(each.fitted.delivery_ratio),
                 "next log": f"{each.prediction.interval} %",
-                "halves": ", ".join(map(percent, each.halves)),
-                "gap p99": " / ".join(
-                    str(kind.gap_p99_frames) for kind in (each.measured, each.fitted, each.independent)
-                ),
+                "halves": ", ".join(map(delivery_text, each.halves)),
+                "gap p99": " / ".join(map(_gap_text, (each.measured, each.fitted, each.independent))),
             }
             for each in self.receivers
         ]
@@ -70,6 +68,16 @@ class Calibration(Displayed, msgspec.Struct, frozen=True):
     def _view(self) -> View:
         notes = [TABLE_NOTE, "The attribute `toml` has the settings."]
         return View(self.description(), notes=notes, diagnostics=self.diagnostics).with_table(self.table())
+
+
+def delivery_text(ratio: float) -> str:
+    """A percentage with the precision of its interval, so that it never seems to lie outside."""
+    digits = next((n for n in range(1, 7) if 0 < round(100 * ratio, n) < 100), 0)
+    return f"{100 * ratio:.{digits}f} %"
+
+
+def _gap_text(kind: Reception) -> str:
+    return f"{'≥' if kind.gap_p99_frames > kind.complete_gap_max_frames else ''}{kind.gap_p99_frames}"
 
 
 def gateway_devices(count: int) -> list[str]:

@@ -10,3 +10,4 @@ LINK_DRIFT = Rule("link-drift", "warning", "Delivery differs between the halves 
 IRREGULAR_LOG = Rule("irregular-log", "warning", "The frames of a calibrated log have no fixed period.")
 PING_TIMING = Rule("ping-timing", "assumption", "The output of ping does not show when requests were sent.")
 FEW_GAPS = Rule("few-gaps", "warning", "A calibrated log has too few gaps to show how long they last.")
+CENSORED_GAPS = Rule("censored-gaps", "warning", "A calibrated log lacks the start or end of its long gaps.")

@@ -4,6 +4,7 @@ import json
 from pathlib import Path
 from random import Random
 
+import msgspec
 import pytest
 from typer.testing import CliRunner
 
@@ -64,3 +65,32 @@ def test_one_long_gap_is_reported_as_weak_evidence():
     result = birdhouse.calibrate("log", period_s=1)
     assert [each.code for each in result.diagnostics] == ["few-gaps"]
     assert 2500 < result.links["link"]["fade_s"] <= 15_000
+
+
+def test_runs_without_replies_give_long_outages_and_a_lower_bound():
+    lines = ["PING other (192.0.2.7) 56(84) bytes of data."]
+    for run in range(28):
+        replies = [n for n in range(1, 121) if run % 4 and (n != 60 or run % 2 == 0)]
+        lines.append("PING gw (192.0.2.1) 56(84) bytes of data.")
+        lines += [f"64 bytes from 192.0.2.1: icmp_seq={n} ttl=64 time=12 ms" for n in replies]
+        lines.append(f"120 packets transmitted, {len(replies)} received, 1% packet loss, time 119000ms")
+    Path("log").write_text("\n".join(lines))
+    result = CliRunner().invoke(app, ["calibrate", "log", "--host", "gw"])
+    # No outage began or ended in 7 runs of 120 s.
+    assert msgspec.toml.decode(result.stdout)["outage_s"] > 7 * 120
+    assert "≥120 / ≥120" in result.stderr
+    assert "censored-gaps" in result.stderr
+
+
+def test_a_log_that_ends_in_its_only_outage_gives_a_lower_bound():
+    Path("log").write_text("\n".join(["seq,received", *(f"{n},{n < 900}" for n in range(1000))]))
+    assert [each.code for each in birdhouse.calibrate("log", period_s=1).diagnostics] == ["censored-gaps"]
+
+
+def test_a_gateway_that_heard_one_frame_is_not_the_hub_and_needs_no_warning():
+    Path("log").write_text("\n".join(["seq,gateway", "0,a", *(f"{n},b" for n in range(10_000))]))
+    result = birdhouse.calibrate("log", period_s=1)
+    losses = {each["receiver"]: each["loss_ratio"] for each in msgspec.toml.decode(result.toml)["pair"]}
+    assert losses == {"hub": 0, "relay1": 0.9999}
+    assert result.diagnostics == ()
+    assert result.table()[0]["delivery"] == "0.01 %"

@@ -69,3 +69,22 @@ def test_the_longer_interruptions_are_the_outages():
     found = fit(log).links["a"]
     assert found["fade_s"] == pytest.approx(8, rel=0.2)
     assert found["outage_s"] > found["fade_s"]
+
+
+def test_slow_changes_of_delay_are_not_jitter():
+    noise_ms = np.random.default_rng(1).uniform(-2, 2, (3000, 2)).sum(axis=1)
+    round_trips_ms = tuple(np.repeat([150, 250, 200], 1000) + noise_ms)
+    found = fit(generated({}, frames=3000, round_trips_ms=round_trips_ms)).links["a"]
+    assert (found["delay_ms"], found["jitter_ms"]) == pytest.approx((100, 2), rel=0.1)
+
+
+def test_jitter_survives_rounding_and_ignores_a_spike():
+    rounded_ms = np.random.default_rng(1).uniform(99.5, 100.5, (3000, 2)).sum(axis=1).round()
+    found = fit(generated({}, frames=3001, round_trips_ms=(9000, *rounded_ms))).links["a"]
+    assert found["jitter_ms"] == pytest.approx(0.5, abs=0.1)
+
+
+def test_segments_are_simulated_independently():
+    log = replace(generated({}, frames=2000), segments=np.arange(2000) // 10)
+    heard = simulate(log, Fit({"a": {"loss_ratio": 0.5, "fade_s": 1e7}}, {}), seed=1)
+    assert heard.mean() == pytest.approx(0.5, abs=0.1)

@@ -62,6 +62,20 @@ def test_reads_two_runs_of_ping(saved, name, encoding):
     assert log.period_s == pytest.approx(period_s)
 
 
+@pytest.mark.parametrize("name", PINGS)
+def test_selects_a_host(saved, name):
+    header, reply, failure, end, first, _ = PINGS[name]
+    lines = [(failure if n in LOST else reply).format(n=n + first, t=10**9 + 2 * n) for n in range(300)]
+    other = "\n".join([header, *lines[:99], end]).replace("gw", "other").replace("0.2.1", "0.2.11")
+    log = read_log(saved(other, header, *lines, end, other), host="192.0.2.1")
+    assert (lost(log), len(log.round_trips_ms)) == (LOST, 293)
+
+
+def test_a_host_may_change_its_address(saved):
+    run = "\n".join([LINUX, *(REPLY.format(n=n) for n in range(1, 151))])
+    assert len(read_log(saved(run, run.replace("0.2.1", "0.2.7"))).times_s) == 300
+
+
 def test_ping_wraps_during_an_outage(saved):
     log = read_log(saved(LINUX, *(REPLY.format(n=n) for n in [*range(1, 30), 60_000, 5000, 4999])))
     assert (len(log.times_s), log.wraps) == (65_536 + 5000, 1)
@@ -124,7 +138,10 @@ def test_warns_about_a_changed_period(saved):
         (["seq,node", "1,a", "1,b"], {}, "--device"),
         (["seq,fcnt", "1,1"], {}, "--sequence-column"),
         ([LINUX, LINUX_END], {}, "no replies"),
-        ([REPLY.format(n=1), REPLY.format(n=2).replace("2.1", "2.7")], {}, "each host"),
+        ([REPLY.format(n=1), REPLY.format(n=2).replace("2.1", "2.7")], {}, r"2.7 \(line 2\)"),
+        ([LINUX, REPLY.format(n=1), "PING dead (192.0.2.7)"], {}, r"gw \(line 1\), dead \(line 3\)"),
+        ([LINUX, REPLY.format(n=1)], {"host": "other"}, "choose one of gw"),
+        (range(300), {"host": "gw"}, "use --device"),
     ],
 )
 def test_bad_input(saved, lines, options, message):
