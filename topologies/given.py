@@ -12,6 +12,8 @@ import msgspec
 import tomli_w
 
 from topologies.bundled import quickstart
+from topologies.rules.specs import OLD_LINK_MODEL
+from topologies.spec.migration import has_old_format, is_stored
 from topologies.spec.model import Spec
 from topologies.spec.options import VARIANTS
 from topologies.spec.protocols import (
@@ -25,6 +27,7 @@ from topologies.spec.protocols import (
     variants_of,
 )
 from topologies.spec.reader import Override, errors_in_file, parse_spec, parse_toml, read_text, to_toml
+from underlay.diagnostics import report
 from underlay.errors import InputError
 
 AnySpec = Path | str | Mapping[str, Any] | Spec
@@ -65,6 +68,12 @@ def given(
     elif spec is None or isinstance(spec, str | os.PathLike):
         file = quickstart() if spec is None else Path(spec)
         text = read_text(file)
+        with errors_in_file(file):
+            if is_stored(file) and has_old_format(parse_toml(text)):
+                hint = "A copy under another name uses today's."
+                report(
+                    [OLD_LINK_MODEL("uses the link defaults of the release that stored it", hint, file=file)]
+                )
     else:
         raise InputError(
             f"expected a spec, not {type(spec).__name__}", hint="pass a file name, a dict or a Spec"

@@ -31,6 +31,21 @@ def test_an_interrupted_campaign_makes_only_the_missing_runs(stored, release):
     assert after.startswith(before)
     assert after.count(b"\n") == len(cases(finished))
     assert cases(folder) == cases(finished)
+    if release == "f252d00":  # The missing runs meet the same losses as in that release.
+        resumed, whole = (
+            [row["bytes_on_air"] for row in api.Campaign(each).table()] for each in (folder, finished)
+        )
+        assert resumed == whole
+
+
+def test_a_stored_spec_keeps_its_link_defaults_and_a_copy_does_not(stored):
+    file = stored("comparison") / "star" / "spec.toml"
+    copy = file.with_name("copy.toml")
+    copy.write_bytes(file.read_bytes())
+    assert [api.load_spec(each).links.radio.burst_frames for each in (file, copy)] == [6, None]
+    for each, warns in ((file, True), (copy, False)):
+        found = json.loads(birdhouse("check", each, "--json"))["diagnostics"]
+        assert ("old-link-model" in [one["code"] for one in found]) == warns
 
 
 def test_a_lifetime_study_reads_as_it_did(stored, release):

@@ -146,7 +146,7 @@ def test_simulations_reports_and_jobs_work(other, linux_trace):
     other.expect(
         ("check s.toml", 0, "2 birdhouses"),
         (f"{SIMULATE} --no-report", 0, "on-time rate"),
-        ("why run", 0, "on-time rate"),
+        ("why run", 0, "on time"),
         ("replay run --out replay.html", 0, "replay.html"),
         ("report run --out report.html", 0, "report.html"),
         ("compare s.toml --workers 2 --no-report", 0, "gossip"),

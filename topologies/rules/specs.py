@@ -28,3 +28,8 @@ FAULT_NO_EFFECT = Rule("fault-no-effect", "warning", "A fault changes nothing at
 FAULT_TOO_LATE = Rule("fault-too-late", "warning", "A fault starts after the measurement window.")
 FAULT_BACKLOG = Rule("fault-backlog", "warning", "Packets queued during a `degrade` block the link after it.")
 TIMELINE_TRUNCATED = Rule("timeline-truncated", "warning", "Faults were exported from an incomplete trace.")
+OLD_LINK_MODEL = Rule(
+    "old-link-model",
+    "warning",
+    "A run or campaign of 0.2.0 or earlier is repeated with its old link defaults.",
+)

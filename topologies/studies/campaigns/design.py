@@ -24,9 +24,11 @@ from topologies.faults.victims import crashing
 from topologies.planning.commands import with_spec_dir
 from topologies.planning.plan import build_plan
 from topologies.protocols.source import ProtocolSource
+from topologies.rules.specs import OLD_LINK_MODEL
 from topologies.running.fabrics import choose_fabric
 from topologies.running.grid import Condition, Grid, Point
 from topologies.spec.inputs import digests, located, with_files
+from topologies.spec.migration import with_old_links
 from topologies.spec.model import Spec
 from topologies.spec.reader import Override, errors_in_file, parse_spec
 from topologies.studies.campaigns.trial import Trial
@@ -50,6 +52,8 @@ class Design(msgspec.Struct, frozen=True, kw_only=True):
     fabric: str = "simulation"
     inputs: dict[str, str] = {}
     """The SHA-256 of each file that the spec names."""
+    old_links: bool = True
+    """Whether 0.2.0 or earlier began the campaign. All its runs then use the link defaults of that time."""
 
     @property
     def swept(self) -> dict[str, tuple[Any, ...]]:
@@ -115,6 +119,9 @@ class NumberedGrid(Grid):
 
         `here` says that the runs are made on this machine, which must then have their fabric.
         """
+        if self.design.old_links:
+            message = "the campaign keeps the link defaults of the release that began it"
+            yield OLD_LINK_MODEL(message, "Start a new campaign to use today's.")
         for point in self.points:
             for experiment in point.experiments(point.spec.seed):
                 with errors_in_file(self.design.file):
@@ -134,6 +141,8 @@ class NumberedGrid(Grid):
         """The spec with absolute file names."""
         fixed = [("fabric.default", self.design.fabric), ("pcap", False), ("messages", False)]
         spec = parse_spec(self.design.text, [*overrides, *fixed], file=self.design.file)
+        if self.design.old_links:
+            spec = with_old_links(spec)
         protocols = {name: with_files(each, self._anchored) for name, each in spec.protocol.items()}
         spec = replace(with_files(spec, self._anchored), protocol=protocols)
         return with_spec_dir(spec, Path(self.design.file).parent)

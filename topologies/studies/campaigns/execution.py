@@ -37,6 +37,7 @@ from topologies.studies.campaigns.journal import (
 from topologies.studies.campaigns.probing import PROBES_MAX, Prober
 from topologies.studies.campaigns.results import Campaign
 from topologies.studies.campaigns.trial import FIGURES, TIMEOUT_S, Outcome, Trial, run_trial
+from topologies.study_folders import is_campaign
 from underlay.errors import InputError, unknown
 from underlay.support.pool import Workers
 
@@ -87,6 +88,8 @@ def campaign(
         check_sweep(values, seed, seeds, architectures)
         design = _design(given(spec, architectures), values, fabric, seeds)
         design = replace(design, seed=seed, kill=kill)
+        if out is not None and is_campaign(Path(out)):
+            design = replace(design, old_links=read_design(Path(out)).old_links)
     elif architectures or settings or any(each is not None for each in (fabric, seed, kill, out)):
         hint = "only --seeds can change; name a spec to start a new campaign"
         raise InputError("a resumed campaign cannot change its runs", file=spec, hint=hint)
@@ -147,6 +150,7 @@ def _design(source: Given, settings: Mapping[str, list[Any]], fabric: str | None
     first = source.read([(key, values[0]) for key, values in stored if values])
     fabric = str(fabric or first.fabric.default)
     return Design(
+        old_links=False,
         file=str(source.file.absolute()),
         text=source.text,
         architectures=source.architectures,

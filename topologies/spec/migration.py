@@ -1,0 +1,62 @@
+"""Keeps a spec that 0.2.0 or earlier stored the same experiment, although link defaults have changed since.
+
+A stored spec names its profiles, but not their values. Without the old values, `replay` could not repeat its
+run, and a resumed campaign would average two link models. A user's own specs always get today's defaults.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, TypeVar
+
+from msgspec.structs import asdict, replace
+
+from topologies.spec.model import ChannelSettings, LinkClass, LinkSettings, Spec
+
+_Table = TypeVar("_Table", bound=LinkSettings)
+_BURST_FRAMES = {"wifi-edge": 6.0, "wifi-good": 2.0, "802.15.4-edge": 3.0, "leo": 20.0}
+_LORA_EXPONENT = 2.08
+_STORED_BESIDE = {
+    "spec.toml": "trace.jsonl",
+    "worst-*.toml": "campaign.json",
+    "shrunk-*.toml": "campaign.json",
+}
+
+
+def is_stored(file: Path) -> bool:
+    """Whether the spec is part of a run's or a campaign's folder."""
+    return any(file.match(name) and file.with_name(other).exists() for name, other in _STORED_BESIDE.items())
+
+
+def has_old_format(raw: Mapping[str, Any]) -> bool:
+    """A stored spec lists every top-level key, and `ignore` is newer than 0.2.0."""
+    return "ignore" not in raw
+
+
+def with_old_links(spec: Spec) -> Spec:
+    """Write the old defaults into the link tables, including tables that no link uses."""
+    return replace(
+        spec,
+        links=replace(spec.links, **{name: _old(table) for name, table in asdict(spec.links).items()}),
+        link=tuple(map(_old, spec.link)),
+        channel=tuple(map(_old, spec.channel)),
+        ignore=(*spec.ignore, "unused-key"),
+    )
+
+
+def _old(table: _Table) -> _Table:
+    profile = table.profile or ""
+    old: dict[str, Any] = {}
+    if profile in _BURST_FRAMES and "fade_s" not in table.given():
+        old["burst_frames"] = _BURST_FRAMES[profile]
+    if table.opportunities_file:
+        old["opportunity_bytes"] = 0
+    if isinstance(table, ChannelSettings) and (not isinstance(table, LinkClass) or table.shared):
+        if profile.startswith("lorawan-"):
+            old["end_devices"] = ()
+            old["frequencies"] = 1 if table.access in (None, "aloha") else None
+        signal = table.signal
+        if profile.startswith("lora") and signal and not (signal.exponent or signal.environment):
+            table = replace(table, signal=replace(signal, exponent=_LORA_EXPONENT))
+    return replace(table, **{key: value for key, value in old.items() if getattr(table, key) is None})
