@@ -132,6 +132,7 @@ def _settings(a: Manifest, b: Manifest) -> tuple[Setting, ...]:
     if any(link["duty_cycle_ratio"] is None for link in links):  # an older run, which did not record these
         for link in links:
             link.update(duty_cycle_ratio=None, back=None, other_keys=())
+    del before["chosen"]["reason"], after["chosen"]["reason"]  # prose, which differs between releases
     inputs = before.pop("inputs"), after.pop("inputs")
     for name in (name for name in inputs[0] if name in inputs[1]):
         before[name + _FILE], after[name + _FILE] = (each[name][:8] for each in inputs)

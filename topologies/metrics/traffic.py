@@ -116,7 +116,7 @@ def traffic(trace: TraceData, pairs: Pairs) -> Traffic:
         transmissions=transmissions,
         transmissions_per_delivered=per_delivered(transmissions) if messages_known else None,
         redundancy=round(payload_transmissions / delivered - 1, 4)
-        if delivered and messages and messages_known
+        if delivered and messages_known and any(each.count for each in messages.values())
         else None,
         byte_redundancy=round(payload_bytes / delivered_bytes - 1, 4)
         if delivered_bytes and usage and classified

@@ -94,12 +94,14 @@ class TrafficRecords(Topic):
     @reads("messages-sent")
     def _on_messages_sent(self, record: Record) -> None:
         behind_sink = record["device"] in self._storage_hosts or record.get("node") in _STORE_USERS
-        if behind_sink or not self.counting:
+        if behind_sink:
             return
         name = record["message"]
         messages = self.messages.get(name)
         if messages is None:
             messages = self.messages[name] = MessageType(record["payload"])
+        if not self.counting:  # The type is listed, so that the keys do not depend on when it was sent.
+            return
         messages.count += record["count"]
         messages.bytes += record["bytes"]
         messages.transmissions += record["hops"]
