@@ -80,7 +80,7 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
     def _sections(self, most: int) -> dict[str, list[str]]:
         """The lines under each heading that has any."""
         start_s, stop_s = self.window_s
-        due = f"Due from {start_s:g} to {stop_s:g} s, with a deadline of {self.deadline_s:g} s"
+        due = f"Due from {start_s:g} to {stop_s:.10g} s, with a deadline of {self.deadline_s:g} s"
         kinds = {"all": self.fates, **(self.by_kind if len(self.by_kind) > 1 else {})}
         repeats = [f"without {each.without}: {_change(self.repeats[0], each)}" for each in self.repeats[1:]]
         sections = {
@@ -152,7 +152,7 @@ def limit_line(limit: Limit) -> str:
     if limit.utilisation >= LIMIT_RATIO:
         return f"{text}, saturated ({', '.join(limit.keys)})"
     if limit.peak_utilisation >= LIMIT_RATIO:
-        return f"{text}, but {percent(limit.peak_utilisation)} in a peak at {limit.peak_at_s:g} s"
+        return f"{text}, but {percent(limit.peak_utilisation)} in a peak at {limit.peak_at_s:.10g} s"
     return text
 
 

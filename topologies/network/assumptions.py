@@ -26,6 +26,7 @@ def assumptions(spec: Spec, layout: Layout, network: Network, names: Roles) -> I
         yield from _sink_placement(layout, classes["backhaul"], names)
     yield from _default_backhaul(spec, layout, classes["backhaul"], names)
     yield from _default_loss(spec, network)
+    yield from _loss_beside_signal(spec, network)
     yield from _without_profile(spec, layout, network, names)
     for kind in ("radio", "backhaul"):
         yield from _private_links(f"links.{kind}", getattr(spec.links, kind), classes[kind])
@@ -86,6 +87,20 @@ def _default_loss(spec: Spec, network: Network) -> Iterator[Diagnostic]:
     if radio.profile == default and default in media and customized and "loss_ratio" not in radio.given():
         message = f"not set, so the {link_profile(default).loss_ratio:.0%} frame loss of {default} applies"
         yield rules.DEFAULT_LOSS(message, key="links.radio.loss_ratio")
+
+
+def _loss_beside_signal(spec: Spec, network: Network) -> Iterator[Diagnostic]:
+    """A user who names an environment may expect the path loss alone to decide what arrives."""
+    explicit = {each.name: (f"channel[{n}]", each) for n, each in enumerate(spec.channel)}
+    for channel in network.channels:
+        if channel.signal is None or not channel.spec.loss_ratio:
+            continue
+        name = channel.name
+        table, settings = explicit.get(name) or (f"links.{name}", getattr(spec.links, name))
+        if settings.signal and settings.signal.environment and "loss_ratio" not in settings.given():
+            loss = f"{channel.spec.loss_ratio * 100:g}% frame loss of {channel.profile}"
+            message = f"not set, so the {loss} applies in addition to the path loss"
+            yield rules.DEFAULT_LOSS(message, key=f"{table}.loss_ratio")
 
 
 def _without_profile(spec: Spec, layout: Layout, network: Network, names: Roles) -> Iterator[Diagnostic]:

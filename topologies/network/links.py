@@ -55,6 +55,11 @@ def build_links(
             channels[n] = without_unheard_pairs(channels[n], layout.edges)
         if channels[n].measured and not channels[n].spec.loss_ratio:
             _drop_loss_keys(origins, n)
+        own = [
+            each for _, _, each in channels[n].pair_specs if each.loss_ratio != channels[n].spec.loss_ratio
+        ]
+        if channel.pair and len(own) == 2 * len(channels[n].pairs):
+            origins.drop(n, f"overridden by channel[{n}].pair", ("loss_ratio",))
     covered = {frozenset(pair) for channel in channels for pair in channel.pairs}
     edges = _edges(spec, layout, names, covered, origins)
     links, class_channels = _links(spec, edges, names, folder, origins)

@@ -97,7 +97,7 @@ def verdict_lines(summaries: Sequence[Summary]) -> list[str]:
 def limit_text(limit: Limit) -> str:
     return (
         f"{limit.text}: {percent(limit.utilisation)} in use, "
-        f"{percent(limit.peak_utilisation)} at its peak from {limit.peak_at_s:g} s"
+        f"{percent(limit.peak_utilisation)} at its peak from {limit.peak_at_s:.10g} s"
     )
 
 

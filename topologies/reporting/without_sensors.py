@@ -62,5 +62,7 @@ def lines(summaries: Sequence[Summary]) -> list[Line]:
 def counted_time(summary: Summary) -> str:
     run = summary.run
     if summary.clients:
-        return f"calls from {run.warmup_s:g} to {run.stop_s:g} s, deadline {run.deadline_s:g} s"
-    return f"traffic from {run.warmup_s:g} to {run.duration_s:g} s, flows and energy to {run.stop_s:g} s"
+        return f"calls from {run.warmup_s:g} to {run.stop_s:.10g} s, deadline {run.deadline_s:g} s"
+    return (
+        f"traffic from {run.warmup_s:g} to {run.duration_s:.10g} s, flows and energy to {run.stop_s:.10g} s"
+    )

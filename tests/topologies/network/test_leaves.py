@@ -115,3 +115,20 @@ def test_leaves_beyond_the_range_of_every_forwarding_device_are_reported():
     far = {name for name in topology.birdhouses if coverage.signal_dbm(name, "hub", 0) < -88}
     (found,) = (each for each in topology.diagnostics if each.code == "never-in-range")
     assert set(found.subjects) == far
+
+
+def test_a_site_reports_its_unheard_devices_first_and_its_assumed_loss():
+    text = """
+        network = { shape = "star", birdhouses = 2, relays = 0 }
+        links.radio = { profile = "lorawan-sf7", shared = true, signal = { environment = "woodland" } }
+        device = [
+            { devices = "hub", position_m = [0, 0], antenna_gain_dbi = 6 },
+            { devices = "cam1", position_m = [100, 0] },
+            { devices = "cam2", position_m = [50000, 0] },
+        ]
+    """
+    found = {each.code: each for each in build_topology(parse_spec(text)).diagnostics}
+    assert found["never-in-range"].message.split(";")[0].endswith(": cam2")
+    assert found["default-loss"].key == "links.radio.loss_ratio"
+    explicit = build_topology(parse_spec(text.replace("shared", "loss_ratio = 0.05, shared")))
+    assert "default-loss" not in {each.code for each in explicit.diagnostics}

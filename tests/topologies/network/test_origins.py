@@ -43,6 +43,14 @@ CASES = {
         "device[0].battery_j",
     ),
     "replaced clock": (device("drift_ppm = 5") + device("clock_offset_s = 1"), "device[0].drift_ppm"),
+    "pairs override every direction": (
+        CHANNEL + 'loss_ratio = 0\npair = [{ sender = "*", receiver = "*", loss_ratio = 0.2 }]',
+        "channel[0].loss_ratio",
+    ),
+    "pairs leave the downlink": (
+        CHANNEL + 'loss_ratio = 0\npair = [{ sender = "cam*", receiver = "*", loss_ratio = 0.2 }]',
+        None,
+    ),
     "no radio": (device("listen_ratio = 0", "sink"), "device[0].listen_ratio"),
 }
 

@@ -127,7 +127,7 @@ def unavailable(gaps: Sequence[Gap], accounts: Accounts, victims: Collection[str
         up_to = "up to " if len(subjects) > 1 else ""
         sentence = (
             f"{_subjects(subjects)} unavailable for {up_to}{totals_s[subjects[0]]:.1f} s "
-            f"of the measured {counted_s:g} s"
+            f"of the measured {counted_s:.10g} s"
         )
         beyond = (
             f", in periods over the deadline of {manifest.deadline_s:g} s" if too_long and not mostly else ""

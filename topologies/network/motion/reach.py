@@ -236,7 +236,10 @@ def _range_diagnostics(network: Network, spec: Spec, unheard: Sequence[str]) -> 
             why.append("leaves and end devices do not forward")
         elif any(each.access and each.access.class_a for each in channels):
             why.append("devices in class_a do not hear each other")
-        message = "; ".join(("never in range of a device with a path to the sink", *why))
+        problem = "never in range of a device with a path to the sink"
+        if any(each.signal and _own_ranges(each, each.signal) for each in channels):
+            problem += f": {abridged_list(unheard, 2)}"  # The ranges that follow also name healthy devices.
+        message = "; ".join((problem, *why))
         yield rules.NEVER_IN_RANGE(message, subjects=unheard)
     range_m = spec.network.range_m if isinstance(spec.network, Geometric) else None
     for channel in network.channels:

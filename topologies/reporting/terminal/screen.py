@@ -157,7 +157,7 @@ def _title(runs: Sequence[ShownRun], contenders: Sequence[Contender]) -> list[Te
     counted = "the measurement window or the deadline differs between the runs"
     if len(windows) == 1:
         counted = (
-            f"measured from {run.warmup_s:g} to {run.stop_s:g} s, deadline {exact_seconds(run.deadline_s)}"
+            f"measured from {run.warmup_s:g} to {run.stop_s:.10g} s, deadline {exact_seconds(run.deadline_s)}"
         )
     if k := max(each.manifest.kills or 0 for each in runs):
         counted += f"; figures with {k} down unless stated"
