@@ -14,8 +14,10 @@ from topologies.explaining.why import Why
 from topologies.formats import per_second, percent, seconds
 from topologies.metrics.checks.blame import Blame
 from topologies.metrics.checks.clients import stall_evidence
+from topologies.metrics.checks.flows import flow_loss
 from topologies.metrics.checks.service import describe, ran_ahead
 from topologies.metrics.clients.totals import Clients, StoreUse
+from topologies.metrics.flows import flow_results
 from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.causes import Finding
@@ -138,6 +140,8 @@ def _delivery_answer(books: Books, result: Why) -> str:
             return f"No delivery was late or missing because of {with_article(subject)}."
         return f"{held:,} deliveries were held up at {with_article(subject)}. Main reason: {main.text}."
     if not books.trace.manifest.has_sensors:
+        if flows := flow_results(books.trace):
+            return flow_loss(flows).sentence
         return "The spec has no sensors, so there is no delivery to explain."
     if not fates.scheduled:
         return "No observation was due in the measurement window."
