@@ -68,6 +68,8 @@ class LinkInfo(msgspec.Struct, frozen=True):
     """Names and values of the link keys from a to b that have no field here and differ from their default."""
     measured_loss: tuple[float, float] | None = None
     """The mean loss of a survey or a trace, from a to b and back. `loss_ratio` does not include it."""
+    pair_senders: tuple[str, ...] = ()
+    """The ends whose direction has its own loss instead of the channel's."""
 
 
 class Way(msgspec.Struct, frozen=True):
@@ -230,9 +232,11 @@ def link_infos(network: Network) -> tuple[LinkInfo, ...]:
     fields_of = cache(_fields_of_both)  # a channel has many pairs, and few specs
     for channel in network.channels:
         duty = min(channel.spec.duty_cycle_ratio, channel.duty_cycle_ratio)
+        own = {(sender, target) for sender, target, _ in channel.pair_specs}
         for a, b in channel.pairs:
+            senders = tuple(hop[0] for hop in ((a, b), (b, a)) if hop in own)
             fields = fields_of(channel.spec_between(a, b), channel.spec_between(b, a))
-            fields = fields | {"channel": True, "duty_cycle_ratio": duty}
+            fields = fields | {"channel": True, "duty_cycle_ratio": duty, "pair_senders": senders}
             infos.append(LinkInfo(channel.name, a, b, channel.profile, **fields))
     losses = {(a, b): round(series.mean_loss_ratio(), 6) for a, b, series in network.measured}
     for n, info in enumerate(infos):

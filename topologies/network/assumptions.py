@@ -90,14 +90,14 @@ def _default_loss(spec: Spec, network: Network) -> Iterator[Diagnostic]:
 
 
 def _loss_beside_signal(spec: Spec, network: Network) -> Iterator[Diagnostic]:
-    """A user who names an environment may expect the path loss alone to decide what arrives."""
+    """A user who sets `signal` may expect the path loss alone to decide what arrives."""
     explicit = {each.name: (f"channel[{n}]", each) for n, each in enumerate(spec.channel)}
     for channel in network.channels:
         if channel.signal is None or not channel.spec.loss_ratio:
             continue
         name = channel.name
         table, settings = explicit.get(name) or (f"links.{name}", getattr(spec.links, name))
-        if settings.signal and settings.signal.environment and "loss_ratio" not in settings.given():
+        if "loss_ratio" not in settings.given():
             loss = f"{channel.spec.loss_ratio * 100:g}% frame loss of {channel.profile}"
             message = f"not set, so the {loss} applies in addition to the path loss"
             yield rules.DEFAULT_LOSS(message, key=f"{table}.loss_ratio")

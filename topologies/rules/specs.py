@@ -7,7 +7,7 @@ SINGLE_POINT = Rule("single-point-of-failure", "note", "All paths to the sink pa
 BACKGROUND_TRAFFIC = Rule("background-traffic", "note", "Cost metrics include the `[[traffic]]` flows.")
 SINK_PLACEMENT = Rule("sink-placement", "assumption", "The spec does not say where the sink is attached.")
 DEFAULT_PROFILE = Rule("default-profile", "assumption", "A link or channel uses a default profile.")
-DEFAULT_LOSS = Rule("default-loss", "assumption", "Custom radio links keep the default profile's loss.")
+DEFAULT_LOSS = Rule("default-loss", "assumption", "A profile's loss also applies to customised links.")
 PRIVATE_LINKS = Rule("private-links", "assumption", "Radio links neither share airtime nor collide.")
 STORAGE_RING = Rule("storage-ring", "assumption", "Some storage hosts are two hops apart.")
 

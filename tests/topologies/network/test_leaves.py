@@ -128,7 +128,8 @@ def test_a_site_reports_its_unheard_devices_first_and_its_assumed_loss():
         ]
     """
     found = {each.code: each for each in build_topology(parse_spec(text)).diagnostics}
-    assert found["never-in-range"].message.split(";")[0].endswith(": cam2")
+    assert found["never-in-range"].subjects == ("cam2",)
+    assert "cam1" not in found["never-in-range"].message
     assert found["default-loss"].key == "links.radio.loss_ratio"
     explicit = build_topology(parse_spec(text.replace("shared", "loss_ratio = 0.05, shared")))
     assert "default-loss" not in {each.code for each in explicit.diagnostics}

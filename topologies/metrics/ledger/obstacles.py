@@ -210,6 +210,8 @@ class Obstacles:
         if hops[hop].measured_loss:
             return Finding("air", f"{source} → {target}", keys=("network.file",))
         key = "loss_ratio" if hops[hop].loss_ratio or not hops[hop].channel else "signal.tx_power_dbm"
+        if source in hops[hop].pair_senders:
+            key = "pair"
         return Finding("air", f"{source} → {target}", keys=(f"{table}.{key}",))
 
     def loss_around(self, way: Way, start_s: float, end_s: float) -> Finding | None:

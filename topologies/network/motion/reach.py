@@ -236,11 +236,8 @@ def _range_diagnostics(network: Network, spec: Spec, unheard: Sequence[str]) -> 
             why.append("leaves and end devices do not forward")
         elif any(each.access and each.access.class_a for each in channels):
             why.append("devices in class_a do not hear each other")
-        problem = "never in range of a device with a path to the sink"
-        if any(each.signal and _own_ranges(each, each.signal) for each in channels):
-            problem += f": {abridged_list(unheard, 2)}"  # The ranges that follow also name healthy devices.
-        message = "; ".join((problem, *why))
-        yield rules.NEVER_IN_RANGE(message, subjects=unheard)
+        message = "never in range of a device with a path to the sink"
+        yield rules.NEVER_IN_RANGE(message, f"Note: {'; '.join(why)}." if why else "", subjects=unheard)
     range_m = spec.network.range_m if isinstance(spec.network, Geometric) else None
     for channel in network.channels:
         if channel.name == "radio" and channel.signal and range_m and range_m < channel.signal.range_m:
