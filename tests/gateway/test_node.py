@@ -104,6 +104,7 @@ def test_a_full_spool_acknowledges_nothing_more_until_there_is_room() -> None:
     assert scene.stored == ["cam1:1", "cam1:2"]
 
 
+@pytest.mark.slow
 def test_observations_refused_during_a_long_outage_are_stored_after_it() -> None:
     """Each is stored once and in its device's order, although the spool holds only a few."""
     some = [made(f"cam{n % 3}", n, "temperature") for n in range(1500)]

@@ -143,6 +143,7 @@ def answers(own: int, *faults: tuple[float, AnyFault], until_s: float = 20.0) ->
 
 
 @pytest.mark.parametrize("own", [0, 1, 3000], ids=["nothing", "one each", "more than a message holds"])
+@pytest.mark.slow
 def test_results_include_every_peers_rows(own: int) -> None:
     found = answers(own)
     assert len(found) == 19

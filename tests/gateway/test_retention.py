@@ -124,6 +124,7 @@ def test_the_ledger_is_a_durable_queue():
     assert not [key for key, _ in store.scan() if b"chunk" in key]
 
 
+@pytest.mark.slow
 def test_two_gateways_share_the_limit_of_a_spec(tmp_path):
     path = tmp_path / "spec.toml"
     sensors = 'duration_s = 30\ndeadline_s = 10\n[[sensor]]\nkind = "temperature"\nperiod_s = 1\n'

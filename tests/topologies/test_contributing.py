@@ -80,6 +80,7 @@ def test_a_new_profile_limits_its_links(checkout):
     assert overload["message"].endswith("7.68")
 
 
+@pytest.mark.slow
 def test_a_new_link_key_holds_packets_back_on_both_fabrics(checkout):
     """The sink's links wake four times a second."""
     follow("Add a link key", checkout)

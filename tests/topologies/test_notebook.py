@@ -73,6 +73,7 @@ def test_check_why_and_diff_show_their_answers(spec, comparison):
     assert "Figures that differ: 0 of" in shown(birdhouse.diff(star.folder, star.folder))[1]
 
 
+@pytest.mark.slow
 def test_studies_show_a_row_for_each_architecture(spec, tmp_path):
     campaign = birdhouse.campaign(spec, seeds=2, workers=1, out=tmp_path / "campaign")
     study = birdhouse.lifetime(spec, workers=1, out=tmp_path / "lifetime")

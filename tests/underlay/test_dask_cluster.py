@@ -59,6 +59,7 @@ def campaign(address, _):
 
 @pytest.mark.parametrize("work", [job, campaign])
 @pytest.mark.parametrize("failure", ["SIGKILL"])
+@pytest.mark.slow
 def test_a_lost_scheduler_is_reported(work, address, tmp_path, caplog, monkeypatch):
     monkeypatch.setattr(logging.getLogger("distributed.client"), "handlers", [caplog.handler])
     with pytest.raises(BirdhouseError, match=f"lost the connection to the Dask scheduler at {address}"):

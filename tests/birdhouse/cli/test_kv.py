@@ -65,6 +65,7 @@ def test_a_sharded_store_is_served_used_broken_changed_and_found_again(tmp_path:
 
 @pytest.mark.timeout(120)
 @pytest.mark.parametrize("kind", ["paxos", "primary-backup"])
+@pytest.mark.slow
 def test_a_store_of_one_group_survives_the_death_of_its_first_host(kind: str, tmp_path: Path) -> None:
     folder = tmp_path / "store"
     with serving(folder, "--kind", kind, "--port", str(free_ports(6))) as running:
@@ -78,6 +79,7 @@ def test_a_store_of_one_group_survives_the_death_of_its_first_host(kind: str, tm
 
 
 @pytest.mark.timeout(120)
+@pytest.mark.slow
 def test_a_stopped_store_is_not_mistaken_for_the_one_that_has_its_ports(tmp_path: Path) -> None:
     stopped, other, port = tmp_path / "stopped", tmp_path / "other", str(free_ports(6))
     with serving(stopped, "--kind", "paxos", "--port", port):
@@ -92,6 +94,7 @@ def test_a_stopped_store_is_not_mistaken_for_the_one_that_has_its_ports(tmp_path
 
 
 @pytest.mark.timeout(120)
+@pytest.mark.slow
 def test_nothing_is_left_of_a_store_whose_parent_was_killed(tmp_path: Path) -> None:
     folder, port = tmp_path / "store", free_ports(6)
     said = tmp_path / "said"

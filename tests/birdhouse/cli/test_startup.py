@@ -27,6 +27,7 @@ JOB_ENGINE = "gateway.mapreduce.engine.coordinator"
     ],
     ids=["check", "run"],
 )
+@pytest.mark.slow
 def test_a_command_imports_nothing_heavy_that_it_does_not_need(command, needless, tmp_path):
     (tmp_path / "small.toml").write_text(SPEC, encoding="utf-8")
     code = "import atexit, sys; atexit.register(lambda: print(*sys.modules)); import birdhouse.cli as cli"

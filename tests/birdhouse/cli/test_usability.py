@@ -91,6 +91,7 @@ def test_help_names_the_need_for_root_and_an_alternative(command):
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.slow
 def test_the_wheel_has_every_file_and_its_examples_work(checkout, tmp_path):
     expected = files(checkout, *PACKAGES) | {f"topologies/{name}" for name in files(checkout, "examples")}
     build = "from setuptools.build_meta import build_wheel; build_wheel('dist')"

@@ -22,6 +22,7 @@ def recoveries_s(seed: int) -> list[float]:
     return [run[0] for run in crashes(seed, 13)]
 
 
+@pytest.mark.slow
 def test_the_median_run_takes_thirty_messages_a_broadcast_and_half_a_second() -> None:
     """25 nodes, 100 ms one way, 10 broadcasts/s for 60 s, everything counted."""
     for name, target in {"messages": 30, "median_ms": 500.1, "p99_ms": 650}.items():
@@ -39,6 +40,7 @@ def test_every_run_delivers_all_for_at_most_36_messages_a_broadcast(seed: int) -
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.slow
 def test_five_crashes_usually_leave_everybody_with_everything_within_2_s() -> None:
     assert max(recoveries_s(0)) <= 2.0
 

@@ -175,6 +175,7 @@ def test_a_link_is_cut_and_healed_with_the_keyboard_alone(browser: Browser, gate
 
 
 @pytest.mark.needs(*CHROMIUM)
+@pytest.mark.slow
 def test_the_map_is_two_stops_for_the_keyboard_and_arrow_keys_go_on_from_there(browser: Browser) -> None:
     gateway = StandIn(network(60))
     focused = 'document.activeElement.getAttribute("aria-label").split(",")[0]'
@@ -235,6 +236,7 @@ def test_why_a_fault_was_refused_is_shown(browser: Browser, gateway: StandIn) ->
 
 
 @pytest.mark.needs(*CHROMIUM)
+@pytest.mark.slow
 def test_it_reconnects_after_a_gateway_outage(browser: Browser, gateway: StandIn) -> None:
     opened(browser, gateway)
     gateway.away = True
@@ -245,6 +247,7 @@ def test_it_reconnects_after_a_gateway_outage(browser: Browser, gateway: StandIn
 
 
 @pytest.mark.needs(*CHROMIUM)
+@pytest.mark.slow
 def test_it_falls_back_to_polling(browser: Browser) -> None:
     gateway = StandIn(network(2), streams=False)
     try:
@@ -257,6 +260,7 @@ def test_it_falls_back_to_polling(browser: Browser) -> None:
 
 
 @pytest.mark.needs(*CHROMIUM)
+@pytest.mark.slow
 def test_a_token_is_asked_for_and_used(browser: Browser) -> None:
     gateway = StandIn(network(2), token="feather")
     try:
@@ -270,6 +274,7 @@ def test_a_token_is_asked_for_and_used(browser: Browser) -> None:
 
 
 @pytest.mark.needs(*CHROMIUM)
+@pytest.mark.slow
 def test_a_hostile_name_is_only_a_name(browser: Browser) -> None:
     name = '<img src=x onerror="window.broken=1">"\'&'
     gateway = StandIn(network(2, strange=name))
@@ -329,6 +334,7 @@ def _says(id_: str, words: str) -> str:
 
 
 @pytest.mark.needs(*CHROMIUM)
+@pytest.mark.slow
 def test_a_job_is_submitted_followed_and_its_rows_are_seen(browser: Browser, gateway: StandIn) -> None:
     opened(browser, gateway)
     assert gateway.jobs == {}

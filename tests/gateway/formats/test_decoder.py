@@ -180,6 +180,7 @@ VALUES = st.recursive(
 
 
 @given(VALUES, st.binary())
+@pytest.mark.slow
 def test_no_message_crashes_the_decoder(value, noise):
     topics = [OWN, *(each.filter.replace("+", "a").replace("#", "a") for each in SOURCES)]
     for topic, message in product(topics, (value, [value], cbor2.dumps([value]), noise, b"\x81\xa1" + noise)):

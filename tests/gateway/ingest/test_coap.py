@@ -286,6 +286,7 @@ def running(site: Served) -> Iterator[Served]:
 
 
 @needs_coap_client
+@pytest.mark.slow
 def test_coap_client_posts(tmp_path: Path) -> None:
     """A reading in JSON, a photograph in blocks of two sizes, losses on the way, and what is refused."""
     photograph = tmp_path / "photograph"

@@ -130,6 +130,7 @@ def assert_others_have_their_share(outcome: Outcome) -> None:
 
 @pytest.mark.sweep(3)
 @pytest.mark.parametrize("subscriber", [ONE_SESSION, SHARDS], ids=["one session", "shards"])
+@pytest.mark.slow
 def test_while_the_tier_is_away_others_pass_the_flood(subscriber: DevicePlan, seed: int) -> None:
     bounds = Bounds(bytes_max=80_000)
     assert_others_have_their_share(Outcome(town(seed, bounds=bounds, subscriber=subscriber)))
@@ -142,6 +143,7 @@ def test_where_the_tier_is_slow_others_pass_the_flood(seed: int) -> None:
 
 
 @pytest.mark.parametrize("qos", [0, 2])
+@pytest.mark.slow
 def test_without_acknowledgements_to_withhold_it_is_the_same(qos: Literal[0, 2]) -> None:
     """What waits then is in the subscriber's memory, which the flood would fill."""
     subscriber = star(SubscribeConfig(qos, deliver_to="gateway"))
@@ -169,6 +171,7 @@ def spooled(items: Iterable[tuple[bytes, bytes]]) -> Counter[str]:
 
 
 @pytest.mark.parametrize("keeper", ["gateway", "share"])
+@pytest.mark.slow
 def test_where_gossip_brings_it_others_pass_the_flood_too(keeper: str) -> None:
     """However much of it there is: what a peer has in its hands for the keeper is bounded for all
     together."""
@@ -219,6 +222,7 @@ class Burst(Node):
 
 
 @pytest.mark.needs("mosquitto")
+@pytest.mark.slow
 def test_with_mosquitto_and_paho_others_pass_the_flood(tmp_path: Path) -> None:
     """The broker drops nothing here, however slow this machine is: they would wait as long as the tier is
     away."""

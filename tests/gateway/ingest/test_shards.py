@@ -338,6 +338,7 @@ class LoopbackNetwork:
 
 
 @pytest.mark.needs("mosquitto")
+@pytest.mark.slow
 def test_a_gateway_that_is_killed_under_load_is_replaced_in_order(tmp_path: Path) -> None:
     """kill -9 of one of two, with mosquitto and paho: what each camera published is kept, and in its
     order; the other takes over the sessions, and gives them back."""
@@ -357,6 +358,7 @@ def test_a_gateway_that_is_killed_under_load_is_replaced_in_order(tmp_path: Path
 
 
 @pytest.mark.needs("mosquitto", "mosquitto_pub")
+@pytest.mark.slow
 def test_what_an_unlisted_client_publishes_outlives_the_gateway_that_had_its_session(tmp_path: Path) -> None:
     """The cameras are not listed either; what the phone published before there was a gateway is retained."""
     real = LoopbackNetwork(tmp_path, listed=())
@@ -376,6 +378,7 @@ def test_what_an_unlisted_client_publishes_outlives_the_gateway_that_had_its_ses
 
 
 @pytest.mark.needs("mosquitto")
+@pytest.mark.slow
 def test_a_broker_that_is_killed_under_load_loses_only_what_it_had_acknowledged(
     tmp_path: Path,
 ) -> None:

@@ -41,6 +41,7 @@ def year(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.mark.parametrize("split_bytes", [1 << 40, 300_000])
 @pytest.mark.parametrize("budget_bytes", [1 << 30, 100_000])
+@pytest.mark.slow
 def test_splits_and_spills_do_not_change_the_answer(year: Path, split_bytes: int, budget_bytes: int) -> None:
     for source in (HOURLY, BY_KIND):
         plain = run_local(source, [year])
@@ -50,6 +51,7 @@ def test_splits_and_spills_do_not_change_the_answer(year: Path, split_bytes: int
 
 
 @pytest.mark.timeout(120)
+@pytest.mark.slow
 def test_dask_gives_the_same_bytes(year: Path) -> None:
     for source in (HOURLY, BY_KIND):
         plain = run_local(source, [year])

@@ -57,6 +57,7 @@ def ask_duckdb(path, columns):
         return connection.execute(f"select {columns} from read_csv(?) group by all", [str(path)]).fetchall()
 
 
+@pytest.mark.slow
 def test_typed_aggregates_agree(path, typed):
     expected = ask_duckdb(
         path,
@@ -82,6 +83,7 @@ def test_raw_functions_agree(path):
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.slow
 def test_dask_gives_the_same_bytes(path, typed):
     assert run_on_dask(TYPED, [path], split_bytes=2 << 20).digest == typed.digest
 

@@ -20,6 +20,7 @@ from underlay.errors import InputError
 
 
 @pytest.mark.timeout(180)
+@pytest.mark.slow
 def test_all_executors_agree(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     texts = [gzip.compress(PLAIN.encode("utf-16")), PLAIN.replace("ö", "o\u0308").encode()]

@@ -232,6 +232,7 @@ def test_what_one_object_did_is_linearizable(seed: int, draw: Draw, clients: int
 
 
 @given(st.integers(0, 2**32))
+@pytest.mark.slow
 def test_a_stale_read_is_found(seed: int) -> None:
     """A read gets the value of an earlier read, although a write has completed in between."""
     rng = Random(seed)

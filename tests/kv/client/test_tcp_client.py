@@ -99,6 +99,7 @@ def test_a_killed_leader_costs_time_and_nothing_else(running: Running) -> None:
     running.use(use, RetryPolicy(try_s=0.3))
 
 
+@pytest.mark.slow
 def test_without_a_majority_nothing_is_promised(running: Running) -> None:
     async def use(store: Store) -> None:
         assert value_of(await store.do((b"SET", b"k", b"v"), deadline_s=40.0)) == "OK"

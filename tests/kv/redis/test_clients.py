@@ -309,6 +309,7 @@ def test_redirects_use_the_addresses_of_the_listener_that_the_client_reached(spr
 # ----------------------------------------------------------------------------------------------------- faults
 
 
+@pytest.mark.slow
 def test_without_a_majority_nothing_is_acknowledged(tmp_path: Path) -> None:
     settings = Settings(election_timeout_s=0.5)
     cluster = Cluster(tmp_path, {"g1": ["s1", "s2", "s3"]}, settings=settings, timeout_s=1.5)
@@ -335,6 +336,7 @@ def test_without_a_majority_nothing_is_acknowledged(tmp_path: Path) -> None:
             assert _until_served(anywhere, "SET", "k", "again")
 
 
+@pytest.mark.slow
 def test_a_cluster_client_outlives_leaders(tmp_path: Path) -> None:
     """What was acknowledged is there after each kill of a leader; the client finds the next one by itself."""
     cluster = Cluster(tmp_path, {"g1": ["s1", "s2", "s3"]}, settings=Settings(election_timeout_s=0.5))

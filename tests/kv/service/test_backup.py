@@ -46,6 +46,7 @@ def test_a_backup_is_restored_as_another_kind_of_store(tmp_path, kind):
         assert contents(folder) == ITEMS
 
 
+@pytest.mark.slow
 def test_a_backup_under_writes_and_moves_shows_one_instant_of_all_groups(tmp_path):
     """One client numbers its writes to a ring of keys, so each instant has consecutive numbers."""
     folder, ring, stop = tmp_path / "store", [b"ring%d" % number for number in range(16)], Event()
@@ -80,6 +81,7 @@ def test_a_backup_under_writes_and_moves_shows_one_instant_of_all_groups(tmp_pat
         writer.result()
 
 
+@pytest.mark.slow
 def test_a_backup_is_taken_by_address_and_checked(tmp_path):
     def kv(*arguments):
         return CliRunner().invoke(app, ["kv", *arguments, str(tmp_path / "taken")])

@@ -58,6 +58,7 @@ class Store:
 
 
 @pytest.mark.sweep(3)
+@pytest.mark.slow
 def test_flips_before_a_start_and_while_serving(tmp_path, monkeypatch, seed):
     rng = Random(seed)
     store = Store(tmp_path, KINDS[seed % 3], rng)

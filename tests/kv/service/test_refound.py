@@ -30,6 +30,7 @@ def refound(folder, group, **options):
     return service.refound(folder, group, confirm=lambda _: True, **options)
 
 
+@pytest.mark.slow
 def test_one_disk_founds_the_group_and_the_old_majority_is_fenced_when_it_returns(tmp_path):
     folder, others = store(tmp_path, "paxos"), ("store1", "store2")
     with running(folder) as hosts:
@@ -87,6 +88,7 @@ def test_primary_backup_is_founded_again_without_its_view_service(tmp_path):
         assert contents(folder) == [*ITEMS, (b"x", b"kept", 0)]
 
 
+@pytest.mark.slow
 def test_a_group_and_a_controller_that_missed_moves_agree_with_the_rest(tmp_path):
     folder = store(tmp_path, "sharded")
     with running(folder) as hosts:
@@ -103,6 +105,7 @@ def test_a_group_and_a_controller_that_missed_moves_agree_with_the_rest(tmp_path
         assert contents(folder) == kept
 
 
+@pytest.mark.slow
 def test_missing_large_values_are_taken_from_other_disks_or_reported(tmp_path):
     found, lost = (b"found", b"a" * 99_000, 0), (b"lost", b"b" * 99_000, 0)
     folder = store(tmp_path, "sharded", [found, lost])
@@ -119,6 +122,7 @@ def test_missing_large_values_are_taken_from_other_disks_or_reported(tmp_path):
         service.move(folder, str(slot), "g2" if slot < 8192 else "g1")
 
 
+@pytest.mark.slow
 def test_a_disk_that_stopped_in_the_middle_of_an_expiry_founds_a_group_that_serves(tmp_path):
     folder, keys = store(tmp_path, "paxos"), [b"{a}%d" % number for number in range(20)]
     with Disks(folder, load(folder)) as disks:
@@ -136,6 +140,7 @@ def test_a_disk_that_stopped_in_the_middle_of_an_expiry_founds_a_group_that_serv
         assert contents(folder) == ITEMS
 
 
+@pytest.mark.slow
 def test_an_interrupted_refounding_blocks_the_store_until_it_is_repeated(tmp_path, monkeypatch):
     def interrupted(*_):
         raise KeyboardInterrupt

@@ -84,6 +84,7 @@ def test_everything_arrives_after_an_outage_of_an_hour(profile, period_s, after_
     assert 3600 - period_s < max(times_s) < float("inf")
 
 
+@pytest.mark.slow
 def test_a_crowded_channel_delivers_for_less_than_flooding_and_no_less_when_overloaded():
     """Thirty sensors offer 15 and then 60 readings a second. Flooding takes a message from each device."""
     on_time_per_s = []

@@ -106,6 +106,7 @@ def run_all(tmp_path: Path, text: str, architecture: str = "gossip") -> tuple[Jo
 
 @pytest.mark.timeout(120)
 @pytest.mark.parametrize("faults", ["", FAULTS], ids=["all is well", "devices crash"])
+@pytest.mark.slow
 def test_in_network_aggregation_agrees_with_the_storage_hosts(tmp_path: Path, faults: str) -> None:
     job = run(tmp_path, SPEC + faults)
     assert job.state == "done"
@@ -194,6 +195,7 @@ epoch_s = 2
 @pytest.mark.emulation
 @pytest.mark.patient
 @pytest.mark.timeout(120)
+@pytest.mark.slow
 def test_a_job_says_the_same_of_a_run_on_mininet_and_of_its_simulation(tmp_path: Path) -> None:
     spec = tmp_path / "both.toml"
     spec.write_text(BOTH_FABRICS)

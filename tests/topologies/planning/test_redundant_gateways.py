@@ -159,6 +159,7 @@ to = "archive"
 
 
 @pytest.mark.parametrize("architecture", LOSSLESS)
+@pytest.mark.slow
 def test_without_faults_each_device_is_kept_by_its_own_gateway_once(architecture: str) -> None:
     records = records_of(architecture, gateways=3)
     assert_all_stored(records)
@@ -198,6 +199,7 @@ def test_what_a_program_publishes_to_the_star_is_kept_though_no_sensor_of_the_sp
 
 @pytest.mark.sweep(4)
 @pytest.mark.parametrize("architecture", LOSSLESS)
+@pytest.mark.slow
 def test_both_in_turn_and_together_for_a_while_cost_no_observation(architecture: str, seed: int) -> None:
     """Each is down for less than the star's sessions and the caches' logs last."""
     faults = CRASH.format("sink", 10, 6) + CRASH.format("sink2", 14, 6) + CRASH.format("sink", 25, 0.3)

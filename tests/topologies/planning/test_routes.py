@@ -52,6 +52,7 @@ def test_an_observation_is_explained(spec: Path) -> None:
     assert [(step.to, step.takes) for step in steps] == [("alarms", False), ("store", True)]
 
 
+@pytest.mark.slow
 def test_an_invalid_observation_is_one_line(spec: Path) -> None:
     for given in ("{", "@nowhere", '{"device": "cam3"}', f"[{HOT}, {HOT}]"):
         ran = subprocess.run([*COMMAND, spec, given], capture_output=True, check=False)

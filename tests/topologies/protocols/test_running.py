@@ -120,6 +120,7 @@ def test_observations_may_travel_as_bytes_or_over_tcp():
     assert result.summary.traffic.payload_bytes > 6 * 4 * 80_000
 
 
+@pytest.mark.slow
 def test_a_loop_over_a_set_gives_the_same_trace_in_every_process():
     Path("acked.py").write_text(ACKED)
     Path("s.toml").write_text(

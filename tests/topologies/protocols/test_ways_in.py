@@ -42,6 +42,7 @@ def test_a_dict_is_checked_like_a_file():
         birdhouse.check({"sensor": [{"kind": {1}}]})
 
 
+@pytest.mark.slow
 def test_a_class_in_a_script_without_a_main_guard_runs_on_workers():
     text = changed("self.options.hops_max", "self.options.hops_max - LESS - self.MORE")
     text += f"""

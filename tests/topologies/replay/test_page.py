@@ -32,6 +32,7 @@ def says(browser, selector, text):
 
 
 @pytest.mark.parametrize("size", [(1280, 900), (390, 844)], ids=["desktop", "phone"])
+@pytest.mark.slow
 def test_an_election_and_a_waiting_write_can_be_followed(browser, whole, tmp_path, size):
     old, election = whole.elections
     show(browser, whole.write(tmp_path / "page.html"), *size)

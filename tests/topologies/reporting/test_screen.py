@@ -95,6 +95,7 @@ def test_all_prints_the_other_tables_and_still_ends_with_the_answer(tmp_path, mo
     assert text.split("\n\n")[-2].startswith("Star delivered")
 
 
+@pytest.mark.slow
 def test_lost_data_and_unmet_expectations_survive_a_crowded_screen(tmp_path, monkeypatch):
     spec = SPEC + 'fault = [{ at_s = 8, kind = "lose-disk", device = "sink" }]\nexpect = { tier_lost = 0 }\n'
     line = f"compare {SIX} --set links.radio.delay_ms=1,2,3 --no-report"

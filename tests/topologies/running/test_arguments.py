@@ -60,6 +60,7 @@ def test_a_slip_is_refused_before_anything_is_written(tmp_path, function, argume
 @pytest.mark.parametrize(
     ("function", "more"), [(topologies.compare, {}), (topologies.campaign, {"seeds": 2})]
 )
+@pytest.mark.slow
 def test_warnings_reach_a_caller_who_gave_no_say(tmp_path, caplog, function, more):
     links = [{"between": ends, "delay_ms": 7} for ends in (["cam1", "cam2"], ["cam2", "cam1"])]
     fixed = {"architectures": ["unconfirmed", "gossip"], "fabric": "simulation", "report": False}

@@ -92,6 +92,7 @@ def test_the_report_can_be_turned_off(compare, tmp_path):
     assert list(tmp_path.rglob("*.html")) == []
 
 
+@pytest.mark.slow
 def test_targeted_victims_are_the_same_for_all_and_are_named(compare, tmp_path):
     comparison = compare(kill=2, targeted=True, workers=2)
     topology = build_topology(topologies.load_spec(tmp_path / "small.toml"))

@@ -58,6 +58,7 @@ def test_a_spec_stops_services_and_wears_out_a_card(tmp_path):
 @pytest.mark.emulation
 @pytest.mark.patient
 @pytest.mark.needs("dig", "ping", "curl", "mosquitto_pub")
+@pytest.mark.slow
 def test_real_clients_find_each_service_down_and_its_host_alive(tmp_path):
     with up(tmp_path, spec=SMALL) as system, system.http() as http:
 

@@ -119,6 +119,7 @@ def test_each_run_of_a_comparison_reports_from_start_to_end(spec, tmp_path, monk
         assert (shares[:2], shares[-2:]) == ([0, 0.001], [1, None])
 
 
+@pytest.mark.slow
 def test_a_plain_comparison_uses_all_cores(spec, tmp_path, monkeypatch):
     counts, workers = [], comparison.prompt_workers
     monkeypatch.setattr(comparison, "worker_count", lambda asked: asked or 8)

@@ -203,6 +203,7 @@ def test_a_table_that_does_not_fit_the_network_is_refused(run, settings, words):
         run(settings)
 
 
+@pytest.mark.slow
 def test_the_campus_shows_the_gap_beside_the_run_without_a_controller(tmp_path):
     spec = Path(__file__).parents[3] / "examples" / "campus.toml"
     result = topologies.run(spec, fabric="simulation", out=tmp_path / "run")
@@ -240,6 +241,7 @@ for number in itertools.count():
 @pytest.mark.emulation
 @pytest.mark.patient
 @pytest.mark.timeout(300)
+@pytest.mark.slow
 def test_a_programs_tcp_connection_survives_handovers_and_the_controller(tmp_path):
     programs = [
         {"name": name, "devices": device, "argv": [sys.executable, "-uc", code]}

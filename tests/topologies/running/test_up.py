@@ -81,6 +81,7 @@ def test_everybodys_tools_reach_it_a_crash_is_seen_and_nothing_is_left(tmp_path:
 
 @pytest.mark.timeout(120)
 @pytest.mark.needs("coap-client-notls")
+@pytest.mark.slow
 def test_coap_reaches_the_caches_and_a_killed_system_is_cleaned_up(tmp_path: Path) -> None:
     with up(tmp_path, "-a", "caching") as system:
         address = f"coap://127.0.0.1:{system.port('coap')}/cam1/temperature"

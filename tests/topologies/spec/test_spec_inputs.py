@@ -164,6 +164,7 @@ def test_a_file_is_read_in_the_encoding_it_declares(tmp_path, encoding):
     assert build_topology(parse_spec(FROM_FILE), tmp_path).network.device("shan_a").memory_mb == 250
 
 
+@pytest.mark.slow
 def test_a_large_file_needs_no_coordinates(tmp_path):
     ring_file(tmp_path, [f"n{n}" for n in range(1001)])
     assert len(build_topology(parse_spec(FROM_FILE), tmp_path).birdhouses) == 1000
@@ -179,6 +180,7 @@ def test_birdhouses_observe_whatever_their_names(tmp_path, devices, also):
 
 
 @pytest.mark.parametrize("architecture", ["caching", "gossip"])
+@pytest.mark.slow
 def test_default_timers_suit_the_duty_cycle_of_the_lora_example(tmp_path, architecture):
     spec = Path(__file__).parents[3] / "examples" / "lora.toml"
     comparison = topologies.compare(

@@ -6,6 +6,7 @@ from bench.published import lora, wifi, wpan
 
 
 @pytest.mark.parametrize(("nodes", "packets"), [(100, 4000), (500, 2000)])
+@pytest.mark.slow
 def test_lora_delivers_as_bor_found(nodes, packets):
     assert lora.delivery(nodes, packets) == pytest.approx(lora.PUBLISHED[nodes], abs=0.025)
 

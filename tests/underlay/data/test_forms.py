@@ -64,6 +64,7 @@ patient = settings(deadline=None, suppress_health_check=list(HealthCheck))
 
 @settings(patient, max_examples=200)
 @given(tables, packings, clocks, st.integers(1, 300), st.data())
+@pytest.mark.slow
 def test_a_table_survives_any_form_of_text_and_any_division(rows, pack, clock, part_bytes, data):
     def choose(*choices):
         return data.draw(st.sampled_from(choices))

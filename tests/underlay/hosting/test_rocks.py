@@ -136,6 +136,7 @@ def test_one_history_gives_the_same_records_as_in_the_simulation(path, seed):
         assert len(segments(path)) == 1
 
 
+@pytest.mark.slow
 def test_a_crash_at_any_step_of_commits_and_checkpoints_keeps_what_was_acknowledged(path):
     batches, acknowledged = items(5), path.with_name("acknowledged")
 
@@ -157,6 +158,7 @@ def test_a_crash_at_any_step_of_commits_and_checkpoints_keeps_what_was_acknowled
     assert step > 30
 
 
+@pytest.mark.slow
 def test_a_migration_that_is_interrupted_twice_loses_nothing(path, monkeypatch):
     monkeypatch.setattr(rocks, "COPIED_KEYS", 15)
     for step in count():

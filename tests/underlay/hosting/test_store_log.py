@@ -212,6 +212,7 @@ def test_after_a_failed_sync_nothing_is_ever_acknowledged(
     disk.close()
 
 
+@pytest.mark.slow
 def test_the_log_is_compacted_when_most_of_it_is_obsolete(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

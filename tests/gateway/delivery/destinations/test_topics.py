@@ -153,6 +153,7 @@ def test_nothing_that_was_acknowledged_is_missing_or_out_of_order(seed: int) -> 
 
 @pytest.mark.needs("mosquitto_sub")
 @pytest.mark.needs("mosquitto")
+@pytest.mark.slow
 def test_mosquittos_client_gets_everything_in_order_though_gateway_and_broker_are_killed(
     tmp_path: Path,
 ) -> None:

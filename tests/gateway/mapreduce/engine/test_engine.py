@@ -312,6 +312,7 @@ def test_a_job_is_cancelled_and_the_next_one_runs(tmp_path: Path) -> None:
     check(scene, scene.submit(HOURLY), HOURLY, tmp_path, given)
 
 
+@pytest.mark.slow
 def test_a_short_job_does_not_wait_for_a_long_one(tmp_path: Path) -> None:
     """Fair share: what was submitted last, and is short, is done first."""
     scene = Scene(worker=SLOW)

@@ -293,6 +293,7 @@ def test_a_store_that_halts_is_broken_and_blamed_on_what_began_it(run):
 
 
 @pytest.mark.parametrize("disk", ["ssd", "hdd"])
+@pytest.mark.slow
 def test_a_failover_counts_from_the_first_write_that_stalls(run, disk):
     crash = {"kind": "crash", "at_s": 8, "when": {"leader": "*"}, "for_s": 4}
     result = run(

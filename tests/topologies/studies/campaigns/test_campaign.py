@@ -149,6 +149,7 @@ def test_a_sweep_gives_a_heat_map_and_availability_against_mtbf():
     assert "<i>" not in page
 
 
+@pytest.mark.slow
 def test_the_command_shrinks_a_missed_expectation_alike_on_any_number_of_workers():
     alone = campaign(PLANTED)
     (shrunk,) = alone.shrunk
@@ -234,6 +235,7 @@ def files_of(folder):
 @pytest.mark.parametrize(
     ("text", "options", "first"), [(PLANTED, {}, 1), (CALM, {"kill": 1}, 5)], ids=["shrunk", "all victims"]
 )
+@pytest.mark.slow
 def test_an_extended_campaign_equals_a_fresh_one_and_repeats_no_run(monkeypatch, text, options, first):
     campaign(text, seeds=first + 2, out="fresh", **options)
     begun = campaign(text, seeds=first, out="out", **options).counts["runs"]

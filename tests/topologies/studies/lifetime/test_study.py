@@ -34,6 +34,7 @@ def outlook(path, architecture="star", **settings):
 
 
 @pytest.mark.parametrize("architecture", ["star", "caching"])
+@pytest.mark.slow
 def test_the_model_agrees_with_one_long_event_run_of_the_same_outages(path, architecture):
     """The event run plays the histories in a row, an hour in 30 s, which only adds to the transients."""
     spec, hours, hour_s = load_spec(path), 88, 30
@@ -114,6 +115,7 @@ NEVER_BREAKS = {"esp32-cam": 1e12, "raspberry-pi": 1e12, "laptop": 1e12}
     ],
     ids=["a lossy link", "a hub that breaks"],
 )
+@pytest.mark.slow
 def test_the_first_line_says_who_wins_and_why_in_any_order(path, names, settings, words):
     settings = {"links.radio.profile": "ethernet-100m"} | settings
     first, swapped = (
