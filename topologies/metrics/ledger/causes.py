@@ -82,6 +82,10 @@ class Finding(NamedTuple):
     keys: tuple[str, ...] = ()
     behind: Finding | None = None
     """For a loss: why the observation was still waiting there."""
+    devices: tuple[str, ...] = ()
+    """The devices of a place that is not a single device, such as a hop."""
+    recorded: bool = False
+    """Whether the trace records the cause. Otherwise it is inferred."""
 
 
 UNKNOWN = Finding("unknown")

@@ -161,4 +161,5 @@ def _reason(group: str, misses: Sequence[Miss]) -> Reason:
         end_s=misses[-1].due_s,
         example=misses[len(misses) // 2].id,
         group=group,
+        brief=findings[0].cause,
     )

@@ -71,7 +71,7 @@ class Reason(msgspec.Struct, frozen=True, kw_only=True):
     after_repair: int = 0
     """How many of the pairs were due after their faults had ended."""
     keys: tuple[str, ...] = ()
-    """The spec keys that would change it."""
+    """Spec keys that are related to the cause. They are not tested."""
     start_s: float = 0.0
     end_s: float = 0.0
     """When the first and the last of these observations were due."""
@@ -79,6 +79,10 @@ class Reason(msgspec.Struct, frozen=True, kw_only=True):
     """The id of one of them."""
     group: str = ""
     """The same in other runs that have this reason, even if it hit other sources or links."""
+    brief: str = ""
+    """A noun phrase for headlines, such as `hub outage`."""
+    recorded: bool = False
+    """True if the trace records this cause for each of the pairs. Otherwise it is inferred."""
 
 
 class Limit(msgspec.Struct, frozen=True, kw_only=True):
