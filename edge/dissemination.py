@@ -15,6 +15,7 @@ from edge.delivery_queue import RETRY_TIMER, DeliveryQueue
 from edge.events import Delivered, Discarded
 from edge.observation import Observation, Observed
 from edge.sink import Busy, Kept
+from underlay.holdings import Holder
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer, address, device_of, in_range
 from underlay.store import Store
@@ -178,7 +179,7 @@ class DeviceContext:
         self._ctx.cancel_timer(key)
 
 
-class DisseminationNode(Node):
+class DisseminationNode(Node, Holder):
     """Runs a `Dissemination`. A subclass sets `protocol`, which lists the messages."""
 
     def __init__(self, make: Callable[[], Dissemination], placement: Placement) -> None:

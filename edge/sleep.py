@@ -9,7 +9,7 @@ New observations do not end that backoff. Otherwise an outage would cost a full 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from enum import Enum, auto
 from math import inf
 from typing import NamedTuple, cast
@@ -17,6 +17,7 @@ from typing import NamedTuple, cast
 import msgspec
 
 from edge.observation import Observed
+from underlay.holdings import Holder, Holding
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer
 from underlay.sleep import SleepContext, Slept, WakeCause, Woke
@@ -35,7 +36,7 @@ class Backlog(NamedTuple):
     """What a peer that has answered must receive before `progress` can grow. It extends the timeout."""
 
 
-class SleepingNode(Node):
+class SleepingNode(Node, Holder):
     """A dissemination node that starts asleep. While asleep, it only queues each `Observed`."""
 
     def on_wake(self, ctx: Context) -> None:
@@ -85,7 +86,7 @@ class _Timer(Enum):
     STOP = auto()
 
 
-class DutyCycle(Node):
+class DutyCycle(Node, Holder):
     """Runs a `SleepingNode`, and switches its device's network."""
 
     def __init__(self, make: Callable[[], SleepingNode], config: SleepConfig) -> None:
@@ -117,6 +118,9 @@ class DutyCycle(Node):
             if self._batched >= self._config.batch or message.observation.kind in self._config.wake_on:
                 self._cause = self._cause or "observation"
         self._follow(ctx)
+
+    def in_memory(self) -> Iterable[Holding]:
+        return self.node.in_memory()
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
         self.node.on_peer_down(ctx, peer)

@@ -8,7 +8,7 @@ other timers. That is how retransmission looks from outside. A periodic timer fr
 from __future__ import annotations
 
 from collections import OrderedDict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, cast
 
 from edge.dissemination import PENDING_MAX, DisseminationNode
@@ -16,6 +16,7 @@ from edge.events import Discarded
 from edge.observation import ObservationId, Observed
 from edge.sleep import Backlog, SleepingNode
 from edge.sleeping_star import SMALL_BYTES_MAX
+from underlay.holdings import Holding
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer
 
@@ -43,6 +44,9 @@ class _Held:
         while len(self) > PENDING_MAX or (self._bytes > self._bytes_max and len(self) > 1):
             oldest = self._remove(self._large[0]) if self._large else self.popleft()
             ctx.emit(Discarded(str(oldest.observation.id), "queue-full"))
+
+    def ids(self) -> Iterator[str]:
+        return map(str, self._all)
 
     def popleft(self) -> Observed:
         return self._remove(next(iter(self._all)))
@@ -131,6 +135,10 @@ class SleepingDissemination(SleepingNode):
     def on_sleep(self, ctx: Context) -> None:
         self._node.on_sleep(self._context(sending=False))
         self._awake = False
+
+    def in_memory(self) -> Iterator[Holding]:
+        yield Holding(self._held.ids())
+        yield from self._node.in_memory()
 
     def backlog(self) -> Backlog:
         tracked = self._tracked

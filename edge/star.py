@@ -19,7 +19,7 @@ returns when a preferred one is back. A subscriber stays connected to all broker
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from math import inf
 from typing import Annotated, Literal
@@ -51,6 +51,7 @@ from edge.mqtt.qos2 import Orphans
 from edge.mqtt.session import Session, SessionConfig
 from edge.observation import Observation, Observed
 from edge.sink import SAMPLE_BYTES_MAX, UNREADABLE, Busy, Kept, report_unreadable
+from underlay.holdings import Holder, Holding
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 from underlay.trace import Malformed
@@ -118,7 +119,7 @@ class StarConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     session: SessionConfig = SessionConfig()
 
 
-class Star(Node):
+class Star(Node, Holder):
     """Dispatches messages and timers to a device's sessions, publisher and subscriber."""
 
     protocol = Protocol("star")
@@ -168,6 +169,10 @@ class Star(Node):
         for session in self._sessions.values():
             if timer == session.retry:
                 session.on_retry(ctx)
+
+    def in_memory(self) -> Iterator[Holding]:
+        if self._publisher:
+            yield Holding(self._publisher.queued_ids())
 
 
 def topic_of(observation: Observation) -> str:
@@ -250,6 +255,9 @@ class Publisher:
             if not self._config.return_to_preferred and not self._keep_all:
                 session.close(ctx)
         self._publish(ctx)
+
+    def queued_ids(self) -> Iterator[str]:
+        return self._outbox.ids()
 
     def on_republish_timer(self, ctx: Context) -> None:
         self._waiting = False

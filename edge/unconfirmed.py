@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections import defaultdict, deque
+from collections.abc import Iterator
 
 from edge.dissemination import DeviceContext, Dissemination, DisseminationNode
 from edge.observation import Observation
+from underlay.holdings import Holding
 from underlay.messages import Message, Protocol
 from underlay.node import Timer
 
@@ -25,18 +27,18 @@ class Unconfirmed(Dissemination):
 
     def __init__(self, spread_s: float) -> None:
         self._spread_s = spread_s
-        self._waiting: deque[Observation] = deque()
+        self.waiting: deque[Observation] = deque()
         self._recent: defaultdict[str, deque[int]] = defaultdict(lambda: deque(maxlen=_RECENT_MAX))
 
     def on_observation(self, ctx: DeviceContext, observation: Observation) -> None:
         if len(observation.payload) > OBSERVATION_BYTES_MAX:
             ctx.discard(observation, "too-large")
             return
-        self._waiting.append(observation)
+        self.waiting.append(observation)
         ctx.set_timer(str(observation.id), self._spread_s * ctx.rng.random())
 
     def on_timer(self, ctx: DeviceContext, timer: Timer) -> None:
-        uplink = Uplink(self._waiting.popleft())
+        uplink = Uplink(self.waiting.popleft())
         for subscriber in ctx.subscribers:
             ctx.send(subscriber, uplink)
 
@@ -49,3 +51,7 @@ class Unconfirmed(Dissemination):
 
 class UnconfirmedNode(DisseminationNode):
     protocol = Protocol("unconfirmed", Uplink)
+    _dissemination: Unconfirmed
+
+    def in_memory(self) -> Iterator[Holding]:
+        yield Holding(str(each.id) for each in self._dissemination.waiting)

@@ -10,9 +10,14 @@ from typing import Literal
 from underlay.trace import Event
 
 HopReason = Literal["loss", "collision", "queue-full", "duty-cycle", "cut", "out-of-range", "corrupted"]
-DeviceReason = Literal["down", "asleep", "no-route", "receive-buffer", "crash", "stream-reset", "message-fault"]
-NodeReason = Literal["buffer-full", "evicted", "expired", "gave-up", "no-subscriber", "rejected", "discarded"]
+DeviceReason = Literal[
+    "down", "asleep", "no-route", "receive-buffer", "crash", "stream-reset", "message-fault"
+]
+NodeReason = Literal[
+    "buffer-full", "evicted", "expired", "gave-up", "no-subscriber", "rejected", "discarded", "disk-lost"
+]
 DropReason = HopReason | DeviceReason | NodeReason
+WaitingFor = Literal["link", "duty-cycle", "stream", "processor", "disk"]
 
 
 class DropsRecorded(Event, frozen=True, tag="drops-recorded"):
@@ -48,7 +53,7 @@ class ObservationsInTransit(Event, frozen=True, omit_defaults=True, tag="observa
     """When the simulation ended, a copy of these observations was waiting at the record's device."""
 
     ids: tuple[str, ...]
-    waiting_for: Literal["link", "duty-cycle", "stream", "processor", "disk"]
+    waiting_for: WaitingFor
     """`link`: queued for the hop to `peer`, or crossing it. `stream`: TCP has not delivered it yet."""
     peer: str = ""
     link: str = ""

@@ -12,6 +12,7 @@ from typing import Literal, Protocol
 
 import msgspec
 
+from underlay.drop_log import FindObservations
 from underlay.faults import AnyFault, SlowDevice, StopService, TimedFault, describe
 from underlay.faults.services import SERVICES
 from underlay.faults.watching import Watcher
@@ -169,6 +170,10 @@ class Plan(msgspec.Struct, frozen=True):
     """If given, the fabric also writes the log of `underlay.message_log`, unless traces are bounded."""
     usage_grid: UsageGrid | None = None
     """If given, the simulation uses it in place of `usage_interval_s`."""
+    find_observations: FindObservations | None = None
+    """If given, the fabric records which observations it drops (`underlay.drops`)."""
+    subscribers: tuple[tuple[str, ...], ...] = ()
+    """The devices that stand for each subscriber. The simulation records who holds what one of them lacks."""
 
     def cpu_shares(self) -> list[float]:
         """The shares of a core that devices have from the start, or get from a planned fault."""

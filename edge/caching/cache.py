@@ -58,6 +58,8 @@ class Cache:
         self._budget_bytes = budget_bytes
         self._stored: OrderedDict[Path, CacheEntry] = OrderedDict()
         self._bytes = 0
+        self.evicted: dict[Path, bytes] = {}
+        """The payloads that the last `update` removed to make room."""
 
     def __len__(self) -> int:
         return len(self._stored)
@@ -65,6 +67,9 @@ class Cache:
     @property
     def size_bytes(self) -> int:
         return self._bytes
+
+    def payloads(self) -> dict[Path, bytes]:
+        return {path: entry.representation.payload for path, entry in self._stored.items()}
 
     def get(self, path: Path) -> CacheEntry | None:
         """Return the entry, even if stale, and mark it as recently used."""
@@ -75,6 +80,7 @@ class Cache:
 
     def update(self, path: Path, response: Representation, now_s: float) -> CacheEntry | None:
         """Apply a parent's response and return the entry to serve, or None if a 2.03 matches no entry."""
+        self.evicted.clear()
         if response.code == VALID:
             return self._refresh(path, response, now_s)
         taken = CacheEntry(response, now_s)
@@ -101,7 +107,9 @@ class Cache:
         self._stored[path] = stored
         self._bytes += size_bytes
         while self._bytes > self._budget_bytes:
-            self._remove(next(iter(self._stored)))
+            oldest, entry = next(iter(self._stored.items()))
+            self.evicted[oldest] = entry.representation.payload
+            self._remove(oldest)
 
     def _remove(self, path: Path) -> None:
         stored = self._stored.pop(path, None)

@@ -7,6 +7,8 @@ it has parents. `/.well-known/core` lists the resources (RFC 6690). A sleeping b
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import msgspec
 
 from edge.caching.announcer import ANNOUNCE, Announcer, AnnouncerConfig
@@ -35,6 +37,7 @@ from edge.delivery_queue import RETRY_TIMER
 from edge.events import Copied, Logged
 from edge.observation import Observed
 from edge.sink import Busy, Kept
+from underlay.holdings import Holder, Holding
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 
@@ -57,7 +60,7 @@ class CachingConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The feed that answers for each sleeping birdhouse."""
 
 
-class Caching(Node):
+class Caching(Node, Holder):
     """Dispatches messages and timers to the device's roles."""
 
     protocol = Protocol(NAME)
@@ -114,6 +117,12 @@ class Caching(Node):
                 self._announcer.on_timer(ctx, feed, sink)
             case (what, key):
                 self.proxy.on_timer(ctx, what, key)
+
+    def in_memory(self) -> Iterator[Holding]:
+        for origin in filter(None, (self._origin, *self._mirrors.values())):
+            yield Holding(origin.logged_ids())
+        if self._config.proxy.serves:
+            yield Holding(self.proxy.cached_entries())
 
     def _announce(self, ctx: Context, origin: Origin) -> None:
         if self._announcer:

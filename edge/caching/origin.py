@@ -10,7 +10,7 @@ Paths may be prefixed with the device's name, as they are on a cache.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import msgspec
 
@@ -81,6 +81,9 @@ class Origin:
 
     def newest(self) -> Entry | None:
         return self._log.newest()
+
+    def logged_ids(self) -> Iterator[str]:
+        return (str(observation.id) for _, observation in self._log)
 
     def paths(self) -> list[Path]:
         """The paths listed in resource discovery."""

@@ -52,6 +52,9 @@ class Outbox:
     def __len__(self) -> int:
         return len(self._small) + len(self._large)
 
+    def ids(self) -> Iterator[str]:
+        return (queued.id for lane in (self._small, self._large) for queued in lane.values())
+
     def open(self, ctx: Context) -> None:
         for key, data in ctx.store.scan(_QUEUED, prefix_end(_QUEUED)) if self._durable else ():
             self._number = int.from_bytes(key.removeprefix(_QUEUED))

@@ -11,6 +11,8 @@ the following bytes of the payload. All parts of an entry have the same ETag.
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from math import ceil
 
 import msgspec
@@ -40,6 +42,19 @@ def part_of(entry: Entry, number: int) -> bytes | None:
     beginning = msgspec.structs.replace(entry.observation, payload=piece)
     parts = max(1, ceil(len(whole) / BLOCK_BYTES))
     return msgspec.msgpack.encode(_FirstPart(entry.position, entry.oldest, beginning, parts))
+
+
+def whole_entries(payloads: Mapping[Path, bytes]) -> Iterator[bytes]:
+    """The beginning of each log entry that is complete among these responses."""
+    for path, payload in payloads.items():
+        match path:
+            case (_, "log") | (_, "log", _):
+                yield payload[:BLOCK_BYTES]
+            case (_, "log", _, "0"):
+                with suppress(msgspec.DecodeError):
+                    others = PartialEntry(payload, None).missing
+                    if all((*path[:-1], str(number)) in payloads for number in others):
+                        yield payload
 
 
 def continues_entry(path: Path) -> bool:

@@ -22,7 +22,7 @@ Sources: RFC 7252 §5.6 to §5.9 and §8.2.2 (caching proxies), RFC 7641 §5 (in
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from math import inf
 from typing import Literal
@@ -31,7 +31,7 @@ import msgspec
 
 from edge.caching.avoidance import Avoidance
 from edge.caching.cache import Cache, CacheEntry
-from edge.caching.parts import continues_entry
+from edge.caching.parts import continues_entry, whole_entries
 from edge.caching.timing import Timing, Timings, Uniform
 from edge.coap.messages import (
     CONTENT,
@@ -50,6 +50,7 @@ from edge.coap.messages import (
     is_success,
 )
 from edge.events import Served, SessionChanged
+from underlay.holdings import record_drop
 from underlay.messages import Message
 from underlay.node import Context
 from underlay.support.bounded import BoundedMap
@@ -168,6 +169,9 @@ class Proxy:
         """Paths for which all parents failed, oldest first."""
         return tuple(self._failed_until_s)
 
+    def cached_entries(self) -> Iterator[bytes]:
+        return whole_entries(self._cache.payloads())
+
     def covers(self, device: str) -> bool:
         """Whether the proxy has parents for that birdhouse."""
         return device in self._config.parents
@@ -269,6 +273,8 @@ class Proxy:
     def _on_answer(self, ctx: Context, upstream: Upstream, response: Representation, observed: bool) -> None:
         path, now_s = upstream.path, ctx.now
         stored = self._cache.update(path, response, now_s)
+        if self._cache.evicted:
+            record_drop(ctx, "evicted", whole_entries(self._cache.evicted))
         self._last_responder[path[0]] = upstream.parent
         upstream.pending = False
         self._stop_timers(ctx, upstream)

@@ -8,6 +8,7 @@ Trying a dead mirror costs energy. So the device returns to its first mirror aft
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from itertools import islice
 
 import msgspec
@@ -34,6 +35,7 @@ from edge.coap.packets import BLOCK_BYTES
 from edge.events import Logged, SessionChanged
 from edge.observation import Observed
 from edge.sleep import Backlog, SleepingNode
+from underlay.holdings import Holding
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Timer
 
@@ -72,6 +74,9 @@ class Sleeper(SleepingNode):
 
     def on_start(self, ctx: Context) -> None:
         self._outbox.open(ctx)
+
+    def in_memory(self) -> Iterator[Holding]:
+        yield Holding(self._outbox.ids())
 
     def backlog(self) -> Backlog:
         in_flight_bytes = len(self._in_flight) * BLOCK_BYTES if self._answered else 0

@@ -120,6 +120,8 @@ class ItemStore:
     def __init__(self, bytes_max: int) -> None:
         self.bytes = 0
         self.evicted = 0
+        self.dropped: dict[ItemId, Item] = {}
+        """The evicted items. The node records and removes them."""
         self.hash = 0
         """Hash of all item ids ever completed."""
         self.items: dict[ItemId, Item] = {}
@@ -273,7 +275,7 @@ class ItemStore:
     def _evict(self) -> None:
         while self.bytes > self._bytes_max and len(self.items) > 1:
             key = self._order.popleft()
-            item = self.items.pop(key)
+            item = self.dropped[key] = self.items.pop(key)
             self.bytes -= item.size_bytes
             self.evicted += 1
             before = self._summaries.get(key.stream)

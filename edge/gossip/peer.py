@@ -10,6 +10,7 @@ Source: Plumtree (Leitao, Pereira, Rodrigues: Epidemic Broadcast Trees, SRDS 200
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterator
 
 import msgspec
 
@@ -38,6 +39,7 @@ from edge.gossip.messages import (
 )
 from edge.observation import Observation, Observed
 from edge.sink import Busy, Kept, report_unreadable
+from underlay.holdings import Holder, Holding, record_drop
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, device_of
 from underlay.trace import Malformed
@@ -45,7 +47,7 @@ from underlay.trace import Malformed
 __all__ = ["GossipConfig", "GossipPeer"]
 
 
-class GossipPeer(Checking):
+class GossipPeer(Checking, Holder):
     """One gossiping device. Neighbours run a node of the same name."""
 
     def __init__(self, config: GossipConfig) -> None:
@@ -120,6 +122,9 @@ class GossipPeer(Checking):
             case _ if timer == RETRY_TIMER and self._deliveries:
                 self._deliveries.on_timer(ctx)
 
+    def in_memory(self) -> Iterator[Holding]:
+        yield Holding(self._forwardable(self.item_store.items))
+
     def _publish(self, ctx: Context, observation: Observation) -> None:
         chunks = split(observation.encode(), self.config.part_bytes)
         if not chunks:
@@ -148,9 +153,19 @@ class GossipPeer(Checking):
 
     def _trace_evictions(self, ctx: Context) -> None:
         while self._published and self._published[0][0] not in self.item_store.items:
-            _, id_ = self._published.popleft()
+            key, id_ = self._published.popleft()
+            self.item_store.dropped.pop(key, None)
             self._custody.release(ctx.store, id_)
             ctx.emit(Evicted(id_))
+        if dropped := self.item_store.dropped:
+            record_drop(ctx, "evicted", self._forwardable(dropped))
+            dropped.clear()
+
+    def _forwardable(self, items: dict[ItemId, Item]) -> list[bytes]:
+        """The first chunk of each complete item that this node would pass on."""
+        if self._stream.device in self.config.leaves:
+            items = {key: item for key, item in items.items() if key.stream.device == self._stream.device}
+        return [item.chunks[0] or b"" for item in items.values() if item.whole]
 
     def _on_batch(self, ctx: Context, peer: str, batch: Batch) -> None:
         """A broadcast also goes over the sender's links. There it is no part of the tree."""
@@ -173,7 +188,7 @@ class GossipPeer(Checking):
                 self._on_redundant(ctx, peer, key)
             return
         whole = self.item_store.add(key, gossip.chunk, gossip.count, gossip.data, now)
-        if self.item_store.evicted:
+        if self.item_store.dropped:
             self._trace_evictions(ctx)
         if gossip.count == 1:
             self._on_first_copy(ctx, peer, gossip.eager)

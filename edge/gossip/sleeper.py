@@ -11,6 +11,7 @@ The sleeper numbers its items itself. An item that two neighbours accept is ther
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -31,6 +32,7 @@ from edge.gossip.messages import (
 from edge.gossip.timeouts import TimeoutEstimator
 from edge.observation import Observation, Observed
 from edge.sleep import Backlog, SleepingNode
+from underlay.holdings import Holding
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, address, device_of
 from underlay.support.bounded import BoundedMap
@@ -121,6 +123,10 @@ class GossipSleeper(SleepingNode):
     def on_start(self, ctx: Context) -> None:
         self._next = ItemId(StreamId(ctx.device, ctx.rng.getrandbits(32)), 0)
         self._serial = ctx.rng.getrandbits(16)  # so that answers to an earlier incarnation are ignored
+
+    def in_memory(self) -> Iterator[Holding]:
+        transfers = (each.items for each in (self._batch, self._chunked) if each)
+        yield Holding(each.id for queue in (self._small, self._large, *transfers) for each in queue)
 
     def backlog(self) -> Backlog:
         return Backlog(self._count, self._progress, self._in_flight_bytes)

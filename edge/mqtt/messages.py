@@ -153,6 +153,7 @@ class Subscribed(Local, frozen=True, array_like=True, tag=10):
 class Received(Local, frozen=True, array_like=True, tag=11):
     """A PUBLISH arrived. Unacknowledged ones are redelivered on reconnect, so the node must deduplicate."""
 
+    carries_payload = True
     token: int | None
     """For `Acknowledge`; None for QoS 0."""
     topic: str

@@ -12,6 +12,7 @@ Sources: MQTT 5 sections 3 and 4, mosquitto.conf(5), and the packet order of mos
 
 from __future__ import annotations
 
+from collections.abc import Iterator, Mapping
 from math import inf
 
 import msgspec
@@ -36,8 +37,9 @@ from edge.mqtt.packets import (
     SubackPacket,
     SubscribePacket,
 )
+from underlay.holdings import Holder, Holding, record_drop, record_unsent
 from underlay.messages import Message
-from underlay.node import Address, Context, Node, Timer
+from underlay.node import Address, Context, Node, Timer, device_of
 
 _AUTOSAVE = "autosave"
 _DATABASE = b"database"
@@ -100,6 +102,11 @@ class Session(msgspec.Struct):
     """QoS 2 messages from the client that wait for its PUBREL."""
     last_packet_id: int = 0
 
+    def holdings(self, device: str) -> Iterator[Holding]:
+        """The messages for the client on that device, and those that it has not released."""
+        yield Holding((each.payload for each in (*self.in_flight.values(), *self.queue)), device)
+        yield Holding(each.payload for each in self.unreleased.values())
+
 
 class Database(msgspec.Struct):
     """The broker's persistent state."""
@@ -108,7 +115,7 @@ class Database(msgspec.Struct):
     retained: dict[str, Outgoing] = {}
 
 
-class ModelBroker(Node):
+class ModelBroker(Node, Holder):
     """Routes messages between client sessions, and holds retained messages."""
 
     protocol = MQTT
@@ -122,6 +129,8 @@ class ModelBroker(Node):
         """Client id by peer and connection number."""
         self._subscribers: list[str] = []
         """The ids of the sessions that have subscribed, some of which may have ended since."""
+        self._devices: dict[str, str] = {}
+        """The device of each client that has connected, by client id."""
 
     def on_start(self, ctx: Context) -> None:
         saved = ctx.store.get(_DATABASE)
@@ -140,6 +149,8 @@ class ModelBroker(Node):
         else:
             client_id = self._clients.get(sender, {}).get(message.connection)
             if client_id is None:
+                if isinstance(message, PublishPacket):
+                    record_drop(ctx, "stream-reset", (message.payload,))
                 return  # the connection is already closed
             self._links[client_id].heard_s = ctx.now
             self._on_packet(ctx, self._database.sessions[client_id], message)
@@ -154,7 +165,7 @@ class ModelBroker(Node):
         assert isinstance(timer, tuple)
         what, client_id = timer
         if what == "expire":
-            self._database.sessions.pop(client_id, None)
+            self._record_end(ctx, self._database.sessions.pop(client_id, None))
         elif client_id in self._links:
             self._check_alive(ctx, self._database.sessions[client_id])
 
@@ -162,10 +173,36 @@ class ModelBroker(Node):
         for client_id in list(self._clients.get(peer, {}).values()):
             self._drop(ctx, client_id)
 
+    # -- what it holds
+
+    def in_memory(self) -> Iterator[Holding]:
+        return self._holdings(self._database)
+
+    def on_disk(self, items: Mapping[bytes, bytes]) -> Iterator[Holding]:
+        if saved := items.get(_DATABASE):
+            yield from self._holdings(msgspec.msgpack.decode(saved, type=Database))
+
+    def _holdings(self, database: Database) -> Iterator[Holding]:
+        subscribed = []
+        for session in database.sessions.values():
+            yield from session.holdings(self._device(session))
+            if session.subscriptions and session.expiry_s and session.version == MQTT_5:
+                subscribed.append(self._device(session))
+        # Only a new subscription gets the retained messages.
+        yield Holding((each.payload for each in database.retained.values()), not_to=tuple(subscribed))
+
+    def _record_end(self, ctx: Context, session: Session | None) -> None:
+        for holding in session.holdings(self._device(session)) if session else ():
+            record_drop(ctx, "expired", holding.contents, holding.to)
+
+    def _device(self, session: Session) -> str:
+        return self._devices.get(session.client_id, session.client_id)
+
     # -- connections
 
     def _on_connect(self, ctx: Context, sender: Address, packet: ConnectPacket) -> None:
         client_id = packet.client_id
+        self._devices[client_id] = device_of(sender)
         older = self._links.get(client_id)
         if older is not None:
             if older.peer != sender:
@@ -175,6 +212,7 @@ class ModelBroker(Node):
         session = self._database.sessions.get(client_id)
         present = session is not None and not packet.clean_start
         if session is None or packet.clean_start:
+            self._record_end(ctx, session)
             session = Session(client_id, packet.version, 0, 0, self._config.max_in_flight)
             self._database.sessions[client_id] = session
         expiry_s_max = 3600 * self._config.session_expiry_h
@@ -217,7 +255,7 @@ class ModelBroker(Node):
         if session.expiry_s:
             ctx.set_timer(("expire", client_id), session.expiry_s)
         else:
-            del self._database.sessions[client_id]
+            self._record_end(ctx, self._database.sessions.pop(client_id))
 
     # -- packets of a connected client
 
@@ -251,6 +289,7 @@ class ModelBroker(Node):
         reason_code = 0
         if packet.qos and full and packet.packet_id not in session.unreleased:
             reason_code = QUOTA_EXCEEDED
+            record_drop(ctx, "buffer-full", (packet.payload,))
         elif packet.qos == 2:
             session.unreleased[packet.packet_id] = packet
         elif not self._route(ctx, session, packet):
@@ -284,20 +323,22 @@ class ModelBroker(Node):
         """Enqueue a message for every matching subscription. Returns whether there was any."""
         if packet.retain:
             self._retain(packet)
-        matched = False
+        matched: list[str] = []
         for client_id in self._subscribers:
             session = self._database.sessions.get(client_id)
             if session is None:
                 continue
             matching = [s for s in session.subscriptions.values() if topic_matches(s.filter, packet.topic)]
-            matched = matched or bool(matching)
+            if matching:
+                matched.append(self._device(session))
             wanted = [s.qos for s in matching if not (s.no_local and session is source)]
             if wanted and session.version != MQTT_5:
                 wanted = [max(wanted)]
             for granted in wanted:
                 qos = min(packet.qos, granted)
                 self._enqueue(ctx, session, Outgoing(packet.topic, packet.payload, qos, retain=False))
-        return matched
+        record_unsent(ctx, packet.payload, matched)
+        return bool(matched)
 
     def _retain(self, packet: PublishPacket) -> None:
         if packet.payload:
@@ -313,6 +354,8 @@ class ModelBroker(Node):
         if message.qos == 0:
             if link is not None:
                 ctx.send(link.peer, _publish(link, session, 0, message))
+            else:
+                record_drop(ctx, "no-subscriber", (message.payload,), self._device(session))
         elif (
             len(session.queue) < (self._config.max_queued or inf)
             and session.queued_bytes < self._config.max_queued_bytes
@@ -320,6 +363,8 @@ class ModelBroker(Node):
             session.queue.append(message)
             session.queued_bytes += len(message.payload)
             self._fill(ctx, session)
+        else:
+            record_drop(ctx, "buffer-full", (message.payload,), self._device(session))
 
     def _fill(self, ctx: Context, session: Session) -> None:
         """Send queued messages until the client's window is full."""

@@ -58,6 +58,7 @@ from edge.mqtt.packets import (
     SubscribePacket,
 )
 from edge.mqtt.watchdog import Watchdog
+from underlay.holdings import record_drop
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer, address, device_of
 
@@ -89,6 +90,8 @@ class ModelClient(Node):
                 connection = self._numbered.get(message.connection)
                 if connection is not None:
                     connection.on_packet(ctx, message)
+                elif isinstance(message, PublishPacket):
+                    record_drop(ctx, "stream-reset", (message.payload,), ctx.device)
             case Connect():
                 self._connect(ctx, sender, message)
             case Local():
@@ -213,6 +216,8 @@ class Connection:
         if self._phase == "closed":
             # The broker accepted after the attempt timed out. A real socket would be closed by now.
             self._send(ctx, Closed(packet.connection))
+            if isinstance(packet, PublishPacket):
+                record_drop(ctx, "stream-reset", (packet.payload,), ctx.device)
             return
         self._heard_s = ctx.now
         match packet:

@@ -69,6 +69,9 @@ class Outbox:
     def in_flight_bytes(self) -> int:
         return sum(len(entry.payload) for entry in self._in_flight.values())
 
+    def ids(self) -> Iterator[str]:
+        return (entry.id for entry in chain(self._in_flight.values(), self._waiting.values()))
+
     def load(self, store: Store) -> None:
         """Restore the entries of an earlier incarnation as waiting."""
         for _, data in store.scan(_PREFIX, prefix_end(_PREFIX)):

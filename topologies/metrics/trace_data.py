@@ -17,6 +17,7 @@ from topologies.metrics.job_traffic import JobTraffic, job_traffic
 from topologies.metrics.observations import Counted, counted
 from topologies.metrics.records import handlers, reads
 from topologies.metrics.records.clients import ClientRecords
+from topologies.metrics.records.copies import CopyRecords
 from topologies.metrics.records.deliveries import DeliveryRecords
 from topologies.metrics.records.energy import EnergyRecords
 from topologies.metrics.records.faults import FaultRecords
@@ -62,6 +63,7 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
     flows: FlowRecords = field(default_factory=FlowRecords)
     sleep: SleepRecords = field(default_factory=SleepRecords)
     job: JobTraffic | None = None
+    copies: CopyRecords = field(default_factory=CopyRecords)
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -79,6 +81,7 @@ class TraceData(DeliveryRecords, StorageRecords, TrafficRecords, FaultRecords):
             trace.energy,
             trace.custody,
             trace.clients,
+            trace.copies,
             trace.flows,
             trace.programs,
             trace.sightings,

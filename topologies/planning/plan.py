@@ -15,7 +15,7 @@ from gateway.ingest.share import NODE as SHARE
 from gateway.ingest.share import PORT as SHARE_PORT
 from gateway.ingest.share import Share
 from topologies.faults.triggers import watcher_of
-from topologies.message_contents import describe
+from topologies.message_contents import describe, observations_in
 from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import Experiment, client_of, workload
 from topologies.planning.roaming import with_roaming
@@ -66,6 +66,11 @@ def build_plan(experiment: Experiment) -> Plan:
         watcher=watcher_of(experiment),
         describe_message=describe if spec.messages else None,
         usage_grid=usage_grid(experiment),
+        subscribers=(
+            topology.sinks,
+            *((each,) for each in experiment.subscribers if each not in topology.sinks),
+        ),
+        find_observations=observations_in,
     )
     return with_roaming(plan, spec, topology)
 

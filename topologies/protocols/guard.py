@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
+from logging import Logger
 from math import isfinite
 from multiprocessing import parent_process
 from typing import Any, NoReturn
@@ -21,15 +22,17 @@ from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId, Observed
 from edge.sink import Busy, Kept
 from topologies.protocols.loading import execute, load, user_line
+from topologies.protocols.reachable import reachable_observations
 from topologies.protocols.rules import LOOPS
 from topologies.protocols.source import ProtocolSource
 from topologies.protocols.wire import Codec
 from topologies.rules.workloads import STORM
 from underlay.diagnostics import report
 from underlay.errors import RunFailed, suggestion
+from underlay.holdings import Holding
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, device_of
-from underlay.store import Damaged, Store
+from underlay.store import Damaged, OrderedMap, Store
 
 CALLS_AT_ONCE_MAX = 200_000
 """Calls of one device's handlers at one instant. A simulation with more would never get past that instant."""
@@ -78,6 +81,7 @@ class GuardedNode(DisseminationNode):
             self._guarded("on_message", self._receive, ctx, sender, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
+        self._guard.timers.discard(timer)
         self._guarded("on_timer", super().on_timer, ctx, timer)
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
@@ -88,6 +92,12 @@ class GuardedNode(DisseminationNode):
 
     def on_sleep(self, ctx: Context) -> None:
         self._guarded("on_sleep", super().on_sleep, ctx)
+
+    def in_memory(self) -> Iterator[Holding]:
+        """Whatever the protocol's variables and timers still refer to."""
+        roots = [getattr(self, "_dissemination", None), self._guard.timers]
+        opaque = (DeviceContext, _CheckedStore, Logger, OrderedMap)
+        yield Holding(reachable_observations(roots, self._classes.protocol.__module__, opaque))
 
     def _start(self, ctx: Context) -> None:
         loaded = self._loaded
@@ -142,9 +152,12 @@ class _Guard(DeviceContext):
         "_sent_opaque",
         "_source",
         "_used_disk",
+        "timers",
     )
 
     def begin(self, codec: Codec, source: ProtocolSource, *, opaque: bool, quiet: bool) -> None:
+        self.timers: set[Timer] = set()
+        """The keys of the pending timers, which can contain observations."""
         self._codec = codec
         self._source = source
         self._quiet = quiet or parent_process() is not None  # A worker cannot reach the collector.
@@ -236,8 +249,12 @@ class _Guard(DeviceContext):
     def set_timer(self, key: Timer, delay_s: float) -> None:
         if not isfinite(delay_s):
             raise ValueError(f"a timer needs a finite delay, not {delay_s}")
-        hash(key)  # set order: only to raise here for a key that cannot be one
+        self.timers.add(key)
         super().set_timer(key, delay_s)
+
+    def cancel_timer(self, key: Timer) -> None:
+        self.timers.discard(key)
+        super().cancel_timer(key)
 
     def _outgoing(self, message: Message, to: Iterable[str]) -> Message | None:
         """The message as it is sent, or None if a leaf would forward with it."""

@@ -12,6 +12,7 @@ from underlay.network import Device, seeded
 from underlay.plan import Plan
 from underlay.routing import Routing
 from underlay.simulation.disk import Disk
+from underlay.simulation.holdings import HoldingsRecorder
 from underlay.simulation.streams import Listeners
 from underlay.trace import Cause, TraceWriter
 
@@ -72,6 +73,7 @@ class Computer:
         stored_bytes: returns the total size of their stores.
     """
 
+    holdings: HoldingsRecorder
     routing: Routing
     """Set by the world before a node starts."""
 
@@ -91,6 +93,7 @@ class Computer:
         self.events = events
         self.listeners = listeners
         self.trace = trace
+        self.drops = listeners.drops
         self.paused = False
         """Whether handlers wait in `backlog`, because the device is frozen or saturated."""
         self.frozen = False

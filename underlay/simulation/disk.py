@@ -72,6 +72,8 @@ class Disk:
     """Nodes that have not wiped their store since corruption was detected."""
     _syncing: Commit | None = None
     _next: Commit | None = None
+    _unreleased: list[Commit] = field(default_factory=list)
+    """Commits whose sync has ended, and whose calls have not run."""
 
     @property
     def room_bytes(self) -> float:
@@ -81,6 +83,11 @@ class Disk:
     def used(self) -> bool:
         """Whether there is anything for a usage record."""
         return bool(self.written_bytes or self.busy_s)
+
+    @property
+    def unreadable(self) -> bool:
+        """Whether the next start will find the disk erased or damaged."""
+        return self.lost or self._corrupt
 
     def durable(self, node: str) -> dict[bytes, bytes]:
         """A copy of the node's committed items."""
@@ -103,9 +110,19 @@ class Disk:
         commit.batches.append((node, wiped, store.take_batch()))
         return commit
 
+    def waiting(self) -> list[Waiting]:
+        """The calls that wait for a commit."""
+        return [
+            each
+            for commit in (self._syncing, self._next, *self._unreleased)
+            if commit
+            for each in commit.waiting
+        ]
+
     def stop(self) -> None:
         """Discard uncommitted writes, because the writing process has ended."""
         self._stops += 1
+        self._unreleased.clear()
         cut_short, self._syncing, self._next = self._syncing, None, None
         if cut_short is not None:
             match self._chance.randrange(3):
@@ -151,6 +168,7 @@ class Disk:
             self._failed("disk-failed")
             return
         self._syncing = None
+        self._unreleased.append(commit)
         size_bytes = written_bytes(commit.size_bytes)
         self._wear_bytes += size_bytes
         if self._wear_bytes > self.endurance_bytes:
@@ -165,6 +183,7 @@ class Disk:
     def _release(self, commit: Commit, stops: int) -> None:
         """Deferred as a whole, because handlers that wait before it may still add calls to the commit."""
         if stops == self._stops and not self._defer(self._release, commit, stops):
+            self._unreleased.remove(commit)
             for call, a, b in commit.waiting:
                 call(a, b)
             commit.waiting.clear()  # They refer to the commit, and that cycle would keep its data alive.

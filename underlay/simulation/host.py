@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from underlay.device_usage import MESSAGE_CPU_MS
+from underlay.drops import WaitingFor
 from underlay.event_queue import EventQueue
 from underlay.faults import LoseDisk, RotDisk, SkewClock, SlowDevice, StartService, StopService
 from underlay.faults.state import Change, NetworkState
 from underlay.network import Device
 from underlay.plan import Plan, providers
 from underlay.simulation.computer import Computer
+from underlay.simulation.disk import Disk
 from underlay.simulation.incarnation import Endpoint, Incarnation
 from underlay.simulation.streams import Listeners, Stream
 from underlay.trace import NODES, Cause, NodeStarted, ProcessEnded, TornWrite, TraceWriter
@@ -68,6 +72,7 @@ class Host(Computer):
         started = [each for each in self.endpoints.values() if each.live is None and each not in kept_down]
         nodes_start = NODES not in down and all(each.live is None for each in self._endpoints_of(NODES))
         for endpoint in started:
+            self.holdings.check_disk(endpoint)
             if endpoint.is_program:
                 endpoint.disk.start(())
         if nodes_start and self._device.sleep:
@@ -77,6 +82,7 @@ class Host(Computer):
         for endpoint in started:
             endpoint.incarnation += 1
             endpoint.live = Incarnation(endpoint)
+            self.holdings.on_start(endpoint, endpoint.live.node)
             if not endpoint.is_model:
                 endpoint.emit(NodeStarted(endpoint.incarnation))
         for endpoint in started:
@@ -92,8 +98,10 @@ class Host(Computer):
         """Drop all volatile state without notifying peers."""
         for endpoint in self.endpoints.values():
             self._drop(endpoint)
-            endpoint.disk.stop()
+            self._stop(endpoint.disk)
             endpoint.waiting = 0
+        for _, _, message in self.backlog:
+            self.drops.at_device(self.name, "crash", None, message)
         self.backlog.clear()
         self.resume()
         self.processor.stop()
@@ -103,6 +111,22 @@ class Host(Computer):
         self._kill(NODES)
         self._state.process_died(self.name, NODES)
         self.trace.write(self.events.now, ProcessEnded(NODES, 1, cause=cause), self.name)
+
+    def waiting(self) -> Iterator[tuple[str, WaitingFor, object, str]]:
+        """The messages in this device that no node holds, for `DropRecorder.finish`."""
+        for _, _, message in self.backlog:
+            yield self.name, "processor", message, ""
+        for endpoint in self.endpoints.values():
+            for _, _, message in endpoint.disk.waiting():
+                yield self.name, "disk", message, ""
+            for stream in endpoint.live.streams.ends if endpoint.live else ():
+                for _, message in stream.sender.outbox:
+                    yield self.name, "stream", message, stream.there.name
+
+    def _stop(self, disk: Disk) -> None:
+        for _, _, message in disk.waiting():
+            self.drops.at_device(self.name, "crash", None, message)
+        disk.stop()
 
     def _endpoints_of(self, provider: str) -> list[Endpoint]:
         if provider == NODES:
@@ -114,9 +138,9 @@ class Host(Computer):
             for stream in self._drop(endpoint):
                 stream.send_rst()
             if endpoint.is_program:
-                endpoint.disk.stop()
+                self._stop(endpoint.disk)
         if provider == NODES:
-            self.disk.stop()
+            self._stop(self.disk)
             self.processor.stop()
 
     def _set_speed(self) -> None:
@@ -143,5 +167,6 @@ class Host(Computer):
 
     def _drop(self, endpoint: Endpoint) -> list[Stream]:
         """Stop the endpoint's incarnation and return its streams."""
+        self.holdings.on_stop(endpoint)
         incarnation, endpoint.live = endpoint.live, None
         return [] if incarnation is None else incarnation.shut_down()

@@ -10,13 +10,15 @@ peer of it, and a crash could then undo that value.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from heapq import heappush
 from math import inf, nextafter
 from random import Random
 from typing import Any, Protocol
 
 from underlay.device_usage import PROGRAM_CPU_RATIO
+from underlay.drops import DropReason
+from underlay.holdings import Content
 from underlay.messages import Message
 from underlay.network import seeded
 from underlay.node import Address, Node, Timer, Work, WorkFailed
@@ -90,11 +92,10 @@ class Endpoint:
 
     def receive(self, sender: str, message: Message) -> None:
         """Handle a datagram from the network."""
-        live = self.live
+        live, host = self.live, self.host
         if live is None:
-            return
-        host = self.host
-        if not host.paused:
+            host.drops.at_device(host.name, "down", sender, message, host.name)
+        elif not host.paused:
             if host.service_s:
                 host.serve(self.cpu_ratio)
             live.handle(live, sender, message)
@@ -106,6 +107,7 @@ class Endpoint:
         else:
             host.dropped += 1
             host.active = True
+            host.drops.at_device(host.name, "receive-buffer", sender, message, host.name)
 
     def count(self, message: Message, size_bytes: int, hops: int, copies: int = 1) -> None:
         """Count a sent message. A broadcast has one copy for each link and channel."""
@@ -261,6 +263,14 @@ class Incarnation:
 
     def emit(self, event: Event) -> None:
         self.endpoint.emit(event)
+        self.host.holdings.on_event(self.device, event)
+
+    def subscribers_except(self, devices: Iterable[str]) -> list[str]:
+        return self.host.holdings.subscribers_except(devices)
+
+    def record_drop(self, reason: DropReason, contents: Iterable[Content], to: str) -> None:
+        """See `underlay.holdings.record_drop`."""
+        self.host.holdings.on_drop(self.endpoint, reason, contents, to)
 
     # The `RadioContext` interface.
 
@@ -303,6 +313,8 @@ class Incarnation:
             self.handle(self, sender, message)
             if self.uses_store:
                 self.finish()
+        else:
+            self.host.drops.at_device(self.device, "crash", sender, message)
 
     def finish(self) -> None:
         """After a handler, commit its writes as one batch and attach the held sends to that commit."""
@@ -369,6 +381,8 @@ class Incarnation:
             self.handle(self, peer, self.endpoint.recoded(message))
             if self.uses_store:
                 self.finish()
+        else:
+            host.drops.at_device(self.device, "crash", peer, message, self.device)
 
     def _peer_down(self, peer: Address, _: object) -> None:
         if self.alive and not self.host.defer_if_paused(self._peer_down, peer, None):

@@ -8,6 +8,7 @@ from typing import BinaryIO
 
 import msgspec
 
+from underlay.drops import DropsRecorded
 from underlay.event_queue import EventQueue
 from underlay.faults import (
     AnyFault,
@@ -21,7 +22,9 @@ from underlay.node import Address, Node
 from underlay.plan import Plan, absence
 from underlay.routing import RoutedRun, Routing
 from underlay.simulation.collector import Sweeper, rare_collections
+from underlay.simulation.drops import DropRecorder
 from underlay.simulation.forwarding import IpLayer
+from underlay.simulation.holdings import HoldingsRecorder
 from underlay.simulation.host import Host
 from underlay.simulation.incarnation import CheckedEndpoint, Endpoint
 from underlay.simulation.message_faults import MessageFaults, Rule
@@ -65,21 +68,25 @@ class World:
         self.plan = plan
         self.events = EventQueue()
         self.state = NetworkState(plan.network, plan.faults)
-        self.carrier = IpLayer(plan.network, plan.seed, self.events, self.state)
+        self._file = trace_file or BytesIO()
+        self._trace = TraceWriter(self._file)
+        self._drops = DropRecorder(plan.find_observations, self.events, self.state, self._trace)
+        self.carrier = IpLayer(plan.network, plan.seed, self.events, self.state, self._drops)
+        self._holdings = HoldingsRecorder(plan)
         self.hosts: dict[str, Host] = {}
         self.endpoints: dict[Address, Endpoint] = {}
         wrap = MessageFaults(tamper, seeded(plan.seed, "tamper"), self.events).wrap if tamper else None
         transports = Transports(self.events, self.carrier, self.endpoints, wrap)
         self.answers = transports.answers
         """Messages sent to external clients, by the `sender` handle given to `inject`."""
-        self._file = trace_file or BytesIO()
-        self._trace = TraceWriter(self._file)
         self.carrier.transceivers.write = self._trace.write
         self._faults = 0
         self._sweeper = Sweeper()
         self._unconverged: dict[float, Callable[[], None]] = {}
         """The devices that are down and the hops that are cut, by the time at which routes will know."""
         self.emit(RunStarted("simulation", plan.seed))
+        if plan.find_observations:
+            self.emit(DropsRecorded(complete=True))
         self._start_routing()
         self._recorder = None
         if message_file is not None and plan.describe_message is not None:
@@ -162,6 +169,8 @@ class World:
     def finish(self) -> None:
         """Write the final records. Do not advance the run afterwards."""
         self._usage.flush()
+        self._drops.finish(each for host in self.hosts.values() for each in host.waiting())
+        self._holdings.finish()
         self.emit(RunEnded())
         self._trace.flush()
         if self._recorder is not None:
@@ -177,10 +186,11 @@ class World:
 
     def _install(self, transports: Transports, kind: Callable[..., Endpoint]) -> None:
         devices = {device.name: device for device in self.plan.network.devices}
-        listeners = Listeners(self.events, self.carrier.machines)
+        listeners = Listeners(self.events, self.carrier.machines, self._drops)
         for name, device_plan in self.plan.devices.items():
             host = Host(devices[name], self.plan, self.events, listeners, self._trace, self.state)
             host.routing = self._routing
+            host.holdings = self._holdings
             self.hosts[name] = host
             models = {each.name: each.model for each in device_plan.programs if each.model is not None}
             models |= {binding.name: binding.model for binding in device_plan.bindings}

@@ -1,0 +1,93 @@
+"""The records of the copies of each observation: which were dropped, and which were left at the end."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Literal, NamedTuple
+
+from topologies.metrics.records import reads
+from underlay.drops import DropReason, WaitingFor
+from underlay.trace import Record
+
+LossReason = DropReason | Literal["too-large", "refused", "not-sent-on", "unknown"]
+"""The last two are never recorded, only inferred."""
+HeldState = WaitingFor | Literal["memory", "stored"]
+
+_DISCARDS: dict[str, LossReason] = {
+    "queue-full": "buffer-full",
+    "too-large": "too-large",
+    "refused": "refused",
+}
+
+
+class Drop(NamedTuple):
+    """A dropped copy. Most fields are those of `underlay.drops.ObservationsDropped`."""
+
+    t_s: float
+    device: str
+    reason: LossReason
+    peer: str = ""
+    link: str = ""
+    to: str = ""
+    resent: bool = False
+    count: int = 1  # type: ignore[assignment]
+    node: str = ""
+    """The node that dropped it; empty for the network."""
+    detail: str = ""
+    """The node's own words, for `discarded` and `rejected`."""
+
+
+class Held(NamedTuple):
+    """A copy that was left when the run ended, in a node or in transit."""
+
+    device: str
+    waiting_for: HeldState
+    peer: str = ""
+    link: str = ""
+    to: str = ""
+    not_to: tuple[str, ...] = ()
+
+
+@dataclass(repr=False)
+class CopyRecords:
+    """Drops and held copies, by the observation's id."""
+
+    drops: dict[str, list[Drop]] = field(default_factory=dict)
+    held: dict[str, list[Held]] = field(default_factory=dict)
+    complete: bool = False
+    """Whether every drop and every held copy is recorded. That needs a simulation that ran to its end."""
+    _all_drops: bool = False
+
+    @reads("drops-recorded")
+    def _on_drops_recorded(self, record: Record) -> None:
+        self._all_drops = record["complete"]
+
+    @reads("run-ended")
+    def _on_run_ended(self, _: Record) -> None:
+        self.complete = self._all_drops
+
+    @reads("observations-dropped")
+    def _on_dropped(self, record: Record) -> None:
+        get = record.get
+        drop = Drop(
+            get("last_s") or record["t"], record["device"], record["reason"], get("peer", ""),
+            get("link", ""), get("to", ""), get("resent", False), get("count", 1), get("node") or "",
+        )  # fmt: skip
+        for id_ in record["ids"]:
+            self.drops.setdefault(id_, []).append(drop)
+
+    @reads("discarded", "evicted")
+    def _on_discarded(self, record: Record) -> None:
+        detail = record.get("reason", "")
+        reason: LossReason = _DISCARDS.get(detail, "discarded") if detail else "evicted"
+        drop = Drop(record["t"], record["device"], reason, node=record.get("node") or "", detail=detail)
+        self.drops.setdefault(record["id"], []).append(drop)
+
+    @reads("observations-held", "observations-in-transit")
+    def _on_held(self, record: Record) -> None:
+        get = record.get
+        state = get("waiting_for", "stored" if get("on_disk") else "memory")
+        not_to = tuple(get("not_to", ()))
+        held = Held(record["device"], state, get("peer", ""), get("link", ""), get("to", ""), not_to)
+        for id_ in record["ids"]:
+            self.held.setdefault(id_, []).append(held)

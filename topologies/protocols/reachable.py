@@ -1,0 +1,40 @@
+"""Finds the observations that an object refers to, so that a user's protocol need not declare them."""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Iterator
+from types import CodeType, FrameType, FunctionType, ModuleType
+
+from edge.observation import Observation
+from underlay.holdings import Content
+
+
+def reachable_observations(roots: list[object], module: str, opaque: tuple[type, ...]) -> Iterator[Content]:
+    """The ids of the observations, and all bytes, that can be reached from `roots`.
+
+    The search enters the classes and functions of `module` only, and so finds its class and global variables.
+    It does not enter instances of `opaque`, which lead to the rest of the simulation.
+    """
+    skipped = (str, int, float, ModuleType, CodeType, FrameType, *opaque)
+    seen: dict[int, object] = {}
+    pending = list(roots)
+    while pending:
+        each = pending.pop()
+        key = id(each)  # set order: only marks an object as visited
+        if isinstance(each, Observation):
+            yield str(each.id)
+        elif isinstance(each, bytes | bytearray):
+            yield bytes(each)
+        elif key not in seen and not isinstance(each, skipped):
+            seen[key] = each
+            pending += _referents(each, module)
+
+
+def _referents(value: object, module: str) -> list[object]:
+    if isinstance(value, type | FunctionType) and value.__module__ != module:
+        return []
+    if isinstance(value, FunctionType):
+        variables = (each for name, each in value.__globals__.items() if not name.startswith("__"))
+        return [value.__closure__, value.__defaults__, *variables]
+    return gc.get_referents(value)

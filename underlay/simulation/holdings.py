@@ -1,0 +1,121 @@
+"""Asks simulated nodes which observations they hold (`underlay.holdings`), and records the answers.
+
+In gossip, every node holds every observation. To keep the trace small, only those are recorded that some
+subscriber still lacks. While there are none, no node is asked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import lru_cache
+from typing import Any, Protocol
+
+from underlay.drops import DropReason, ObservationsDropped
+from underlay.holdings import Content, Holder, Holding, ObservationsHeld
+from underlay.node import Node
+from underlay.plan import Plan
+from underlay.simulation.disk import Disk
+from underlay.trace import Event
+
+_SEARCHED_MAX = 1 << 13
+_SEARCHED_BYTES_MAX = 1100
+"""Many nodes hold the same reading or chunk, so the search results for such short data are cached."""
+
+
+class _Endpoint(Protocol):
+    name: str
+    disk: Disk
+
+    def emit(self, event: Event) -> None: ...
+
+
+class HoldingsRecorder:
+    """Records nothing for a plan without `subscribers`."""
+
+    def __init__(self, plan: Plan) -> None:
+        self._find: Callable[[bytes], tuple[str, ...]] = plan.find_observations or (lambda _: ())
+        self._find_cached = lru_cache(_SEARCHED_MAX)(self._find)
+        self._bits = {device: 1 << n for n, devices in enumerate(plan.subscribers) for device in devices}
+        self._everyone = (1 << len(plan.subscribers)) - 1
+        self._lacking: dict[str, int] = {}
+        """By observation: a bit for each subscriber that lacks it."""
+        self._holders: dict[_Endpoint, Holder] = {}
+        """The latest node of each endpoint. After a crash, it is still needed to interpret the disk."""
+        self._running: set[_Endpoint] = set()
+        self._subscribers = plan.subscribers
+        self._tags: dict[type, object] = {}
+
+    def on_event(self, device: str, event: Any) -> None:
+        """Follow the generation and delivery of observations. Those events' classes are in a higher layer."""
+        kind = type(event)
+        tag = self._tags.get(kind) or self._tags.setdefault(kind, kind.__struct_config__.tag)
+        if tag == "generated":
+            lacking = self._everyone
+        elif tag == "delivered" and self._lacking:
+            lacking = self._lacking.pop(event.id, 0)
+        else:
+            return
+        if lacking := lacking & ~self._bits.get(device, 0):
+            self._lacking[event.id] = lacking
+
+    def on_start(self, endpoint: _Endpoint, node: Node) -> None:
+        if isinstance(node, Holder):
+            self._holders[endpoint] = node
+            self._running.add(endpoint)
+
+    def on_stop(self, endpoint: _Endpoint) -> None:
+        """The node loses what is only in its memory."""
+        if self._lacking and endpoint in self._running:
+            saved = {id_ for ids, _ in self._undelivered(self._on_disk(endpoint)) for id_ in ids}
+            for ids, holding in self._undelivered(self._holders[endpoint].in_memory()):
+                if not holding.not_to:
+                    self.on_drop(endpoint, "crash", (id_ for id_ in ids if id_ not in saved), holding.to)
+        self._running.discard(endpoint)
+
+    def check_disk(self, endpoint: _Endpoint) -> None:
+        """Record what a stopped node will not find on its disk. Call this before the disk is read again."""
+        if self._lacking and endpoint in self._holders and endpoint.disk.unreadable:
+            for holding in self._on_disk(endpoint):
+                if not holding.not_to:
+                    self.on_drop(endpoint, "disk-lost", holding.contents, holding.to)
+
+    def on_drop(self, endpoint: _Endpoint, reason: DropReason, contents: Iterable[Content], to: str) -> None:
+        if self._lacking and (ids := self._ids(contents)):
+            endpoint.emit(ObservationsDropped(ids, reason, to=to))
+
+    def subscribers_except(self, devices: Iterable[str]) -> list[str]:
+        """One device of each subscriber for which none of these devices stands."""
+        left = self._everyone
+        for device in devices:
+            left &= ~self._bits.get(device, 0)
+        return [each[0] for n, each in enumerate(self._subscribers) if left >> n & 1] if left else []
+
+    def finish(self) -> None:
+        """Record what each node holds at the end of the run."""
+        for endpoint, holder in self._holders.items() if self._lacking else ():
+            if endpoint in self._running:
+                self._record_held(endpoint, holder.in_memory(), on_disk=False)
+            elif endpoint.disk.unreadable:
+                self.check_disk(endpoint)
+                continue
+            self._record_held(endpoint, self._on_disk(endpoint), on_disk=True)
+
+    def _record_held(self, endpoint: _Endpoint, holdings: Iterable[Holding], *, on_disk: bool) -> None:
+        for ids, holding in self._undelivered(holdings):
+            endpoint.emit(ObservationsHeld(ids, on_disk, holding.to, holding.not_to))
+
+    def _on_disk(self, endpoint: _Endpoint) -> Iterable[Holding]:
+        disk, name = endpoint.disk, endpoint.name
+        return () if disk.damaged(name) else self._holders[endpoint].on_disk(disk.durable(name))
+
+    def _undelivered(self, holdings: Iterable[Holding]) -> Iterator[tuple[tuple[str, ...], Holding]]:
+        return ((ids, each) for each in holdings if (ids := self._ids(each.contents)))
+
+    def _ids(self, contents: Iterable[Content]) -> tuple[str, ...]:
+        found: list[str] = []
+        for each in contents:
+            if isinstance(each, str):
+                found.append(each)
+            else:
+                found += self._find_cached(each) if len(each) <= _SEARCHED_BYTES_MAX else self._find(each)
+        return tuple(sorted(self._lacking.keys() & found))
