@@ -40,7 +40,7 @@ def question(
         typer.Option(
             "--case",
             metavar="NAME",
-            help="Run only this additional case; repeatable. Default: all; none on Mininet.",
+            help="Run only this additional case; repeatable. Default: the usual ones; none on Mininet.",
         ),
     ] = None,
     fabric: Annotated[FabricName, typer.Option(help="mininet needs root.")] = FabricName.simulation,
@@ -49,6 +49,12 @@ def question(
     ] = None,
     workers: WorkersOption = None,
     as_json: JsonOption = False,
+    details: Annotated[
+        bool, typer.Option("--details", help="Add confidence intervals, all figures and all reasons.")
+    ] = False,
+    robust: Annotated[
+        bool, typer.Option("--robust", help="Also try other plausible values of the assumed settings.")
+    ] = False,
 ) -> None:
     """Answer a distributed-systems course question with measurements and a chart."""
     from topologies.studies import questions
@@ -80,12 +86,15 @@ def question(
         workers=workers,
         command=command_line(),
         say=log_once(),
+        robust=robust,
     )
     if as_json:
         print_json_result(answer)
         return
-    text = answer.text(min(shutil.get_terminal_size((100, 24)).columns, _WIDTH_MAX))
+    text = answer.text(min(shutil.get_terminal_size((100, 24)).columns, _WIDTH_MAX), details=details)
     text += f"\n\npicture: {answer.picture}"
+    if not details:
+        text += f"\ndetails: {Path(answer.folder, asking.TEXT)}, or --details"
     if answer.map:
         text += f"\nmap: {answer.map}"
     text += f"\nruns: {answer.folder}; `birdhouse why` explains each"

@@ -47,13 +47,16 @@ def candidates(topology: Topology) -> list[str]:
     return [device for device in topology.roles if device not in spared]
 
 
-def failure_sets(topology: Topology, k: int, runs: int, seed: int) -> list[FailureSet]:
+def failure_sets(
+    topology: Topology, k: int, runs: int, seed: int, among: Sequence[str] = ()
+) -> list[FailureSet]:
     """One set of `k` victims for each run. Their weighted mean is unbiased for the mean over all sets.
 
     If there are at most `runs` sets, all are used. Otherwise they are stratified by the critical devices
     that they contain, and every stratum is sampled (Cochran, Sampling Techniques, chapter 5).
+    `among` replaces the usual candidates.
     """
-    devices = tuple(candidates(topology))
+    devices = tuple(among or candidates(topology))
     total = comb(len(devices), k)
     if total <= runs:
         sets = list(combinations(devices, k))
@@ -61,7 +64,7 @@ def failure_sets(topology: Topology, k: int, runs: int, seed: int) -> list[Failu
         every = [FailureSet(each, runs / total / (rounds + (n < extra))) for n, each in enumerate(sets)]
         return list(islice(cycle(every), runs))
     most = min(max(2, runs // 2), runs, STRATA_MAX)
-    strata = _stratify(_Stratum((), devices, k), _critical(topology), most)
+    strata = _stratify(_Stratum((), devices, k), _critical(topology, devices), most)
     rng = seeded(seed, "kill", k)
     found = []
     for stratum, count in zip(strata, _allocate([each.size for each in strata], runs), strict=True):
@@ -111,7 +114,7 @@ class _Stratum(NamedTuple):
         return comb(len(self.free), self.draws)
 
 
-def _critical(topology: Topology) -> list[str]:
+def _critical(topology: Topology, devices: Sequence[str]) -> list[str]:
     """The hub, the sinks' other neighbours, single points of failure and relays, in this order."""
     roles, neighbours = topology.roles, topology.network.neighbours()
     ranked = (
@@ -120,7 +123,7 @@ def _critical(topology: Topology) -> list[str]:
         *topology.single_points_of_failure(),
         *(name for name in roles if roles[name] == "relay"),
     )
-    allowed = set(candidates(topology))
+    allowed = set(devices)
     return [name for name in dict.fromkeys(ranked) if name in allowed]
 
 

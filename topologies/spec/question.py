@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated, Any, Literal
 
 import msgspec
 
@@ -12,6 +12,7 @@ from topologies.spec.values import Table
 from underlay.errors import InputError, unknown
 
 CHOICES_MAX, CASES_MAX = 8, 24
+Kind = Literal["choice", "effect", "yes-no", "bottleneck"]
 
 
 class QuestionSettings(Table, frozen=True, kw_only=True):
@@ -43,6 +44,24 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
     """What the figures leave out or assume. It is printed below the answer."""
     over_time: bool = False
     """Whether the chart shows the clients' throughput over time."""
+    kind: Kind | None = None
+    """The kind of answer. Default: `yes-no` with `yes_if` or `yes_if_best`, otherwise `choice`."""
+    yes_if_best: str = ""
+    """For a yes/no question with `figures`: the answer is yes if this choice beats all others."""
+    baseline: str = ""
+    """For an effect: the case without the cause, such as one without the fault. It always runs."""
+    background: str = ""
+    """A paragraph of theory. It is printed under its own heading, apart from the computed results."""
+    average_victims: bool = False
+    """Whether the seeds cover the devices that faults with `count` can hit evenly, as with `--kill`."""
+    case_seeds: dict[str, Annotated[int, msgspec.Meta(ge=1)]] = msgspec.field(default_factory=dict)
+    """By case, an upper limit on its seeds. Use it for cases whose runs hardly differ."""
+    optional_cases: tuple[str, ...] = ()
+    """The cases that run only if `--case` names them."""
+
+    @property
+    def answer_kind(self) -> Kind:
+        return self.kind or ("yes-no" if self.yes_if or self.yes_if_best else "choice")
 
     @property
     def nouns(self) -> dict[str, str]:
@@ -55,6 +74,8 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
         if bool(self.figures) == bool(self.yes_if):
             hint = 'such as figures = { scheduled_ratio = "on-time rate" }'
             raise InputError("needs either `figures` or `yes_if`", key="question", hint=hint)
+        self._check_kind()
+        self._check_case_names()
         for asked, conditions in self.yes_if.items():
             if not conditions:
                 raise InputError("has no condition", key=f"question.yes_if.{asked}")
@@ -66,7 +87,7 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
         replacing = [name for table in self.instead.values() for name in table.values() if name]
         for table, names in (("figures", self.figures), ("shown", self.shown), ("instead", replacing)):
             for name in names:
-                _check_figure(name, f"question.{table}", decides=table == "figures")
+                _check_figure(name, f"question.{table}", decides=table == "figures" and self.kind != "effect")
         for name, table_ in self.instead.items():
             if name not in self.choice:
                 raise unknown("choice", name, self.choice, "question.instead")
@@ -78,6 +99,29 @@ class QuestionSettings(Table, frozen=True, kw_only=True):
         if len(self.choice) > CHOICES_MAX or len(self.case) + sum(map(len, self.vary.values())) > CASES_MAX:
             problem = f"a question has at most {CHOICES_MAX} choices and {CASES_MAX} cases"
             raise InputError(problem, key="question", hint="`birdhouse campaign` runs larger sweeps")
+
+    def _check_kind(self) -> None:
+        tests = bool(self.yes_if) + bool(self.yes_if_best)
+        if tests != (1 if self.answer_kind == "yes-no" else 0):
+            hint = "yes-no needs either `yes_if` or `yes_if_best`, and other kinds take neither"
+            raise InputError(
+                f"{self.answer_kind} does not fit the other keys", key="question.kind", hint=hint
+            )
+        if self.baseline and self.kind != "effect":
+            raise InputError(
+                "only an effect has a baseline", key="question.baseline", hint='set kind = "effect"'
+            )
+
+    def _check_case_names(self) -> None:
+        baseline = [self.baseline] if self.baseline else []
+        named = {
+            "baseline": baseline,
+            "case_seeds": [*self.case_seeds],
+            "optional_cases": [*self.optional_cases],
+        }
+        for key, names in named.items():
+            for name in sorted(set(names) - self.case.keys()):
+                raise unknown("case", name, self.case, f"question.{key}")
 
 
 def _check_figure(name: str, key: str, *, decides: bool) -> None:

@@ -1,7 +1,7 @@
 """`birdhouse question`: a spec with a `[question]` table is run, and answered in words and a picture.
 
-`plan` turns the table into runs, `findings` decides what they show, and `wording` and `picture` present
-that. No question has code of its own: those in `bundled/` are ordinary specs.
+`plan` turns the table into runs, `findings` decides what they show, and `wording`, `tables` and `picture`
+present that. No question has code of its own: those in `bundled/` are ordinary specs.
 """
 
 from __future__ import annotations

@@ -20,15 +20,19 @@ from topologies.results import Comparison, Run
 from topologies.running.comparison import run_comparison
 from topologies.running.folders import hand_over, writing
 from topologies.running.runner import OnMessage, quiet, warnings_to
-from topologies.studies.questions import deployment, file_of, wording
-from topologies.studies.questions.cautions import cautions
-from topologies.studies.questions.findings import criteria, tally
+from topologies.spec.question import Kind
+from topologies.studies.questions import deployment, details, file_of, mechanism, wording
+from topologies.studies.questions.cautions import broken, cautions
+from topologies.studies.questions.findings import criteria, deciding, rankings, tally
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan, plan_question
+from topologies.studies.questions.tables import table
 from underlay.diagnostics import Diagnostic
 from underlay.errors import RunFailed
 
 TEXT, PICTURE, MAP = "answer.txt", "answer.svg", "map.svg"
 _HEADING_LETTERS = 13
+_DETAILS = ("Also", "Confidence", "More reasons", "Power", "Cases", "Not run")
+"""The headings that the short answer leaves out."""
 
 
 class Answer(msgspec.Struct, frozen=True):
@@ -37,7 +41,7 @@ class Answer(msgspec.Struct, frozen=True):
     asks: str
     about: str
     lines: list[tuple[str, str]]
-    """Headings with their sentences. The first is the answer."""
+    """Headings with their sentences. The first is the answer. The details are included."""
     table: list[list[str]]
     means: dict[str, dict[str, dict[str, float | None]]]
     """By case, choice and figure."""
@@ -47,6 +51,9 @@ class Answer(msgspec.Struct, frozen=True):
     """The comparison that holds all runs."""
     diagnostics: tuple[Diagnostic, ...] = ()
     """Warnings and assumptions about the specs and the runs."""
+    kind: Kind = "choice"
+    short_table: list[list[str]] = []
+    """The rows of `table` that matter most."""
 
     @property
     def picture(self) -> Path:
@@ -58,13 +65,16 @@ class Answer(msgspec.Struct, frozen=True):
         path = Path(self.folder, MAP)
         return path if path.exists() else None
 
-    def text(self, width: int = 100, *, with_table: bool = True) -> str:
+    def text(self, width: int = 100, *, with_table: bool = True, details: bool = False) -> str:
         parts = [*wrap(self.asks, width), *wrap(f"{self.about}." if self.about else "", width), ""]
         for heading, sentences in self.lines:
+            if heading in _DETAILS and not details:
+                continue
             room = max(width - _HEADING_LETTERS, 30)
             rows = [row for each in sentences.splitlines() for row in _wrapped(each, room)]
             parts += [f"{'' if n else heading:{_HEADING_LETTERS}}{row}" for n, row in enumerate(rows)]
-        return "\n".join(parts + (["", *_aligned(self.table)] if with_table else []))
+        cells = self.table if details else self.short_table or self.table
+        return "\n".join(parts + (["", *_aligned(cells)] if with_table else []))
 
     def __str__(self) -> str:
         return self.text()
@@ -82,6 +92,7 @@ def question(
     workers: int | None = None,
     command: str = "",
     say: OnMessage = quiet,
+    robust: bool = False,
 ) -> Answer:
     """Answer a bundled question, or the one in a spec's `[question]` table (docs/course.md).
 
@@ -89,13 +100,16 @@ def question(
         spec: a network to use instead of the question's own.
         settings: overrides of the spec, by dotted key. The question's choices and cases come after them.
         seeds: default: the question's own number, and 1 on Mininet.
-        cases: the further cases to run. Default: all, and none on Mininet.
+        cases: the further cases to run. Default: all but the optional ones, and none on Mininet.
+        robust: also try other plausible values of the settings that Birdhouse assumes (docs/robustness.md).
 
     Other arguments and errors are as in `compare`.
     """
     if fabric != "simulation":
         seeds, cases = seeds or 1, cases or ()
-    plan = plan_question(file_of(name), spec, single(settings), seeds=whole(seeds, "seeds"), cases=cases)
+    plan = plan_question(
+        file_of(name), spec, single(settings), seeds=whole(seeds, "seeds"), cases=cases, robust=robust
+    )
     if fabric != "simulation":
         say(f"{len(plan.runs)} runs, {sum(each.spec.duration_s for each in plan.runs):g} s in total")
     with warnings_to(say) as collector:
@@ -120,7 +134,7 @@ def question(
         warnings = "".join(
             f"\n{each.labelled()}\n" for each in answer.diagnostics if each.severity == "warning"
         )
-        (comparison.folder / TEXT).write_text(f"{answer}\n{warnings}", encoding="utf-8")
+        (comparison.folder / TEXT).write_text(f"{answer.text(details=True)}\n{warnings}", encoding="utf-8")
         _draw(plan, found, comparison, sites)
     hand_over(comparison.folder)
     return answer
@@ -129,22 +143,22 @@ def question(
 def _contenders(plan: QuestionPlan, comparison: Comparison) -> dict[str, list[Contender]]:
     """Raises RunFailed if a choice has no valid run."""
 
-    def contender(choice: str, runs: Sequence[Run]) -> Contender:
-        instead = plan.settings.instead.get(choice, {})
-        rows = (run.summary.row | {"bottlenecks": run.summary.bottlenecks} for run in runs)
-        read = (row | {name: row.get(other) for name, other in instead.items()} for row in rows)
-        valid = Contender(
-            choice, [RunRow(choice, {}, row["seed"], 1.0, row) for row in read]
-        ).without_invalid()
+    def row(choice: str, n: int) -> RunRow:
+        summary, victims = comparison.runs[n].summary, plan.victims[n]
+        values = summary.row | {"bottlenecks": summary.bottlenecks}
+        values |= {name: values.get(other) for name, other in plan.settings.instead.get(choice, {}).items()}
+        return RunRow(
+            choice, {}, values["seed"], victims.weight, values, victims.devices or None, victims.exact
+        )
+
+    def contender(choice: str, indexes: Sequence[int]) -> Contender:
+        valid = Contender(choice, [row(choice, n) for n in indexes]).without_invalid()
         if not valid.runs:
-            reason = runs[0].summary.run.reason
+            reason = comparison.runs[indexes[0]].summary.run.reason
             raise RunFailed(f"there is no answer, because every run of {choice} is INVALID: {reason}")
         return valid
 
-    return {
-        case: [contender(choice, [comparison.runs[n] for n in indexes]) for choice, indexes in cells.items()]
-        for case, cells in plan.cells.items()
-    }
+    return {case: [contender(*cell) for cell in cells.items()] for case, cells in plan.cells.items()}
 
 
 def _answer(
@@ -152,29 +166,38 @@ def _answer(
 ) -> Answer:
     settings, figures = plan.settings, criteria(plan.settings)
     first, *others = wording.lines(settings, cases)
-    leaders = {case: each.leaders for case, each in wording.rankings(settings, cases).items()}
+    leaders = {case: each.leaders for case, each in rankings(settings, cases).items()}
     if tests := settings.yes_if.values():
         leaders = {
             case: [each.name for each in choices if all(tally(each, test).word == "yes" for test in tests)]
             for case, choices in cases.items()
         }
+    if plan.assumed == []:
+        others.append(("Same answer", "This spec relies on no assumption that --robust varies."))
+    others += details.lines(settings, cases[AS_WRITTEN])
     others += deployment.lines(plan, comparison, sites)
     if plan.is_changed and plan.changes:  # their names were chosen for another spec
         others.append(("Cases", "\n".join(f"With {case}: {text}." for case, text in plan.changes.items())))
+    if left := [case for case in settings.optional_cases if case not in cases]:
+        others.append(("Not run", "\n".join(f'--case "{case}"' for case in left)))
+    if settings.background:
+        others.append(("Background", settings.background))
     if notes := " ".join(_notes(plan, cases, comparison)):
         others.append(("Note", notes))
     warned = [("Caution", each) for each in cautions(plan, cases, leaders, comparison)]
     return Answer(
         settings.asks,
         plan.about,
-        [first, *warned, *others],
-        wording.table(settings, cases),
+        [first, *broken(cases), *warned, *mechanism.lines(settings, cases), *others],
+        table(settings, cases),
         {
             case: {each.name: {name: each.mean(one) for name, one in figures.items()} for each in choices}
             for case, choices in cases.items()
         },
         leaders,
         str(comparison.folder),
+        kind=settings.answer_kind,
+        short_table=table(settings, cases, short=True),
     )
 
 
@@ -183,10 +206,11 @@ def _notes(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) -> 
     if note := plan.settings.note:
         yield f"For the original question: {note}" if plan.is_changed else note
     yield from plan.remarks
-    deciding = wording.deciding_figures(plan.settings)
-    shown = [(name, case) for name in figures for case in cases if case == AS_WRITTEN or name in deciding]
-    if any(each.mean(figures[name]) == inf for name, case in shown for each in cases[case]):
-        yield "∞ means that too few observations or replies arrived in some run."
+    base = cases[AS_WRITTEN]
+    if any(each.mean(figure) == inf for figure in deciding(plan.settings) for each in base):
+        yield "∞ means that too little arrived in some run."
+    if any(run.killed and not run.exact for each in base for run in each.runs):
+        yield "The runs cover a weighted sample of the possible victims."
     if any(name.startswith("propagation") for name in figures):
         yield from _unpropagated(plan, comparison)
     if invalid := sum(run.summary.run.validity == "invalid" for run in comparison.runs):
@@ -219,9 +243,9 @@ def _draw(
     if curves:
         picture.draw_over_time(settings.asks, "calls per second", curves, target)
         return
-    figures, ranks = criteria(settings), not settings.yes_if
-    deciding = [each for name, each in figures.items() if name in wording.deciding_figures(settings)]
-    picture.draw_cases(settings.asks, cases, deciding or list(figures.values()), target, ranks=ranks)
+    figures = deciding(settings) or list(criteria(settings).values())
+    ranks = settings.answer_kind != "effect" and not settings.yes_if
+    picture.draw_cases(settings.asks, cases, figures, target, ranks=ranks)
 
 
 def _throughput(runs: Sequence[Run]) -> tuple[list[float], list[float]] | None:

@@ -8,10 +8,12 @@ from math import inf
 
 from topologies import figures
 from topologies.reporting.answer.contenders import SCHEDULED, Contender, Criterion, compared
+from topologies.reporting.answer.sentences import BROKEN_PROMISES
 from topologies.results import Comparison
 from topologies.rules.runs import GROUP_NOT_STARTED
+from topologies.studies.questions.findings import rankings
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan
-from topologies.studies.questions.wording import Cases, rankings
+from topologies.studies.questions.wording import Cases, Line
 
 _AVAILABLE = compared(figures.Clients.client_availability, "availability")
 _SHOWING_DELIVERY = {"scheduled_ratio", "survivors_delivery_ratio"}
@@ -38,13 +40,23 @@ def cautions(
             yield _unseen(case, SCHEDULED._replace(noun="on-time rate"), on_time)
 
 
+def broken(cases: Cases) -> Iterator[Line]:
+    """A violated guarantee is a protocol bug, so it is reported for every question."""
+    for case, choices in cases.items():
+        for each in choices:
+            if rows := [run.row for run in each.runs if run.row.get("verdict") == "broken"]:
+                what = [text for key, text in BROKEN_PROMISES.items() if any(row.get(key) for row in rows)]
+                where = f"{len(rows)} runs of {case!r}"
+                yield "Broken", f"{each.name} violated a guarantee in {where}: {'; '.join(what)}."
+
+
 def _means(choices: Sequence[Contender], figure: Criterion) -> dict[str, float]:
     return {each.name: mean for each in choices if (mean := each.mean(figure)) is not None}
 
 
 def _unseen(case: str, figure: Criterion, means: Mapping[str, float]) -> str:
     values = ", ".join(f"{name} {figure.format(mean)}" for name, mean in means.items())
-    return f"In the case {case!r}, the ranking ignores the {figure.noun}: {values}."
+    return f"In the case {case!r}, the answer ignores the {figure.noun}: {values}."
 
 
 def _troubled_before_faults(plan: QuestionPlan, comparison: Comparison) -> Iterator[str]:

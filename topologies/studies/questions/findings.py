@@ -18,6 +18,7 @@ from topologies.reporting.answer.contenders import (
     Rank,
     Row,
     compared,
+    main_limit,
     paired,
     ranked,
     tied,
@@ -47,6 +48,10 @@ class Step(NamedTuple):
     def rival(self) -> Rank | None:
         return next(iter((*self.open, *self.worse)), None)
 
+    @property
+    def all_fail(self) -> bool:
+        return self.figure.share and self.figure.more_is_better and not self.best[0].mean
+
 
 class Ranking(NamedTuple):
     """The outcome of a question with `figures`."""
@@ -64,8 +69,18 @@ class Ranking(NamedTuple):
         return bool(self.steps and self.steps[-1].open)
 
     @property
-    def is_draw(self) -> bool:
-        return not any(step.rival for step in self.steps)
+    def is_settled(self) -> bool:
+        return not (self.is_open or self.unmeasured)
+
+    @property
+    def all_fail(self) -> bool:
+        return bool(self.steps) and self.steps[-1].all_fail
+
+    def is_best(self, choice: str) -> bool | None:
+        """Whether the choice beats all others. None if the runs leave that open."""
+        if choice in self.leaders and not self.is_settled:
+            return None
+        return self.leaders == [choice]
 
 
 class Tally(NamedTuple):
@@ -90,11 +105,11 @@ def criteria(question: QuestionSettings) -> dict[str, Criterion]:
         column = figures.named(name)
         assert column is not None
         if not column.unit.words:
-            found[name] = _criterion(name, noun)
+            found[name] = criterion(name, noun)
     return found
 
 
-def _criterion(name: str, noun: str = "") -> Criterion:
+def criterion(name: str, noun: str = "") -> Criterion:
     """A latency of clients that reaches the deadline is one of calls without an answer, and so infinite."""
     column = figures.named(name)
     assert column is not None
@@ -107,6 +122,48 @@ def _criterion(name: str, noun: str = "") -> Criterion:
         return inf if time_s is not None and time_s >= row["deadline_s"] else time_s
 
     return plain._replace(value=value)
+
+
+def deciding_names(question: QuestionSettings) -> list[str]:
+    return [*question.figures, *(name for conditions in question.yes_if.values() for name in conditions)]
+
+
+def deciding(question: QuestionSettings, *, ranking_only: bool = False) -> list[Criterion]:
+    """The figures on which the answer rests. An effect may have some for which no direction is better."""
+    names = deciding_names(question)
+    if ranking_only:
+        names = [name for name in question.figures if (column := figures.named(name)) and column.better]
+    return [figure for name, figure in criteria(question).items() if name in names]
+
+
+def rankings(question: QuestionSettings, cases: Mapping[str, Sequence[Contender]]) -> dict[str, Ranking]:
+    return {name: ranking(choices, deciding(question, ranking_only=True)) for name, choices in cases.items()}
+
+
+def moves(
+    before: Sequence[Contender], after: Sequence[Contender], figure: Criterion, *, significant: bool = False
+) -> dict[str, list[Contender]]:
+    """The choices of `after` whose mean changed by more than a tie, under `falls` and `rises`."""
+    found: dict[str, list[Contender]] = {}
+    for earlier, later in zip(before, after, strict=True):
+        old, new = earlier.mean(figure), later.mean(figure)
+        if old is None or new is None:
+            continue
+        differs = figure.differs([old, new])
+        if differs and significant:
+            lead = paired(Rank(earlier, old), Rank(later, new), figure)
+            differs = lead is not None and lead.conclusion != "undecided"
+        if differs or isinf(old) != isinf(new):
+            found.setdefault("falls" if new < old else "rises", []).append(later)
+    return found
+
+
+def saturated(choice: Contender) -> set[str]:
+    """The bottlenecks of the run that `main_limit` describes."""
+    limit = main_limit(choice.runs)
+    return set(
+        next((run.row.get("bottlenecks", ()) for run in choice.runs if run.row.get("limit") == limit), ())
+    )
 
 
 def ranking(choices: Sequence[Contender], deciding: Sequence[Criterion]) -> Ranking:
@@ -123,8 +180,7 @@ def ranking(choices: Sequence[Contender], deciding: Sequence[Criterion]) -> Rank
         step = _step(ranked(left, figure), figure)
         steps.append(step)
         left = [rank.contender for rank in (*step.best, *step.open)]
-        is_useless = figure.share and figure.more_is_better and not step.best[0].mean
-        if step.open or is_useless:  # where nothing works, being cheap is no merit
+        if step.open or step.all_fail:  # where nothing works, being cheap is no merit
             break
     return Ranking(steps, [each.name for each in choices if each in left], unmeasured, lacking)
 
@@ -153,7 +209,7 @@ def tally(choice: Contender, conditions: Mapping[str, float | str]) -> Tally:
     wanted = parse_expectations(conditions)
     failed = unknown = 0
     for run in choice.runs:
-        known = {name: value for name in wanted if (value := _criterion(name).value(run.row)) is not None}
+        known = {name: value for name in wanted if (value := criterion(name).value(run.row)) is not None}
         if run.row.get("delivery_ratio_ever") == 0:
             known = {name: value for name, value in known.items() if value or name not in _OF_ARRIVALS}
         fails = not all(each.holds(value) for name, value in known.items() for each in wanted[name])

@@ -22,6 +22,8 @@ from topologies.spec.question import QuestionSettings
 from topologies.spec.reader import Override, errors_in_file, parse_spec, parse_toml, put
 from topologies.studies.questions.changed_keys import changed_keys
 from topologies.studies.questions.own_network import Raw, Stretch, brought_keys, transplanted
+from topologies.studies.questions.victims import Victims, with_victims
+from topologies.studies.robustness.assumptions import open_assumptions
 from underlay.errors import InputError, unknown
 
 AS_WRITTEN = "as written"
@@ -43,6 +45,10 @@ class QuestionPlan:
     remarks: list[str] = field(default_factory=list)
     is_changed: bool = False
     """Whether the spec differs from the one for which the question's words were written."""
+    victims: list[Victims] = field(default_factory=list)
+    """For each of `runs`."""
+    assumed: list[str] | None = None
+    """The cases that `robust` added. None without that option."""
 
 
 def plan_question(
@@ -52,6 +58,7 @@ def plan_question(
     *,
     seeds: int | None = None,
     cases: Sequence[str] | None = None,
+    robust: bool = False,
 ) -> QuestionPlan:
     """Plan and validate all runs. `cases` selects among the further cases. Raises InputError."""
     source = given(file)
@@ -80,6 +87,9 @@ def plan_question(
     base = _add_base_case(plan, specs, seeds, own_network=own is not None)
     if (counted_s := plan.runs[0].spec.counted_s) != source.read().counted_s:
         plan.about += f". Measured from {run_span(*counted_s)}"
+    if question.yes_if_best and question.yes_if_best not in base:
+        with errors_in_file(file):
+            raise unknown("choice", question.yes_if_best, base, "question.yes_if_best")
     for name, changes in chosen.items():
         try:
             _add_further_case(plan, name, specs.of_choices(changes), base, seeds, specs.file)
@@ -89,6 +99,12 @@ def plan_question(
                 raise InputError(problem, file=file, key=error.key, hint=error.hint) from error
             problem = ": ".join(filter(None, (error.key, error.problem)))
             plan.remarks.append(f"The case {name!r} does not fit this spec and is skipped ({problem}).")
+    if robust:
+        alternatives = specs.alternatives()
+        plan.assumed = list(alternatives)
+        for name, changed in alternatives.items():
+            if name not in plan.cells:
+                _add_further_case(plan, name, base | changed, base, seeds, specs.file)
     return plan
 
 
@@ -116,7 +132,7 @@ def _add_further_case(
     if all(_alike(specs[each], base[each], file.parent) for each in base):
         plan.remarks.append(f"The case {name!r} is skipped, because it changes nothing.")
         return
-    _add(plan, name, specs, seeds, file)
+    _add(plan, name, specs, min(seeds, plan.settings.case_seeds.get(name, seeds)), file)
     plan.changes[name] = changed_keys(base, specs)
     if _distinct(plan.cells[name]) < _distinct(plan.cells[AS_WRITTEN]):
         plan.remarks.append(f"The case {name!r} replaces the keys in which choices differ.")
@@ -159,6 +175,16 @@ class _Specs:
         spec = self._spec(changes)
         return {name: replace(spec, architectures=(name,)) for name in spec.architectures}
 
+    def alternatives(self) -> dict[str, dict[str, Spec]]:
+        """For each other value of an assumed setting, the specs of the choices that it affects."""
+        found: dict[str, dict[str, Spec]] = {}
+        for choice, spec in self.of_choices([]).items():
+            source = Given(self._text(list(_flat(self._question.choice.get(choice, {})))), self.file)
+            for case in (case for each in open_assumptions(source) for case in each.cases):
+                changed = source.read(case.overrides.items())
+                found.setdefault(case.label, {})[choice] = replace(changed, architectures=spec.architectures)
+        return found
+
     def stretch(self, changes: Sequence[Override] = ()) -> Stretch | None:
         """None if the question's faults keep their times."""
         if self._own_raw is None or "fault" not in self._brings or "duration_s" in self._brings:
@@ -178,6 +204,11 @@ class _Specs:
         return own
 
     def _spec(self, changes: Sequence[Override]) -> Spec:
+        text = self._text(changes)
+        with errors_in_file(self.file, self._overrides):
+            return parse_spec(text)
+
+    def _text(self, changes: Sequence[Override]) -> str:
         """Only the question's whole lists of faults are stretched. A time set by its key stays."""
         stretch = self.stretch(changes)
         raw = {key: value for key, value in deepcopy(self._raw).items() if key != "question"}
@@ -193,8 +224,7 @@ class _Specs:
         if self._own_raw is not None:
             raw = transplanted(raw, self._own(changes), self._brings, self._relays)
             raw["name"] = self._written.name
-        with errors_in_file(self.file, self._overrides):
-            return parse_spec(tomli_w.dumps(raw))
+        return tomli_w.dumps(raw)
 
 
 def _add_next_table(raw: Raw, key: str) -> None:
@@ -240,7 +270,7 @@ def _overruled(
 
 def _add(plan: QuestionPlan, case: str, specs: Mapping[str, Spec], seeds: int, file: Path) -> None:
     """Add all runs of a case, or none. Raises InputError."""
-    runs: list[Case] = []
+    runs: list[tuple[Case, Victims]] = []
     cells: dict[str, list[int]] = {}
     for number, (choice, spec) in enumerate(specs.items(), 1):
         if twin := next((name for name in cells if specs[name] == spec), None):
@@ -251,10 +281,23 @@ def _add(plan: QuestionPlan, case: str, specs: Mapping[str, Spec], seeds: int, f
         labels |= {"choice": f"{number}-{_slug(choice)}"} if plan.settings.choice else {}
         point = Point({}, spec, file, range(spec.seed, spec.seed + seeds), None)
         first = len(plan.runs) + len(runs)
-        runs += [Case(each, labels) for seed in point.seeds for each in point.experiments(seed)]
+        runs += _runs(point, labels, average=plan.settings.average_victims)
         cells[choice] = list(range(first, first + seeds))
-    plan.runs += runs
+    plan.runs += [run for run, _ in runs]
+    plan.victims += [victims for _, victims in runs]
     plan.cells[case] = cells
+
+
+def _runs(point: Point, labels: dict[str, str], *, average: bool) -> Iterator[tuple[Case, Victims]]:
+    versions = [(point.spec, Victims())] * len(point.seeds)
+    if average:
+        topology = point.topology
+        with errors_in_file(point.file):
+            versions = list(with_victims(point.spec, topology, point.seeds))
+    for seed, (spec, victims) in zip(point.seeds, versions, strict=True):
+        own = Point({}, spec, point.file, point.seeds, None) if victims.devices else point
+        (experiment,) = own.experiments(seed)
+        yield Case(experiment, labels), victims
 
 
 def _cases(question: QuestionSettings, selected: Sequence[str] | None) -> dict[str, list[Override]]:
@@ -268,7 +311,9 @@ def _cases(question: QuestionSettings, selected: Sequence[str] | None) -> dict[s
     for name in selected or ():
         if name not in named:
             raise unknown("case", name, named, "--case")
-    return {name: changes for name, changes in named.items() if selected is None or name in selected}
+    if selected is None:
+        selected = [name for name in named if name not in question.optional_cases]
+    return {name: changes for name, changes in named.items() if name in (*selected, question.baseline)}
 
 
 def _flat(changes: Mapping[str, Any], above: str = "") -> Iterator[Override]:

@@ -1,4 +1,4 @@
-"""Each bundled question gives the answer on its page, turns round, and agrees with arithmetic or theory."""
+"""Each bundled question gives the answer on its page, is short, and agrees with arithmetic or theory."""
 
 import re
 from math import comb, exp
@@ -17,34 +17,29 @@ def column(means, figure, case=AS_WRITTEN):
 
 
 def connect(means):
-    """Gossip takes a reading to every device in any case, so its cost is shared by six receivers."""
-    alone, shared = (
-        column(means, "air_bytes_per_delivered", case)["gossip"]
-        for case in (AS_WRITTEN, "every birdhouse wanting every reading")
-    )
-    assert alone / shared == approx(6, rel=0.15)
+    """Gossip takes a reading to all ten devices, where caching takes it along one path."""
+    cost = column(means, "air_bytes_per_delivered")
+    assert cost["gossip"] > 3 * cost["caching"]
 
 
 def one_failure(means):
-    """Without a way around, what is made in the first 10 - 5 s of the outage is late: a quarter of 20 s."""
-    assert all(
-        0.5 <= share <= 0.75 for share in column(means, "scheduled_ratio", "no second uplink").values()
-    )
-    assert set(column(means, "delivery_ratio_ever").values()) == {1}
+    """Six victims of nine are birdhouses. Each generates a sixth of the data, and is down half the time."""
+    share = column(means, "scheduled_ratio")
+    assert share["gossip"] == approx(1 - 6 / 9 / 6 / 2, abs=0.01)
+    assert share["star"] < share["gossip"] - 0.25 / 9  # the hub's outage exceeds the deadline by 5 of 20 s
 
 
 def many_failures(means):
-    """Gossip reaches those with a path. The star loses all if the hub fails: in one seed of three."""
+    """Gossip reaches those with a path. The star loses all if the hub fails: in three sets of seven."""
     share, reachable = column(means, "survivors_delivery_ratio"), column(means, "survivors_reachable_ratio")
     assert share["gossip"] == approx(reachable["gossip"], abs=0.01)
-    assert share["star"] == approx(2 / 3, abs=2 * (2 / 9 / 24) ** 0.5)
+    assert reachable["star"] - 3 / 7 <= share["star"] <= 4 / 7
 
 
 def cascade(means):
     """Of three relays, the first fails by the spec, and at most the other two follow."""
-    tight, roomy, undisturbed = (column(means, "crashed", case) for case in means)
-    assert not any(undisturbed.values())
-    assert all(1 <= roomy[choice] <= tight[choice] <= 3 for choice in tight)
+    assert set(column(means, "crashed", "relays that bear ten times their load").values()) == {1}
+    assert all(1 < failed <= 3 for failed in column(means, "crashed").values())
 
 
 def unpredictable(means):
@@ -81,10 +76,11 @@ def propagation(means):
 
 
 def replication(means):
-    """Without a majority from 4 s on, a store has served for 2 of the 9 counted seconds."""
+    """Three pairs of ten stop a group for the last 7 of 9 s, however the keys are spread over groups."""
     available = column(means, "client_availability", "two crashes at once")
-    assert (available["paxos"], available["primary-backup"]) == approx((2 / 9, 2 / 9), abs=0.02)
-    assert column(means, "client_availability")["paxos"] == approx(1 - 0.6 / 9, abs=0.03)  # one election
+    assert list(available.values()) == approx([1 - 3 / 10 * 7 / 9] * 3, abs=0.03)
+    # One victim of five is the leader, and an election takes 0.6 s.
+    assert column(means, "client_availability")["paxos"] == approx(1 - 0.6 / 9 / 5, abs=0.006)
 
 
 def elasticity(means):
@@ -138,7 +134,7 @@ def test_the_answer(name, tmp_path):
     answer, page = birdhouse.question(name, out=tmp_path / name, workers=1), PAGE.read_text(encoding="utf-8")
     assert with_answer(page, name, answer) == page, f"python -m tools.make_course {name}"
     assert texts(answer.picture) == texts(picture_of(name))
-    assert any(heading == "Answer flips" and text.startswith("With ") for heading, text in answer.lines)
+    assert len(answer.text(with_table=False).split()) <= 150  # with the question and its setting
     assert "Broken" not in dict(answer.lines)
     globals()[name.replace("-", "_")](answer.means)
 
@@ -146,7 +142,7 @@ def test_the_answer(name, tmp_path):
 def test_a_cascade_counts_machines_that_come_back(tmp_path):
     settings = {"cascade.0.for_s": 10, "architectures": ["star"]}
     answer = birdhouse.question("cascade", settings=settings, cases=[], out=tmp_path)
-    assert "No for star" in answer.lines[0][1]
+    assert answer.lines[0][1].startswith("No")
 
 
 def test_writes_that_never_reach_a_replica_are_said(tmp_path):
@@ -173,7 +169,7 @@ def test_survivors_are_not_told_about_what_the_dead_never_made(tmp_path):
     answer = birdhouse.question("many-failures", settings=settings, seeds=1, cases=[], out=tmp_path)
     (run,) = birdhouse.load(answer.folder).runs
     assert any("cam" in reason.text and "never_made" in reason.fates for reason in run.summary.ledger.reasons)
-    assert dict(answer.lines)["Why"] == "Survivors' misses in star: the hub was down."
+    assert dict(answer.lines)["Why"].startswith("In star (0 % on time), the hub was down")
 
 
 @pytest.mark.parametrize("settings", [{"job.0.epoch_s": 100}, {"job.0.epoch_s": 20}, {"deadline_s": 1}])

@@ -1,8 +1,11 @@
 """What made-up runs show, and how it is worded."""
 
+import pytest
+from msgspec.structs import replace
+
 from topologies.reporting.answer.contenders import Contender, RunRow
 from topologies.spec.question import QuestionSettings
-from topologies.studies.questions import wording
+from topologies.studies.questions import cautions, details, mechanism, wording
 from topologies.studies.questions.plan import AS_WRITTEN
 
 RANKS = QuestionSettings(asks="?", figures={"scheduled_ratio": "delivery", "bytes_on_air": "bytes"})
@@ -22,7 +25,15 @@ def cheap_and_dear(cheap_shares, dear_shares=(1.0,) * 4):
 
 
 def said(question, base, **cases):
-    return dict(wording.lines(question, {AS_WRITTEN: base, **cases}))
+    cases = {AS_WRITTEN: base, **cases}
+    return dict(
+        [
+            *wording.lines(question, cases),
+            *mechanism.lines(question, cases),
+            *details.lines(question, base),
+            *cautions.broken(cases),
+        ]
+    )
 
 
 def test_a_later_figure_decides_only_between_equals():
@@ -31,22 +42,20 @@ def test_a_later_figure_decides_only_between_equals():
     )
     assert found["Answer"].startswith("The best is cheap.")
     assert "up to 53 % of all seeds" in found["Confidence"]  # 1 - 0.05 ** (1 / 4)
-    assert "100 B (dear 900 B)" in found["Answer"]
-    assert found["Answer flips"].startswith("With loss: The best is dear.")
-    assert found["Same winner"] == "With calm. In delivery: 100 % in each."
+    assert "100 B, against 900 B for dear" in found["Answer"]
+    assert found["Answer flips"].startswith("With loss: the best is dear.")
+    assert found["Same answer"] == "With calm."
 
 
 def test_cost_does_not_decide_while_delivery_is_in_doubt():
     far_but_unsure = cheap_and_dear([1.0, 1.0, 1.0, 0.2])
     alike_by_chance = cheap_and_dear([1.0, 0.2, 1.0, 0.2], [0.2, 1.0, 0.2, 1.0])
     for choices in (far_but_unsure, alike_by_chance):
-        assert said(RANKS, choices)["Answer"].startswith(
-            "There is no significant difference between cheap and dear."
-        )
+        assert said(RANKS, choices)["Answer"].startswith("No significant difference between cheap and dear.")
 
 
 def test_nobody_wins_by_cost_if_nothing_is_delivered():
-    assert said(RANKS, cheap_and_dear([0.0] * 4, [0.0] * 4))["Answer"].startswith("It is a draw")
+    assert said(RANKS, cheap_and_dear([0.0] * 4, [0.0] * 4))["Answer"].startswith("No choice works")
 
 
 def test_a_choice_does_not_win_by_lacking_the_figure_in_its_bad_runs():
@@ -67,20 +76,20 @@ def test_one_run_is_enough_for_no_and_a_missing_figure_is_no_yes():
     columns = {"a": [0, 0, 0], "b": [0, 3, 0], "c": [0, None, 0]}
     choices = [choice(name, reordered=values) for name, values in columns.items()]
     found = said(ORDER, choices, calm=[choice(name, reordered=[0] * 3) for name in columns])
-    assert found["Answer"] == "In order? Yes for a. No for b (in 1 of 3 runs, else yes). Unknown for c."
-    assert found["Answer flips"] == "With calm: In order? Yes for b and c."
+    assert found["Answer"] == "In order? Yes for a; no for b (in 1 of 3 runs); unknown for c."
+    assert found["Answer flips"] == "With calm: yes for b and c."
 
 
 def test_an_infinite_latency_is_not_below_a_bound():
     question = QuestionSettings(asks="?", yes_if={"Fast?": {"latency_p50_s": "<= 1"}})
-    assert said(question, [choice("a", latency_p50_s=[None], expected=[9])])["Answer"] == "Fast? No for a."
+    assert said(question, [choice("a", latency_p50_s=[None], expected=[9])])["Answer"] == "Fast? No."
 
 
 def test_nothing_is_said_to_turn_round_from_an_answer_in_doubt():
     found = said(RANKS, cheap_and_dear([1.0, 1.0, 1.0, 0.2]), loss=cheap_and_dear([0.5] * 4))
-    assert "the answer itself is undecided" in found["Answer flips"]
+    assert found["Changes"] == "With loss: the best is dear."
     found = said(RANKS, cheap_and_dear([1.0] * 4), loss=cheap_and_dear([1.0, 1.0, 1.0, 0.2]))
-    assert found["Answer flips"].startswith("Perhaps")
+    assert found["Undecided"].startswith("With loss")
 
 
 def test_a_broken_promise_is_said_whatever_was_asked():
@@ -93,11 +102,38 @@ def test_order_is_unknown_if_nothing_arrives_and_that_turns_nothing_round():
         return [choice("a", reordered=[0], delivery_ratio_ever=[share])]
 
     found = said(ORDER, arriving(1.0), silence=arriving(0.0))
-    assert found["Changes"] == "With silence: In order? Unknown for a."
-    assert found["Answer flips"] == "In none of these cases."
+    assert found["Changes"] == "With silence: unknown."
+    assert "Answer flips" not in found
 
 
-def test_a_choice_that_is_ruled_out_before_a_worse_one_is_explained():
-    shares = {"best": [0.9, 0.8], "steady": [0.8, 0.7], "erratic": [0.9, 0.1]}
-    choices = [choice(name, scheduled_ratio=values) for name, values in shares.items()]
-    assert "the smaller lead over steady is significant" in said(RANKS, choices)["Answer"]
+def test_an_effect_is_measured_against_its_baseline_and_names_no_winner():
+    found = said(
+        replace(RANKS, kind="effect", baseline="no failure", figures={"scheduled_ratio": "delivery"}),
+        cheap_and_dear([0.5] * 4),
+        **{"no failure": cheap_and_dear([1.0] * 4)},
+        repairs=cheap_and_dear([0.8] * 4),
+        noise=cheap_and_dear([0.1, 0.9, 0.4, 0.8]),
+    )
+    assert found["Answer"] == (
+        "The delivery falls from 100 % to 50 % for cheap; it is 100 % for dear, about as with no failure."
+    )
+    assert found["Changes"] == "With repairs: the delivery rises for cheap."
+    assert found["Undecided"].startswith("With noise")
+
+
+@pytest.mark.parametrize(
+    ("shares", "word"), [([1.0] * 4, "Yes."), ([0.5] * 4, "No."), ([1, 1, 1, 0.2], "These runs cannot tell.")]
+)
+def test_a_proposal_gets_a_yes_or_no(shares, word):
+    assert said(replace(RANKS, yes_if_best="cheap"), cheap_and_dear(shares))["Answer"].startswith(word)
+
+
+def test_a_bottleneck_is_named_first_and_changes_only_with_the_resource():
+    def limited(resource, busy):
+        return [choice("a", scheduled_ratio=[1], limit=[f"{resource}, {busy} %"], bottlenecks=[(resource,)])]
+
+    question, idle = replace(RANKS, kind="bottleneck"), [choice("a", scheduled_ratio=[1])]
+    found = said(question, limited("the disk", 100), less=limited("the disk", 95), idle=idle)
+    assert found["Answer"].startswith("The disk, 100 %.")
+    assert found["Same answer"] == "With less."
+    assert found["Answer flips"] == "With idle: no resource is saturated."

@@ -1,6 +1,7 @@
 """A `[question]` table becomes the right runs, also on another network."""
 
 import shlex
+from itertools import combinations
 
 import pytest
 
@@ -61,21 +62,19 @@ def test_a_setting_that_the_choices_replace_is_refused_or_said():
 
 def test_faults_keep_their_place_in_a_longer_run_of_another_network():
     own = OWN | {"fault": [{"at_s": 20, "kind": "crash", "device": "cam1"}]}
-    plan = plan_question(questions.file_of("one-failure"), own, seeds=1)
+    plan = plan_question(questions.file_of("one-failure"), own, seeds=1, cases=["a relay failing instead"])
     spec = specs(plan)["star"]
     (fault,) = spec.fault
-    assert (fault.device, fault.at_s, fault.for_s) == (
-        "hub",
-        50,
-        100,
-    )  # from 20 % to 70 % of the counted time
+    assert (fault.at_s, fault.for_s) == (50, 100)  # from 20 % to 70 % of the counted time
     assert (spec.network.birdhouses, spec.deadline_s) == (3, 60)
     assert any("'a relay failing instead' does not fit" in remark for remark in plan.remarks)
 
 
 def test_a_time_that_is_set_by_its_key_is_not_stretched():
     short = "the hub down for only 1 s"
-    plan = plan_question(questions.file_of("one-failure"), OWN, [("fault.0.at_s", 33)], seeds=1)
+    plan = plan_question(
+        questions.file_of("one-failure"), OWN, [("fault.0.at_s", 33)], seeds=1, cases=[short]
+    )
     assert [
         (each.at_s, each.for_s) for case in (AS_WRITTEN, short) for each in specs(plan, case)["star"].fault
     ] == [(33, 100), (33, 1)]
@@ -124,6 +123,10 @@ def test_every_change_that_the_course_suggests_is_valid():
         ('yes_if = { a = { lost = "few" } }', "question.yes_if.a.lost"),
         (FIGURES + "case.x = { network.birdhouse = 3 }", "in the case 'x': unknown key"),
         (FIGURES + 'case.x = { architectures = ["star"] }', "changes the choices"),
+        (FIGURES + 'kind = "yes-no"', "does not fit the other keys"),
+        (FIGURES + 'yes_if_best = "cachin"', "did you mean 'caching'"),
+        (FIGURES + 'baseline = "x"', "only an effect"),
+        (FIGURES + 'optional_cases = ["x"]', "question.optional_cases"),
         (FIGURES + 'brings = ["faults"]', "did you mean 'fault'"),
     ],
 )
@@ -138,6 +141,8 @@ def test_a_teachers_question_is_answered_from_its_runs(tmp_path):
     answer = birdhouse.question(file, out=tmp_path / "out", workers=1)
     shares = {case: each["unconfirmed"]["scheduled_ratio"] for case, each in answer.means.items()}
     assert shares == {AS_WRITTEN: 1, "links.radio.loss_ratio=1": 0}
+    assert "Confidence" not in str(answer)
+    assert "Confidence" in answer.text(details=True)
     assert "changes nothing" in str(answer)
     assert "Which $x$ &lt;b&gt;?" in answer.picture.read_text()
     assert len(birdhouse.load(answer.folder).runs) == 8
@@ -150,8 +155,35 @@ def test_a_window_holds_as_many_readings_as_its_case_says_in_any_network():
 
 
 def test_what_a_case_changes_is_said_with_the_values_of_this_network():
-    plan = plan_question(questions.file_of("one-failure"), OWN, seeds=1)
-    assert plan.changes["the hub down for only 1 s"] == "fault.0.for_s is 1 (was 100)"
+    plan = plan_question(questions.file_of("one-failure"), OWN, seeds=1, cases=["the hub down for only 1 s"])
+    assert "fault.0.for_s is 1 (was 100)" in plan.changes["the hub down for only 1 s"]
+
+
+def test_every_choice_meets_every_pair_of_hosts():
+    cases = ["two crashes at once", "two crashes, 3 s apart"]
+    plan = plan_question(questions.file_of("replication"), cases=cases)
+    pairs = list(combinations([f"store{n}" for n in range(1, 6)], 2))
+    for indexes in (each for case in cases for each in plan.cells[case].values()):
+        hit = [sorted(name for fault in plan.runs[n].spec.fault for name in fault.devices) for n in indexes]
+        assert list(map(tuple, hit)) == pairs
+
+
+def test_the_hub_counts_as_one_machine_of_nine_even_with_two_seeds(tmp_path):
+    answer = birdhouse.question(
+        "one-failure", settings={"architectures": ["star"]}, seeds=2, cases=[], out=tmp_path, workers=1
+    )
+    runs = birdhouse.load(answer.folder).runs
+    hub, other = sorted(run.summary.row["scheduled_ratio"] for run in runs if run.summary.outages)
+    assert answer.means[AS_WRITTEN]["star"]["scheduled_ratio"] == pytest.approx((hub + 8 * other) / 9)
+    assert answer.lines[0][1].startswith("The on-time rate falls from 100 %")
+    assert "hub" in dict(answer.lines)["Why"]
+
+
+def test_robust_varies_only_what_was_not_set():
+    file = questions.file_of("one-failure")
+    plan = plan_question(file, overrides=[("links.radio.shared", False)], seeds=1, cases=[], robust=True)
+    assert specs(plan, "route repair in 1 s")["gossip"].route_convergence_s == 1
+    assert not any(run.spec.links.radio.shared for run in plan.runs)
 
 
 def test_a_bad_setting_is_not_blamed_on_the_file():
@@ -175,5 +207,5 @@ def test_a_deadline_that_shortens_the_counted_time_is_said():
 
 def test_a_case_that_spells_the_same_network_differently_is_left_out():
     own = {"network": {"shape": "line", "birdhouses": 3}}
-    plan = plan_question(questions.file_of("one-failure"), own, seeds=1)
+    plan = plan_question(questions.file_of("one-failure"), own, seeds=1, cases=["no second uplink"])
     assert "The case 'no second uplink' is skipped, because it changes nothing." in plan.remarks

@@ -1,0 +1,43 @@
+"""The lines that only `--details` shows: the other figures, and how sure the answer is."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from topologies.formats import percent
+from topologies.reporting.answer.contenders import Contender
+from topologies.spec.question import QuestionSettings
+from topologies.statistics.differences import in_words, points
+from topologies.statistics.estimates import unseen_share
+from topologies.studies.questions.findings import Step, criteria, deciding, ranking
+from topologies.studies.questions.wording import Line, sentence, values
+
+
+def lines(question: QuestionSettings, choices: Sequence[Contender]) -> Iterator[Line]:
+    if others := [figure for name, figure in criteria(question).items() if name not in question.figures]:
+        yield "Also", "\n".join(sentence(f"{each.noun}: {values(choices, each)}") for each in others)
+    yield "Confidence", " ".join(_confidence(question, choices))
+
+
+def _confidence(question: QuestionSettings, choices: Sequence[Contender]) -> Iterator[str]:
+    seeds = max(len(each.runs) for each in choices)
+    if seeds == 1:
+        yield "Single run. Use --seeds 10 for confidence intervals."
+    elif question.yes_if:
+        yield f"One counterexample gives a no. A yes means only that {seeds} runs found none."
+    else:
+        steps = ranking(choices, deciding(question, ranking_only=True)).steps
+        yield from (_lead(step) for step in steps if step.lead and (step.rival or step is steps[-1]))
+        if any(step.figure.share and step.best[-1].mean == 1 for step in steps):
+            unseen = percent(round(unseen_share(seeds), 2))
+            yield f"A problem in up to {unseen} of all seeds could go unnoticed."
+        yield f"Means of {seeds} seeds, with 95 % confidence intervals."
+
+
+def _lead(step: Step) -> str:
+    def signed(amount: float) -> str:
+        return ("-" if amount < 0 else "") + step.figure.format(abs(amount))
+
+    assert step.lead is not None
+    a, b = step.best[0].name, (step.rival or step.best[-1]).name
+    return f"In {step.figure.noun}, {in_words(step.lead, a, b, points if step.figure.share else signed)}."

@@ -1,0 +1,61 @@
+"""Spreads a question's runs over the devices that its faults can hit, with the sets and weights of `--kill`.
+
+A fault with `count` normally draws its victims from the seed, so a few seeds may never hit the hub.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from math import comb
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from topologies.faults.victims import candidates, failure_sets
+from topologies.network.topology import Topology
+from topologies.spec.model import FaultSettings, Spec
+from underlay.errors import InputError
+from underlay.faults import KINDS
+from underlay.network import seeded
+
+
+class Victims(NamedTuple):
+    """The devices that fail in one run."""
+
+    devices: tuple[str, ...] = ()
+    weight: float = 1.0
+    exact: bool = False
+    """Whether the runs together cover every possibility."""
+
+
+def with_victims(spec: Spec, topology: Topology, seeds: Sequence[int]) -> Iterator[tuple[Spec, Victims]]:
+    """For each seed, the spec with its victims named. Two faults never share one. Raises InputError."""
+    picking = [fault for fault in spec.fault if _picks_devices(fault)]
+    if not picking:
+        yield from ((spec, Victims()) for _ in seeds)
+        return
+    patterns, count = picking[0].devices, sum(fault.count or 0 for fault in picking)
+    if any(fault.devices != patterns for fault in picking):
+        hint = "give them the same `devices`, or set question.average_victims = false"
+        raise InputError("the faults with `count` pick from different devices", key="fault", hint=hint)
+    pool = candidates(topology) if patterns is None else topology.devices(patterns, "fault.devices")
+    if count > len(pool):
+        raise InputError(f"cannot pick {count} of {len(pool)} devices", key="fault", hint="lower `count`")
+    exact = len(picking) == 1 and comb(len(pool), count) <= len(seeds)
+    for seed, chosen in zip(seeds, failure_sets(topology, count, len(seeds), spec.seed, pool), strict=True):
+        order = iter(seeded(seed, "victim-order").sample(chosen.victims, count))
+        faults = tuple(
+            replace(fault, devices=tuple(islice(order, fault.count)), count=None)
+            if fault in picking
+            else fault
+            for fault in spec.fault
+        )
+        yield replace(spec, fault=faults), Victims(chosen.victims, chosen.weight, exact)
+
+
+def _picks_devices(fault: FaultSettings) -> bool:
+    """A fault that can repeat picks again each time, and one on links or sites picks those."""
+    if not fault.count or fault.every_s or fault.when or fault.after or fault.site:
+        return False
+    return KINDS[fault.kind].takes != "between"
