@@ -25,7 +25,6 @@ from topologies.metrics.ledger.reasons import clause, faults_of, ranked_faults, 
 from topologies.metrics.ledger.totals import FATE_WORDS, Fates, Reason
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
-from topologies.metrics.usage_series import total
 from topologies.rules import runs as rules
 from underlay.diagnostics import Diagnostic, visible
 from underlay.errors import InputError
@@ -205,20 +204,6 @@ def _uncertainties(books: Books) -> Iterator[str]:
     trace = books.trace
     if not trace.counted.schedule_known and trace.manifest.has_sensors:
         yield "the run's schedule is unknown, so only generated observations are counted"
-    if trace.schedule.architecture == "unconfirmed" and books.ledger.fates.under_way:
-        start_s = trace.manifest.warmup_s
-        dropped = sum(
-            total(each, start_s, trace.manifest.duration_s) for each in trace.series.queue_dropped.values()
-        )
-        named = sum(each.count for each in books.ledger.reasons if each.cause == "link-queue")
-        if (unnamed := min(round(dropped) - named, books.ledger.fates.under_way)) > 0:
-            yield f"up to {unnamed:,} deliveries in flight were dropped at a full queue; increase cooldown_s"
-    if trace.schedule.architecture == "protocol" and books.ledger.reasons:
-        yield "fates and reasons are inferred from your protocol's messages; --test verifies the faults"
-    if any(each.group == "held" for each in books.ledger.reasons):
-        yield "Birdhouse cannot see what your protocol waited for; it may have been a lost message"
-    if trace.schedule.architecture == "program" and books.ledger.fates.lost:
-        yield "observations that your programs still hold at the end may count as lost"
     if early := ran_ahead(trace):
         yield early
 
@@ -264,8 +249,9 @@ def _story(books: Books, id_: str, misses: Sequence[Miss]) -> Iterator[str]:
             for sender, first_s, last_s in senders.values()
             for t_s in dict.fromkeys((first_s, last_s))
         ]
-        discards = ((device, trace.sightings.discards.get((id_, device))) for device in track.reached_s)
-        steps += [(found[0], f"discarded on {device}: {found[1]}") for device, found in discards if found]
+    for drop in trace.copies.drops.get(id_, ()):
+        place = f"{drop.device} → {drop.peer}" if drop.peer else drop.device
+        steps.append((drop.t_s, f"a copy was dropped on {place} ({drop.detail or drop.reason})"))
     steps += [(t_s, f"reached {device}") for device, t_s in arrived.items()]
     steps += [(trace.stored[id_], "stored")] if id_ in trace.stored else []
     steps += _connections(trace, id_)
@@ -306,6 +292,6 @@ def _involves(miss: Miss, device: str) -> bool:
         if finding is None:
             return False
         faulty = any(device in fault.devices for fault in finding.faults)
-        return faulty or device in finding.place.split(" → ") or names(finding.behind)
+        return faulty or device in (finding.place, *finding.devices) or names(finding.behind)
 
     return miss.place == device or names(miss.finding)

@@ -3,12 +3,24 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
 
 from topologies.metrics.outages import Outage
 from underlay.faults import KINDS
-from underlay.wording import abridged_list, with_article
+from underlay.wording import with_article
 
 GROUPS_LETTERS_MAX = 32
+_NOUNS = {
+    "empty-battery": "battery failure",
+    "pause": "pause",
+    "stop-service": "{} outage",
+    "process-ended": "process failure",
+    "skew-clock": "clock error",
+    "slow-device": "slowdown",
+    "slow-disk": "disk slowdown",
+    **dict.fromkeys(("fail-disk", "lose-disk", "rot-disk"), "disk failure"),
+    **dict.fromkeys(("degrade", "duplicate-frames", "reorder-frames", "corrupt-frames"), "degradation"),
+}
 _PLURALS = {
     "^{} was ": "{} were ",
     "^the disk of {} was ": "the disks of {} were ",
@@ -37,22 +49,27 @@ def describe_outage(outage: Outage, *, plural: bool = False) -> str:
             return filled("the disk of {} was " + state, named, plural=plural)
         case "process-ended":
             return f"a process on {named} was dead"
-        case "partition" if "|" not in subject and "," not in subject:
+        case "partition" if len(outage.devices) == 1:
             return f"{named} was cut off"
-        case "partition":
-            named = _groups(subject)
+        case "partition" if len(subject) > GROUPS_LETTERS_MAX:
+            named = f"{len(outage.devices)} machines apart"
     kind = KINDS[outage.detail if outage.kind == "crash" and outage.detail else outage.kind]
     return filled(kind.clause, named, plural=plural, service=outage.detail)
 
 
-def _groups(subject: str) -> str:
-    """The groups of a partition, short enough for a heading.
+def name_outages(outages: Sequence[Outage]) -> str:
+    """A noun phrase for the first outage and the others of its kind.
 
-    >>> _groups(", ".join(f"cam{n}" for n in range(10)) + " | hub")
-    'cam0 and 9 more | hub'
+    >>> name_outages([Outage("crash", "hub", 4.0, 6.0)])
+    'hub outage'
+    >>> name_outages([Outage("crash", name, 4.0, 6.0) for name in "abc"])
+    'outage of 3 devices'
     """
-    groups = subject.split(" | ")
-    abridged = " | ".join(abridged_list(group.split(", "), 1) for group in groups)
-    fitting = (text for text in (subject, abridged) if len(text) <= GROUPS_LETTERS_MAX)
-    devices = sum(len(group.split(", ")) for group in groups)
-    return next(fitting, f"{devices} machines apart" if devices > 1 else "one machine apart")
+    first = outages[0]
+    subjects = len({each.subject for each in outages if each.kind == first.kind})
+    noun = _NOUNS.get(first.detail if first.kind == "crash" else first.kind, "outage").format(first.detail)
+    if first.kind == "partition":
+        return f"{first.subject} cut off" if subjects == len(first.devices) == 1 else "network partition"
+    if subjects > 1:
+        return f"{noun} of {subjects} {'links' if first.devices[1:] else 'devices'}"
+    return f"{noun} of link {first.subject}" if first.devices[1:] else f"{first.subject} {noun}"

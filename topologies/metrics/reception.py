@@ -32,6 +32,8 @@ class ReceptionCounts:
     """Sums `uplink` records."""
 
     def __init__(self) -> None:
+        self.gateways: defaultdict[str, set[str]] = defaultdict(set)
+        """By channel."""
         self._uplinks = Counter[str]()
         self._received: defaultdict[tuple[str, str], int] = defaultdict(int)
         self._exclusive = Counter[tuple[str, str]]()
@@ -39,6 +41,7 @@ class ReceptionCounts:
     def add(self, record: Record) -> None:
         channel, received = record["channel"], record["received"]
         self._uplinks[channel] += 1
+        self.gateways[channel].update(received, record["missed"])
         for gateway in (ANY_GATEWAY, *record["missed"]):
             self._received.setdefault((channel, gateway), 0)
         if received:

@@ -22,12 +22,10 @@ class Attempts(NamedTuple):
 class Track:
     """Where a user's protocol took one observation."""
 
-    __slots__ = ("came", "held_s", "on_disk", "reached_s", "unanswered")
+    __slots__ = ("came", "held_s", "reached_s", "unanswered")
 
     def __init__(self) -> None:
         self.reached_s: dict[str, float] = {}
-        self.on_disk: set[str] = set()
-        """The devices whose handler used the disk when it had the observation."""
         self.held_s: dict[str, float] = {}
         """By device, the time until it first sent the observation on."""
         self.unanswered: dict[str, dict[str, Attempts]] = {}
@@ -46,18 +44,14 @@ class Sightings:
     Attributes:
         copies: by id, when and to which devices it was copied from its source.
         tracks: by id, for a user's protocol.
-        resend_s: the longest time after which that protocol sent an observation to the same device again.
         opaque: whether it also sent messages in which observations cannot be seen.
         storm: whether it caused a broadcast storm.
-        discards: by id and device, when and why it was dropped.
-        evicted_s: by id, when its source forgot it for lack of memory.
         paced_s: by device, when gossip left broadcasts to repairs, to keep to its share of a channel.
         spool_full_s: when a gateway refused an observation for lack of space.
         sessions: by device, when its connection to a broker began (True) or ended (False), and to which.
         transmissions: the expected transmissions that routes gave to hops, by when these had that signal.
             None is for the hops between fixed devices.
         mqtt_limits: by device, the timers and windows of its MQTT client. Older runs have none.
-        timeouts_s: by device and timer (`connect` or `keepalive`), when it gave up a broker.
         logged: the ids that reached their source's durable log.
         coap_windows: NSTART of caching, by subscriber and source; "" stands for all other sources.
         coap_timeout_s: the longest ACK timeout of caching. Older runs record neither.
@@ -66,24 +60,16 @@ class Sightings:
     def __init__(self) -> None:
         self.copies: dict[str, list[tuple[float, str]]] = {}
         self.tracks: dict[str, Track] = {}
-        self.resend_s = 0.0
         self.opaque = False
         self.storm = False
-        self.discards: dict[tuple[str, str], tuple[float, str]] = {}
-        self.evicted_s: dict[str, float] = {}
         self.paced_s: dict[str, list[float]] = {}
         self.spool_full_s: list[float] = []
         self.sessions: defaultdict[str, list[tuple[float, bool, str]]] = defaultdict(list)
         self.transmissions: dict[float | None, dict[tuple[str, str], float]] = {}
         self.mqtt_limits: dict[str, MqttLimits] = {}
-        self.timeouts_s: dict[tuple[str, str], list[float]] = {}
         self.logged: set[str] = set()
         self.coap_windows: dict[tuple[str, str], int] = {}
         self.coap_timeout_s = 0.0
-
-    @reads("discarded")
-    def _on_discarded(self, record: Record) -> None:
-        self.discards[record["id"], record["device"]] = record["t"], record["reason"]
 
     @reads("session-changed")
     def _on_session_changed(self, record: Record) -> None:
@@ -98,10 +84,6 @@ class Sightings:
         values = {name: record[name] for name in MqttLimits.__struct_fields__}
         self.mqtt_limits[record["device"]] = MqttLimits(**values)
 
-    @reads("timed-out")
-    def _on_timed_out(self, record: Record) -> None:
-        self.timeouts_s.setdefault((record["device"], record["timer"]), []).append(record["t"])
-
     @reads("copied")
     def _on_copied(self, record: Record) -> None:
         self.copies.setdefault(record["id"], []).append((record["t"], record["to"]))
@@ -113,15 +95,12 @@ class Sightings:
         reached_s = track.reached_s.setdefault(device, t_s)
         if attempts := track.unanswered.pop(device, {}).get(record.get("sender", "")):
             track.came[device] = attempts
-        if record.get("disk"):
-            track.on_disk.add(device)
         for addressee in record.get("to", ()):
             track.held_s.setdefault(device, t_s - reached_s)
             if addressee not in track.reached_s:
                 senders = track.unanswered.setdefault(addressee, {})
-                _, first_s, last_s = senders.get(device, (device, t_s, t_s))
+                _, first_s, _ = senders.get(device, (device, t_s, t_s))
                 senders[device] = Attempts(device, first_s, t_s)
-                self.resend_s = max(self.resend_s, t_s - last_s)
 
     @reads("sent-opaque")
     def _on_sent_opaque(self, _: Record) -> None:
@@ -130,10 +109,6 @@ class Sightings:
     @reads("storm")
     def _on_storm(self, _: Record) -> None:
         self.storm = True
-
-    @reads("evicted")
-    def _on_evicted(self, record: Record) -> None:
-        self.evicted_s[record["id"]] = record["t"]
 
     @reads("logged")
     def _on_logged(self, record: Record) -> None:

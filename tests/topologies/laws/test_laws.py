@@ -10,9 +10,10 @@ from topologies.metrics import trace_data
 from topologies.metrics.ledger import obstacles, resources
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.causes import by_fault
-from topologies.metrics.ledger.journeys import Journeys, Place
+from topologies.metrics.ledger.journeys import Journeys
 from topologies.metrics.ledger.reasons import faults_of
 from topologies.metrics.ledger.totals import FATES
+from topologies.metrics.ledger.undelivered import Place, Undelivered
 from topologies.metrics.trace_data import TraceData
 from underlay.energy_meter import DeviceMeter
 
@@ -210,7 +211,7 @@ def test_spreading_energy_over_the_time_down_raises_battery_life(monkeypatch, tm
 
 
 def test_calling_the_undelivered_lost_depends_on_the_cooldown(monkeypatch, tmp_path):
-    monkeypatch.setattr(Journeys, "place", lambda _, case: Place(case.source, case.made_s))
+    monkeypatch.setattr(Undelivered, "place", lambda _, case: Place(case.source, case.made_s))
     with pytest.raises(AssertionError):
         cooldown_only_settles_what_was_under_way(HUB_AWAY, tmp_path)
 
@@ -229,8 +230,8 @@ def test_blaming_any_fault_in_force_is_noticed(monkeypatch, tmp_path):
 def test_blaming_the_last_fault_is_noticed(monkeypatch, tmp_path):
     blamed = obstacles.Obstacles.blamed
 
-    def last_fault(self, blockage, *rest):
-        return blamed(self, blockage._replace(outage=self._ways.suspects.all.outages[-1]), *rest)
+    def last_fault(self, outage, *rest):
+        return blamed(self, self._ways.suspects.all.outages[-1], *rest)
 
     monkeypatch.setattr(obstacles.Obstacles, "blamed", last_fault)
     faults = [{"kind": "crash", "device": "hub", "at_s": at_s, "for_s": 6} for at_s in (6, 22)]

@@ -322,9 +322,10 @@ def test_a_batch_that_the_links_lose_is_not_blamed_on_its_wait():
     assert {each.cause for each in found if "lost" in each.fates} == {"air"}
 
 
-def test_a_routed_message_is_not_blamed_on_a_guessed_link():
+def test_a_routed_message_is_blamed_on_the_link_that_lost_it():
     direct = changed("in ctx.neighbours", "in ctx.sinks * (not message.hops)")
-    assert [each.cause for each in run(direct, links=LOSSY).summary.ledger.reasons] == ["air-route"]
+    (reason,) = run(direct, link=[{"between": ["cam2", "cam1"], "loss_ratio": 0.4}]).summary.ledger.reasons
+    assert (reason.text, reason.recorded) == ("frames were lost on the link cam2 → cam1", True)
 
 
 def test_what_is_still_being_retried_is_not_lost():
@@ -365,13 +366,11 @@ def test_a_forwarder_can_say_that_it_gave_up():
     assert reasons(run(text)) == {"the queue of the hub overflowed": 30}
 
 
-def test_a_loss_after_the_deadline_is_not_blamed_for_the_miss():
+def test_a_late_batch_is_blamed_on_its_wait_and_its_losses_on_the_link():
     """A batch takes 8 s to fill, and the deadline is 4 s: the first half is late before it leaves."""
     result = run(BATCHING, duration_s=28, links=LOSSY)
     found = [result.why(f"cam3:{number}") for number in range(8, 12)]
-    assert [each.reasons[0].cause for each in found] == ["held"] * 4
-    assert sum(each.fates.late for each in found) == 2  # the air lost the other two
-    assert "cannot see what your protocol waited for" in str(found[0])
+    assert {(each.fates.late, each.reasons[0].cause) for each in found} == {(1, "held"), (0, "air")}
 
 
 def test_a_sink_that_sends_on_and_does_not_deliver_is_told_so():
@@ -430,8 +429,3 @@ def test_a_discard_does_no_harm_if_a_copy_got_further():
         "        if ctx.role != 'hub' and message.hops <",
     )
     assert reasons(run(text)) == {"the protocol discarded it as 'done' on hub": 30}
-
-
-def test_the_reasons_for_a_users_protocol_are_called_guesses():
-    assert "uncertain-reason" in [each.code for each in run(links=LOSSY).why().diagnostics]
-    assert "uncertain-reason" not in [each.code for each in run().why().diagnostics]

@@ -102,7 +102,7 @@ def test_figures_and_reasons_are_those_of_the_programs(tmp_path):
     found = {}
     for miss in Books(trace).accounts.misses:
         found.setdefault(miss.source, set()).add((miss.fate, miss.finding.cause))
-    assert found["cam1"] == {("lost", "air-perhaps")}
+    assert found["cam1"] == {("lost", "air")}
     assert ("lost", "fault") in found["cam2"]
     assert found["cam3"] == {("under_way", "not-read")}
     assert found["cam4"] == {("lost", "not-printed")}

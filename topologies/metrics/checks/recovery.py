@@ -21,7 +21,7 @@ STORAGE_PATIENCE_S = 15.0
 LOSS_RATIO_MAX = 0.1
 """On a way that loses more, a long silence can be bad luck."""
 _HARMLESS = ("skew-clock", "duplicate-frames")
-_UNEXPLAINED = {"fault", "not-back", "unknown", "no-connection", "backoff"}
+_UNEXPLAINED = {"fault", "convergence", "not-back", "unknown", "no-connection", "backoff"}
 """The causes that leave a silence unexplained once the faults are over. An overloaded network is no bug."""
 
 
@@ -101,4 +101,4 @@ def _silent_sources(accounts: Accounts, ended_s: float) -> Iterator[Evidence]:
 def _unexplained(miss: Miss) -> bool:
     """A lost frame explains a lost datagram, but not why a protocol that repeats itself stays silent."""
     finding = miss.finding.behind or miss.finding
-    return finding.cause in _UNEXPLAINED or (finding.cause.startswith("air") and miss.fate == "under_way")
+    return finding.cause in _UNEXPLAINED or (finding.cause == "air" and miss.fate == "under_way")

@@ -3,24 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from functools import cached_property
+from functools import cache, cached_property, partial
 from math import inf
 from typing import TYPE_CHECKING, NamedTuple
 
 import numpy as np
 
 from topologies.metrics.delivery import Pairs
-from topologies.metrics.ledger.architectures import journeys_of
 from topologies.metrics.ledger.causes import UNKNOWN, Finding, by_fault
 from topologies.metrics.ledger.flows import Case, Flows
-from topologies.metrics.ledger.journeys import Place
-from topologies.metrics.ledger.obstacles import Blockage, blocks
+from topologies.metrics.ledger.hints import with_options
+from topologies.metrics.ledger.journeys import Journeys
 from topologies.metrics.ledger.reachability import Reachability
 from topologies.metrics.ledger.resources import Resource, Resources
 from topologies.metrics.ledger.sleep import SleepCauses
 from topologies.metrics.ledger.suspects import Suspects, stops
 from topologies.metrics.ledger.totals import FATES, Fate, Fates
-from topologies.metrics.ledger.ways import Host, Leg, Ways
+from topologies.metrics.ledger.undelivered import Undelivered
+from topologies.metrics.ledger.ways import Ways
 from topologies.metrics.observations import PUNCTUAL_S, GeneratedObservation
 from topologies.metrics.outages import Outage
 from topologies.metrics.roaming import Roaming
@@ -69,8 +69,8 @@ class Accounts:
         self.suspects = Suspects(trace, outages, roaming, reachability)
         self.resources = Resources(trace, reachability, self.suspects)
         self.ways = Ways(reachability, self.suspects, self.resources, trace.schedule.route_convergence_s)
-        self.journeys = journeys_of(trace, self.ways)
-        self._cuts: dict[tuple[str, tuple[str, ...]], Finding] = {}
+        self.journeys = Journeys(trace, self.ways)
+        self._undelivered = Undelivered(self.journeys)
         self.sleep = SleepCauses(self.journeys, self._fate)
         made_fates = np.where(np.isnan(pairs.arrived_s), OWN, _ON_TIME).astype(np.int8)
         self.misses = list(self._misses(pairs, made_fates))
@@ -145,6 +145,7 @@ class Accounts:
         if not len(rows):
             return
         ids, flows = list(self.trace.counted.made), Flows(pairs)
+        hinted = cache(partial(with_options, self.journeys.architecture))
         arrivals_s = pairs.arrived_s[rows, columns].tolist()
         for row, column, arrived_s in zip(rows.tolist(), columns.tolist(), arrivals_s, strict=True):
             made_s, source, kind, size_bytes = pairs.made[row]
@@ -154,51 +155,12 @@ class Accounts:
             )
             fate, finding, place = self.sleep.outcome(case)
             fates[row, column] = FATES.index(fate)
-            yield Miss(case.id, source, kind, made_s, receiver, fate, finding, place, arrived_s)
+            yield Miss(case.id, source, kind, made_s, receiver, fate, hinted(finding), place, arrived_s)
 
     def _fate(self, case: Case) -> tuple[Fate, Finding, str]:
-        journeys = self.journeys
         if case.arrived_s < inf:
-            return "late", journeys.held_back(case), ""
-        place = journeys.place(case)
-        targets = journeys.targets(case.receiver)
-        cut_off_s = self.ways.reachability.cut_off_s(place.device, targets)
-        outage = journeys.severed_by(case, place.device)
-        suffices = outage is not None and outage.start_s <= cut_off_s and outage.subject in journeys.brokers
-        if cut_off_s < place.lost_s and place.device not in targets and not suffices:
-            finding = self._why_cut_off(place, targets, cut_off_s)
-            return "no_path", self._with_earlier_cause(case, finding), place.device
-        if outage and outage.start_s < place.lost_s:
-            keys = journeys.remedies(outage) or ("route_convergence_s",) * (self.ways.convergence_s == inf)
-            return "no_path", self._with_earlier_cause(case, by_fault(outage, keys=keys)), place.device
-        fate: Fate = "under_way" if place.lost_s == inf else "lost"
-        return fate, place.loss or journeys.held_back(case), place.device
-
-    def _with_earlier_cause(self, case: Case, cut: Finding) -> Finding:
-        """A fault that began after the deadline decided the fate, but it is not why the pair was missed."""
-        deadline_s = case.made_s + self.journeys.deadline_s
-        if cut.cause != "fault" or any(each.start_s <= deadline_s for each in cut.faults):
-            return cut
-        return cut._replace(cause="cut-later", behind=self.journeys.held_back(case))
-
-    def _why_cut_off(self, place: Place, targets: tuple[str, ...], cut_off_s: float) -> Finding:
-        """The permanent fault that took the last path, and those on the route of the healthy network."""
-        key = place.device, targets
-        if key not in self._cuts:
-            legs = tuple(Leg(Host(place.device), Host(target), answered=False) for target in targets)
-            way = self.ways.at(legs, -inf, cut_off_s + min(self.ways.convergence_s, 1e9) - 1e-6)
-            on_way = [each for line in way.timelines for each in line.outages if blocks(each, way)]
-            found = [each for each in dict.fromkeys(on_way) if each.permanent and each.start_s <= cut_off_s]
-            found = found or [
-                each for each in self.suspects.all.during(cut_off_s, cut_off_s) if each.permanent
-            ]
-            found += [each for each in self.ways.cuts(way, cut_off_s) if each.permanent]
-            found = sorted(dict.fromkeys(found), key=lambda each: -each.start_s)
-            finding = by_fault(*found) if found else UNKNOWN
-            if found and found[0].kind == "out-of-range":
-                finding = self.journeys.obstacles.blamed(Blockage(0.0, found[0], True), way)
-            self._cuts[key] = finding
-        return self._cuts[key]
+            return "late", self.journeys.held_back(case), ""
+        return self._undelivered.outcome(case)
 
     def _why_not_made(self, source: str, due_s: float) -> Finding:
         """An outage of the source counts until its nodes have started again."""
@@ -206,17 +168,17 @@ class Accounts:
         before = next((each for each in timeline.during(0.0, due_s + PUNCTUAL_S) if stops(each, NODES)), None)
         active = [each for each in timeline.during(due_s, due_s) if stops(each, NODES)]
         if active:
-            return by_fault(active[-1])
+            return by_fault(active[-1])._replace(recorded=True)
         if (
             before
             and before.kind != "pause"
             and due_s < self.trace.next_start_s(source, before.start_s) + PUNCTUAL_S
         ):
-            return by_fault(before)
+            return by_fault(before)._replace(recorded=True)
         processor, end_s = Resource("processor", source), self.trace.manifest.duration_s
         limits = {each: periods for each, periods in self.resources.at_limit.items() if each == processor}
         if limit := self.journeys.obstacles.limit(limits, due_s - 1, due_s + 1):
-            return limit[1]
+            return limit.finding
         clock = next((each for each in timeline.during(0.0, end_s) if each.kind == "skew-clock"), None)
         return by_fault(clock) if clock else UNKNOWN
 

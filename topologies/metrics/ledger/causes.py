@@ -4,71 +4,109 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from topologies.metrics.ledger.resources import NOUNS
 from topologies.metrics.outages import Outage
 
-CAUSES: dict[str, str] = {
-    "fault": "{}",
-    "not-back": "delivery did not resume after {}",
-    "aftermath": "it was still waiting after {}",
-    "cut-later": "{}, though only after the deadline",
-    "out-of-range": "{} was out of range",
-    "handover": "{} was between access points",
-    **{kind: f"the {noun} was saturated" for kind, noun in NOUNS.items()},
-    "air": "frames were lost on the link {}",
-    "air-route": "frames were lost on the route {}",
-    "air-anywhere": "frames were lost somewhere on its route",
-    "not-arrived": "{} sent it, and the trace does not show why it did not arrive",
-    "air-perhaps": "frames were lost on the link {} at about that time, possibly including this one",
-    "collisions": "frames of {} collided",
-    "class-a": "{} slept, and could receive only one frame after each of its own",
-    "sleep-batch": "{} slept until a batch was full",
-    "sleep-schedule": "{} slept until the next scheduled connection",
-    "waking": "{} had to wake up and connect first",
-    "backoff": "{} gave up a connection that made no progress, and slept",
-    "link-queue": "the send queue of {} was full",
-    "receive-buffer": "the receive buffer of {} was full",
-    "delay": "the path was too slow for the deadline, mainly the link {}",
-    "round-trips": "a large observation from {} needs a round trip for each block of 1024 bytes",
-    "windows": "a large observation from {} needs a round trip for each window of its parts",
-    "gave-up": "{} gave up on a parent that did not acknowledge in time",
-    "short-timeout": "a round trip on the link {} takes longer than the ACK timeout",
-    "slow-start": "a large observation from {} needs several round trips for TCP's slow start",
-    "polling": "{} had to wait for Max-Age before the next poll",
-    "spread": "{} had to wait a random time before sending",
-    "no-connection": "{} had no connection to the broker",
-    "window": "MQTT's window of unacknowledged messages to or from {} was full",
-    "spool": "the spool of {} was full",
-    "queue-full": "the queue of {} overflowed",
-    "broker-queue": "the broker on {} dropped what exceeded its queue",
-    "no-session": "the broker on {} had no session for the subscriber",
-    "sent-once": "QoS 0 does not retransmit messages from {}",
-    "paced": "{} had more to broadcast than its share of the channel",
-    "not-sent-on": "the protocol on {} did not forward it towards the subscriber",
-    "not-delivered": "the protocol on {} received it and did not deliver it",
-    "held": "the protocol held it back, longest on {}",
-    "discarded": "the protocol discarded it as {}",
-    "evicted": "the memory of {} was full",
-    "too-large": "the observation was too large for the protocol on {}",
-    "refused": "the broker refused the observation of {}",
-    "memory": "the memory of {} was lost",
-    "disk-lost": "the disk of {} was lost",
-    "dead-letter": "the gateway rejected it as a dead letter: {}",
-    "dropped-oldest": "a drop-oldest route of {} was full",
-    "election": "the store was electing a leader",
-    "write-window": "the gateway on {} wrote fewer observations in a round trip than arrived",
-    "missing": "{} acknowledged it and no longer has it",
-    "not-read": "the source program on {} did not read its input",
-    "none-printed": "the sink program printed no observation of {} at all",
-    "not-printed": "it never came out of the programs en route to {}, and the network shows no reason",
-    "in-program": "the programs held back observations of {}, and the network shows no reason",
-    "altered": "the program on {} printed it with a changed payload",
-    "machine": "this machine could not keep up with the emulation",
-    "unknown": "the trace does not show why",
+
+class Wording(NamedTuple):
+    text: str
+    """A clause that names the mechanism."""
+    brief: str
+    """A noun phrase for headlines."""
+
+
+CAUSES: dict[str, Wording] = {
+    "fault": Wording("{}", "{}"),
+    "convergence": Wording("{}, and routes had not yet converged on a detour", "slow route convergence"),
+    "not-back": Wording("delivery did not resume after {}", "no recovery from {}"),
+    "aftermath": Wording("it was still waiting after {}", "{}"),
+    "cut-later": Wording("{}, though only after the deadline", "{}"),
+    "no-route": Wording("{} had no route to the destination", "no route from {}"),
+    "out-of-range": Wording("{} was out of range", "{} out of range"),
+    "handover": Wording("{} was between access points", "handover of {}"),
+    "link": Wording("the link {} was saturated", "saturated link {}"),
+    "channel": Wording("the radio channel at {} was saturated", "saturated radio channel"),
+    "cross-traffic": Wording("other traffic filled the link {}", "other traffic on {}"),
+    "channel-traffic": Wording(
+        "other traffic filled the radio channel at {}", "other traffic on the channel"
+    ),
+    "duty-cycle": Wording("{} had used up the airtime that the duty cycle allows", "duty cycle limit"),
+    "processor": Wording("the processor of {} was saturated", "overloaded processor on {}"),
+    "disk": Wording("the disk of {} was saturated", "overloaded disk on {}"),
+    "air": Wording("frames were lost on the link {}", "loss on {}"),
+    "no-gateway": Wording("no gateway received the frames from {}", "frames missed by all gateways"),
+    "collisions": Wording("frames from {} collided with others", "radio collisions"),
+    "hidden-terminals": Wording(
+        "senders that cannot hear each other (hidden terminals) collided at {}", "hidden terminals"
+    ),
+    "class-a": Wording(
+        "{} slept, and could receive only one frame after each of its own", "sleeping class A radio"
+    ),
+    "sleep-batch": Wording("{} slept until a batch was full", "batching during sleep"),
+    "sleep-schedule": Wording("{} slept until the next scheduled connection", "sleep schedule"),
+    "waking": Wording("{} had to wake up and connect first", "wake-up time"),
+    "backoff": Wording("{} gave up a connection that made no progress, and slept", "connection backoff"),
+    "link-queue": Wording("the send queue of {} was full", "full send queue on {}"),
+    "receive-buffer": Wording("the receive buffer of {} was full", "full receive buffer"),
+    "delay": Wording("the route's delay was too long for the deadline, mainly on the link {}", "delay on {}"),
+    "round-trips": Wording(
+        "large observations from {} need a round trip for each block", "a round trip per block"
+    ),
+    "windows": Wording(
+        "large observations from {} need a round trip for each window of parts", "small transfer window"
+    ),
+    "short-timeout": Wording(
+        "a round trip on the link {} takes longer than the ACK timeout", "ACK timeout too short"
+    ),
+    "slow-start": Wording(
+        "large observations from {} need several round trips in TCP slow start", "TCP slow start"
+    ),
+    "polling": Wording("{} had to wait for Max-Age before the next poll", "polling interval"),
+    "spread": Wording("{} had to wait a random time before sending", "random send delay"),
+    "no-connection": Wording("{} had no connection to the broker", "no broker connection"),
+    "window": Wording("MQTT's window of unacknowledged messages to or from {} was full", "full MQTT window"),
+    "spool": Wording("the spool of {} was full", "full gateway spool"),
+    "queue-full": Wording("the queue of {} overflowed", "queue overflow on {}"),
+    "broker-queue": Wording("the queue of the broker on {} overflowed", "broker queue overflow"),
+    "no-session": Wording("the broker on {} had no session for the subscriber", "no broker session"),
+    "connection-lost": Wording(
+        "the connection of {} broke, and nothing sent the data again", "broken connection"
+    ),
+    "asleep": Wording("the radio of {} was asleep", "sleeping receiver"),
+    "paced": Wording("{} had more to broadcast than its share of the channel", "broadcast rate limit"),
+    "not-sent-on": Wording(
+        "the protocol on {} did not forward it towards the subscriber", "not forwarded by {}"
+    ),
+    "not-delivered": Wording(
+        "the protocol on {} received it and did not deliver it", "received but not delivered"
+    ),
+    "held": Wording("the protocol waited before sending it on from {}", "waiting in the protocol"),
+    "discarded": Wording("the protocol discarded it as {}", "discarded by the protocol"),
+    "evicted": Wording("the memory of {} was full", "full memory on {}"),
+    "too-large": Wording("the observation was too large for the protocol on {}", "oversized observations"),
+    "refused": Wording("the broker refused the observation of {}", "refused by the broker"),
+    "memory": Wording("the memory of {} was lost", "memory lost on {}"),
+    "disk-lost": Wording("the disk of {} was lost", "disk lost on {}"),
+    "dead-letter": Wording("the gateway rejected it as a dead letter: {}", "rejected by the gateway"),
+    "dropped-oldest": Wording("a drop-oldest route of {} was full", "full gateway route"),
+    "election": Wording("the store was electing a leader", "leader election"),
+    "write-window": Wording(
+        "the gateway on {} wrote fewer observations in a round trip than arrived", "small write window"
+    ),
+    "missing": Wording("{} acknowledged it and no longer has it", "acknowledged data lost"),
+    "not-read": Wording("the source program on {} did not read its input", "unread program input"),
+    "not-printed": Wording(
+        "the sink program never printed it, and the network shows no reason", "lost in the programs"
+    ),
+    "in-program": Wording(
+        "the programs held back observations of {}, and the network shows no reason",
+        "waiting in the programs",
+    ),
+    "altered": Wording("the program on {} printed it with a changed payload", "changed payload"),
+    "machine": Wording("this machine could not keep up with the emulation", "overloaded emulation"),
+    "unknown": Wording("the trace does not show why", "unknown cause"),
 }
-"""The clause for each cause. `{}` stands for its places."""
-
-
+"""`{}` stands for the places of a cause, or for the faults of one in `FAULT_CAUSES`."""
+FAULT_CAUSES = ("fault", "convergence", "not-back", "aftermath", "cut-later")
 SPOOL_KEYS = ("gateway.spool_bytes", "gateway.spool_observations")
 
 
@@ -87,8 +125,22 @@ class Finding(NamedTuple):
     recorded: bool = False
     """Whether the trace records the cause. Otherwise it is inferred."""
 
+    def with_keys(self, *keys: str) -> Finding:
+        return self._replace(keys=tuple(dict.fromkeys((*self.keys, *keys)))) if keys else self
+
 
 UNKNOWN = Finding("unknown")
+
+
+class Claim(NamedTuple):
+    """The seconds of a wait that one cause accounts for."""
+
+    seconds: float
+    finding: Finding
+
+
+def on_hop(cause: str, hop: tuple[str, str], *keys: str) -> Finding:
+    return Finding(cause, " → ".join(hop), keys=keys, devices=hop)
 
 
 def by_fault(*faults: Outage, keys: tuple[str, ...] = (), cause: str = "fault") -> Finding:

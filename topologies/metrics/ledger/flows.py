@@ -4,15 +4,12 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
-from functools import cached_property
 from math import inf
 from typing import NamedTuple
 
 import numpy as np
 
 from topologies.metrics.delivery import Pairs
-
-STEADY_RUN = 3
 
 
 class Case(NamedTuple):
@@ -36,6 +33,8 @@ class Flow:
         self.made_s = made_s
         self.arrived_s = arrived_s
         self._deadline_s = deadline_s
+        self._on_time = [b <= a + deadline_s for a, b in zip(made_s, arrived_s, strict=True)]
+        self._ever_on_time = any(self._on_time)
         self._first_s = [*np.minimum.accumulate(arrived_s[::-1])[::-1].tolist(), inf]
 
     def resumed_s(self, t_s: float) -> float:
@@ -47,23 +46,9 @@ class Flow:
         return float(self._first_s[bisect_right(self.made_s, made_s)])
 
     def was_healthy(self, t_s: float) -> bool:
-        """Whether the last observation whose deadline passed before `t_s` met it. True if there is none."""
+        """Whether the last observation whose deadline passed before `t_s` met it, or else any at all."""
         index = bisect_right(self.made_s, t_s - self._deadline_s) - 1
-        return index < 0 or self._on_time(index)
-
-    def was_steady(self, t_s: float) -> bool:
-        """Whether several in a row had just been on time, so that a silence from `t_s` needs a new cause."""
-        end = bisect_right(self.made_s, t_s)
-        while end and t_s < min(self.arrived_s[end - 1], self.made_s[end - 1] + self._deadline_s):
-            end -= 1  # it is still on its way, and says nothing yet
-        return end >= STEADY_RUN and all(map(self._on_time, range(end - STEADY_RUN, end)))
-
-    @cached_property
-    def ever_on_time(self) -> bool:
-        return any(map(self._on_time, range(len(self.made_s))))
-
-    def _on_time(self, index: int) -> bool:
-        return self.arrived_s[index] <= self.made_s[index] + self._deadline_s
+        return self._on_time[index] if index >= 0 else self._ever_on_time
 
 
 class Flows:

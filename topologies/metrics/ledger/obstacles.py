@@ -1,24 +1,20 @@
-"""The evidence that something held a pair back: an outage, a resource saturated, or lost frames.
-
-Each method looks for one kind of evidence on a way, within the time that the pair had. `journeys` decides in
-which order the kinds are believed.
-"""
+"""Measures what the network put in the way of a pair: outages, saturated resources and lost frames."""
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Hashable, Iterable, Mapping
+from functools import cache
 from itertools import accumulate
 from math import ceil, inf
-from typing import NamedTuple
 
 from topologies.manifest import LinkInfo
-from topologies.metrics.ledger.causes import Finding, by_fault
+from topologies.metrics.ledger.causes import Claim, Finding, by_fault, on_hop
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.reachability import mean_loss_ratio
 from topologies.metrics.ledger.resources import Resource
-from topologies.metrics.ledger.suspects import CUTS, Timeline, stops
-from topologies.metrics.ledger.ways import Leg, Way, Ways
+from topologies.metrics.ledger.suspects import CUTS, CUTTING_FAULTS, Timeline, stops
+from topologies.metrics.ledger.ways import Way, Ways
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
 from underlay.faults import CorruptFrames, Degrade, ReorderFrames
@@ -30,15 +26,6 @@ BRIEF_S = 1.0
 _SLOWING = {"processor": "slow-device", "disk": "slow-disk"}
 
 
-class Blockage(NamedTuple):
-    """An outage, and for how long it kept a pair from arriving."""
-
-    seconds: float
-    outage: Outage
-    needed: bool
-    """Whether it hit a process or the only path, so that no route could help."""
-
-
 class Obstacles:
     def __init__(self, trace: TraceData, ways: Ways, patience_s: float) -> None:
         """`patience_s` is the longest that the architecture's timers take to notice a repair."""
@@ -47,186 +34,199 @@ class Obstacles:
         self._lag_s = 0.0 if ways.convergence_s == inf else ways.convergence_s
         self.aftermath_s = patience_s + self._lag_s
         self._sums: dict[tuple[str, Hashable], tuple[list[int], list[float]]] = {}
-        self._lossiest: dict[tuple[str, int, int], Pair | None] = {}
+        self._loss_around = cache(self._find_loss_around)
+        self._has_hidden_sender = cache(self._find_hidden_sender)
 
-    def blockage(self, case: Case, legs: tuple[Leg, ...], way: Way, until_s: float) -> Blockage | None:
-        """The outage on the way that blocked the pair for the longest time before `until_s`."""
-        during = (
-            each for line in way.timelines for each in line.during(case.made_s - self.aftermath_s, until_s)
-        )
-        return self.worst(case, legs, way, (each for each in during if blocks(each, way)), until_s)
+    def outage(self, case: Case, way: Way, until_s: float) -> Claim | None:
+        """The outage on the route that blocked the pair longest."""
+        during = way.outages(case.made_s - self.aftermath_s, until_s)
+        blocked = {each: self._blocked(each, case, way, until_s) for each in during if blocks(each, way)}
+        worst = max(blocked, key=blocked.__getitem__, default=None)
+        if worst is None or blocked[worst][0] <= 0:
+            return None
+        # A source that was already missing its deadlines has another problem too.
+        share = 1.0 if case.flow.was_healthy(min(each.start_s for each in blocked)) else 0.5
+        return Claim(share * blocked[worst][0], self.blamed(worst, way, case.made_s))
 
-    def worst(
-        self, case: Case, legs: tuple[Leg, ...], way: Way, outages: Iterable[Outage], until_s: float
-    ) -> Blockage | None:
-        """An outage blocks a flow from its start until something that was made since then arrives.
+    def _blocked(self, outage: Outage, case: Case, way: Way, until_s: float) -> tuple[float, ...]:
+        """The seconds for which an outage blocked a pair, followed by what breaks a tie.
 
-        This needs no model of the protocol's recovery, and an outage that the flow sailed past blocks it for
-        no time at all. But a flow can also be silent for other reasons. So the blockage ends at the latest
-        when the protocol's timers must have noticed the repair or found another route. It ends sooner if
-        the outage was brief or the flow was already failing.
-
-        Several outages can block a pair equally long: the flow never resumed between them. Then one that
-        could not be avoided is the cause. Next comes the one that was itself in force for longest, and if all
-        were over, the one that ended last. Of those that were in force together, the first is the cause.
+        An outage blocks a flow from its start until something that was generated since then arrives. This
+        needs no model of the protocol's recovery. But a flow can be silent for other reasons, so the recovery
+        ends when the protocol's timers must have fired. After a brief outage, or in a flow that was failing
+        anyway, it lasts at most twice as long as the outage.
         """
-        found = None
-        best: tuple[float, ...] = ()
-        for outage in outages:
-            start_s, end_s = outage.start_s, outage.until(inf)
-            host = way.hosts.get(outage.subject)
-            needed = (host is not None and not host.replaceable) or not self._ways.connected(
-                legs, max(start_s, min(case.made_s, end_s - 1e-6))
-            )
-            if not needed and self._ways.convergence_s < inf:
-                end_s = min(end_s, start_s + self._lag_s + (self.aftermath_s if host else 0.0))
-            in_force_s = round(min(end_s, until_s) - max(start_s, case.made_s), 3)  # negative if it was over
-            lasted_s = outage.until(inf) - start_s
-            brief = outage.kind == "pause" or (lasted_s < BRIEF_S and (host is None or outage.kind in CUTS))
-            after_s = self.aftermath_s
-            if brief or not case.flow.was_healthy(start_s):
-                after_s = min(after_s, 2 * lasted_s + (self._lag_s if lasted_s > self._lag_s else 0.0))
-            # Without answers, a sender goes on until its window is full. That is no recovery.
-            since_s = outage.until(inf) if needed and outage.kind == "one-way-cut" else start_s
-            end_s = min(end_s + after_s, case.flow.resumed_s(since_s), until_s)
-            if outage.until(inf) < case.made_s < end_s:
-                end_s = min(end_s, self._rerouted_s(legs, way, outage.until(inf), case.made_s))
-            seconds = round(end_s - max(start_s, case.made_s), 3)
-            rank = seconds, outage.kind == "handover", needed, in_force_s, -start_s
-            if seconds > 0 and rank > best:
-                found, best = Blockage(seconds, outage, needed), rank
-        return found
+        start_s, end_s = outage.start_s, outage.until(inf)
+        lasted_s, host = end_s - start_s, way.hosts.get(outage.subject)
+        needed = self._has_no_detour(outage, way, case.made_s)
+        # Without answers, a sender goes on until its window is full. That is no recovery.
+        resumed_s = case.flow.resumed_s(end_s if needed and outage.kind == "one-way-cut" else start_s)
+        if not needed:
+            end_s = min(end_s, start_s + self._ways.convergence_s + (self.aftermath_s if host else 0.0))
+        recovery_s = self.aftermath_s
+        brief = outage.kind == "pause" or (lasted_s < BRIEF_S and (host is None or outage.kind in CUTS))
+        if brief or not case.flow.was_healthy(start_s):
+            recovery_s = min(recovery_s, 2 * lasted_s + (self._lag_s if lasted_s > self._lag_s else 0.0))
+        since_s = max(start_s, case.made_s)
+        seconds = min(end_s + recovery_s, resumed_s, until_s) - since_s
+        in_force_s = min(end_s, until_s) - since_s
+        return (
+            round(seconds, 3),
+            outage.kind == "handover",
+            in_force_s > 0,
+            needed,
+            round(in_force_s, 3),
+            -start_s,
+        )
 
-    def _rerouted_s(self, legs: tuple[Leg, ...], way: Way, repaired_s: float, made_s: float) -> float:
-        """When a later outage ended the way that a repair had restored. inf if the pair still takes it."""
-        restored = self._ways.at(legs, repaired_s + self._lag_s)
-        if restored.hops.keys() == way.hops.keys():
-            return inf
-        later = (each for line in restored.timelines for each in line.during(made_s, made_s))
-        return min((each.start_s for each in later if each.start_s > repaired_s), default=inf)
+    def _has_no_detour(self, outage: Outage, way: Way, t_s: float) -> bool:
+        host = way.hosts.get(outage.subject)
+        return bool(host and not host.replaceable) or not self._ways.connected(
+            way.legs, _nearest(outage, t_s)
+        )
 
-    def blamed(
-        self, blockage: Blockage, way: Way, keys: tuple[str, ...] = (), made_s: float = 0.0
-    ) -> Finding:
-        """The outage, and the others without which a pair made at `made_s` would have had a detour."""
-        outage = blockage.outage
+    def blamed(self, outage: Outage, way: Way, t_s: float) -> Finding:
+        """The outage, with the others that left a pair no detour at that time."""
         if outage.kind == "handover":
             return Finding("handover", outage.subject, keys=("roaming.controller",))
         if outage.kind == "out-of-range":
             moving = (each.device for each in self._trace.manifest.ways if len(each.points) > 1)
-            if place := next((device for device in moving if device in outage.devices), None):
-                return Finding("out-of-range", place, keys=("device.track", "channel.signal.tx_power_dbm"))
-            sink, reachability = self._trace.manifest.sink, self._ways.reachability
-            unheard = [device for device in outage.devices if not reachability.cut_off_s(device, (sink,))]
-            place = unheard[0] if len(unheard) == 1 else outage.subject
-            return Finding("out-of-range", place, keys=("device.position_m", "channel.signal.tx_power_dbm"))
-        rerouted = not blockage.needed and outage.subject not in way.hosts
+            mover = next((device for device in moving if device in outage.devices), None)
+            keys = "device.track" if mover else "device.position_m", "channel.signal.tx_power_dbm"
+            return Finding("out-of-range", mover or way.legs[0].start.device, keys=keys)
         host, others = way.hosts.get(outage.subject), []
         if host is None or host.replaceable:
-            last_s = max(outage.start_s, min(made_s, outage.until(inf) - 1e-6))
-            others = self._ways.cuts(way, last_s) or self._ways.cuts(way, outage.start_s)
-        faults = dict.fromkeys((outage, *others))
+            others = self._ways.cuts(way, _nearest(outage, t_s)) or self._ways.cuts(way, outage.start_s)
+        if self._ways.convergence_s and not (host or others or self._has_no_detour(outage, way, t_s)):
+            return by_fault(outage, keys=("route_convergence_s",), cause="convergence")
+        finding = by_fault(*dict.fromkeys((outage, *others)))
         if outage.kind in ("crash", *CUTS) and 0 < self._lag_s < outage.until(inf) - outage.start_s < inf:
-            keys = (*keys, "route_convergence_s")  # The routes that it removed return only that much later.
-        return by_fault(*faults, keys=("route_convergence_s",) if rerouted and not others else keys)
+            return finding.with_keys("route_convergence_s")  # Its routes return only that much later.
+        return finding
 
-    def limit(
-        self, limits: Mapping[Resource, list[Period]], start_s: float, end_s: float
-    ) -> tuple[float, Finding] | None:
-        """The resource that was saturated for the longest part of a period, and for how long."""
-        if not limits:
-            return None
+    def limit(self, limits: Mapping[Resource, list[Period]], start_s: float, end_s: float) -> Claim | None:
+        """The resource that was saturated for the longest part of a period."""
         seconds = {resource: length(within(periods, start_s, end_s)) for resource, periods in limits.items()}
+        if not any(seconds.values()):
+            return None
         # A radio that waits for its duty cycle is not busy, so a tie means that the duty cycle is the cause.
         resource = max(seconds, key=lambda each: (round(seconds[each], 3), each.kind == "duty-cycle"))
-        if not seconds[resource]:
-            return None
-        faults = tuple(self._slowing(resource, start_s, end_s))
-        keys = (*(table for fault in faults for table in fault.tables), *self._ways.resources.keys(resource))
-        return seconds[resource], Finding(resource.kind, resource.name, faults, keys)
+        resources, faults = self._ways.resources, tuple(self._slowing(resource, start_s, end_s))
+        keys = (*(table for fault in faults for table in fault.tables), *resources.keys(resource))
+        cause: str = resource.kind
+        if cause in ("link", "channel") and resources.cross_traffic_ratio(resource, start_s, end_s) >= 0.5:
+            cause = "cross-traffic" if cause == "link" else "channel-traffic"
+        elif cause == "channel" and self._jammed(resource, start_s, end_s):
+            cause = "hidden-terminals"
+        return Claim(seconds[resource], Finding(cause, resource.name, faults, keys, devices=resource.devices))
 
-    def link_fault(self, way: Way, start_s: float, end_s: float, least_s: float) -> Finding | None:
-        """A fault that corrupts frames on the way, or delays them by `least_s` or more."""
-        for outage in (each for line in way.timelines for each in line.during(start_s, end_s)):
-            if isinstance(verb := self._ways.suspects.verb(outage), CorruptFrames):
-                # Beside a link that loses twice as much by itself, the fault is not the main cause.
-                if 2 * verb.ratio >= max(map(mean_loss_ratio, way.hops.values()), default=0.0):
-                    return by_fault(outage)
-            elif 0 < self._added_s(way, outage) >= least_s:
-                return by_fault(outage)
-        return None
+    def added_delay(self, way: Way, start_s: float, end_s: float) -> Claim | None:
+        """The fault that added most delay to a hop."""
+        claims = []
+        for outage in way.outages(start_s, end_s):
+            match self._ways.suspects.verb(outage):
+                case ReorderFrames(delay_ms=delay_ms) | Degrade(changes={"delay_ms": float(delay_ms)}):
+                    claims.append(Claim(delay_ms / 1000, by_fault(outage)))
+        return max(claims, key=lambda claim: claim.seconds, default=None)
 
-    def added_delay_s(self, way: Way, start_s: float, end_s: float) -> float:
-        """The most that the faults of a period add to the delay of the way."""
-        outages = dict.fromkeys(each for line in way.timelines for each in line.during(start_s, end_s))
-        return sum(self._added_s(way, outage) for outage in outages)
-
-    def _added_s(self, way: Way, outage: Outage) -> float:
-        match self._ways.suspects.verb(outage):
-            case ReorderFrames(delay_ms=delay_ms) | Degrade(changes={"delay_ms": float(delay_ms)}):
-                on_link = (way.hops[hop].delay_ms for hop in way.hops if {*hop} == {*outage.devices})
-                return max(0.0, delay_ms - max(on_link, default=0.0) * (outage.kind == "degrade")) / 1000
-        return 0.0
-
-    def overflow(self, way: Way, start_s: float, end_s: float) -> Finding | None:
-        """A send queue or receive buffer on the way that dropped packets in a period.
-
-        A queue does not count if the air lost more. It then only holds what cannot get through anyway.
-        """
-        resources = self._ways.resources
+    def dropped(self, way: Way, start_s: float, end_s: float) -> Finding | None:
+        """Where the counters of a route show drops. A queue does not count if the air lost more."""
         lost = sum(self._count("lost", hop, start_s, end_s) for hop in way.hops)
-        for (source, target), medium in way.hops.items():
-            if (
-                self._count("queue_dropped", (source, "*" if medium.channel else target), start_s, end_s)
-                > lost
-            ):
-                needed = resources.of_hop(medium, source, target)
-                limits = {each: resources.at_limit[each] for each in needed if each in resources.at_limit}
-                limit = self.limit(limits, start_s - 1, end_s + 1)
-                keys = (f"{resources.table_of(medium)}.queue_bytes",)
-                return Finding("link-queue", source, keys=keys, behind=limit and limit[1])
+        for hop, medium in way.hops.items():
+            if self._count("queue_dropped", (hop[0], "*") if medium.channel else hop, start_s, end_s) > lost:
+                return self.full_queue(hop, start_s, end_s)
         for device in way.hosts:
             if self._count("dropped", device, start_s, end_s):
                 return Finding("receive-buffer", device, keys=("device.cpu_share",))
-        return None
+        corrupting = (each for each in way.outages(start_s, end_s) if each.kind == "corrupt-frames")
+        return self.loss(way.hops, start_s, end_s) or next(map(by_fault, corrupting), None)
 
-    def loss(self, hops: Mapping[Pair, LinkInfo], start_s: float, end_s: float) -> Finding | None:
+    def full_queue(self, hop: Pair, start_s: float, end_s: float) -> Finding:
+        resources, medium = self._ways.resources, self._ways.reachability.media[hop]
+        limits = {each: resources.at_limit.get(each, []) for each in resources.of_hop(medium, *hop)}
+        limit = self.limit(limits, start_s - 1, end_s + 1)
+        keys = (f"{resources.table_of(medium)}.queue_bytes",)
+        return Finding("link-queue", hop[0], keys=keys, behind=limit.finding if limit else None)
+
+    def loss(self, hops: Iterable[Pair], start_s: float, end_s: float) -> Finding | None:
         """The hop that lost the most frames in a period."""
-        series = self._trace.series
-        lost = {hop: self._count("lost", hop, start_s, end_s) for hop in hops if hop in series.lost}
+        lost = {hop: self._count("lost", hop, start_s, end_s) for hop in hops}
         if not any(lost.values()):
             return None
-        source, target = hop = max(lost, key=lost.__getitem__)
-        table = self._ways.resources.table_of(hops[hop])
-        if self._count("collisions", (hops[hop].name, source), start_s, end_s):
-            lossy = (f"{table}.loss_ratio",) if hops[hop].loss_ratio else ()
-            return Finding("collisions", source, keys=("sensor.period_s", f"{table}.access", *lossy))
-        for outage in self._ways.suspects.at(hop).during(start_s, end_s):
-            verb = self._ways.suspects.verb(outage)
-            if isinstance(verb, Degrade) and verb.changes.get("loss_ratio", 0.0) > 2 * mean_loss_ratio(
-                hops[hop]
+        hop = max(lost, key=lost.__getitem__)
+        if self._count("collisions", (self._ways.reachability.media[hop].name, hop[0]), start_s, end_s):
+            return self.collision(hop)
+        return self.lost_on(hop, start_s, end_s)
+
+    def class_a(self, device: str) -> Finding:
+        table = self._trace.schedule.link_tables.get(self._trace.schedule.class_a[device], "links.radio")
+        return Finding("class-a", device, keys=(f"{table}.class_a",))
+
+    def collision(self, hop: Pair) -> Finding:
+        medium = self._ways.reachability.media[hop]
+        table = self._ways.resources.table_of(medium)
+        keys = "sensor.period_s", f"{table}.access", *([f"{table}.loss_ratio"] if medium.loss_ratio else [])
+        if self._has_hidden_sender(hop):
+            return Finding("hidden-terminals", hop[1], keys=keys)
+        return Finding("collisions", hop[0], keys=keys)
+
+    def lost_on(self, hop: Pair, start_s: float, end_s: float) -> Finding:
+        """The hop's own loss, or a fault that at least doubled it."""
+        medium, suspects = self._ways.reachability.media[hop], self._ways.suspects
+        for outage in suspects.at(hop).during(start_s, end_s):
+            match suspects.verb(outage):
+                case CorruptFrames(ratio=ratio) if ratio >= mean_loss_ratio(medium):
+                    return by_fault(outage)
+                case Degrade(changes={"loss_ratio": ratio}) if ratio > 2 * mean_loss_ratio(medium):
+                    return by_fault(outage)
+        key = "loss_ratio" if medium.loss_ratio or not medium.channel else "signal.tx_power_dbm"
+        key = f"{self._ways.resources.table_of(medium)}.{'pair' if hop[0] in medium.pair_senders else key}"
+        gateways = self._trace.reception.gateways[medium.name]
+        if len(gateways) > 1 and hop[1] in gateways:
+            return Finding("no-gateway", hop[0], keys=(key,))
+        return on_hop("air", hop, "network.file" if medium.measured_loss else key)
+
+    def nearby(self, case: Case, way: Way, until_s: float) -> Finding | None:
+        """Beside the route: an outage since which the flow is silent, saturation, or loss."""
+        graph = self._ways.reachability
+        for outage in self._ways.suspects.all.during(case.made_s - self.aftermath_s, until_s):
+            forwarders = [each for each in outage.devices if len(graph.neighbours.get(each, ())) > 1]
+            if (
+                outage.kind in ("crash", "pause", "stop-service", *CUTTING_FAULTS)
+                and any((host, each) in graph.media for host in way.hosts for each in forwarders)
+                and 2 * self._blocked(outage, case, way, until_s)[0] >= until_s - case.made_s
             ):
                 return by_fault(outage)
-        if hops[hop].measured_loss:
-            return Finding("air", f"{source} → {target}", keys=("network.file",))
-        key = "loss_ratio" if hops[hop].loss_ratio or not hops[hop].channel else "signal.tx_power_dbm"
-        if source in hops[hop].pair_senders:
-            key = "pair"
-        return Finding("air", f"{source} → {target}", keys=(f"{table}.{key}",))
+        if limit := self.limit(self._ways.resources.at_limit, case.made_s, until_s):
+            return limit.finding
+        losses = (self._loss_around(host, ceil(case.made_s), ceil(until_s)) for host in way.hosts)
+        return next(filter(None, losses), None)
 
-    def loss_around(self, way: Way, start_s: float, end_s: float) -> Finding | None:
-        """`loss` on all hops to and from the way's hosts. A hub's many hops are compared once a period."""
-        hops = {}
-        for device in way.hosts:
-            key = device, ceil(start_s), ceil(end_s)  # the records cover whole seconds
-            if key not in self._lossiest:
-                around = self._ways.hops_at(device)
-                self._lossiest[key] = max(
-                    around, key=lambda hop: self._count("lost", hop, start_s, end_s), default=None
-                )
-            if worst := self._lossiest[key]:
-                hops[worst] = self._ways.reachability.media[worst]
-        return self.loss(hops, start_s, end_s)
+    def _find_loss_around(self, device: str, start_s: int, end_s: int) -> Finding | None:
+        return self.loss(self._ways.hops_at(device), start_s, end_s)
+
+    def _find_hidden_sender(self, hop: Pair) -> bool:
+        """Whether the sender cannot hear most of the other colliding traffic at its receiver.
+
+        This matters only with carrier sense. ALOHA, which never retries, collides either way.
+        """
+        (sender, receiver), graph = hop, self._ways.reachability
+        retries = {
+            peer: usage.retries
+            for peer in graph.neighbours[receiver]
+            if (usage := self._trace.access.get((graph.media[hop].name, peer))) and peer != sender
+        }
+        return 2 * sum(n for peer, n in retries.items() if (peer, sender) not in graph.media) > sum(
+            retries.values()
+        )
+
+    def _jammed(self, channel: Resource, start_s: float, end_s: float) -> bool:
+        """Whether the frames that a device heard collided because their senders were hidden."""
+        return any(
+            self._has_hidden_sender((peer, channel.device))
+            and self._count("collisions", (channel.channel, peer), start_s, end_s)
+            for peer in self._ways.reachability.neighbours.get(channel.device, ())
+        )
 
     def _count(self, counter: str, key: Hashable, start_s: float, end_s: float) -> float:
         """The sum of the records of one of the trace's series that cover a period."""
@@ -243,7 +243,7 @@ class Obstacles:
         """The faults that took capacity from a resource."""
         suspects = self._ways.suspects
         if resource.kind == "link":
-            source, target = resource.name.split(" → ")
+            source, target = resource.devices
             for outage in suspects.at((source, target)).during(start_s, end_s):
                 verb = suspects.verb(outage)
                 if isinstance(verb, Degrade) and _takes_capacity(
@@ -264,6 +264,11 @@ def blocks(outage: Outage, way: Way) -> bool:
         return True
     host = way.hosts.get(outage.subject)
     return host is not None and stops(outage, host.process)
+
+
+def _nearest(outage: Outage, t_s: float) -> float:
+    """The moment of an outage that is nearest to a time."""
+    return max(outage.start_s, min(t_s, outage.until(inf) - 1e-6))
 
 
 def _takes_capacity(fault: Degrade, medium: LinkInfo) -> bool:

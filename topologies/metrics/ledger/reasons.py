@@ -11,9 +11,9 @@ from math import inf
 from msgspec.structs import replace
 
 from topologies.metrics.ledger.accounts import Miss
-from topologies.metrics.ledger.causes import CAUSES, Finding
+from topologies.metrics.ledger.causes import CAUSES, FAULT_CAUSES, Finding
 from topologies.metrics.ledger.totals import Reason
-from topologies.metrics.naming import describe_outage, filled
+from topologies.metrics.naming import describe_outage, filled, name_outages
 from topologies.metrics.outages import Outage
 from underlay.support.intervals import Period, union, within
 from underlay.wording import abridged_list, with_article
@@ -21,6 +21,7 @@ from underlay.wording import abridged_list, with_article
 LISTED_MAX = 5
 """Places, faults and keys that a reason keeps."""
 _NAMED_MAX = 2
+_OVERFLOWS = ("link-queue", "receive-buffer", "queue-full", "broker-queue", "evicted")
 
 
 def reasons(misses: Iterable[Miss]) -> tuple[Reason, ...]:
@@ -55,23 +56,39 @@ def clause(findings: Iterable[Finding]) -> str:
     counts = Counter(findings)
     ranked = [finding for finding, _ in counts.most_common()]
     cause = ranked[0].cause
-    if cause in ("fault", "not-back", "aftermath", "cut-later"):
-        text = CAUSES[cause].format(_faults([fault for each in ranked for fault in each.faults]))
+    if cause in FAULT_CAUSES:
+        text = CAUSES[cause].text.format(_faults([fault for each in ranked for fault in each.faults]))
     else:
         lost = [fault.subject for each in ranked for fault in each.faults if cause == "disk-lost"]
         places = list(dict.fromkeys(lost or (each.place for each in ranked)))
-        text = filled(CAUSES[cause], _named(places), plural=len(places) > 1)
+        text = filled(CAUSES[cause].text, _named(places), plural=len(places) > 1)
+    if not (behind := _behind(counts)):
+        return text
+    if cause == "cut-later":
+        return f"{text}; until then, {clause(behind)}"
+    return f"{clause(behind)}, so {text}" if cause in _OVERFLOWS else f"{text} while {clause(behind)}"
+
+
+def brief(findings: Iterable[Finding]) -> str:
+    """A noun phrase for findings with one cause. An overflow is named after what caused the backlog."""
+    counts = Counter(findings)
+    first = counts.most_common(1)[0][0]
+    if first.cause in (*_OVERFLOWS, "cut-later") and (behind := _behind(counts)):
+        return brief(behind)
+    if first.cause in FAULT_CAUSES:
+        return CAUSES[first.cause].brief.format(name_outages(_ranked(counts)))
+    places = len({each.place for each in counts})
+    several = f"{places} {'links' if len(first.devices) == 2 else 'devices'}"
+    return CAUSES[first.cause].brief.format(several if places > 1 else _named([first.place]))
+
+
+def _behind(counts: Counter[Finding]) -> Counter[Finding]:
+    """Why most of these observations were still waiting. Empty if no cause has a majority."""
     behind: defaultdict[str, Counter[Finding]] = defaultdict(Counter)
     for finding, count in counts.items():
         if finding.behind and finding.behind.cause != "unknown":
             behind[finding.behind.cause][finding.behind] += count
-    most = max(behind.values(), key=Counter.total, default=Counter())
-    if 2 * most.total() <= counts.total():
-        return text
-    mostly = "" if most.total() == counts.total() else ", mostly"
-    if cause == "cut-later":
-        return f"{text}; until then{mostly}, {clause(most)}"
-    return f"{text}{mostly} while {clause(most)}"
+    return next((each for each in behind.values() if 2 * each.total() > counts.total()), Counter())
 
 
 def _faults(faults: Sequence[Outage]) -> str:
@@ -91,7 +108,10 @@ def _named(places: Sequence[str]) -> str:
     """
     >>> _named(["cam2", "hub", "cam1"]), _named(["hub", "cam2", "cam1", "cam3"])
     ('cam1, cam2 and the hub', 'the hub, cam2 and 2 more')
+    >>> _named(["45"])
+    'device 45'
     """
+    places = [f"device {place}" if place.isdecimal() else place for place in places]
     if len(places) > _NAMED_MAX + 1:
         return abridged_list([with_article(place) for place in places], _NAMED_MAX)
     *first, last = map(with_article, sorted(places))
@@ -105,7 +125,7 @@ def _group(finding: Finding, sources: Set[str]) -> str:
     """
     if finding.cause == "not-sent-on":  # one reason, whether or not the protocol let it go before the end
         return "held"
-    if finding.cause not in ("fault", "not-back", "memory"):
+    if finding.cause not in ("fault", "convergence", "not-back", "memory"):
         return finding.cause
     parts = {
         ":".join(filter(None, (each.kind, each.detail, each.subject * sources.isdisjoint(each.devices))))
@@ -161,5 +181,6 @@ def _reason(group: str, misses: Sequence[Miss]) -> Reason:
         end_s=misses[-1].due_s,
         example=misses[len(misses) // 2].id,
         group=group,
-        brief=findings[0].cause,
+        brief=brief(counts),
+        recorded=all(each.recorded for each in findings),
     )

@@ -51,9 +51,18 @@ ALL_MEMBERS = "all its members"
 
 class Resource(NamedTuple):
     kind: Kind
-    name: str
-    """A device, or `a → b`."""
+    device: str
     channel: str = ""
+    peer: str = ""
+    """The receiver of a link."""
+
+    @property
+    def devices(self) -> tuple[str, ...]:
+        return (self.device, self.peer) if self.peer else (self.device,)
+
+    @property
+    def name(self) -> str:
+        return " → ".join(self.devices)
 
 
 class Resources:
@@ -105,7 +114,7 @@ class Resources:
         for resource, series in self._sums_s.items():
             if among and not self._lies_within(resource, among):
                 continue
-            if not device or device in resource.name.split(" → "):
+            if not device or device in resource.devices:
                 sums[resource.kind].append((self._trace.series.total(series, start_s, stop_s), resource))
         found = []
         for candidates in sums.values():
@@ -143,7 +152,7 @@ class Resources:
             return ("device.cpu_share" if resource.kind == "processor" else "device.disk", *load)
         key = "duty_cycle_ratio" if resource.kind == "duty-cycle" else "rate_kbps"
         table = self.table_of(self._medium_of[resource])
-        return *self._background.get(resource, ()), f"{table}.{key}", *load
+        return *self._background.get(resource, {}).values(), f"{table}.{key}", *load
 
     def most_used(
         self, devices: Collection[str], start_s: float, end_s: float
@@ -161,21 +170,30 @@ class Resources:
                     resource,
                 )
                 for resource, series in self._work_s.items()
-                if all(name in devices for name in resource.name.split(" → "))
+                if all(name in devices for name in resource.devices)
             ),
             default=None,
         )
 
     @cached_property
-    def _background(self) -> dict[Resource, dict[str, None]]:
+    def _background(self) -> dict[Resource, dict[int, str]]:
         """The keys of the background traffic that uses each resource in the healthy network."""
-        found: defaultdict[Resource, dict[str, None]] = defaultdict(dict)
+        found: defaultdict[Resource, dict[int, str]] = defaultdict(dict)
         bulk = {flow.table for flow in self._trace.schedule.flows if flow.protocol == "tcp"}
         for n, ends in enumerate(self._trace.schedule.traffic):
             for hop in pairwise(self._reachability.route(*ends, -inf)):
                 for resource in self.of_hop(self._reachability.media[hop], *hop):
-                    found[resource][f"traffic[{n}]" if n in bulk else f"traffic[{n}].rate_kbps"] = None
+                    found[resource][n] = f"traffic[{n}]" if n in bulk else f"traffic[{n}].rate_kbps"
         return found
+
+    def cross_traffic_ratio(self, resource: Resource, start_s: float, end_s: float) -> float:
+        """The share of a link's or channel's rate that `[[traffic]]` asked for in a period."""
+        tables, rate_kbps = self._background.get(resource, {}), self._medium_of[resource].rate_kbps or inf
+        return sum(
+            flow.rate_kbps / rate_kbps if flow.rate_kbps else 1.0
+            for flow in self._trace.schedule.flows
+            if flow.table in tables and flow.start_s < end_s and start_s < flow.stop_s
+        )
 
     def table_of(self, medium: LinkInfo) -> str:
         """The table of the spec that sets a link or channel."""
@@ -189,13 +207,13 @@ class Resources:
 
     def _lies_within(self, resource: Resource, devices: Collection[str]) -> bool:
         if resource.name != ALL_MEMBERS:
-            return all(name in devices for name in resource.name.split(" → "))
+            return all(name in devices for name in resource.devices)
         pairs = (each for each in self._trace.manifest.links if each.name == resource.channel)
         return any(each.a in devices and each.b in devices for each in pairs)
 
     def _sender(self, medium: LinkInfo, source: str, target: str) -> Iterator[Resource]:
         if not medium.channel:
-            yield Resource("link", f"{source} → {target}")
+            yield Resource("link", source, peer=target)
         else:
             contended = medium.name in self._trace.series.contended
             yield Resource("channel", source if contended else ALL_MEMBERS, medium.name)
@@ -301,6 +319,8 @@ class Resources:
                 shares[at_s] = round(length(within(periods, at_s, end_s)) / (end_s - at_s), 6)
         shares = shares or self._interval_shares(resource, start_s, stop_s)
         utilisation = min(1.0, round(busy_s / (stop_s - start_s), 6))
+        if resource.kind == "duty-cycle":  # It limits an average. Any single frame would look like a peak.
+            shares = {start_s: utilisation}
         peak_s = max(shares, key=shares.__getitem__)
         return Limit(
             resource=resource.kind,

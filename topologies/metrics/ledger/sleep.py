@@ -75,8 +75,11 @@ class SleepCauses:
 
     def _interrupted(self, case: Case, wait: _Wait) -> Outcome | None:
         """The outcome if the source dropped the observation, or failed, before it could connect."""
-        dropped_s, _ = self._trace.sightings.discards.get((case.id, case.source), (inf, ""))
-        if min(dropped_s, self._trace.sightings.evicted_s.get(case.id, inf)) < wait.until_s:
+        drops = self._trace.copies.drops.get(case.id, ())
+        if any(
+            each.reason in ("buffer-full", "evicted", "discarded") and each.t_s < wait.until_s
+            for each in drops
+        ):
             fate, finding, place = self._explain(case)
             return fate, finding._replace(behind=finding.behind and wait.finding), place
         during = self._journeys.ways.suspects.at(case.source).during(case.made_s, wait.until_s)

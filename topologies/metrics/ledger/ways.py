@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from functools import cached_property
 from itertools import pairwise
 from math import inf
@@ -59,6 +59,9 @@ class Way:
                 if leg.answered:
                     self.hops[b, a] = media[b, a]
 
+    def outages(self, start_s: float, end_s: float) -> Iterator[Outage]:
+        return (each for timeline in self.timelines for each in timeline.during(start_s, end_s))
+
     @cached_property
     def timelines(self) -> list[Timeline]:
         """The outages of each device and hop that ever had any."""
@@ -87,7 +90,6 @@ class Way:
             return 0.0, None
         delay_s = sum(medium.delay_ms for medium in hops.values()) / 1000
         sending_s = max(spec_of(medium).airtime_s(size_bytes) for medium in hops.values())
-        sending_s += sum(spec_of(medium).silence_s(size_bytes) for medium in hops.values())
         return delay_s + sending_s, max(hops, key=lambda hop: _hop_s(hops[hop], size_bytes))
 
 

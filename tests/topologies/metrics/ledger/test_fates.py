@@ -118,7 +118,7 @@ def test_a_clock_that_is_an_hour_ahead_stops_no_sensor(run):
         ("unconfirmed", {"unconfirmed": {"spread_s": 15}}, "spread", "unconfirmed.spread_s"),
         ("star", {"links": {"radio": {"profile": "lora-sf7"}}}, "duty-cycle", "links.radio.duty_cycle_ratio"),
         ("star", {"links": radio(delay_ms=1400), "star": {"connect_timeout_s": 5}}, "no-connection",
-         "links.radio.delay_ms"),
+         "star.connect_timeout_s"),
         ("star", {"links": radio(delay_ms=400), "sensor": HASTY_SENSOR, "star": {"in_flight_max": 16}},
          "window", "star.in_flight_max"),
         ("star", {"fault": [SLOW_DISK], "sensor": SHORT_SENSOR}, "disk", "device.disk"),
@@ -126,7 +126,7 @@ def test_a_clock_that_is_an_hour_ahead_stops_no_sensor(run):
         ("star", {"fault": [HUB_AWAY], "star": {"queue_bytes": 100}}, "queue-full", "star.queue_bytes"),
         ("star", {"fault": [HUB_AWAY | {"for_s": 12}]}, "fault", "star.standby"),
         ("caching", {"caching": {"observe": False, "max_age_s": 10}}, "polling", "caching.observe"),
-        ("caching", {"links": radio(delay_ms=1200), "sensor": CAMERA}, "windows", "sensor.pictures"),
+        ("caching", {"links": radio(delay_ms=1200), "sensor": CAMERA}, "windows", "caching.window"),
     ],
 )  # fmt: skip
 def test_the_first_reason_is_the_one_that_was_planted(run, architecture, keys, cause, key):
@@ -331,7 +331,7 @@ BACKGROUND = {
 def test_a_degrade_is_blamed_for_a_full_link_only_if_it_slowed_it(run, rate_kbps, blamed):
     degrade = {"kind": "degrade", "at_s": 4, "between": ["cam1", "hub"], "changes": {"rate_kbps": rate_kbps}}
     reason = run(fault=[degrade], deadline_s=2, **BACKGROUND).summary.ledger.reasons[0]
-    assert (reason.cause, bool(reason.faults)) == ("link", blamed)
+    assert (reason.cause, bool(reason.faults)) == ("cross-traffic", blamed)
     assert reason.keys[blamed] == "traffic[0].rate_kbps"
 
 

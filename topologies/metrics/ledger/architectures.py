@@ -1,0 +1,339 @@
+"""What each architecture adds to the inference of `journeys`: the legs of a journey, and its own waits."""
+
+from __future__ import annotations
+
+from bisect import bisect
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from math import ceil, inf, log2
+from typing import NamedTuple
+
+from edge.gossip.anti_entropy import ANNOUNCE_SLOWEST
+from edge.gossip.config import ANNOUNCE_TURNS, CONTROL_BYTES, GossipConfig, window_parts_for
+from edge.mqtt.model_broker import BrokerConfig
+from edge.mqtt.model_client import SILENCE_KEEPALIVES
+from edge.mqtt.packets import BROKER
+from edge.mqtt.session import SessionConfig
+from edge.star import PublishConfig
+from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, Claim, Finding, by_fault, on_hop
+from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.reachability import spec_of
+from topologies.metrics.ledger.resources import Resource
+from topologies.metrics.ledger.suspects import stops
+from topologies.metrics.ledger.ways import Host, Leg, Way, Ways
+from topologies.metrics.trace_data import TraceData
+from topologies.spec.architectures.program import RELAY, SINK, SOURCE
+from underlay.link import LinkSpec
+from underlay.trace import NODES
+
+_FULL_RATIO = 0.8
+_TCP_FIRST_WINDOW_BYTES = 10 * 1448
+_COAP_BLOCK_BYTES = 1024
+_GOSSIP = GossipConfig(neighbours=())
+
+
+class Wait(NamedTuple):
+    """A pair on its route, from its generation to `until_s`."""
+
+    case: Case
+    way: Way
+    until_s: float
+
+    @property
+    def seconds(self) -> float:
+        return self.until_s - self.case.made_s
+
+    def count(self, times_s: Sequence[float]) -> int:
+        """How many of some sorted times lie in the wait."""
+        return bisect(times_s, self.until_s) - bisect(times_s, self.case.made_s)
+
+
+class Architecture:
+    """The defaults suit a protocol that the ledger knows nothing about."""
+
+    patience_s = 90.0
+    """The longest that the protocol's timers take to notice a repair and catch up."""
+    relayed = True
+    """Whether the devices on the route handle observations, and do not just forward packets."""
+    answered = True
+    brokers: Sequence[str] = ()
+    """The devices of which every observation must pass one."""
+
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        self.trace = trace
+        self.ways = ways
+        self.options = trace.schedule.options
+        self._sinks = tuple(sorted(trace.manifest.sinks))
+
+    def targets(self, receiver: str) -> tuple[str, ...]:
+        """The devices that stand for a subscriber."""
+        return self._sinks if receiver == self.trace.manifest.sink else (receiver,)
+
+    def legs(self, case: Case) -> tuple[Leg, ...]:
+        """The leg on which the pair spent most time, once for each device that could have ended it."""
+        copied_s, holder = self._copy(case) if case.source in self.trace.schedule.sleepers else (inf, "")
+        handed_over = 2 * copied_s < case.made_s + case.arrived_s
+        return self._onward(Host(holder if handed_over else case.source), case)
+
+    def claims(self, wait: Wait) -> Iterator[Claim]:
+        """The protocol's own windows and timers."""
+        yield from ()
+
+    def clue(self, wait: Wait) -> Finding | None:
+        """A state of the protocol that usually has a cause in the network."""
+        return None
+
+    def unexplained(self, case: Case) -> Finding:
+        return Finding("machine") if self.trace.manifest.verdict.validity == "invalid" else UNKNOWN
+
+    def waits_for(self, resource: Resource) -> bool:
+        """A disk delays an arrival only where the protocol waits for a commit."""
+        return resource.kind != "disk"
+
+    def must_listen(self, device: str) -> bool:
+        """Whether the device has to receive more than one answer to each of its frames."""
+        return True
+
+    def _onward(self, start: Host, case: Case, process: str = NODES) -> tuple[Leg, ...]:
+        targets = self.targets(case.receiver)
+        ends = (Host(target, process, replaceable=len(targets) > 1) for target in targets)
+        return tuple(Leg(start, end, self.relayed, self.answered) for end in ends)
+
+    def _copy(self, case: Case) -> tuple[float, str]:
+        """When and to which device the source last handed the observation over."""
+        return self.trace.sightings.copies.get(case.id, [(inf, "")])[-1]
+
+    def _per_s(self, amount: float) -> float:
+        return amount / (self.trace.manifest.stop_s - self.trace.manifest.warmup_s)
+
+
+class Unconfirmed(Architecture):
+    patience_s = 0.0
+    relayed = answered = False
+
+    def claims(self, wait: Wait) -> Iterator[Claim]:
+        yield Claim(self.options.get("spread_s", 0.0), Finding("spread", wait.case.source))
+
+
+class Star(Architecture):
+    relayed = False
+
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        super().__init__(trace, ways)
+        keepalive_s = self.options.get("keepalive_s")
+        self._older_limits = SessionConfig(keepalive_s=keepalive_s or 5).limits(PublishConfig().in_flight_max)
+        self.patience_s = 0.0
+        for each in trace.sightings.mqtt_limits.values() or [self._older_limits]:
+            # A client notices a dead connection, fails one attempt, and waits for the next.
+            retry_s = each.connect_timeout_s, each.backoff_max_s
+            silence_s = SILENCE_KEEPALIVES * (keepalive_s or min(each.keepalive_s, ceil(max(retry_s))))
+            self.patience_s = max(self.patience_s, silence_s + sum(retry_s))
+        hubs, relays = ([d.name for d in trace.manifest.devices if d.role == r] for r in ("hub", "relay"))
+        self.brokers = hubs[:1] + relays[: self.options["standby"]]
+
+    def legs(self, case: Case) -> tuple[Leg, ...]:
+        """To the broker or from it. A source also waits while the broker has no subscriber."""
+        copied_s, broker = self._copy(case)
+        brokers = [Host(name, BROKER, len(self.brokers) > 1) for name in self.brokers]
+        first = tuple(Leg(Host(case.source), each) for each in brokers)
+        second = tuple(leg for b in brokers if broker in ("", b.device) for leg in self._onward(b, case))
+        halfway_s = case.made_s + self.trace.manifest.deadline_s / 2
+        if not (self.options["qos"] and self.trace.sightings.copies):  # Nothing says when the broker had it.
+            return first + second
+        if copied_s < halfway_s:
+            return second
+        return first + second if self._sinks[1:] or self._offline(case.receiver, halfway_s) else first
+
+    def claims(self, wait: Wait) -> Iterator[Claim]:
+        case, way, _ = wait
+        client = case.source if case.source in way.hosts else case.receiver
+        limits = self.trace.sightings.mqtt_limits.get(client, self._older_limits)
+        window, count = limits.send_window, float(len(case.flow.made_s))
+        if client == case.receiver:
+            window = limits.receive_window or BrokerConfig().max_in_flight
+            count = len(self.trace.counted.made) / len(self.targets(client))
+            if wait.count(self.trace.sightings.spool_full_s):
+                yield Claim(wait.seconds, Finding("spool", client, keys=SPOOL_KEYS))
+        if any(each.kind != "disk" for each in way.limits):  # Then the round trips are not what limits it.
+            return
+        if self._per_s(count) * way.round_trip_s * self.options["qos"] >= _FULL_RATIO * window:
+            yield Claim(wait.seconds, Finding("window", client))
+        if 2 * way.round_trip_s >= min(limits.connect_timeout_s, limits.keepalive_s):
+            yield from (Claim(wait.seconds, each) for each in [self.clue(wait)] if each)
+        doublings = ceil(log2(case.size_bytes / _TCP_FIRST_WINDOW_BYTES + 1)) - 1
+        yield Claim(doublings * way.round_trip_s, Finding("slow-start", case.source))
+
+    def clue(self, wait: Wait) -> Finding | None:
+        for device in (wait.case.source, wait.case.receiver):
+            if self._offline(device, wait.case.made_s + wait.seconds / 4):
+                return Finding("no-connection", device)
+        return None
+
+    def waits_for(self, resource: Resource) -> bool:
+        option = "durable_broker" if resource.device in self.brokers else "durable_queue"
+        option = "qos" if resource.device in self._sinks else option
+        return resource.kind != "disk" or bool(self.options.get(option))
+
+    def _offline(self, device: str, t_s: float) -> bool:
+        changes = self.trace.sightings.sessions[device]
+        index = bisect(changes, (t_s,))
+        since_s, connected, broker = changes[index - 1] if index else (0.0, False, "")
+        crashes = self.ways.suspects.memory_losses
+        ends = crashes(device).first_after(since_s), crashes(broker, BROKER).first_after(since_s)
+        return not connected or any(each and each.start_s < t_s for each in ends)
+
+
+class Caching(Architecture):
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        super().__init__(trace, ways)
+        # A request to a dead parent fails after about 22 timeouts, and the child may then try another.
+        self.patience_s = max(self.patience_s, 45 * trace.sightings.coap_timeout_s)
+
+    def claims(self, wait: Wait) -> Iterator[Claim]:
+        (case, way, _), sightings = wait, self.trace.sightings
+        round_trips_s = {hop: 2e-3 * link.delay_ms for hop, link in way.forward.items()}
+        for hop, round_trip_s in round_trips_s.items():
+            if 0 < sightings.coap_timeout_s < round_trip_s:
+                yield Claim(wait.seconds, on_hop("short-timeout", hop))
+        if not self.options.get("observe", True):
+            yield Claim(self.options.get("max_age_s") or wait.seconds / 2, Finding("polling", case.receiver))
+        windows, blocks = sightings.coap_windows, case.size_bytes // _COAP_BLOCK_BYTES
+        window = windows.get((case.receiver, case.source)) or windows.get((case.receiver, ""), 1)
+        # A window applies to each hop, so the slowest sets the pace. `fetches_max` applies end to end.
+        fetches = 1 if window == 1 else self.options.get("fetches_max") or inf
+        hop_s = max(round_trips_s.values(), default=0.0)
+        paced_s = max(ceil(blocks / window) * hop_s, ceil(blocks / fetches) * way.round_trip_s)
+        if paced_s > way.transit(case.size_bytes)[0]:
+            cause = "round-trips" if window == 1 else "windows"
+            yield Claim(way.round_trip_s + paced_s, Finding(cause, case.source))
+
+    def waits_for(self, resource: Resource) -> bool:
+        durable = self.options.get("durable_log") or self.trace.schedule.sleepers
+        return resource.kind != "disk" or resource.device in self._sinks or bool(durable)
+
+
+class Gossip(Architecture):
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        super().__init__(trace, ways)
+        # A repair is noticed at the next retry or announcement. Fetching then takes up to 30 s.
+        announce_s = self.options.get("announce_interval_s") or ANNOUNCE_TURNS * self._longest_turn_s()
+        retry_s = self.options.get("retry_max_s", _GOSSIP.retry_max_s)
+        self.patience_s = max(retry_s, ANNOUNCE_SLOWEST * announce_s) + 30.0
+        self._bytes_per_s = self._per_s(sum(each.size_bytes for each in trace.counted.made.values()))
+
+    def claims(self, wait: Wait) -> Iterator[Claim]:
+        (case, way, _), paced_s = wait, self.trace.sightings.paced_s
+        part_bytes = self.options.get("part_bytes") or _GOSSIP.part_bytes
+        for link in way.forward.values() if case.size_bytes > part_bytes else ():
+            round_trip_s, part_s = 2e-3 * link.delay_ms, 8e-3 * part_bytes / (link.rate_kbps or inf)
+            queue_parts = dict(link.other_keys).get("queue_bytes", LinkSpec().queue_bytes) / part_bytes
+            window = self.options.get("window_parts") or window_parts_for(round_trip_s, part_s, queue_parts)
+            if window * part_s < _FULL_RATIO * round_trip_s:
+                # Every observation crosses every edge of the tree, so all share the window.
+                size_bytes = max(case.size_bytes, self._bytes_per_s * wait.seconds)
+                yield Claim(
+                    size_bytes / (window * part_bytes) * round_trip_s, Finding("windows", case.source)
+                )
+        for device in way.hosts:
+            if wait.count(paced_s.get(device, ())):
+                yield Claim(wait.seconds / 4, Finding("paced", device))
+
+    def must_listen(self, device: str) -> bool:
+        return device not in self.trace.schedule.sleepers
+
+    def _longest_turn_s(self) -> float:
+        """As in `topologies.planning.architectures.gossip`, from what the manifest knows of the links."""
+        links = self.trace.manifest.links
+        ends = dict.fromkeys((link.name, end) for link in links if link.channel for end in (link.a, link.b))
+        members = Counter(name for name, _ in ends)
+        turns_s = (
+            max(members[link.name], 1 / (link.duty_cycle_ratio or 1.0))
+            * spec_of(link).airtime_s(CONTROL_BYTES)
+            for link in links
+        )
+        return max(turns_s, default=0.0)
+
+
+class Protocol(Architecture):
+    """A user's protocol. Its rules are unknown, but the trace says which devices had an observation."""
+
+    def legs(self, case: Case) -> tuple[Leg, ...]:
+        path = self._path(case)
+        if not path:
+            return super().legs(case)
+        track = self.trace.sightings.tracks[case.id]
+        until_s = case.made_s + self.trace.manifest.deadline_s
+        times_s = [*(min(track.reached_s[device], until_s) for device in path), until_s]
+        slowest = max(range(len(path)), key=lambda index: times_s[index + 1] - times_s[index])
+        if slowest + 1 < len(path) and (sent := track.came[path[slowest + 1]]).first_s < sent.last_s:
+            return (Leg(Host(sent.sender), Host(path[slowest + 1]), answered=False),)
+        return self._onward(Host(path[slowest]), case)
+
+    def claims(self, wait: Wait) -> Iterator[Claim]:
+        """It claims no more than it also waits in a healthy network. Beyond that, it waited for a repair."""
+        if held := self._held(wait):
+            yield held._replace(seconds=min(held.seconds, self._usual_hold_s))
+
+    def clue(self, wait: Wait) -> Finding | None:
+        held = self._held(wait)
+        return held.finding if held and held.seconds > 0 else None
+
+    def _held(self, wait: Wait) -> Claim | None:
+        """The time between receiving the observation and first sending it on, summed over its path."""
+        if not (path := self._path(wait.case)):
+            return None
+        track = self.trace.sightings.tracks[wait.case.id]
+        if wait.case.arrived_s == inf and path[-1] in self.targets(wait.case.receiver):
+            return Claim(wait.seconds, Finding("not-delivered", path[-1]))
+        held_s = {d: max(0.0, min(track.held_s.get(d, inf), wait.until_s - track.reached_s[d])) for d in path}
+        return Claim(sum(held_s.values()), Finding("held", max(held_s, key=held_s.__getitem__)))
+
+    def _path(self, case: Case) -> list[str]:
+        """From the source to the device nearest to the subscriber that had the observation."""
+        track, route = self.trace.sightings.tracks.get(case.id), self.ways.reachability.route
+        if track is None or (self.trace.sightings.opaque and not track.held_s):
+            return []
+        targets = self.targets(case.receiver)
+        path = [min(track.reached_s, key=lambda d: min(len(route(d, to, -inf)) or inf for to in targets))]
+        while path[-1] in track.came and track.came[path[-1]].sender not in path:
+            path.append(track.came[path[-1]].sender)
+        return path[::-1]
+
+    @cached_property
+    def _usual_hold_s(self) -> float:
+        """The longest that it held an observation while no fault was in force or recent."""
+        faults, longest_s = self.ways.suspects.all, 0.0
+        for track in self.trace.sightings.tracks.values():
+            start_s, end_s = min(track.reached_s.values()), max(track.reached_s.values())
+            if not any(faults.during(start_s - self.patience_s, end_s)):
+                longest_s = max(longest_s, sum(track.held_before(end_s).values()))
+        return longest_s if faults.outages else inf
+
+
+class Program(Architecture):
+    """A user's programs. The trace shows only what they read and printed."""
+
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        super().__init__(trace, ways)
+        self.relayed = bool(self.options.get(RELAY))
+
+    def legs(self, case: Case) -> tuple[Leg, ...]:
+        return self._onward(Host(case.source, SOURCE), case, SINK)
+
+    def claims(self, wait: Wait) -> Iterator[Claim]:
+        case, _, until_s = wait
+        ends = case.source, *self.targets(case.receiver)
+        for each in self.ways.suspects.all.during(case.made_s, until_s):
+            if each.detail == RELAY or (each.subject in ends and stops(each, NODES)):
+                yield Claim(each.until(until_s) - max(each.start_s, case.made_s), by_fault(each))
+        _, read_s = self.trace.programs.unread.get(case.id, (0.0, 0.0))
+        yield Claim(read_s - case.made_s, Finding("not-read", case.source))
+
+    def unexplained(self, case: Case) -> Finding:
+        return Finding("in-program" if case.arrived_s < inf else "not-printed", case.source)
+
+
+def architecture_of(trace: TraceData, ways: Ways) -> Architecture:
+    known = {each.__name__.lower(): each for each in (Unconfirmed, Star, Caching, Gossip, Protocol, Program)}
+    return known.get(trace.schedule.architecture, Architecture)(trace, ways)

@@ -1,0 +1,47 @@
+"""The options of each architecture that bear on a cause. They tell `why --test` what to try first."""
+
+from __future__ import annotations
+
+from topologies.metrics.ledger.architectures import Architecture
+from topologies.metrics.ledger.causes import Finding
+
+_LOSS = "air", "collisions", "hidden-terminals"
+_CAUSES_OF_KEYS: dict[str, tuple[str, ...]] = {
+    "star.in_flight_max": ("window",),
+    "star.connect_timeout_s": ("no-connection", "degrade"),
+    "star.keepalive_s": ("no-connection",),
+    "star.queue_bytes": ("queue-full",),
+    "star.queue_messages": ("queue-full",),
+    "star.broker_queue_bytes": ("broker-queue",),
+    "star.broker_queue_messages": ("broker-queue",),
+    "star.durable_queue": ("memory",),
+    "star.durable_broker": ("memory", "no-session"),
+    "star.persistent": ("no-session",),
+    "star.session_expiry_s": ("no-session",),
+    "star.qos": ("connection-lost", "no-session"),
+    "caching.ack_timeout_s": (*_LOSS, "short-timeout"),
+    "caching.window": ("round-trips", "windows", "link-queue", "receive-buffer"),
+    "caching.fetches_max": ("windows",),
+    "caching.observe": ("polling",),
+    "caching.max_age_s": ("polling", "duty-cycle"),
+    "caching.log_bytes": ("evicted",),
+    "caching.durable_log": ("memory",),
+    "gossip.graft_timeout_s": _LOSS,
+    "gossip.announce_interval_s": _LOSS,
+    "gossip.retry_max_s": ("fault", "not-back"),
+    "gossip.window_parts": ("windows",),
+    "gossip.load_ratio": ("paced",),
+    "gossip.memory_bytes": ("evicted", "queue-full"),
+    "gossip.pending_max": ("queue-full",),
+    "unconfirmed.spread_s": ("spread", "collisions"),
+}
+"""Causes, or kinds of fault."""
+
+
+def with_options(architecture: Architecture, finding: Finding) -> Finding:
+    if finding.cause == "fault" and finding.place in architecture.brokers:
+        return finding.with_keys("star.failover_after" if architecture.brokers[1:] else "star.standby")
+    table = architecture.trace.schedule.architecture
+    found = {finding.cause, *(each.kind for each in finding.faults)}
+    related = (key for key, causes in _CAUSES_OF_KEYS.items() if found.intersection(causes))
+    return finding.with_keys(*(key for key in related if key.startswith(f"{table}.")))

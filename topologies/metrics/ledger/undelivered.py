@@ -1,0 +1,192 @@
+"""Gives a pair that never arrived its fate and reason: lost, cut off for good, or still under way.
+
+`whereabouts` says who holds it, or which drop removed its last copy. This module explains that drop.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from math import inf
+from operator import attrgetter
+from typing import NamedTuple
+
+from edge.mqtt.packets import BROKER
+from edge.program.events import ALTERED, NOT_RUNNING
+from gateway.delivery.spool import OVER_SHARE
+from topologies.metrics.ledger.causes import SPOOL_KEYS, UNKNOWN, Finding, by_fault
+from topologies.metrics.ledger.flows import Case
+from topologies.metrics.ledger.journeys import SHARE_MIN, Journeys
+from topologies.metrics.ledger.obstacles import blocks
+from topologies.metrics.ledger.suspects import CUTS
+from topologies.metrics.ledger.totals import Fate
+from topologies.metrics.ledger.ways import Host, Leg
+from topologies.metrics.ledger.whereabouts import Whereabouts
+from topologies.metrics.outages import Outage
+from topologies.metrics.records.copies import Drop
+
+_START = attrgetter("start_s")
+_RECORD_LAG_S = 0.25
+"""On Mininet, a fault and its first effect are recorded by different processes."""
+_AFTER_WAITING = {
+    "buffer-full": "queue-full",
+    "receive-buffer": "receive-buffer",
+    "evicted": "evicted",
+    "expired": "no-session",
+    "no-subscriber": "no-session",
+    "stream-reset": "connection-lost",
+}
+"""The causes for the drops that usually follow a wait."""
+_STOPPING = ("crash", "stop-service", "process-ended", "fail-disk", "handover", *CUTS)
+
+
+class Place(NamedTuple):
+    """Where an observation that never arrived is, or where and why it was lost."""
+
+    device: str
+    lost_s: float = inf
+    loss: Finding | None = None
+
+
+class Undelivered:
+    def __init__(self, journeys: Journeys) -> None:
+        self._journeys = journeys
+        self._trace, self._ways, self._obstacles = journeys.trace, journeys.ways, journeys.obstacles
+        self._whereabouts = Whereabouts(self._trace, self._ways)
+        self._cut_off = cache(self._find_cut_off)
+        self._dead_end = cache(self._find_dead_end)
+
+    def outcome(self, case: Case) -> tuple[Fate, Finding, str]:
+        journeys, place = self._journeys, self.place(case)
+        targets = journeys.targets(case.receiver)
+        legs = tuple(leg for leg in journeys.architecture.legs(case) if leg.start.device == place.device)
+        since_s, cut = min(
+            self._dead_end(legs), self._cut_off(place.device, targets), key=lambda each: each[0]
+        )
+        if since_s >= place.lost_s:
+            fate: Fate = "under_way" if place.lost_s == inf else "lost"
+            return fate, place.loss or journeys.held_back(case), place.device
+        if cut.faults and since_s > case.made_s + journeys.deadline_s:  # It was too late before the cut.
+            cut = cut._replace(cause="cut-later", behind=journeys.held_back(case))
+        return "no_path", cut, place.device
+
+    def place(self, case: Case) -> Place:
+        if case.id in self._trace.dead_letters and case.receiver == self._trace.manifest.sink:
+            return Place(case.receiver, case.made_s, self._dead_letter(case))
+        location = self._whereabouts.of(case, self._journeys.targets(case.receiver))
+        if (drop := location.loss) is None:
+            return Place(location.device)
+        finding = self._on_hop(drop) or self._in_outage(case, drop) or self._in_device(case, drop)
+        return Place(location.device, drop.t_s, finding and finding._replace(recorded=location.recorded))
+
+    def _on_hop(self, drop: Drop) -> Finding | None:
+        hop = drop.device, drop.peer
+        match drop.reason if hop in self._ways.reachability.media else "":
+            case "loss" | "corrupted":
+                return self._obstacles.lost_on(hop, drop.t_s, drop.t_s)
+            case "collision":
+                return self._obstacles.collision(hop)
+            case "queue-full" | "duty-cycle":
+                return self._obstacles.full_queue(hop, drop.t_s, drop.t_s)
+        return None
+
+    def _in_outage(self, case: Case, drop: Drop) -> Finding | None:
+        """The fault behind a drop at a dead device, on a cut hop, or for lack of a route."""
+        if drop.reason not in ("down", "cut", "out-of-range", "no-route") and drop.detail != NOT_RUNNING:
+            return None
+        ways, t_s = self._ways, drop.t_s
+        ends = (drop.to,) if drop.to else self._journeys.targets(case.receiver)
+        way = ways.at(tuple(Leg(Host(case.source), Host(end), answered=False) for end in ends), t_s)
+        if drop.reason == "no-route":  # Routes still show the faults of a moment ago.
+            way = ways.at(tuple(leg._replace(start=Host(drop.device)) for leg in way.legs), t_s)
+            found = [each for each in way.outages(t_s - ways.convergence_s, t_s) if blocks(each, way)]
+        else:
+            lines = ways.suspects.at(drop.peer or drop.device), ways.suspects.at((drop.device, drop.peer))
+            found = [each for line in lines for each in line.during(case.made_s, t_s + _RECORD_LAG_S)]
+        outage = min((each for each in found if each.kind in _STOPPING), key=_START, default=None)
+        return outage and self._obstacles.blamed(outage, way, t_s)
+
+    def _in_device(self, case: Case, drop: Drop) -> Finding | None:
+        suspects, device = self._ways.suspects, drop.device
+        match drop.reason:
+            case "crash":
+                crashes = (e for e in suspects.at(device).during(0.0, drop.t_s + 1e-6) if e.kind in _STOPPING)
+                crash = next(crashes, None)
+                finding = by_fault(crash, cause="memory") if crash else Finding("memory", device)
+                waited = drop.t_s - case.made_s > SHARE_MIN * self._journeys.deadline_s
+                return finding._replace(behind=self._behind(case, drop.t_s - 1e-3) if waited else None)
+            case "disk-lost":
+                faults = [
+                    each for each in suspects.disk_losses.during(0.0, drop.t_s) if each.subject == device
+                ]
+                return Finding("disk-lost", device, tuple(faults[:1]))
+            case "asleep" if (sleeper := drop.peer or device) in self._trace.schedule.class_a:
+                return self._obstacles.class_a(sleeper)
+            case "not-sent-on" if device in self._journeys.targets(case.receiver):
+                return Finding("not-delivered", device)
+            case "asleep":
+                return Finding("asleep", drop.peer or device)
+            case "too-large" | "refused" | "not-sent-on" | "no-route" | "out-of-range":
+                return Finding(drop.reason, device)
+            case "discarded" if drop.detail in (ALTERED, NOT_RUNNING):
+                return Finding("altered" if drop.detail == ALTERED else "not-read", device)
+            case "discarded":
+                return Finding(
+                    "discarded", f"{drop.detail!r} on {device}", behind=self._behind(case), devices=(device,)
+                )
+            case "buffer-full" if drop.node == BROKER:
+                return Finding("broker-queue", device, behind=self._behind(case))
+            case reason if reason in _AFTER_WAITING:
+                return Finding(_AFTER_WAITING[reason], device, behind=self._behind(case))
+        return None
+
+    def _behind(self, case: Case, until_s: float = inf) -> Finding | None:
+        """Why it was still waiting when it was dropped. None for an ordinary wait."""
+        finding = self._journeys.held_back(case, until_s)
+        if finding.cause == "fault" and all(each.until(inf) < until_s < inf for each in finding.faults):
+            return finding._replace(cause="aftermath")
+        return None if finding.cause in ("held", "delay") else finding
+
+    def _dead_letter(self, case: Case) -> Finding:
+        devices, reason = (
+            (case.source, *self._journeys.targets(case.receiver)),
+            self._trace.dead_letters[case.id],
+        )
+        during = self._ways.suspects.all.during(case.made_s, case.made_s)
+        faults = tuple(each for each in during if each.kind == "skew-clock" and each.subject in devices)
+        keys = tuple(table for fault in faults for table in fault.tables) or ("gateway.route",)
+        keys = SPOOL_KEYS if reason.endswith(OVER_SHARE) else keys
+        return Finding("dead-letter", reason, faults, keys, recorded=True)
+
+    def _find_cut_off(self, device: str, targets: tuple[str, ...]) -> tuple[float, Finding]:
+        """Since when permanent faults leave a device no path, and which."""
+        ways = self._ways
+        since_s = inf if device in targets else ways.reachability.cut_off_s(device, targets)
+        if since_s == inf:
+            return inf, UNKNOWN
+        way = ways.at(tuple(Leg(Host(device), Host(target), answered=False) for target in targets), -inf)
+        on_way = [each for each in way.outages(since_s, since_s) if blocks(each, way)]
+        found = [each for each in (*on_way, *ways.cuts(way, since_s)) if each.permanent]
+        found = found or [each for each in ways.suspects.all.during(since_s, since_s) if each.permanent]
+        if faults := [each for each in dict.fromkeys(found) if each.kind != "out-of-range"]:
+            return since_s, by_fault(*sorted(faults, key=_START, reverse=True))
+        return since_s, self._obstacles.blamed(found[0], way, since_s) if found else UNKNOWN
+
+    def _find_dead_end(self, legs: tuple[Leg, ...]) -> tuple[float, Finding]:
+        """Since when the next process is dead for good, or routes that never change lead through a fault."""
+        ends: list[Outage] = []
+        for leg in legs:
+            way = self._ways.at((leg,), -inf)
+            fixed = self._ways.convergence_s == inf and not leg.relayed
+            outages = [
+                each
+                for each in way.outages(0.0, inf)
+                if each.permanent and blocks(each, way) and each.kind != "out-of-range"
+                if each.subject == leg.end.device or (fixed and each.subject != leg.start.device)
+            ]
+            if not outages:
+                return inf, UNKNOWN
+            ends.append(min(outages, key=_START))
+        if not ends:
+            return inf, UNKNOWN
+        last = max(ends, key=_START)
+        return last.start_s, self._obstacles.blamed(last, self._ways.at(legs, -inf), last.start_s)
