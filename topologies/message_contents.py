@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import fields, is_dataclass
 from enum import Enum
+from functools import lru_cache
 
 import msgspec
 
@@ -50,6 +51,19 @@ def describe(message: Message) -> Contents:
     texts = {name: _abridged(found.text(getattr(message, name))) for name in message.__struct_fields__}
     named = tuple(each for each in found.named if each not in found.carried)
     return Contents(texts, tuple(found.carried), named, tuple(found.keys), tuple(found.items))
+
+
+def observations_in(data: bytes) -> tuple[str, ...]:
+    """The ids of the encoded observations that begin anywhere in `data`."""
+    return tuple(filter(None, map(_decoded_id, _ENCODED_OBSERVATION.findall(data))))
+
+
+@lru_cache(4096)
+def _decoded_id(data: bytes) -> str | None:
+    try:
+        return str(_ID_DECODER.decode(data))
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return None
 
 
 def observation_of_key(key: str) -> str | None:
@@ -125,10 +139,7 @@ class _Finder:
                 with suppress(msgspec.DecodeError, UnicodeDecodeError):
                     if operations := decoder.decode(data).operations:
                         return "; ".join(map(self.text, operations))
-        ids = []
-        for match in _ENCODED_OBSERVATION.finditer(data):
-            with suppress(msgspec.DecodeError, UnicodeDecodeError):
-                ids.append(str(_ID_DECODER.decode(match[1])))
+        ids = observations_in(data)
         self.carried.update(dict.fromkeys(ids))
         return f"<{len(data):,} B with {', '.join(ids)}>" if ids else f"<{len(data):,} B>"
 

@@ -106,6 +106,17 @@ class ChannelBase(ABC):
     def settle(self, now_s: float) -> None:  # noqa: B027
         """Bring the counters up to date, if they can lag."""
 
+    def uncounted_until_s(self, sender: str) -> float:
+        """As `LinkModel.uncounted_until_s`."""
+        return 0.0
+
+    def in_range(self, sender: str, hearer: str, time_s: float) -> bool:
+        """Whether the signal is as strong as the hearer's radio needs."""
+        coverage = self._coverage
+        return (
+            coverage is None or coverage.signal_dbm(sender, hearer, time_s) >= coverage.model.sensitivity_dbm
+        )
+
     def _count_addressed(self, sender: str, addressees: Iterable[str] | None, size_bytes: int) -> None:
         """None is a broadcast."""
         if addressees is None:
@@ -211,6 +222,10 @@ class ChannelModel(ChannelBase):
             self._settled_s = now_s
             for sender in self._senders:
                 self._settle(sender, now_s)
+
+    def uncounted_until_s(self, sender: str) -> float:
+        uncounted = self._senders[sender].uncounted
+        return uncounted[-1][0] if uncounted else 0.0
 
     def _bursts_s(self, size_bytes: int, airtime_s: float) -> list[float]:
         """Split a packet's airtime into the parts that are sent without a pause."""

@@ -66,15 +66,19 @@ class EventQueue:
             call(a, b)
         self.now = max(self.now, t_s)
 
-    def drop_packets(self, hops: Collection[Any]) -> list[Any]:
-        """Drop the packets in flight over `hops`; return the hop of each."""
+    def packets(self) -> list[tuple[Any, Any, Any]]:
+        """The hop, `a` and `b` of each packet in flight, in order of arrival."""
+        return [(over, a, b) for *_, a, b, over in sorted(each for each in self.heap if each[5] is not None)]
+
+    def drop_packets(self, hops: Collection[Any]) -> list[tuple[Any, Any, Any]]:
+        """Drop the packets in flight over `hops`, and return them as `packets` does."""
         heap = self.heap
         lost = [index for index, entry in enumerate(heap) if entry[5] in hops]
-        over = [heap[index][5] for index in lost]
+        dropped = [(over, a, b) for *_, a, b, over in sorted(heap[index] for index in lost)]
         for index in lost:
             t_s, sequence, *_ = heap[index]
             heap[index] = (t_s, sequence, _nothing, None, None, None)
-        return over
+        return dropped
 
 
 def _nothing(_: object, __: object) -> None:

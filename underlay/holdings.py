@@ -6,7 +6,7 @@ when its disk is wiped, and when the run ends. A real process cannot be asked, s
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 
 from underlay.drops import DropReason
@@ -51,6 +51,15 @@ def record_drop(ctx: Context, reason: DropReason, contents: Iterable[Content], t
     """Record that a simulated node drops its copies. Those that all subscribers have cost no record."""
     if record := getattr(ctx, "record_drop", None):
         record(reason, contents, to)
+
+
+def undelivered_test(ctx: Context) -> Callable[[bytes], bool] | None:
+    """Tests whether an encoded observation needs `record_drop`, for a node that drops a great many.
+
+    No real node has this knowledge, so it must not affect a protocol.
+    """
+    make = getattr(ctx, "undelivered_test", None)
+    return make() if make else None
 
 
 def record_unsent(ctx: Context, content: Content, sent_to: Iterable[str]) -> None:

@@ -33,7 +33,7 @@ QUEUE_FULL = -2.0
 CUT = -3.0
 """In place of an arrival time: a fault dropped the packet."""
 COLLIDED = -4.0
-"""In place of an arrival time: another transmission destroyed the packet."""
+"""In place of an arrival time: other transmissions destroyed the packet, or left it no turn."""
 ASLEEP = -5.0
 """In place of an arrival time: the device was asleep. That counts neither as lost nor as cut."""
 
@@ -360,6 +360,10 @@ class LinkModel:
 
     def take_queue_peak_bytes(self) -> int:
         return self._queue.take_peak_bytes() if self._queue else 0
+
+    def uncounted_until_s(self) -> float:
+        """When the latest packet starts, if it waits for the duty cycle. Otherwise a time that has passed."""
+        return self._uncounted[-1][0] if self._uncounted else 0.0
 
     def settle(self, now_s: float) -> None:
         """Count the packets that waited for the duty cycle and have started by `now_s`.

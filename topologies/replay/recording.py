@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection
-from itertools import zip_longest
+from collections.abc import Callable
+from functools import cache
+from itertools import chain
 from math import inf
 from pathlib import Path
 from typing import NamedTuple
@@ -19,8 +20,7 @@ from topologies.replay.history import History
 from topologies.replay.window import MARGIN_S
 from topologies.results import Run
 from topologies.rules import runs as rules
-from topologies.spec.migration import has_old_format
-from topologies.spec.reader import load_spec, parse_toml, read_text
+from topologies.spec.reader import load_spec
 from underlay import message_log
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, RunFailed
@@ -32,11 +32,15 @@ from underlay.trace import Record, read_written
 _WITHOUT = "The replay shows the stored trace, without messages."
 _UNCOUNTED_S = 2.0
 """On Mininet, the trace may not count the messages of a run's last moments."""
-_NEWER_EVENTS = (
-    "flow-received", "radio-connected", "radio-released", "radio-wait", "slept", "storm", "uplink",
-    "usage-interval", "usage-peak", "woke",
-)  # fmt: skip
-"""The events that release 0.2.0 did not have. Its migrated spec already turns the newer fields off."""
+_FIRST_EVENTS = frozenset((
+    "announcement-refused", "attempt-ended", "combined-rows", "dead-lettered", "delivered",
+    "destination-has", "discarded", "ether-lag", "fault-applied", "gave-way", "generated", "job-ended",
+    "job-rows", "job-submitted", "left-office", "link-usage", "malformed", "messages-sent", "name-found",
+    "name-lost", "node-started", "origin-served", "process-ended", "read-back", "routed-elsewhere",
+    "routes-changed", "run-ended", "run-started", "served", "session-changed", "slow-handler", "spool-full",
+    "stored", "took-office", "torn-write", "view-began", "views-lost", "worker-lost",
+))  # fmt: skip
+"""The events that every release writes. A new event is never added here."""
 
 
 class Recording(NamedTuple):
@@ -120,8 +124,8 @@ def _repeated(
     except InputError as error:
         problem = "; ".join((str(error), *getattr(error, "__notes__", ())))
         return _missing(f"the run cannot be repeated ({problem})")
-    newer = _NEWER_EVENTS if has_old_format(parse_toml(read_text(folder / "spec.toml"))) else ()
-    if (t_s := _first_difference_s(folder / "trace.jsonl", scratch / "trace.jsonl", newer)) < stopped_s:
+    t_s, newer = _compare(folder / "trace.jsonl", scratch / "trace.jsonl", stopped_s)
+    if t_s < stopped_s:
         return _missing(
             f"the run does not repeat exactly: the traces differ from {t_s:.3f} s on. Its spec.toml, "
             "its trace.jsonl, an input file or the version of Birdhouse has changed"
@@ -144,13 +148,27 @@ def _simulate(plan: Plan, window: Period, scratch: Path) -> float:
     return round(end_s, 6) if end_s < plan.duration_s else inf
 
 
-def _first_difference_s(stored: Path, repeated: Path, ignored: Collection[str]) -> float:
-    """inf if the traces are equal without the repetition's `ignored` events."""
-    decode = msgspec.json.Decoder(Record).decode
+def _compare(stored: Path, repeated: Path, end_s: float) -> tuple[float, bool]:
+    """When the traces first differ, or inf, and whether newer kinds of record were skipped until then.
+
+    A release adds facts as new events and leaves the others unchanged. So an event can be newer than the
+    stored run only if the first release lacked it and the stored trace has none. All others must be equal.
+    Nothing is skipped from `end_s` on, where a repetition that was stopped early has its closing records.
+    """
+    decode, skipped = msgspec.json.Decoder(Record).decode, False
+
+    @cache
+    def compared() -> frozenset[str]:
+        return _FIRST_EVENTS.union(record["event"] for record in read_written(stored))
+
     with stored.open("rb") as a, repeated.open("rb") as b:
-        kept = (line for line in b if not ignored or decode(line)["event"] not in ignored)
-        for lines in zip_longest(a, kept, fillvalue=b""):
-            if lines[0] != lines[1]:
-                whole = (line for line in lines if line.endswith(b"}\n"))
-                return min((decode(line)["t"] for line in whole), default=0.0)
-    return inf
+        expected = a.readline()
+        for line in chain(b, [b""]):
+            if line == expected:
+                expected = a.readline()
+            elif line and decode(line)["t"] < end_s and decode(line)["event"] not in compared():
+                skipped = True
+            else:
+                whole = (each for each in (expected, line) if each.endswith(b"}\n"))
+                return min((decode(each)["t"] for each in whole), default=0.0), skipped
+    return inf, skipped

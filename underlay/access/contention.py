@@ -344,6 +344,7 @@ class ContendedChannel(ChannelBase):
         for attempt in range(retries + 1):
             random = partial(draw, self._key, station.name, packet.number, fragment, attempt)
             if not (yield from self._backoff.wait(station.name, self._events.now, attempt, random)):
+                missing = missing if attempt else dict.fromkeys(missing, COLLIDED)
                 break
             frame = self._frame(station, packet, frame_bytes)
             if csma and retries:

@@ -5,19 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from functools import partial
 from operator import add
-
-import msgspec
+from typing import Any
 
 from underlay.access.contention import ContendedChannel
 from underlay.access.gateways import Copies, Gateways, copies_of
+from underlay.access.station import Decided
 from underlay.event_queue import Call, EventQueue
 from underlay.faults import Crash, Degrade, FrameFault, OneWayCut, Recharge, Restart
 from underlay.faults.frames import FaultyHops
 from underlay.faults.state import Change, NetworkState
 from underlay.faults.verb import Pair
-from underlay.link import CUT, LOST
+from underlay.link import ASLEEP, CUT, LOST
+from underlay.messages import Message
 from underlay.network import Network
 from underlay.routes import Router, Transmissions, hop_weight
+from underlay.simulation.drops import Carrier, DropRecorder
 from underlay.simulation.media import Antenna, Hop, LinkHop, Media
 from underlay.transceiver import Ends, Transceiver, Transceivers
 
@@ -28,7 +30,7 @@ INTERFACE_MTU_BYTES = 1500
 IP_HEADER_BYTES = 20
 
 
-class Packet(msgspec.Struct):
+class Packet(Carrier):
     """An IP packet for `machine`. `call(a, b)` runs when it arrives."""
 
     machine: Machine
@@ -36,9 +38,15 @@ class Packet(msgspec.Struct):
     data: bool
     call: Call
     a: object
-    b: object
+    b: Any
+    """With `data`: the message, or the stream that sent the segment `a`."""
     copies: Copies | None = None
     """Set once several LoRaWAN gateways have received it."""
+
+    def contents(self) -> tuple[Sequence[Message], str, bool]:
+        if isinstance(self.b, Message):
+            return (self.b,), self.machine.name, False
+        return self.b.messages_in(self.a) if self.data else (), self.machine.name, True
 
 
 class Machine:
@@ -84,9 +92,7 @@ class Machine:
             return self.relay(Packet(target, size_bytes, data, call, a, b), TTL)
         sizes = fragment_sizes(size_bytes)
         whole = _Reassembly(len(sizes), call, a, b)
-        routed = [
-            self.send_packet(target, size, data, whole.arrived, n, None) for n, size in enumerate(sizes)
-        ]
+        routed = [self.send_packet(target, size, data, whole.arrived, n, b) for n, size in enumerate(sizes)]
         return all(routed)
 
     def relay(self, packet: Packet, ttl: int) -> bool:
@@ -98,23 +104,28 @@ class Machine:
             return True
         step = self.next_step(packet.machine)
         if step is None:
+            self._ip_layer.drops.at_device(self.name, "no-route", packet)
             return False
         hop, following = step
         ends = self._ends.get(hop)
-        if ends is not None and is_silent(hop, ends):
+        if ends is not None and self._ip_layer.drop_if_asleep(hop, ends, packet, None):
             return True
         if hop.gateways and ttl and self._ip_layer.take_lorawan(hop.gateways, hop, packet, ttl - 1):
             return True
         arrival_s = LOST if hop.open else CUT
         if not hop.open:
-            hop.count_cut()
+            self._ip_layer.drops.cut(hop, packet, None)
             if ends is not None and ends.sender.sends_unheard:
                 arrival_s = hop.send_unheard(self._events.now, packet.size_bytes, packet.data)
         elif ttl and hop.contended:
-            decided = partial(self._ip_layer.on_decided, [(hop, following.relay)], packet, ttl - 1)
+            decided = self._ip_layer.await_decision([(hop, following.relay)], packet, ttl - 1)
             hop.contended.send(self.name, hop.target, packet.size_bytes, packet.data, decided)
         elif ttl:
             arrival_s = hop.arrival_of(self._events.now, packet.size_bytes, packet.data)
+            if arrival_s < 0.0 and packet.data:
+                self._ip_layer.drops.on_hop(hop, arrival_s, packet, None)
+        else:
+            self._ip_layer.drops.at_device(self.name, "no-route", packet)
         if ends is not None:
             ends.sender.on_sent(packet.size_bytes, arrival_s)
         if arrival_s < 0.0 or not hop.open:
@@ -139,7 +150,10 @@ class Machine:
 class IpLayer:
     """All machines, the media between them, and the routes."""
 
-    def __init__(self, network: Network, seed: int, events: EventQueue, state: NetworkState) -> None:
+    def __init__(
+        self, network: Network, seed: int, events: EventQueue, state: NetworkState, drops: DropRecorder
+    ) -> None:
+        self.drops = drops
         self.media = Media(network, seed, events)
         self.faulty = FaultyHops(seed)
         self._events = events
@@ -183,7 +197,7 @@ class IpLayer:
     def arrive(self, hop: Hop, arrivals_s: Sequence[float], call: Call, a: object, b: object) -> None:
         """Schedule `call(a, b)` for when the last of a packet's fragments has passed the hop's faults."""
         if (ends := self.ends.get(hop)) is not None:
-            call, a, b = Transceiver.receive, ends.receiver, partial(_deliver, hop, call, a, b)
+            call = partial(self._offer, hop, ends.receiver, call)
         faults = self.faulty.active.get((hop.source, hop.target))
         if faults is None:
             self._events.at(arrivals_s[-1], call, a, b, hop)
@@ -193,6 +207,33 @@ class IpLayer:
             last_s = max(map(add, arrivals_s, late_s))
             for _ in range(copies[0] if len(arrivals_s) == 1 else 1):  # Reassembly ignores duplicates.
                 self._events.at(last_s, call, a, b, hop)
+        else:
+            self.drops.on_hop(hop, CUT, a, b, "corrupted")
+
+    def drop_if_asleep(self, hop: Hop, ends: Ends, a: object, b: object) -> bool:
+        """Whether sleep keeps a packet off the air. A link exists only while both of its ends are awake."""
+        if ends.sender.asleep:
+            self.drops.at_device(hop.source, "asleep", a, b, hop.target)
+            return True
+        if ends.receiver.asleep and isinstance(hop, LinkHop):
+            self.drops.on_hop(hop, ASLEEP, a, b)
+            return True
+        return False
+
+    def _offer(self, hop: Hop, radio: Transceiver, call: Call, a: object, b: object) -> None:
+        """A packet has reached a radio that may be asleep, or take it later."""
+        token = self.drops.hold(hop, a, b)
+
+        def deliver(received: bool) -> None:
+            self.drops.release(token)
+            if not hop.open:
+                self.drops.cut(hop, a, b)
+            elif received:
+                call(a, b)
+            else:
+                self.drops.on_hop(hop, ASLEEP, a, b, "asleep" if self._state.powered(hop.target) else "down")
+
+        radio.receive(deliver)
 
     def broadcast(
         self,
@@ -209,34 +250,45 @@ class IpLayer:
             (hop, _Reassembly(len(sizes), call, a, b).arrived) for hop, call in hearers
         ]
         for n, size_bytes in enumerate(sizes):
-            receivers = (parts, n, None) if len(sizes) > 1 else (hearers, a, b)
-            channel.send(source, None, size_bytes, data, partial(self.on_decided, *receivers))
+            receivers = (parts, n, b) if len(sizes) > 1 else (hearers, a, b)
+            channel.send(source, None, size_bytes, data, self.await_decision(*receivers))
 
     def take_lorawan(self, gateways: Gateways, hop: Hop, packet: Packet, ttl: int) -> bool:
         """Send an uplink to all gateways, or drop a duplicate downlink. Returns False for other packets."""
         if not gateways.is_uplink(hop.source, hop.target):
             return hop.open and packet.copies is not None and not packet.copies.first_for(hop.target)
         hops = self.media.uplinks[gateways, hop.source]
+        deliver = self.await_decision(
+            [(each, self.machines[each.target].relay) for each in hops], packet, ttl
+        )
 
         def decided(fates: dict[str, float]) -> None:
             if (ends := self.ends.get(hop)) is not None:
                 ends.sender.on_sent(packet.size_bytes, max(fates.values()))
             packet.copies = copies_of(fates)
-            self.on_decided([(each, self.machines[each.target].relay) for each in hops], packet, ttl, fates)
+            deliver(fates)
 
         passes = {each.target: each.open for each in hops}
         gateways.send(hop.source, hop.target, passes, packet.size_bytes, packet.data, decided)
         return True
 
-    def on_decided(
-        self, hearers: list[tuple[Hop, Call]], a: object, b: object, fates: dict[str, float]
+    def await_decision(self, hearers: list[tuple[Hop, Call]], a: object, b: object) -> Decided:
+        """The callback that delivers a packet when its last transmission on a channel has ended."""
+        token = self.drops.hold(hearers[0][0], a, b) if hearers else -1
+        return partial(self._on_decided, token, hearers, a, b)
+
+    def _on_decided(
+        self, token: int, hearers: list[tuple[Hop, Call]], a: object, b: object, fates: dict[str, float]
     ) -> None:
-        """Deliver a packet whose last transmission on a contended channel has ended."""
+        self.drops.release(token)
+        missed = []
         for hop, call in hearers:
             if (arrival_s := fates[hop.target]) >= 0.0:
                 self.arrive(hop, (arrival_s,), call, a, b)
-            elif arrival_s == CUT:
-                hop.count_cut()
+            else:
+                missed.append((hop, arrival_s))
+        if missed:
+            self.drops.on_channel(missed, a, b)
 
     def hops_to(self, source: str, target: str) -> int:
         """The route's hop count, or 0 without a route."""
@@ -276,8 +328,8 @@ class IpLayer:
             channel.cut(closed, cut=True)
             channel.cut([pair for pair in opened if self._state.passes(*pair)], cut=False)
         if closed:
-            for hop in self._events.drop_packets({hop for pair in closed for hop in between(*pair)}):
-                hop.count_cut()
+            for packet in self._events.drop_packets({hop for pair in closed for hop in between(*pair)}):
+                self.drops.cut(*packet)
 
     def reroute(self, down: Sequence[str], cut: Sequence[Pair], moving: Transmissions | None = None) -> int:
         """Route around these devices and hops; return the number of discarded route entries."""
@@ -287,18 +339,6 @@ class IpLayer:
         for machine in self.machines.values():
             machine.clear_routes()
         return entries
-
-
-def is_silent(hop: Hop, ends: Ends) -> bool:
-    """Whether sleep keeps a packet off the air. A link exists only while both of its ends are awake."""
-    return ends.sender.asleep or (ends.receiver.asleep and isinstance(hop, LinkHop))
-
-
-def _deliver(hop: Hop, call: Call, a: object, b: object, received: bool) -> None:
-    if received and hop.open:
-        call(a, b)
-    elif not hop.open:
-        hop.count_cut()
 
 
 def fragment_sizes(size_bytes: int) -> list[int]:

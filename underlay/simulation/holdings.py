@@ -83,6 +83,9 @@ class HoldingsRecorder:
         if self._lacking and (ids := self._ids(contents)):
             endpoint.emit(ObservationsDropped(ids, reason, to=to))
 
+    def is_undelivered(self, data: bytes) -> bool:
+        return not self._lacking.keys().isdisjoint(self._find_cached(data[:_SEARCHED_BYTES_MAX]))
+
     def subscribers_except(self, devices: Iterable[str]) -> list[str]:
         """One device of each subscriber for which none of these devices stands."""
         left = self._everyone

@@ -265,6 +265,9 @@ class Incarnation:
         self.endpoint.emit(event)
         self.host.holdings.on_event(self.device, event)
 
+    def undelivered_test(self) -> Callable[[bytes], bool]:
+        return self.host.holdings.is_undelivered
+
     def subscribers_except(self, devices: Iterable[str]) -> list[str]:
         return self.host.holdings.subscribers_except(devices)
 

@@ -26,6 +26,8 @@ ArrivalOf = Callable[[float, int, bool], float]
 class Hop(Protocol):
     """One direction between two neighbouring devices."""
 
+    medium: str
+    """The name of its link or channel."""
     source: str
     target: str
     open: bool
@@ -36,6 +38,14 @@ class Hop(Protocol):
     """A channel that decides later. It takes the packets in place of `arrival_of`."""
     gateways: Gateways | None
     """Those of its channel, if that is LoRaWAN."""
+
+    @property
+    def duty_cycle_ratio(self) -> float: ...
+
+    def in_range(self, t_s: float) -> bool: ...
+
+    def uncounted_until_s(self) -> float:
+        """See `LinkModel.uncounted_until_s`."""
 
     def count_cut(self) -> None:
         """Count a packet dropped because the hop is closed."""
@@ -51,14 +61,15 @@ class LinkHop:
     """One direction of a point-to-point link. The model is created on first use, as many links stay idle."""
 
     __slots__ = (
-        "_duty", "_meter", "_seed", "_used", "arrival_of", "contended", "cut", "gateways", "link", "model",
-        "on_busy", "open", "planned", "source", "spec", "target",
+        "_duty", "_meter", "_seed", "_used", "arrival_of", "contended", "cut", "gateways", "link", "medium",
+        "model", "on_busy", "open", "planned", "source", "spec", "target",
     )  # fmt: skip
 
     def __init__(self, seed: int, link: Link, source: str, duty: DutyCycle, used: list[LinkHop]) -> None:
         self._used = used
         self._seed = seed
         self.link = link
+        self.medium = link.name
         self._duty = duty
         self.planned = self.spec = link.spec_from(source)
         self._meter = LinkMeter(link.name, source, link.other(source))
@@ -71,6 +82,16 @@ class LinkHop:
         self.model: LinkModel | None = None
         self.on_busy: OnBusy | None = None
         self.arrival_of: ArrivalOf = self._first_arrival
+
+    @property
+    def duty_cycle_ratio(self) -> float:
+        return self.spec.duty_cycle_ratio
+
+    def in_range(self, t_s: float) -> bool:
+        return True
+
+    def uncounted_until_s(self) -> float:
+        return self.model.uncounted_until_s() if self.model else 0.0
 
     def count_cut(self) -> None:
         self.cut += 1
@@ -109,8 +130,8 @@ class ChannelHop:
     """The hop from one sender to one hearer of a channel. A unicast occupies the whole channel."""
 
     __slots__ = (
-        "_channel", "_seed", "arrival_of", "contended", "cut", "gateways", "model", "open", "planned",
-        "source", "spec", "target",
+        "_channel", "_seed", "arrival_of", "contended", "cut", "gateways", "medium", "model", "open",
+        "planned", "source", "spec", "target",
     )  # fmt: skip
 
     def __init__(
@@ -118,6 +139,7 @@ class ChannelHop:
     ) -> None:
         self._seed = seed
         self._channel = channel
+        self.medium = channel.name
         self.planned = self.spec = channel.spec_between(source, target)
         self.model = model
         self.contended = model if isinstance(model, ContendedChannel) else None
@@ -128,6 +150,16 @@ class ChannelHop:
         self.arrival_of: ArrivalOf = self._unicast
         self.cut = 0
         model.add_hearer(source, target, hearer_rng(seed, channel, source, target))
+
+    @property
+    def duty_cycle_ratio(self) -> float:
+        return self.model.duty_cycle_ratio
+
+    def in_range(self, t_s: float) -> bool:
+        return self.model.in_range(self.source, self.target, t_s)
+
+    def uncounted_until_s(self) -> float:
+        return self.model.uncounted_until_s(self.source)
 
     def send_unheard(self, now_s: float, size_bytes: int, data: bool) -> float:
         if isinstance(self.model, ChannelModel):

@@ -16,7 +16,7 @@ import msgspec
 
 from underlay.event_queue import EventQueue
 from underlay.messages import Message
-from underlay.node import Address
+from underlay.node import Address, device_of
 from underlay.simulation.incarnation import Incarnation, Transport
 
 
@@ -63,7 +63,7 @@ class MessageFaults:
     def wrap(self, transport: Transport, source: Address, target: Address) -> Transport:
         """Wrap `transport` if any rule matches the addresses."""
         rules = [rule for rule in self._rules if rule.concerns(source, target)]
-        return _FaultyTransport(self, transport, rules) if rules else transport
+        return _FaultyTransport(self, transport, rules, device_of(target)) if rules else transport
 
 
 @dataclass(slots=True)
@@ -71,6 +71,7 @@ class _FaultyTransport:
     _faults: MessageFaults
     _transport: Transport
     _rules: Sequence[Rule]
+    _to: str
 
     def send(self, sender: Incarnation, message: Message) -> None:
         now_s = self._faults.events.now
@@ -80,6 +81,7 @@ class _FaultyTransport:
             return
         chance = self._faults.rng.random
         if chance() < rule.lost_ratio:
+            sender.host.drops.at_device(sender.device, "message-fault", None, message, self._to)
             return
         for _ in range(2 if chance() < rule.duplicated_ratio else 1):
             if chance() < rule.delayed_ratio:
@@ -90,3 +92,5 @@ class _FaultyTransport:
     def _send_late(self, sender: Incarnation, message: Message) -> None:
         if sender.alive:
             self._transport.send(sender, message)
+        else:
+            sender.host.drops.at_device(sender.device, "crash", None, message, self._to)

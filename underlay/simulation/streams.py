@@ -22,9 +22,11 @@ from math import inf
 
 import msgspec
 
+from underlay.drops import DropReason
 from underlay.event_queue import Call, EventQueue
 from underlay.messages import Message
 from underlay.node import Address, device_of
+from underlay.simulation.drops import DropRecorder
 from underlay.simulation.forwarding import Machine
 from underlay.simulation.tcp_receiver import Ranges, Receiver
 from underlay.simulation.tcp_sender import USER_TIMEOUT_S, Sender
@@ -63,7 +65,8 @@ class Segment(msgspec.Struct, gc=False):
 class Listeners:
     """The nodes that accept connections, and the machines they run on."""
 
-    def __init__(self, events: EventQueue, machines: Mapping[str, Machine]) -> None:
+    def __init__(self, events: EventQueue, machines: Mapping[str, Machine], drops: DropRecorder) -> None:
+        self.drops = drops
         self.events = events
         self.machines = machines
         self.by_address: dict[Address, Streams] = {}
@@ -163,7 +166,7 @@ class Streams:
         """Close and return all streams, without notifying their peers."""
         del self.listeners.by_address[self.address]
         for stream in self.ends:
-            stream.state = CLOSED
+            stream.discard("crash")
         return list(self.ends)
 
 
@@ -171,6 +174,7 @@ class Stream:
     """One end of a connection."""
 
     __slots__ = (
+        "_delivered",
         "_opened_s",
         "accepted",
         "events",
@@ -206,6 +210,8 @@ class Stream:
         self.sender = Sender(self.events, self.is_open, self.transmit, self.close, timeout_s)
         self.receiver = Receiver(self.events, self.sender.rtt, self.acknowledge, self.deliver)
         self._opened_s = self.events.now
+        self._delivered = 0
+        """Where the last message that this end passed to its node ends."""
         self.receiving_s = self.sending_s = -inf
         owner.ends[self] = None
 
@@ -260,7 +266,19 @@ class Stream:
         ack, sacks = self.receiver.acknowledge(end > seq)
         size_bytes = HEADER_BYTES + end - seq + (4 + 8 * len(sacks) if sacks else 0)
         segment = Segment(seq, end, ack, sacks, self.events.now, self.receiver.echo_s)
-        return self.here.send_packet(self.there, size_bytes, data, remote.on_segment, segment, None)
+        return self.here.send_packet(self.there, size_bytes, data, remote.on_segment, segment, self)
+
+    def messages_in(self, segment: Segment) -> list[Message]:
+        """The undelivered messages of which a segment from this end has a part."""
+        assert self.remote is not None, "it has sent a segment"
+        found, start = [], self.remote._delivered
+        for end, message in self.sender.outbox:
+            if start >= segment.end:
+                break
+            if end > segment.seq and message is not None:
+                found.append(message)
+            start = end
+        return found
 
     def on_segment(self, segment: Segment, _: object) -> None:
         if self.state == CLOSED:
@@ -282,7 +300,7 @@ class Stream:
         assert self.remote is not None, "what was received was sent"
         inbox = self.remote.sender.outbox
         while inbox and inbox[0][0] <= received:
-            message = inbox.popleft()[1]
+            self._delivered, message = inbox.popleft()
             if message is None:
                 self.owner.close_stale(self)
             else:
@@ -294,9 +312,16 @@ class Stream:
         if self.state != CLOSED:
             self.close()
 
+    def discard(self, reason: DropReason) -> None:
+        """Stop sending. Of the undelivered messages, only those already in flight can still arrive."""
+        if self.state != CLOSED:
+            self.state = CLOSED
+            for _, message in self.sender.outbox:
+                self.owner.listeners.drops.at_device(self.here.name, reason, None, message, self.there.name)
+
     def abandon(self) -> None:
         """Close the connection and notify only the peer."""
-        self.state = CLOSED
+        self.discard("stream-reset")
         self.owner.remove(self)
         self.send_rst()
 
@@ -308,7 +333,7 @@ class Stream:
     def close(self) -> None:
         """Close the connection and notify the local node, unless the stream was half open or replaced."""
         known = self.state != ACCEPTING and not self.replaced
-        self.state = CLOSED
+        self.discard("stream-reset")
         self.owner.remove(self)
         if known:
             self.events.soon(self.owner.peer_down, self.peer)

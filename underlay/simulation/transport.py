@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 from heapq import heappush
 
 from underlay.access.contention import ContendedChannel
@@ -16,7 +17,7 @@ from underlay.link import CUT, LOST
 from underlay.messages import Message
 from underlay.node import Address
 from underlay.radio.sleepers import Audience
-from underlay.simulation.forwarding import INTERFACE_MTU_BYTES, IpLayer, Machine, fragment_sizes, is_silent
+from underlay.simulation.forwarding import INTERFACE_MTU_BYTES, IpLayer, Machine, fragment_sizes
 from underlay.simulation.incarnation import Endpoint, Incarnation, Transport
 from underlay.simulation.media import Antenna, Hop
 
@@ -46,6 +47,8 @@ class Transports:
         self.faulty = carrier.faulty.active
         self.arrive = carrier.arrive
         self.broadcast = carrier.broadcast
+        self.drops = carrier.drops
+        self.drop_if_asleep = carrier.drop_if_asleep
         self.ends = carrier.ends
         self.transceivers = carrier.transceivers
         self._ip_layer = carrier
@@ -77,7 +80,7 @@ class Transports:
         ):
             transport = OneHopTransport(self, peer, [(step[0], target.receive)], [])
         else:
-            receive = _discard if target is None else target.receive
+            receive = partial(self._reject, device) if target is None else target.receive
             hops = self._ip_layer.hops_to(here.name, there.name)
             transport = RoutedTransport(self, peer, here, there, receive, hops)
         return transport if self._wrap is None else self._wrap(transport, source.address, peer)
@@ -96,6 +99,10 @@ class Transports:
             known = (message, size_bytes, message.carries_payload, message.transport == "stream")
             measured[key] = known
         return known
+
+    def _reject(self, device: str, sender: Address, message: Message) -> None:
+        """Drop a datagram for a node that the device does not have."""
+        self.drops.at_device(device, "rejected", sender, message, device)
 
     def _broadcast(self, source: Endpoint, name: str) -> Transport:
         """A transport to all neighbours, with one copy for each link and each channel."""
@@ -124,6 +131,8 @@ class LocalTransport:
     def send(self, sender: Incarnation, message: Message) -> None:
         if self._target.live is not None:
             self._events.soon(self._target.live.receive_local, sender.endpoint.seen_as, message)
+        else:
+            sender.host.drops.at_device(sender.device, "down", None, message)
 
 
 @dataclass(slots=True)
@@ -173,8 +182,10 @@ class OneHopTransport:
                 arrival_s = hop.arrival_of(now_s, packet_bytes, data)
                 if arrival_s >= 0.0:
                     heappush(heap, (arrival_s, next(sequence), receive, address, message, hop))
+                elif data:
+                    self._transports.drops.on_hop(hop, arrival_s, address, message)
             else:
-                hop.count_cut()
+                self._transports.drops.cut(hop, address, message)
 
     def _send_fragments(self, sender: Address, message: Message, packet_bytes: int, data: bool) -> None:
         """Handle fragments, channels, transceivers and frame faults. A datagram needs all its fragments."""
@@ -182,7 +193,7 @@ class OneHopTransport:
         sizes = fragment_sizes(packet_bytes)
         for hop, receive in self._pairs:
             ends = transports.ends.get(hop)
-            if ends is not None and is_silent(hop, ends):
+            if ends is not None and transports.drop_if_asleep(hop, ends, sender, message):
                 continue
             arrivals_s = [CUT]
             if hop.open:  # `arrival_of` replaces itself at its first call, so look it up each time.
@@ -192,29 +203,45 @@ class OneHopTransport:
             if ends is not None:
                 ends.sender.on_sent(packet_bytes, max(arrivals_s))
             if not hop.open:
-                hop.count_cut()
+                transports.drops.cut(hop, sender, message)
             elif min(arrivals_s) >= 0.0:
                 transports.arrive(hop, arrivals_s, receive, sender, message)
+            else:
+                transports.drops.on_hop(hop, min(arrivals_s), sender, message)
         for antenna, audience in self._broadcasts:
             if radio := transports.transceivers.find(antenna.source, antenna.name):
                 if radio.asleep:
+                    transports.drops.at_device(antenna.source, "asleep", sender, message)
                     continue
                 radio.on_sent(packet_bytes, LOST)
-            model, source, hearers = antenna.model, antenna.source, audience.awake()
-            if isinstance(model, ContendedChannel):
-                transports.broadcast(model, source, hearers, sizes, data, sender, message)
-                continue
-            heard = _take_turn(model, source, [hop for hop, _ in hearers], now_s, sizes, data)
-            for (hop, receive), arrival_s in zip(hearers, heard, strict=True):
-                if not hop.open:
-                    hop.count_cut()
-                elif arrival_s >= 0.0:
-                    transports.arrive(hop, [arrival_s] * len(sizes), receive, sender, message)
+            self._broadcast(antenna, audience.awake(), sizes, sender, message)
+
+    def _broadcast(
+        self,
+        antenna: Antenna,
+        hearers: list[tuple[Hop, Receive]],
+        sizes: list[int],
+        sender: Address,
+        message: Message,
+    ) -> None:
+        transports, model, data = self._transports, antenna.model, message.carries_payload
+        if isinstance(model, ContendedChannel):
+            transports.broadcast(model, antenna.source, hearers, sizes, data, sender, message)
+            return
+        heard = _take_turn(model, antenna.source, [hop for hop, _ in hearers], self._events.now, sizes, data)
+        missed = []
+        for (hop, receive), arrival_s in zip(hearers, heard, strict=True):
+            if hop.open and arrival_s >= 0.0:
+                transports.arrive(hop, [arrival_s] * len(sizes), receive, sender, message)
+            else:
+                missed.append((hop, arrival_s if hop.open else CUT))
+        if missed:
+            transports.drops.on_channel(missed, sender, message)
 
 
 @dataclass(slots=True)
 class RoutedTransport:
-    """Sends over several hops or a contended channel. A datagram without a route is dropped silently."""
+    """Sends over several hops or a contended channel."""
 
     _transports: Transports
     _peer: Address
@@ -251,4 +278,4 @@ def _take_turn(
 
 
 def _discard(_: object, __: object) -> None:
-    """Drop a packet that arrives for a node that does not exist."""
+    """Ignore a broadcast at a device that does not have the node."""

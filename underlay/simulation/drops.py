@@ -1,0 +1,147 @@
+"""Records the observations in whatever the simulation drops, and those in transit when it ends.
+
+A message is searched for observations only then, so that one which arrives costs nothing.
+
+Whatever is under way is a pending `call(a, b)`. Either `b` is the message, or `a` is a `Carrier`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from itertools import count
+
+import msgspec
+
+from underlay.drop_log import Drop, DropLog, FindObservations, reason_of
+from underlay.drops import DropReason, ObservationsInTransit, WaitingFor
+from underlay.event_queue import EventQueue
+from underlay.faults.state import NetworkState
+from underlay.link import CUT, LOST, QUEUE_FULL
+from underlay.messages import Message
+from underlay.simulation.media import Hop
+from underlay.trace import TraceWriter
+
+_SEARCHED_MAX = 64
+_encode = msgspec.msgpack.Encoder().encode
+
+
+class Carrier(msgspec.Struct):
+    """A packet that carries messages or parts of them."""
+
+    def contents(self) -> tuple[Sequence[Message], str, bool]:
+        """The messages, the device that they are for, and whether TCP sends them again."""
+        raise NotImplementedError
+
+
+class DropRecorder:
+    """Records nothing without `find`."""
+
+    def __init__(
+        self, find: FindObservations | None, events: EventQueue, state: NetworkState, trace: TraceWriter
+    ) -> None:
+        self._find = find
+        self._events = events
+        self._state = state
+        self._trace = trace
+        self._log = DropLog(trace.write)
+        self._searched: dict[int, tuple[Message, tuple[str, ...]]] = {}
+        """By the message's identity. One message is often dropped in many fragments or at many hearers."""
+        self._tokens = count()
+        self._held: dict[int, tuple[Hop, object, object]] = {}
+        self._in_transit: dict[tuple[str, WaitingFor, str, str, str], dict[str, None]] = {}
+
+    def at_device(self, device: str, reason: DropReason, a: object, b: object = None, to: str = "") -> None:
+        ids, to, resent = self._contents(a, b, to)
+        if ids:
+            self._log.add(self._events.now, (device, ids, reason, "", "", to, resent))
+
+    def on_hop(self, hop: Hop, fate: float, a: object, b: object, reason: DropReason | None = None) -> None:
+        """The hop dropped a packet. Without a `reason`, the negative `fate` gives it."""
+        ids, to, resent = self._contents(a, b, hop.target)
+        if not ids:
+            return
+        now_s = self._events.now
+        start_s = max(now_s, hop.uncounted_until_s()) if fate == LOST else now_s
+        drop = hop.source, ids, reason or self._reason(hop, fate, start_s), hop.target, hop.medium, to, resent
+        if start_s > now_s:  # It is not lost while it waits for the duty cycle, which can outlast the run.
+            self._events.at(start_s, self._on_started, self.hold(hop, a, b), drop)
+        else:
+            self._log.add(now_s, drop)
+
+    def cut(self, hop: Hop, a: object, b: object) -> None:
+        """Count and record a packet on a closed hop."""
+        hop.count_cut()
+        self.on_hop(hop, CUT, a, b)
+
+    def on_channel(self, missed: Sequence[tuple[Hop, float]], a: object, b: object) -> None:
+        """The hearers of one transmission that missed it, with their fates. Counts those that are cut."""
+        refused = [hop for hop, fate in missed if fate == QUEUE_FULL]
+        if len(refused) > 1:  # The queue dropped one packet, and not one for each hearer.
+            ids, to, resent = self._contents(a, b, "")
+            hop = refused[0]
+            reason = reason_of(QUEUE_FULL, hop.duty_cycle_ratio)
+            if ids:
+                self._log.add(self._events.now, (hop.source, ids, reason, "", hop.medium, to, resent))
+        for hop, fate in missed:
+            if fate == CUT:
+                self.cut(hop, a, b)
+            elif fate != QUEUE_FULL or len(refused) == 1:
+                self.on_hop(hop, fate, a, b)
+
+    def hold(self, hop: Hop, a: object, b: object) -> int:
+        """Note a packet that waits for a hop outside the event queue. Returns a token for `release`."""
+        token = next(self._tokens)
+        self._held[token] = hop, a, b
+        return token
+
+    def release(self, token: int) -> None:
+        self._held.pop(token, None)
+
+    def finish(self, waiting: Iterable[tuple[str, WaitingFor, object, str]]) -> None:
+        """Write the last records. `waiting` is what `Host.waiting` yields."""
+        now_s = self._events.now
+        self._log.flush(now_s)
+        for device, waiting_for, message, to in waiting:
+            self._note((device, waiting_for, "", "", to), self._contents(None, message, to)[0])
+        for hop, a, b in (*self._events.packets(), *self._held.values()):
+            ids, to, _ = self._contents(a, b, hop.target)
+            waiting_for = "duty-cycle" if hop.duty_cycle_ratio < 1.0 else "link"
+            self._note((hop.source, waiting_for, hop.target, hop.medium, to), ids)
+        for place, found in self._in_transit.items():
+            self._trace.write(now_s, ObservationsInTransit(tuple(found), *place[1:]), place[0])
+
+    def _note(self, place: tuple[str, WaitingFor, str, str, str], ids: tuple[str, ...]) -> None:
+        if ids:
+            self._in_transit.setdefault(place, {}).update(dict.fromkeys(ids))
+
+    def _on_started(self, token: int, drop: Drop) -> None:
+        self.release(token)
+        self._log.add(self._events.now, drop)
+
+    def _reason(self, hop: Hop, fate: float, t_s: float) -> DropReason:
+        if fate == LOST:
+            return "loss" if hop.in_range(t_s) else "out-of-range"
+        if fate == CUT and not self._state.powered(hop.source):
+            return "crash"
+        if fate == CUT and not self._state.powered(hop.target):
+            return "down"
+        return reason_of(fate, hop.duty_cycle_ratio)
+
+    def _contents(self, a: object, b: object, to: str) -> tuple[tuple[str, ...], str, bool]:
+        if isinstance(b, Message):
+            return self._ids(b), to, False
+        if self._find is None or not isinstance(a, Carrier):
+            return (), to, False
+        messages, to, resent = a.contents()
+        return sum(map(self._ids, messages), ()), to, resent
+
+    def _ids(self, message: Message) -> tuple[str, ...]:
+        if self._find is None or not message.carries_payload:
+            return ()
+        key = id(message)  # set order: a key of a cache that holds the object; nothing is ordered by it
+        known = self._searched.get(key)
+        if known is None:
+            if len(self._searched) >= _SEARCHED_MAX:
+                self._searched.clear()
+            known = self._searched[key] = message, self._find(_encode(message))
+        return known[1]
