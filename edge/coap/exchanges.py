@@ -7,10 +7,12 @@ A `Window` limits the unacknowledged messages to each peer, and later ones wait 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import chain
 
 from edge.coap.messages import Tuning
-from edge.coap.packets import EmptyPacket, Packet, ResponsePacket
+from edge.coap.packets import EmptyPacket, Packet, PostPacket, ResponsePacket
 from edge.coap.server import ResponseCache
 from edge.coap.window import Window
 from underlay.node import Address, Context
@@ -54,6 +56,13 @@ class MessageLayer:
     def backlog(self, peer: Address) -> int:
         """Number of messages queued behind the unacknowledged ones to `peer`."""
         return len(self._backlog.get(peer, ()))
+
+    def unacknowledged_payloads(self) -> Iterator[bytes]:
+        for exchange in chain(self._active.values(), *self._backlog.values()):
+            if isinstance(exchange.packet, ResponsePacket):
+                yield exchange.packet.representation.payload
+            elif isinstance(exchange.packet, PostPacket):
+                yield exchange.packet.payload
 
     def supersede(self, peer: Address, token: int) -> None:
         """Drop queued responses with this token, because a newer one replaces them (RFC 7641 §4.5)."""

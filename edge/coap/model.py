@@ -10,7 +10,7 @@ top of `exchanges`. Where the RFCs leave a choice, it follows aiocoap:
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 
 import msgspec
 
@@ -55,6 +55,7 @@ from edge.coap.requests import Incoming, Outgoing, block_of, post_packet
 from edge.coap.resumption import InterruptedDownloads
 from edge.coap.server import Server, is_newer
 from edge.coap.uploads import SIZE_EXPONENT_MAX, Bounds, Part
+from underlay.holdings import Holder, Holding
 from underlay.messages import Message
 from underlay.node import Address, Context, Node, Timer, address, device_of
 
@@ -63,7 +64,7 @@ EMPTY_ACK_DELAY_S = 0.1
 _BUSY = Representation(SERVICE_UNAVAILABLE, max_age_s=BUSY_S)
 
 
-class ModelEndpoint(Node):
+class ModelEndpoint(Node, Holder):
     """A device's CoAP client and server. The arguments are those of `Server`."""
 
     protocol = COAP
@@ -125,6 +126,10 @@ class ModelEndpoint(Node):
     def in_flight(self) -> int:
         """Number of active requests and observations, as client and as server."""
         return len(self._by_token) + len(self._by_client)
+
+    def in_memory(self) -> Iterator[Holding]:
+        """A message is retransmitted even after the log has evicted its observation."""
+        yield Holding(self._layer.unacknowledged_payloads())
 
     # -- client
 

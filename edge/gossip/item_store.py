@@ -11,7 +11,7 @@ immutable, and nodes in one process share the equal ones. No result depends on t
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
 from functools import lru_cache
 from itertools import chain, filterfalse, islice
@@ -121,7 +121,8 @@ class ItemStore:
         self.bytes = 0
         self.evicted = 0
         self.dropped: dict[ItemId, Item] = {}
-        """The evicted items. The node records and removes them."""
+        """The evicted items whose first chunk `needs_record`. The node records and removes them."""
+        self.needs_record: Callable[[bytes], bool] | None = None
         self.hash = 0
         """Hash of all item ids ever completed."""
         self.items: dict[ItemId, Item] = {}
@@ -275,7 +276,9 @@ class ItemStore:
     def _evict(self) -> None:
         while self.bytes > self._bytes_max and len(self.items) > 1:
             key = self._order.popleft()
-            item = self.dropped[key] = self.items.pop(key)
+            item = self.items.pop(key)
+            if self.needs_record and self.needs_record(item.chunks[0] or b""):
+                self.dropped[key] = item
             self.bytes -= item.size_bytes
             self.evicted += 1
             before = self._summaries.get(key.stream)

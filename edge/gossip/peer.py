@@ -39,7 +39,7 @@ from edge.gossip.messages import (
 )
 from edge.observation import Observation, Observed
 from edge.sink import Busy, Kept, report_unreadable
-from underlay.holdings import Holder, Holding, record_drop
+from underlay.holdings import Holder, Holding, record_drop, undelivered_test
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, device_of
 from underlay.trace import Malformed
@@ -61,6 +61,7 @@ class GossipPeer(Checking, Holder):
 
     def on_start(self, ctx: Context) -> None:
         super().on_start(ctx)
+        self.item_store.needs_record = undelivered_test(ctx)
         for held in self._custody.restore(ctx.store) if self.config.sleepers else ():
             item = self._introduce(ctx, *held, hops=1)  # Digests spread those that others lack.
             if self.config.subscriber:
@@ -188,7 +189,7 @@ class GossipPeer(Checking, Holder):
                 self._on_redundant(ctx, peer, key)
             return
         whole = self.item_store.add(key, gossip.chunk, gossip.count, gossip.data, now)
-        if self.item_store.dropped:
+        if self.item_store.evicted:
             self._trace_evictions(ctx)
         if gossip.count == 1:
             self._on_first_copy(ctx, peer, gossip.eager)

@@ -62,6 +62,7 @@ class Connect(Local, frozen=True, array_like=True, tag=1):
 class Publish(Local, frozen=True, array_like=True, tag=2):
     """Publish on an open connection. `Published` with the same token follows the QoS handshake."""
 
+    carries_payload = True
     token: int
     topic: str
     payload: bytes

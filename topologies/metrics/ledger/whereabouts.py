@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 from edge.mqtt.packets import BROKER
 from topologies.metrics.ledger.flows import Case
-from topologies.metrics.ledger.ways import Ways
-from topologies.metrics.records.copies import Drop, Held, HeldState
+from topologies.metrics.ledger.ways import Host, Leg, Ways
+from topologies.metrics.records.copies import Drop, HeldState
 from topologies.metrics.trace_data import TraceData
 from topologies.spec.graph import hops_from
 from underlay.trace import NODES
@@ -42,7 +42,7 @@ class Whereabouts:
 
     def __init__(self, trace: TraceData, ways: Ways) -> None:
         self._trace = trace
-        self._suspects = ways.suspects
+        self._ways = ways
         manifest = trace.manifest
         edges = [(link.a, link.b) for link in manifest.links]
         self._hops_to = cache(lambda target: hops_from(edges, target, ways.reachability.leaves))
@@ -57,20 +57,17 @@ class Whereabouts:
         trace = self._trace
         if case.id not in trace.made:  # its device is still paused
             return Location(case.source, waiting_for="processor")
-        if case.id in trace.dead_letters and case.receiver == trace.manifest.sink:
-            device, t_s = trace.last_arrival.get(case.id, (case.receiver, case.made_s))
-            return Location(device, Drop(t_s, device, "rejected", detail=trace.dead_letters[case.id]))
         drops = [each for each in self.drops(case.id, targets) if not each.resent]
-        refusals = {each.device: each for each in drops if each.reason == "buffer-full" and not each.to}
-        if all(target in refusals for target in targets):  # A subscriber does not ask for it again.
-            return Location(targets[0], refusals[targets[0]])
+        refusals = {each.device: each for each in drops if each.detail == "queue-full"}
+        if case.id not in trace.sightings.tracks and all(target in refusals for target in targets):
+            return Location(targets[0], refusals[targets[0]])  # No built-in subscriber asks for it again.
         if not self._complete:
             return self._inferred(case, targets, drops)
-        if held := [each for each in trace.copies.held.get(case.id, ()) if self._can_reach(each, targets)]:
-            best = min(held, key=lambda each: (self._distance(each.device, targets), not each.link))
-            return Location(best.device, None, True, best.waiting_for, best.peer, best.link)
+        held = self._held(case, targets)
         if case.id in trace.sightings.tracks:
-            return self._furthest_loss(case, targets, drops)
+            return self._in_own_protocol(case, targets, drops, held)
+        if held:
+            return held
         return Location(drops[-1].device, drops[-1]) if drops else self._inferred(case, targets, drops)
 
     def drops(self, id_: str, targets: Targets) -> list[Drop]:
@@ -78,50 +75,78 @@ class Whereabouts:
         drops = (each for each in self._trace.copies.drops.get(id_, ()) if self._serves(each.to, targets))
         return sorted(drops, key=lambda each: (each.t_s, bool(each.node)))
 
-    def _furthest_loss(self, case: Case, targets: Targets, drops: list[Drop]) -> Location:
-        """For a user's protocol, which may flood, and may forget an observation without saying so.
+    def _held(self, case: Case, targets: Targets) -> Location | None:
+        """The copy nearest to the subscriber."""
+        held = [
+            each
+            for each in self._trace.copies.held.get(case.id, ())
+            if self._serves(each.to, targets) and not any(target in each.not_to for target in targets)
+            if self._passes_on(each.device, case, targets)
+        ]
+        best = min(held, key=lambda each: (self._distance(each.device, targets), not each.link), default=None)
+        return best and Location(best.device, None, True, best.waiting_for, best.peer, best.link)
 
-        The copy that got nearest to the subscriber counts. If no drop of it is recorded, it was not sent on.
+    def _in_own_protocol(
+        self, case: Case, targets: Targets, drops: list[Drop], held: Location | None
+    ) -> Location:
+        """A user's protocol may flood, may forget silently, and may keep copies that it never sends again.
+
+        So the copy that got nearest to the subscriber decides. If that is gone, a copy further back counts
+        only until later observations have overtaken it.
         """
-        reached_s = self._trace.sightings.tracks[case.id].reached_s
-        addressed = [each for each in drops if each.to in targets and each.to not in reached_s]
+        since_s, holder = self._nearest(case, targets)
+        loss = self._onward_drop(case, targets, drops) or Drop(since_s, holder, "not-sent-on")
+        if held:
+            behind = self._distance(held.device, targets) > self._distance(holder, targets)
+            if not (behind and held.waiting_for in ("memory", "stored") and self._overtaken(case, loss.t_s)):
+                return held
+        return Location(loss.device, loss, recorded=not held and loss.reason != "not-sent-on")
+
+    def _onward_drop(self, case: Case, targets: Targets, drops: list[Drop]) -> Drop | None:
+        """The last drop at or beyond the nearest device. Else the last on a detour from there."""
         since_s, holder = self._nearest(case, targets)
         hops = self._distance(holder, targets)
         onward = [
             each
             for each in drops
-            if each.t_s >= since_s
-            and (self._distance(each.to, targets) < hops if each.to else each.device == holder)
+            if (self._distance(each.to, targets) < hops if each.to else each.device == holder)
         ]
-        vain = [each for each in drops if (each.to or each.device) not in reached_s]
-        sent_on = holder in self._trace.sightings.tracks[case.id].held_s
-        if found := onward or addressed or (vain if sent_on else []):
-            return Location(found[-1].device, found[-1])
-        return Location(holder, Drop(since_s, holder, "not-sent-on"), recorded=False)
+        if not onward and holder in self._trace.sightings.tracks[case.id].held_s and holder not in targets:
+            onward = [each for each in drops if each.t_s >= since_s]
+        return onward[-1] if onward else None
 
     def _inferred(self, case: Case, targets: Targets, drops: list[Drop]) -> Location:
         """It is at the nearest device that is known to have had it.
 
-        It is lost if that device dropped it, or crashed without a durable copy, or if a later observation of
-        its source arrived more than a deadline before the run ended.
+        It is lost if that device dropped it, or crashed without a durable copy, or if it is overdue.
         """
-        trace, architecture = self._trace, self._trace.schedule.architecture
+        architecture = self._trace.schedule.architecture
         since_s, holder = self._nearest(case, targets)
         sent_once = architecture == "unconfirmed"
         if final := [each for each in drops if sent_once or (each.node and each.device == holder)]:
             return Location(final[-1].device, final[-1])
-        overtaken_s = case.flow.overtaken_s(case.made_s)
-        overtaken = overtaken_s + trace.manifest.deadline_s < trace.manifest.duration_s
+        overdue = self._overdue(case, targets)
         process = BROKER if architecture == "star" and holder != case.source else NODES
-        crash = self._suspects.memory_losses(holder, process).first_after(since_s)
-        if (
-            crash
-            and crash.start_s < overtaken_s
-            and not sent_once
-            and (overtaken or not self._durable(case, holder))
+        crash = None if sent_once else self._ways.suspects.memory_losses(holder, process).first_after(since_s)
+        if crash and (
+            crash.start_s < case.flow.overtaken_s(case.made_s) if overdue else not self._durable(case, holder)
         ):
             return Location(holder, Drop(crash.start_s, holder, "crash", node=process), recorded=False)
-        return Location(holder, Drop(since_s, holder, "unknown") if overtaken else None, recorded=False)
+        return Location(holder, Drop(since_s, holder, "unknown") if overdue else None, recorded=False)
+
+    def _overdue(self, case: Case, targets: Targets) -> bool:
+        """Caching and gossip fill gaps at any time. A single datagram waits only at a saturated resource."""
+        schedule = self._trace.schedule
+        if schedule.architecture == "unconfirmed" and case.source not in schedule.sleepers:
+            legs = tuple(Leg(Host(case.source), Host(target), answered=False) for target in targets)
+            if not self._ways.at(legs, case.made_s).limits:
+                return True
+        return schedule.architecture not in ("caching", "gossip") and self._overtaken(case, case.made_s)
+
+    def _overtaken(self, case: Case, t_s: float) -> bool:
+        """Whether an observation from after that time arrived more than a deadline before the end."""
+        manifest = self._trace.manifest
+        return case.flow.overtaken_s(t_s) + manifest.deadline_s < manifest.duration_s
 
     def _durable(self, case: Case, holder: str) -> bool:
         options = self._trace.schedule.options
@@ -130,15 +155,21 @@ class Whereabouts:
         return bool(options.get("durable_broker", case.source in self._trace.schedule.sleepers))
 
     def _nearest(self, case: Case, targets: Targets) -> tuple[float, str]:
-        """The device nearest to the subscriber that the observation reached, after the time when it did."""
+        """When the observation came nearest to the subscriber, and on which device."""
         sightings = self._trace.sightings
         reached = sightings.copies.get(case.id) or [(case.made_s, case.source)]
         if track := sightings.tracks.get(case.id):
-            reached = [(t_s, device) for device, t_s in track.reached_s.items()]
+            reached = [
+                (t_s, device)
+                for device, t_s in track.reached_s.items()
+                if self._passes_on(device, case, targets)
+            ] or reached
         return min(reached, key=lambda each: (self._distance(each[1], targets), -each[0]))
 
-    def _can_reach(self, held: Held, targets: Targets) -> bool:
-        return self._serves(held.to, targets) and not any(each in held.not_to for each in targets)
+    def _passes_on(self, device: str, case: Case, targets: Targets) -> bool:
+        """A user's protocol runs on leaves too, which do not send other devices' observations."""
+        is_leaf = device in self._ways.reachability.leaves and case.id in self._trace.sightings.tracks
+        return not is_leaf or device == case.source or device in targets
 
     def _serves(self, addressee: str, targets: Targets) -> bool:
         return addressee in targets or addressee not in self._dead_ends

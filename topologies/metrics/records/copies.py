@@ -34,7 +34,7 @@ class Drop(NamedTuple):
     node: str = ""
     """The node that dropped it; empty for the network."""
     detail: str = ""
-    """The node's own words, for `discarded` and `rejected`."""
+    """The reason in a `discarded` record."""
 
 
 class Held(NamedTuple):
