@@ -32,15 +32,22 @@ from underlay.trace import Record, read_written
 _WITHOUT = "The replay shows the stored trace, without messages."
 _UNCOUNTED_S = 2.0
 """On Mininet, the trace may not count the messages of a run's last moments."""
-_FIRST_EVENTS = frozenset((
-    "announcement-refused", "attempt-ended", "combined-rows", "dead-lettered", "delivered",
-    "destination-has", "discarded", "ether-lag", "fault-applied", "gave-way", "generated", "job-ended",
-    "job-rows", "job-submitted", "left-office", "link-usage", "malformed", "messages-sent", "name-found",
-    "name-lost", "node-started", "origin-served", "process-ended", "read-back", "routed-elsewhere",
-    "routes-changed", "run-ended", "run-started", "served", "session-changed", "slow-handler", "spool-full",
-    "stored", "took-office", "torn-write", "view-began", "views-lost", "worker-lost",
+_RELEASED_EVENTS = frozenset((
+    "access-usage", "acknowledged", "announcement-refused", "associated", "attempt-ended", "audit-began",
+    "audit-ended", "audited", "change-committed", "claimed", "client-answered", "client-called",
+    "combined-rows", "copied", "damage-found", "dead-lettered", "delivered", "destination-has",
+    "device-usage", "discarded", "ether-lag", "evicted", "expired", "fault-applied", "fault-triggered",
+    "found-stored", "gave-way", "generated", "group-settled", "handled", "hops-weighed", "input-read",
+    "input-waiting", "job-ended", "job-rows", "job-submitted", "keys-read", "leaving", "left-office",
+    "link-usage", "logged", "malformed", "messages-sent", "mqtt-limits", "name-found", "name-lost",
+    "node-started", "not-combined", "origin-served", "output-ignored", "overheard", "paced",
+    "process-ended", "read-back", "replica-admitted", "replica-applied", "replica-holds",
+    "routed-elsewhere", "routes-changed", "run-ended", "run-started", "sent-opaque", "served",
+    "session-changed", "slots-arrived", "slow-handler", "spool-full", "spooled", "store-called",
+    "store-returned", "stored", "timed-out", "took-office", "torn-write", "tuned", "view-began",
+    "view-synced", "views-lost", "worker-lost",
 ))  # fmt: skip
-"""The events that every release writes. A new event is never added here."""
+"""The events of release 0.2.0. A new event is never added here."""
 
 
 class Recording(NamedTuple):
@@ -152,14 +159,14 @@ def _compare(stored: Path, repeated: Path, end_s: float) -> tuple[float, bool]:
     """When the traces first differ, or inf, and whether newer kinds of record were skipped until then.
 
     A release adds facts as new events and leaves the others unchanged. So an event can be newer than the
-    stored run only if the first release lacked it and the stored trace has none. All others must be equal.
+    stored run only if release 0.2.0 lacked it and the stored trace has none. All others must be equal.
     Nothing is skipped from `end_s` on, where a repetition that was stopped early has its closing records.
     """
     decode, skipped = msgspec.json.Decoder(Record).decode, False
 
     @cache
     def compared() -> frozenset[str]:
-        return _FIRST_EVENTS.union(record["event"] for record in read_written(stored))
+        return _RELEASED_EVENTS.union(record["event"] for record in read_written(stored))
 
     with stored.open("rb") as a, repeated.open("rb") as b:
         expected = a.readline()

@@ -27,7 +27,11 @@ def remove_lines(path, pattern):
 
 @pytest.mark.parametrize(
     ("old", "absent", "repeats"),
-    [(True, "radio-", True), (False, "radio-", False), (True, "radio-|device-usage", False)],
+    [
+        (True, "radio-|drops-|observations-", True),
+        (False, "drops-|observations-", True),
+        (True, "radio-|device-usage", False),
+    ],
 )
 def test_only_records_newer_than_the_run_may_be_absent(old, absent, repeats, tmp_path):
     (tmp_path / "cellular.toml").write_text(CELLULAR)
@@ -36,3 +40,11 @@ def test_only_records_newer_than_the_run_may_be_absent(old, absent, repeats, tmp
     if old:
         remove_lines(run.folder / "spec.toml", "ignore = ")
     assert ("no-messages" not in [each.code for each in birdhouse.replay(run).diagnostics]) == repeats
+
+
+def test_a_newer_event_that_the_run_has_must_be_equal(tmp_path):
+    (tmp_path / "lossy.toml").write_text(CELLULAR.replace("loss_ratio = 0", "loss_ratio = 1"))
+    run = birdhouse.run(tmp_path / "lossy.toml", fabric="simulation", report=False, out=tmp_path / "run")
+    assert "no-messages" not in [each.code for each in birdhouse.replay(run).diagnostics]
+    remove_lines(run.folder / "trace.jsonl", '.*"observations-dropped".*"cam1:2"')
+    assert "no-messages" in [each.code for each in birdhouse.replay(run).diagnostics]

@@ -16,6 +16,7 @@ from typing import Self, TypeVar, TypeVarTuple, cast
 
 import msgspec
 
+from underlay.drop_log import FindObservations
 from underlay.emulation.ether.hops import FrameClass, Media, Port
 from underlay.emulation.ether.messages import Answer, Failed, FrameOutcome, Totals
 from underlay.emulation.ether.process import EtherProcess, become_ether
@@ -126,6 +127,10 @@ class Ether:
     def capture(self, folder: Path) -> None:
         """Write every frame from now on to `folder`, a file for each link and channel."""
         self._ask(EtherProcess.capture, folder)
+
+    def record_drops(self, find: FindObservations, addresses: Mapping[str, str]) -> None:
+        """Record the dropped observations from `start` on. `addresses` has each device's IPv4 address."""
+        self._ask(EtherProcess.record_drops, find, addresses)
 
     def stop(self) -> Totals:
         """Finish the trace and the captures, end the process and return the final counters."""

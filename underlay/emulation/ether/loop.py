@@ -30,13 +30,15 @@ from itertools import count
 from math import inf
 from typing import Any
 
+from underlay.drops import DropReason
+from underlay.emulation.ether.drops import FrameDrops
 from underlay.emulation.ether.duplicates import Duplicates
 from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Hop, LinkHop, Outcome, Tap
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagHistogram
 from underlay.event_queue import EventQueue
 from underlay.kernel.dilation import factor, monotonic
 from underlay.kernel.timerfd import Timer
-from underlay.link import CUT
+from underlay.link import ASLEEP, CUT
 from underlay.transceiver import Transceiver
 
 BURST_FRAMES = 32
@@ -71,6 +73,7 @@ class EtherLoop:
         self._alarm_s = inf
         self.origin_s = monotonic()
         self.observer: Observer | None = None
+        self.drops: FrameDrops | None = None
         self.lag = LagHistogram()
         self._taps = {tap.fd: tap for tap in taps}
         self._frame_class = frame_class
@@ -160,6 +163,7 @@ class EtherLoop:
                 if hop.is_cut:
                     hop.cut += 1
                     due_s = CUT
+                    self._record(frame, ((hop, CUT),))
                 else:
                     data = frame_class is not None and frame_class(memoryview(frame)[ETHERNET_BYTES:])
                     due_s = arrival_of(now_s - origin_s, len(frame) - ETHERNET_BYTES, data)
@@ -171,6 +175,7 @@ class EtherLoop:
                             self._schedule(due_s, hop, frame, now_s - earliest_s)
                     else:
                         hop.dropped += 1
+                        self._record(frame, ((hop, due_s),))
                 if observer is not None:
                     observer(tap, frame, now_s, ((hop, due_s),))
         except BlockingIOError:
@@ -202,8 +207,14 @@ class EtherLoop:
         for hop, due_s in scheduled:
             if due_s >= 0.0:
                 self._schedule(due_s, hop, hop.addressed(frame), waited_s)
+        if missed := [each for each in outcomes if each[1] < 0.0]:
+            self._record(frame, missed)
         if self.observer is not None:
             self.observer(tap, frame, read_s, scheduled)
+
+    def _record(self, frame: bytes, missed: Sequence[Outcome], reason: DropReason | None = None) -> None:
+        if self.drops is not None:
+            self.drops.add(monotonic() - self.origin_s, frame, missed, reason)
 
     def set_alarm(self) -> None:
         """Make sure that the loop wakes for the agenda's next call."""
@@ -221,6 +232,7 @@ class EtherLoop:
         """Schedule a frame under the hop's frame faults. A duplicate counts as one more offered frame."""
         copies, late_s, flip_at = (1, 0.0, None) if hop.faults is None else hop.faults.draw()
         if flip_at is not None:
+            self._record(frame, ((hop, CUT),), "corrupted")
             frame = _corrupted(frame, flip_at)
         hop.offered += copies - 1
         for _ in range(copies):
@@ -237,8 +249,10 @@ class EtherLoop:
             heappush(self._heap, (self.origin_s + self._agenda.now, self._number(), hop, frame, waited_s))
         elif hop.is_cut:
             hop.cut_late += 1
+            self._record(frame, ((hop, CUT),))
         else:
             hop.dropped += 1
+            self._record(frame, ((hop, ASLEEP),))
 
     def _deliver(self) -> None:
         """Write every frame that is due, and run every action."""
@@ -253,6 +267,7 @@ class EtherLoop:
                 now_s = clock()
             elif hop.is_cut:
                 hop.cut_late += 1
+                self._record(frame, ((hop, CUT),))
             elif copied and not self._duplicates.first_at(frame, hop.target):
                 hop.dropped += 1
             else:

@@ -17,6 +17,8 @@ from time import process_time
 
 import msgspec
 
+from underlay.drop_log import FindObservations
+from underlay.emulation.ether.drops import FrameDrops
 from underlay.emulation.ether.hops import ETHERNET_BYTES, FrameClass, Media, Outcome, Tap
 from underlay.emulation.ether.lag import EtherLag
 from underlay.emulation.ether.loop import EtherLoop
@@ -80,6 +82,7 @@ class EtherProcess:
         self._loop.on_readable(control.fileno(), self._on_command)
         self._capture: FrameCapture | None = None
         self._probes: list[FrameOutcome] | None = None
+        self._search: tuple[FindObservations, Mapping[str, str]] | None = None
         self._t0_s: float | None = None
         self._started_cpu_s = self._reported_cpu_s = process_time()
         self._started_s = self._reported_s = monotonic()
@@ -129,8 +132,13 @@ class EtherProcess:
         self._capture = FrameCapture(folder, self._media)
         self._set_observer()
 
+    def record_drops(self, find: FindObservations, addresses: Mapping[str, str]) -> None:
+        self._search = find, addresses
+
     def stop(self) -> Totals:
         self._loop.stop()
+        if self._loop.drops is not None:
+            self._loop.drops.log.flush(monotonic() - self._loop.origin_s)
         for _ in self._records():
             pass
         self._trace.flush()
@@ -165,6 +173,10 @@ class EtherProcess:
     def _begin(self, t0_s: float) -> None:
         self._loop.origin_s = self._t0_s = t0_s
         self._media.restart()
+        if self._search is not None:
+            self._loop.drops = FrameDrops(
+                *self._search, self._media, self._write, lambda t_s, call: self._loop.at(t0_s + t_s, call)
+            )
         self._loop.lag.clear()
         self._started_cpu_s = self._reported_cpu_s = process_time()
         self._started_s = self._reported_s = monotonic()

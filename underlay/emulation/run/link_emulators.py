@@ -13,7 +13,7 @@ from underlay.emulation.netem import qdisc
 from underlay.emulation.netem.emulator import Netem, NetemLink, check_supported, missing_waits
 from underlay.emulation.run.doctor import require_netem
 from underlay.emulation.run.layout import Layout
-from underlay.emulation.run.network_builder import kernel_counters, ports, probe_points
+from underlay.emulation.run.network_builder import addresses, kernel_counters, ports, probe_points
 from underlay.emulation.verify import netem_verification, verification
 from underlay.emulation.verify.verification import LinkVerification, RunVerification
 from underlay.errors import InputError
@@ -96,7 +96,7 @@ class EtherEmulator(Ether):
 
     @classmethod
     def attach(cls, plan: Plan, network: Network, reactor: Reactor, layout: Layout) -> Self:
-        return cls.fork(
+        ether = cls.fork(
             plan.network,
             ports(network),
             plan.seed,
@@ -105,6 +105,9 @@ class EtherEmulator(Ether):
             usage_interval_s=plan.usage_interval_s,
             frame_class=plan.frame_class,
         )
+        if plan.find_observations and layout.shard_bytes_max is None:
+            ether.record_drops(plan.find_observations, addresses(plan.network))
+        return ether
 
     @property
     def pids(self) -> tuple[int, ...]:
