@@ -19,6 +19,7 @@ import msgspec
 import numpy as np
 
 from topologies.metrics.age import AgeWindows
+from topologies.metrics.chart_windows import ChartWindow, windows_at_faults
 from topologies.metrics.delivery import Pairs
 from topologies.metrics.ledger.totals import Fates
 from topologies.metrics.outages import SIMULTANEOUS_S, Outage
@@ -82,6 +83,8 @@ class DeliverySeries(msgspec.Struct, frozen=True):
     expected: tuple[int, ...]
     on_time: tuple[int, ...]
     late: tuple[int, ...]
+    at_faults: tuple[ChartWindow, ...] = ()
+    """The same pairs in windows that do not span a fault's start or end. Empty if those above serve."""
 
 
 def effects(
@@ -114,7 +117,7 @@ def _without_foreign_dip(effect: OutageEffect, blamed: Sequence[Outage]) -> Outa
     return msgspec.structs.replace(effect, recovery=Recovery("cannot tell", None))
 
 
-def delivery_series(pairs: Pairs, start_s: float, end_s: float) -> DeliverySeries:
+def delivery_series(pairs: Pairs, start_s: float, end_s: float, outages: Sequence[Outage]) -> DeliverySeries:
     """Delivery by the time of observation, in windows of whole seconds that hold about ten pairs or more."""
     per_s = pairs.expected / (end_s - start_s)
     step_s = float(max(1, ceil((end_s - start_s) / SERIES_WINDOWS_MAX), ceil(10 / per_s) if per_s else 1))
@@ -127,6 +130,7 @@ def delivery_series(pairs: Pairs, start_s: float, end_s: float) -> DeliverySerie
         expected=tuple(window.expected for window in windows),
         on_time=tuple(on_time),
         late=tuple(all_ - timely for all_, timely in zip(arrived, on_time, strict=True)),
+        at_faults=windows_at_faults(pairs, list(_starts(start_s, end_s, step_s)), end_s, outages),
     )
 
 

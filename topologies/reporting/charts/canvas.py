@@ -11,6 +11,7 @@ from html import escape
 from typing import TYPE_CHECKING, Any
 
 from topologies.reporting.charts.images import svg_element
+from topologies.reporting.charts.lanes import separate
 from topologies.reporting.charts.palette import GRID, MUTED, PAPER, Palette
 from topologies.reporting.charts.ticks import Units, log_labels
 from topologies.statistics.estimates import Estimate
@@ -19,6 +20,8 @@ if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.axis import Axis
     from matplotlib.figure import Figure
+    from matplotlib.lines import Line2D
+    from numpy.typing import ArrayLike
 
 TEXT_PX = 12.0
 SMALL_PX = 11.0
@@ -78,6 +81,7 @@ class Canvas:
         )
         self._end_letters = round((right - _LABEL_GAP_PX) / LETTER_PX)
         self._end_labels: list[tuple[float, str, str]] = []
+        self._lines: list[Line2D] = []
         self._style_axes()
 
     def percent_axis(self, top: float = 1.02) -> None:
@@ -103,6 +107,10 @@ class Canvas:
         """Name a line beside the right edge. `svg` places the names, when the range of y is final."""
         self._end_labels.append((y, text, colour))
 
+    def line(self, xs: ArrayLike, ys: ArrayLike, **style: Any) -> None:
+        """Draw a series. If it coincides with others, they are drawn side by side."""
+        self._lines += self.axes.plot(xs, ys, **style)
+
     def band(
         self, name: str, curve: Curve, palette: Palette, *, opacity: float = 0.09, dots: bool = True
     ) -> None:
@@ -111,7 +119,7 @@ class Canvas:
         lows, means, highs = zip(*((curve[x].low, curve[x].mean, curve[x].high) for x in xs), strict=True)
         self.axes.fill_between(xs, lows, highs, color=colour, alpha=opacity, linewidth=0)
         style: dict[str, Any] = {"marker": marker, "markeredgecolor": PAPER, "clip_on": False} if dots else {}
-        self.axes.plot(xs, means, color=colour, linewidth=2.2 if dots else 1.8, linestyle=linestyle, **style)
+        self.line(xs, means, color=colour, linewidth=2.2 if dots else 1.8, linestyle=linestyle, **style)
         self.label_end(means[-1], name, colour)
 
     def segments(self, ends: Sequence[Segment], colour: str, **style: Any) -> None:
@@ -124,6 +132,7 @@ class Canvas:
 
     def svg(self, name: str, about: str, palette: Palette) -> str:
         """Render an `<svg>` element. `name` must be unique in the page; `about` is for screen readers."""
+        separate(self.axes, self._lines)
         self._write_end_labels()
         # To place a title or a label, even an empty one, matplotlib measures all tick labels once more.
         self.axes.set_title("", y=1)

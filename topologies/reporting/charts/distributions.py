@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from math import inf
 from statistics import fmean
 from typing import TYPE_CHECKING
 
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
 Floats = NDArray[np.float64]
 
 ROWS_MAX = 36
+_RINGS_MAX = 3
 
 
 def latency(summaries: Sequence[Summary], palette: Palette) -> str:
@@ -44,7 +46,7 @@ def latency(summaries: Sequence[Summary], palette: Palette) -> str:
         drawn = grid <= last_s
         final, pattern = mean[-1], palette.pattern(name)
         xs, ys = np.append(grid[drawn], last_s), np.append(mean[drawn], final)
-        axes.plot(xs, ys, color=palette[name], linewidth=2.2, linestyle=pattern.linestyle)
+        canvas.line(xs, ys, color=palette[name], linewidth=2.2, linestyle=pattern.linestyle)
         axes.plot([last_s, high], [final, final], color=palette[name], linewidth=1, linestyle=(0, (1, 2.5)))
         axes.plot([last_s], [final], pattern.marker, color=palette[name], markersize=5, clip_on=False)
         canvas.label_end(float(final), f"{name} {percent(float(final))}", palette[name])
@@ -85,9 +87,12 @@ def tradeoff(summaries: Sequence[Summary], palette: Palette, *, against: str) ->
             means[name] = fmean(xs, weights), fmean(ys, weights)
             highest = max(highest, *xs)
     axes.set_xlim(0, highest * 1.25 or 1)
-    for name, (x, y) in means.items():
+    places = list(means.values())
+    for n, (name, (x, y)) in enumerate(means.items()):
         marker = palette.pattern(name).marker
-        axes.plot([x], [y], marker, color=palette[name], markersize=11, clip_on=False, zorder=4)
+        covering = sum(np.allclose((x, y), later, rtol=0.01) for later in places[n + 1 :])
+        size = 11 + 5 * min(covering, _RINGS_MAX)  # a covered dot shows as a ring
+        axes.plot([x], [y], marker, color=palette[name], markersize=size, clip_on=False, zorder=4)
     axes.locator_params(nbins=6, steps=[1, 2, 5, 10])
     if against == "latency":
         latencies = [y for _, y in means.values() if y > 0]
@@ -139,11 +144,14 @@ def energy(summaries: Sequence[Summary], palette: Palette) -> str:
 
 
 def write_latency(summaries: Sequence[Summary], palette: Palette) -> str:
-    """The median and the 99th percentile of each architecture. One that is infinite in any run has no dot."""
+    """The median and the 99th percentile of each architecture. It is infinite if it is so in any run."""
     values = {}
     for name, runs in architectures(summaries).items():
-        by_run = {"median": [run.tier.p50_s for run in runs], "p99": [run.tier.p99_s for run in runs]}
-        values[name] = {row: fmean(s or 0 for s in each) for row, each in by_run.items() if None not in each}
+        tiers = [run.tier for run in runs if run.tier.given]
+        by_run = {"median": [tier.p50_s for tier in tiers], "p99": [tier.p99_s for tier in tiers]}
+        values[name] = {
+            row: fmean(inf if s is None else s for s in each) for row, each in by_run.items() if each
+        }
     canvas = _dots(values, ["median", "p99"], palette, SECONDS, row_px=80)
     return canvas.svg("writes", "Latency of writes", palette)
 
@@ -184,7 +192,10 @@ def _dots(
     left_px = max([74.0, *(10 + 6.8 * len(label) for label in labels)])
     canvas = Canvas(480, 58 + row_px * len(names), left=left_px, right=30, top=26, bottom=12)
     axes = canvas.axes
-    highest = max((value for row in values.values() for value in row.values()), default=1.0) or 1.0
+    amounts = [value for row in values.values() for value in row.values()]
+    highest = max((value for value in amounts if value < inf), default=1.0) or 1.0
+    infinity = 1.25 * highest
+    values = {key: {name: min(x, infinity) for name, x in row.items()} for key, row in values.items()}
     rows = range(len(names))
     there = ([row[name] for row in values.values() if name in row] or [0.0] for name in names)
     canvas.segments([((min(xs), y), (max(xs), y)) for y, xs in enumerate(there)], GRID, linewidth=3, zorder=1)
@@ -212,6 +223,9 @@ def _dots(
     axes.grid(axis="x", color=GRID, linewidth=1)
     axes.locator_params(axis="x", nbins=5)
     axes.xaxis.set_major_formatter(lambda value, _: tick_text(value, units))
+    if inf in amounts:
+        ticks = [tick for tick in axes.get_xticks() if tick <= highest * 1.06]
+        axes.set_xticks([*ticks, infinity], [*(tick_text(tick, units) for tick in ticks), "∞"])
     return canvas
 
 

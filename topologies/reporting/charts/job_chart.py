@@ -21,12 +21,14 @@ from topologies.job_results import JobResult, file_name
 from topologies.reporting.charts.canvas import spread_out
 from topologies.reporting.charts.images import fallback_fonts, save
 from topologies.reporting.charts.job_layout import Layout, Row, is_number, time_s
+from topologies.reporting.charts.lanes import separate
 from topologies.reporting.charts.palette import GRID, INK, MUTED, SERIES_COLOURS
 from underlay.data.times import zone_of
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
     from matplotlib.figure import Figure
+    from matplotlib.lines import Line2D
 
 LINES_MAX = len(SERIES_COLOURS)
 """Further lines are drawn in grey."""
@@ -177,7 +179,7 @@ def _lines(
     axes: Axes, series: Mapping[str, list[Point]], columns: Sequence[str], column: int, window_s: float
 ) -> list[str]:
     """Draw a line per key. Returns notes for the title."""
-    ends = []
+    ends, coloured = [], []
     notes = [f"{len(series) - LINES_MAX} more in grey"] if len(series) > LINES_MAX else []
     counted = window_s and "n" in columns and columns[column] != "n"
     ranged = {"min", "max"} <= set(columns) and columns[column] in ("mean", "median", "p50")
@@ -194,8 +196,9 @@ def _lines(
         if sum(map(isnan, measured)) > sum(map(isnan, values)):
             axes.plot(times, values, color=colour, linewidth=1.2, linestyle=":")
             notes.append("dotted: filled")
-        _line(axes, times, measured, colour)
+        line = _line(axes, times, measured, colour)
         if colour != GRID and key:
+            coloured.append(line)
             ends.append((next(filter(isfinite, reversed(values))), _short(key), colour))
         if ranged and len(series) == 1:
             low, high = (_numbers(points, columns.index(name)) for name in ("min", "max"))
@@ -204,15 +207,16 @@ def _lines(
     axes.grid(axis="y", color=GRID, linewidth=0.8)
     axes.ticklabel_format(axis="y", useOffset=False, scilimits=(-5, 9))
     axes.margins(x=0.02)
+    separate(axes, coloured)
     return notes
 
 
-def _line(axes: Axes, times: list[float], values: list[float], colour: str) -> None:
+def _line(axes: Axes, times: list[float], values: list[float], colour: str) -> Line2D:
     """A short line marks all its points. A long one marks those between two gaps, which it would not show."""
     around = [nan, *values, nan]
     marked = [len(values) < 40 or (isnan(around[at]) and isnan(around[at + 2])) for at in range(len(values))]
     zorder = 1 if colour == GRID else 3
-    axes.plot(times, values, "o-", color=colour, linewidth=1.8, markevery=marked, markersize=3, zorder=zorder)
+    return axes.plot(times, values, "o-", color=colour, lw=1.8, markevery=marked, ms=3, zorder=zorder)[0]
 
 
 def _time_axis(axes: Axes, name: str, zone: tzinfo) -> None:

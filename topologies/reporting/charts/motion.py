@@ -87,7 +87,7 @@ def _signal(ways: list[Way], duration_s: float, colours: dict[str, str]) -> Canv
     for way in ways:
         steps = len(way.margins_db) - 1
         times_s = [duration_s * n / steps for n in range(steps + 1)]
-        canvas.axes.plot(times_s, way.margins_db, color=colours[way.device], linewidth=1.8)
+        canvas.line(times_s, way.margins_db, color=colours[way.device], linewidth=1.8)
         canvas.label_end(way.margins_db[-1], way.device, colours[way.device])
     canvas.axes.plot((0, duration_s), (0, 0), "--", color=MUTED, linewidth=1)
     canvas.axes.set(xlim=(0, duration_s), xlabel="time", ylabel="dB above the sensitivity")

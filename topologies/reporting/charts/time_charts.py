@@ -53,21 +53,23 @@ def age(summaries: Sequence[Summary], palette: Palette, width_px: float = PAGE_P
 
 def delivery(summaries: Sequence[Summary], palette: Palette, width_px: float = PAGE_PX) -> dict[str, str]:
     """Share delivered within the deadline, by the time of observation."""
-
-    def series(summary: Summary) -> Series:
-        windows = summary.series
-        times = windows.start_s + windows.step_s * np.arange(len(windows.expected), dtype=np.float64)
-        expected = np.array(windows.expected, dtype=np.float64)
-        on_time = np.array(windows.on_time, dtype=np.float64)
-        ratios = np.divide(on_time, expected, out=np.full_like(expected, np.nan), where=expected > 0)
-        return times, ratios
-
     found = {}
     for frame, canvas in _frames(summaries, width_px):
-        _lines(canvas, summaries, series, palette, step=True)
+        _lines(canvas, summaries, on_time_series, palette, step=True)
         canvas.percent_axis(top=1.04)
         found[frame] = canvas.svg(f"delivery-{frame}", "Delivery within the deadline over time", palette)
     return found
+
+
+def on_time_series(summary: Summary) -> Series:
+    """The start of each window and its on-time rate, which is nan if nothing was generated in it."""
+    regular = summary.series
+    windows = [(each.start_s, each.expected, each.on_time) for each in regular.at_faults] or [
+        (regular.start_s + n * regular.step_s, expected, on_time)
+        for n, (expected, on_time) in enumerate(zip(regular.expected, regular.on_time, strict=True))
+    ]
+    ratios = [on_time / expected if expected else np.nan for _, expected, on_time in windows]
+    return np.array([start_s for start_s, _, _ in windows]), np.array(ratios)
 
 
 def throughput(summaries: Sequence[Summary], palette: Palette) -> dict[str, str]:
@@ -77,6 +79,10 @@ def throughput(summaries: Sequence[Summary], palette: Palette) -> dict[str, str]
         assert summary.clients is not None
         windows = summary.clients.series
         times = windows.start_s + windows.step_s * np.arange(len(windows.values), dtype=np.float64)
+        for fault_s in sorted((each.start_s for each in summary.outages), reverse=True):
+            # A window across a fault's start shows the fault's effect, so it is drawn from that moment.
+            if 0 < (n := int((fault_s - windows.start_s) // windows.step_s)) < len(times):
+                times[n] = fault_s
         return times, np.array(windows.values, dtype=np.float64)
 
     changes = {(each.at_s, each.label) for run in summaries if run.changes for each in run.changes.each}
@@ -126,7 +132,9 @@ def write_waits(summaries: Sequence[Summary], palette: Palette, width_px: float 
             axes.plot(xs, ys, pattern.marker, color=colour, markersize=7, clip_on=False)
             if medians_s := [height(run.tier.p50_s) for run in runs if run.tier.given]:
                 median_s = never_s if never_s in medians_s else fmean(medians_s)
-                axes.plot((first_s, last_s), (median_s, median_s), color=colour, linestyle=pattern.linestyle)
+                canvas.line(
+                    (first_s, last_s), (median_s, median_s), color=colour, linestyle=pattern.linestyle
+                )
                 canvas.label_end(median_s, name, colour)
         canvas.log_axis(axes.yaxis, low_s, never_s * 0.3, SECONDS, infinity=infinity)
         found[frame] = canvas.svg(f"waits-{frame}", "Longest wait of a write in each storage fault", palette)
@@ -216,11 +224,11 @@ def _lines(
             continue
         if step:
             # The last window is drawn to its end.
-            times = np.append(times, runs[0].run.stop_s)
+            times = np.append(times, max(times[-1], runs[0].run.stop_s))
             values = np.hstack([values, values[:, -1:]])
         range_band(canvas.axes, times, values, palette[name], step=step)
         mean = _mean(values)
-        canvas.axes.plot(
+        canvas.line(
             times, mean, color=palette[name], linewidth=2.2, linestyle=palette.pattern(name).linestyle,
             drawstyle="steps-post" if step else "default", solid_joinstyle="round",
         )  # fmt: skip
@@ -229,9 +237,10 @@ def _lines(
 
 
 def _aligned(runs: Sequence[Series]) -> Series:
-    """Values of several runs over the same times, shape (runs, times)."""
-    length = min(len(times) for times, _ in runs)
-    return runs[0][0][:length], np.array([values[:length] for _, values in runs])
+    """The values of several runs at the times of any, shape (runs, times). A value lasts until the next."""
+    common = np.unique(np.concatenate([times for times, _ in runs]))
+    held = [np.append(np.nan, values)[np.searchsorted(times, common, "right")] for times, values in runs]
+    return common, np.array(held)
 
 
 def _mean(values: Floats) -> Floats:

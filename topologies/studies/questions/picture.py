@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from math import ceil, isfinite
+from math import ceil
 from pathlib import Path
 from textwrap import fill
 from typing import Any
@@ -14,7 +14,9 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch
 
 from topologies.reporting.answer.contenders import Criterion
+from topologies.reporting.charts.bars import Bar, draw_bars
 from topologies.reporting.charts.images import save
+from topologies.reporting.charts.lanes import separate
 from topologies.reporting.charts.palette import GRID, MUTED, SERIES_COLOURS
 from topologies.reporting.charts.site_map import KEY, draw_site
 from topologies.reporting.site import Site
@@ -26,7 +28,7 @@ _BAR_INCHES = 0.17
 _MAP_WIDTH_PX, _MAP_HEIGHT_PX, _CAPTION_PX, _KEY_PX = 470, 260, 70, 46
 
 Curve = tuple[Sequence[float], Sequence[float]]
-"""Times, and the values at them."""
+"""The middles of equal windows, and their values."""
 
 
 def draw_cases(title: str, cases: Cases, figures: Sequence[Criterion], target: Path, *, ranks: bool) -> None:
@@ -53,8 +55,9 @@ def draw_over_time(title: str, noun: str, curves: Mapping[str, Curve], target: P
         drawing = Figure(figsize=(9, 3.8), layout="constrained")
         axes = drawing.subplots()
         for colour, (times_s, values) in zip(SERIES_COLOURS, curves.values(), strict=False):
-            axes.plot(times_s, values, color=colour, linewidth=2)
+            axes.plot(times_s, values, color=colour, linewidth=2, drawstyle="steps-mid")
         axes.set(xlabel="time (s)", ylabel=noun, ylim=(0, None))
+        separate(axes, axes.get_lines())
         axes.grid(axis="y", color=GRID)
         axes.spines[["top", "right"]].set_visible(False)
         _finish(drawing, title, list(curves), target)
@@ -79,23 +82,14 @@ def draw_sites(sites: Mapping[str, Site], target: Path) -> None:
 
 
 def _bars(axes: Axes, cases: Cases, figure: Criterion) -> None:
-    """Bars start at zero and carry their values, so the panel needs no axis."""
-    longest = 0.0
+    bars, spacing = [], 1 / (max(map(len, cases.values())) + 1)
     for row, choices in enumerate(cases.values()):
-        thickness = 1 / (len(choices) + 1)
-        for n, (choice, colour) in enumerate(zip(choices, SERIES_COLOURS, strict=False)):
-            y, mean, end = row + (n + 1) * thickness - 0.5, choice.mean(figure), 0.0
-            if mean is not None and isfinite(mean) and (estimate := choice.estimate(figure)):
-                axes.barh(y, mean, 0.9 * thickness, color=colour)
-                end = max(estimate.high, 0.0)
-                if estimate.low < estimate.high:
-                    axes.plot([estimate.low, estimate.high], [y, y], color="black", linewidth=1)
+        for n, (choice, colour) in enumerate(zip(choices, SERIES_COLOURS, strict=False), 1):
+            mean, estimate = choice.mean(figure), choice.estimate(figure)
             text = "not measured" if mean is None else figure.format(mean)
-            axes.annotate(text, (end, y), (4, 0), textcoords="offset points", va="center", fontsize=8.5)
-            longest = max(longest, end)
-    axes.set(xticks=[], xlim=(0, 1.3 * longest or 1))
-    axes.spines[["top", "right", "bottom"]].set_visible(False)
-    axes.tick_params(length=0)
+            interval = (estimate.low, estimate.high) if estimate else None
+            bars.append(Bar(row + n * spacing - 0.5, mean, text, colour, interval))
+    draw_bars(axes, bars, 0.9 * spacing, share=figure.share)
 
 
 def _finish(drawing: Figure, title: str, names: Sequence[str], target: Path) -> None:
