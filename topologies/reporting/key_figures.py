@@ -25,7 +25,15 @@ from topologies.reporting.power import is_about_batteries
 from topologies.reporting.rows import PARTIAL, estimate_range
 
 KINDS_MAX = 4
+_NEVER = "never"
+"""A latency percentile that falls among the observations that did not arrive."""
 _OF_GENERATED = "on-time rate, of generated"
+_FAMILIES = (
+    ("on-time rate", _OF_GENERATED),
+    (Delivery.latency_p50_s.label, Delivery.latency_p99_s.label),
+    (Clients.client_success_ratio.label, Clients.client_availability.label),
+)
+"""Rows that measure nearly the same thing. Other rows are equal only by coincidence."""
 _FATES = (Delivery.late, Delivery.under_way, Delivery.lost_on_the_way, Delivery.no_path, Delivery.never_made)
 _INCIDENTS = (Delivery.dead_letters, Delivery.collisions, Delivery.queue_dropped, Delivery.reordered)
 _FLOW = (("goodput", flows.GOODPUT, 2), ("loss", flows.LOSS, 3), ("delay p50", flows.DELAY, 4))
@@ -67,7 +75,16 @@ class Entry(NamedTuple):
 
 
 def entries(contenders: Sequence[Contender], summaries: Sequence[Summary]) -> list[Entry]:
-    """The figures worth showing. Under `--kill`, all but the first are about the runs with most victims."""
+    """The figures worth showing. A row is left out if it repeats an earlier row of its family."""
+    found: dict[object, Entry] = {}
+    for n, entry in enumerate(_candidates(contenders, summaries)):
+        family = next((each for each in _FAMILIES if entry.label in each), n)
+        found.setdefault((family, *entry.cells), entry)
+    return list(found.values())
+
+
+def _candidates(contenders: Sequence[Contender], summaries: Sequence[Summary]) -> list[Entry]:
+    """Under `--kill`, all but the first are about the runs with most victims."""
     runs = [run for each in contenders for run in each.runs]
     if only_clients(runs):
         return [*_store(contenders, 0), *_flows(contenders, summaries), *_verdicts(contenders)]
@@ -88,8 +105,7 @@ def entries(contenders: Sequence[Contender], summaries: Sequence[Summary]) -> li
         found += _with_interval("on-time rate" if scheduled else _OF_GENERATED, contenders, delivery, 0)
         found += _kinds(contenders, delivery)
         if scheduled:
-            skipped = any(each.mean(figures.NEVER_MADE) for each in contenders)
-            found += _entry(_OF_GENERATED, contenders, figures.MADE, 1 if skipped else 4)
+            found += _entry(_OF_GENERATED, contenders, figures.MADE, 1)
     found += _entry("scheduled", contenders, compared(Delivery.scheduled), 4, judged=False)
     found += _counts(contenders, _FATES, 2)
     found += _entry(Delivery.latency_p50_s.label, contenders, figures.LATENCY, 2)
@@ -165,8 +181,8 @@ def _cell(contender: Contender, figure: Criterion) -> str:
     values = [value for _, value in contender.having(figure)]
     if (mean := contender.mean(figure)) is None:
         return "–"
-    if 0 < values.count(inf) < len(values):
-        return f"∞ in {values.count(inf)}/{len(values)}"
+    if mean == inf:
+        return _NEVER if min(values) == inf else f"{figure.format(min(values))} to {_NEVER}"
     return figure.format(mean) + (PARTIAL if len(values) < len(contender.runs) else "")
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
@@ -13,12 +13,11 @@ from topologies.comparison_index import FILE, CaseRecord, read_cases
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary, read_summary
 from topologies.metrics.survivability import tries_every_set
-from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.answer.contenders import Facts, RunRow
+from topologies.reporting.power import is_about_batteries
 
 if TYPE_CHECKING:
     from topologies.job_results import JobResult
-
-_REASONS = ("reason", "survivors_reason")
 
 
 class ShownRun(NamedTuple):
@@ -62,7 +61,9 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
         architecture, settings = (
             (case.architecture, case.settings) if case and one_comparison else (name.replace(", ", "/"), {})
         )
-        row = RunRow(architecture, settings, manifest.seed, manifest.weight, _row(manifest, summary), killed)
+        row = RunRow(
+            architecture, settings, manifest.seed, manifest.weight, summary.row, killed, facts=_facts(summary)
+        )
         kills = manifest.kills if killed is None else len(killed)
         runs.append(
             ShownRun(folder, msgspec.structs.replace(manifest, architecture=name, kills=kills), summary, row)
@@ -70,12 +71,19 @@ def shown_runs(folders: Sequence[Path], names: Sequence[str] = ()) -> list[Shown
     return _with_exactness(runs)
 
 
-def _row(manifest: Manifest, summary: Summary) -> dict[str, Any]:
-    """The ledger does not know the rules of a user's protocol."""
-    row = dict(summary.row)
-    if manifest.has_own_protocol:
-        row |= {key: f"{row[key]} (inferred from its messages)" for key in _REASONS if row.get(key)}
-    return row
+def _facts(summary: Summary) -> Facts:
+    ledger = summary.ledger
+    losses = [each for each in ledger.storage_reasons if each.fates.get("lost_in_storage")]
+    stuck = [each for each in ledger.reasons if each.cause == "not-back"]
+    return Facts(
+        brief=ledger.reasons[0].brief if ledger.reasons else "",
+        broken_brief=next((each.brief for each in (*losses, *stuck)), ""),
+        loss_reason=losses[0].text if losses else "",
+        empty_at_s=min(
+            (each.start_s for each in summary.outages if each.detail == "empty-battery"), default=None
+        ),
+        battery_life_s=summary.energy.lifetime_s if is_about_batteries([summary]) else None,
+    )
 
 
 def _victims(manifest: Manifest, summary: Summary, case: CaseRecord | None) -> tuple[str, ...] | None:

@@ -9,8 +9,10 @@ from random import Random
 import pytest
 
 from topologies.metrics.verdict import PROMISES
-from topologies.reporting.answer.contenders import STORAGE_LOST, Contender, RunRow
+from topologies.reporting.answer.contenders import STORAGE_LOST, Contender, Facts, RunRow
+from topologies.reporting.answer.decision import winner
 from topologies.reporting.answer.sentences import BROKEN_PROMISES, answer
+from topologies.reporting.key_figures import entries
 
 NAMES = ("alpha", "bravo", "charlie")
 
@@ -24,28 +26,20 @@ def run(name, share, *, seed=1, settings=None, weight=1.0, killed=None, exact=Fa
     return RunRow(name, settings or {}, seed, weight, row | changes, killed, exact)
 
 
-def test_the_winner_comes_first_with_its_price():
-    first, *rest = answer([run("star", 0.75), run("gossip", 1.0, bytes_per_delivered=5000.0)])
-    assert first == (
-        "Gossip delivered the most, 100 % of the scheduled observations within 6 s (star 75 %), "
-        "at 5.0 times the bytes per delivery of star."
-    )
-    assert rest[-1] == "Single run. Use --seeds 10 for confidence intervals."
-
-
 @pytest.mark.parametrize("others", [[], [run("flooding", 0.1)]])
 @pytest.mark.parametrize(
     ("lost", "in_storage", "expected"),
     [
-        (340, 0, "star had the lowest data loss, 0 % (unconfirmed 34 %)"),
-        (340, 500, "unconfirmed had the lowest data loss, 34 % (star 50 %)"),
-        (5, 0, "unconfirmed had the lowest median latency"),
+        (340, 0, ("star", "data loss")),
+        (340, 500, ("unconfirmed", "delivery")),
+        (5, 0, ("unconfirmed", "median latency")),
     ],
 )
 def test_clearly_more_data_loss_loses_a_tie(others, lost, in_storage, expected):
     star = run("star", 0.66, lost_on_the_way=0, tier_lost=in_storage)
     fast = run("unconfirmed", 0.66, lost_on_the_way=lost, tier_lost=0, latency_p50_s=0.001)
-    assert expected in " ".join(answer([fast, star, *others])).lower()
+    won = winner([fast, star, *others])
+    assert (*(rank.name for rank in won.leaders), won.criterion.noun) == expected
 
 
 def random_results(rng, seeds):
@@ -84,69 +78,25 @@ def test_swapping_results_swaps_the_names_in_the_answer(seed):
     assert "#" in texts.pop()
 
 
-def test_a_dead_network_does_not_read_as_perfect():
-    first, second = answer([run("star", 0.09, delivery_ratio=1.0, never_made=910, reason="cam1 was down")])
-    assert first.startswith("Star delivered 9.0 % of the scheduled observations")
-    assert "cam1 was down" in first
-    assert second.startswith("91.0 % of the observations were not generated")
-
-
-def test_a_kind_with_another_winner_is_in_the_first_sentence():
-    def kinds(photograph, motion):
-        return {"scheduled_ratio_of_photograph": photograph, "scheduled_ratio_of_motion": motion}
-
-    first, second, *_ = answer(
-        [run("star", 0.75, **kinds(0.78, 0.74)), run("caching", 0.98, **kinds(0.64, 1))]
-    )
-    assert first.startswith("Caching delivered the most")
-    assert first.endswith("for photograph data, star led.")
-    assert second == "For photograph data: star 78 %, caching 64 %."
-
-
 @pytest.mark.parametrize(
     ("key", "values", "words"),
     [
-        ("link_silence_max_s", (1.9, 0.05), "lowest handover gap, 50 ms (alpha 1.9 s)"),
-        ("latency_p50_s", (0.5, 0.05), "lowest median latency, 50 ms (alpha 500 ms)"),
-        ("bytes_per_delivered", (900.0, 300.0), "fewest bytes per delivery, 300 B (alpha 900 B)"),
-        ("tier_lost", (7, 0), "lowest loss of stored observations, 0 (alpha 7)"),
+        ("link_silence_max_s", (1.9, 0.05), "handover gap 50 ms against 1.9 s for alpha"),
+        ("latency_p50_s", (0.5, 0.05), "median latency 50 ms against 500 ms for alpha"),
+        ("bytes_per_delivered", (900.0, 300.0), "66 % less traffic than alpha"),
     ],
 )
 def test_when_delivery_ties_the_figure_that_differs_is_the_answer(key, values, words):
     first, *_ = answer([run(name, 1.0, **{key: value}) for name, value in zip(NAMES, values, strict=False)])
-    assert first.startswith(f"Bravo had the {words}")
-
-
-def test_a_key_that_changes_nothing_is_explained():
-    why = {"reason": "the sink was busy", "limit": "the processor of the sink, 100 %"}
-    text = answer([run("star", 0.74, settings={"storage.hosts": n}, **why) for n in (3, 6)])
-    assert text[0].startswith("storage.hosts did not change delivery")
-    assert text[0].endswith("main reason: the sink was busy.")
-    assert "the processor of the sink, 100 %" in text[1]
-
-
-def test_a_key_with_a_result_for_only_one_value_is_not_said_to_change_nothing():
-    shares = {("star", 1): 0.9, ("gossip", 1): 0.5, ("star", 600): None, ("gossip", 600): None}
-    rows = [run(name, share, settings={"sensor.0.period_s": at}) for (name, at), share in shares.items()]
-    assert "delivery cannot be compared by sensor.0.period_s" in " ".join(answer(rows)).lower()
-
-
-def test_a_key_whose_effects_cancel_in_the_mean_did_change_something():
-    shares = {(1, 1): 0.9, (1, 2): 0.5, (2, 1): 0.5, (2, 2): 0.9}
-    rows = [
-        run("star", share, settings={"x.a": a, "x.b": b, "x.c": c})
-        for (a, b), share in shares.items()
-        for c in (1, 2)
-    ]
-    assert [line for line in answer(rows) if "had little effect on" in line] == [
-        "x.c had little effect on delivery."
-    ]
+    assert first.startswith(f"Bravo wins: 100 % on time, with {words}")
 
 
 def test_a_winner_that_changes_with_a_setting_is_the_answer():
     shares = {("star", 0): 1.0, ("gossip", 0): 0.9, ("star", 0.3): 0.4, ("gossip", 0.3): 0.8}
     rows = [run(name, share, settings={"links.loss": loss}) for (name, loss), share in shares.items()]
-    assert answer(rows)[0] == "The winner changes with links.loss: star at loss=0; gossip at loss=0.3."
+    assert answer(rows)[0].startswith(
+        "The winner changes with links.loss: star at loss=0; gossip at loss=0.3."
+    )
 
 
 @pytest.mark.parametrize(
@@ -163,16 +113,14 @@ def test_seeds_are_compared_in_pairs(gains, words, hedged):
     rows += [run("bravo", levels[n] + gains[n], seed=n) for n in (3, 1, 0, 2)]
     text = answer(rows)
     assert words in " ".join(text)
-    assert ("not statistically significant" in text[0]) == hedged
+    assert ("No clear winner" in text[0]) == hedged
 
 
 def test_kill_compares_the_survivors_of_the_most_victims_by_weight():
     rows = [run("star", 1.0, seed=n, killed=()) for n in (1, 2)]
     rows += [run("star", 0.0, seed=1, killed=("hub",), weight=0.5, scheduled_ratio=0.2)]
     rows += [run("star", 1.0, seed=2, killed=("cam1",), weight=1.5, scheduled_ratio=0.8)]
-    assert answer(rows)[0].startswith(
-        "With one machine permanently down, star delivered 75 % of the survivors’"
-    )
+    assert answer(rows)[0].startswith("With 1 machine down, star delivered only 75 %")
 
 
 def test_networks_with_other_weights_are_not_equal_because_each_seed_is():
@@ -183,40 +131,6 @@ def test_networks_with_other_weights_are_not_equal_because_each_seed_is():
         for seed, weight in enumerate(weights[name])
     ]
     assert any("Large minus small is 12.5 points" in sentence for sentence in answer(rows))
-
-
-def test_a_reason_of_one_seed_among_many_is_not_the_main_reason():
-    rows = [run("star", 0.5, seed=n, reason=f"cam{n} was down") for n in range(3)]
-    assert "it differs between the runs" in answer(rows)[0]
-    alike = [each._replace(row=each.row | {"reason_group": "fault:crash"}) for each in rows]
-    assert answer(alike)[0].endswith("misses: cam2 was down (details vary between runs).")
-    assert (
-        "the hub was down"
-        in answer([*rows, *(run("star", 0, seed=n, reason="the hub was down") for n in (3, 4))])[0]
-    )
-
-
-def test_a_kind_that_fails_is_in_the_first_sentence_under_kill():
-    def killed(name, share, photographs):
-        kinds = {
-            "survivors_delivery_ratio_of_photograph": photographs,
-            "survivors_delivery_ratio_of_motion": share,
-        }
-        return run(name, share, killed=("cam1",), **kinds)
-
-    assert (
-        "for photograph data, star led" in answer([killed("star", 0.8, 0.8), killed("caching", 0.9, 0.0)])[0]
-    )
-
-
-def test_a_kind_that_fails_at_one_setting_is_in_the_first_sentence_of_a_sweep():
-    rows = [
-        run(name, 1.0, settings={"delay_ms": delay}, scheduled_ratio_of_motion=1.0,
-            scheduled_ratio_of_photograph=float((name, delay) != ("caching", 300)))
-        for name in ("star", "caching")
-        for delay in (1, 300)
-    ]  # fmt: skip
-    assert "for photograph data, star led or tied at every setting" in answer(rows)[0]
 
 
 def test_no_more_seeds_are_asked_for_than_there_are_sets_of_victims():
@@ -231,12 +145,12 @@ def test_no_more_seeds_are_asked_for_than_there_are_sets_of_victims():
 def test_a_kind_that_the_winner_fails_is_in_the_first_sentence():
     kinds = {"scheduled_ratio_of_photograph": 0.0, "scheduled_ratio_of_motion": 1.0}
     first = answer([run("star", 0.5, **kinds), run("gossip", 0.998, **kinds)])[0]
-    assert first.endswith("of the photograph data, gossip delivered only 0 %.")
+    assert first.endswith("Only 0 % of the photograph data was on time in gossip.")
 
 
 def test_more_harm_from_fewer_victims_is_in_the_first_sentence():
     rows = [run("star", 0.0, killed=("hub",)), run("star", 1.0, killed=("cam1", "cam2"))]
-    assert "with 1 down and other victims, star delivered 0 %" in answer(rows)[0]
+    assert "With 1 down and other victims, star had only 0 %" in answer(rows)[0]
 
 
 def test_runs_that_lost_nothing_in_storage_count_as_zero():
@@ -271,57 +185,14 @@ def test_a_run_without_a_figure_is_named():
     assert "Excluded because nothing was observed: 1 of 2 runs." in text
 
 
-def test_a_winner_that_broke_a_promise_is_not_praised_without_a_word():
-    first, *_ = answer([run("star", 0.5), run("gossip", 1.0, verdict="broken", stored_twice=2)])
-    assert first.endswith("a guarantee was violated in gossip: data was stored twice.")
-    assert tuple(BROKEN_PROMISES) == PROMISES
-
-
-@pytest.mark.parametrize(("verdict", "sentence"), [("degraded", 0), ("safe", 1)])
-def test_full_delivery_does_not_hide_a_store_that_was_down(verdict, sentence):
-    text = answer([run("star", 1.0, storage_availability=0.11, verdict=verdict)])
-    assert text[sentence].endswith("torage was available for 11 % of the time.")
-
-
 def test_rows_of_old_journals_have_an_answer():
     rows = [RunRow(name, {}, 1, 1.0, {"delivery_ratio": share}) for name, share in (("a", 0.5), ("b", 0.9))]
-    assert answer(rows)[0] == "B delivered the most, 90 % of the observations on time (a 50 %)."
+    assert answer(rows)[0] == "B wins: 90 % on time. A: 50 %."
 
 
 def test_the_answer_needs_no_matplotlib():
     code = "import sys, topologies.reporting.answer.sentences; sys.exit('matplotlib' in sys.modules)"
     subprocess.run([sys.executable, "-c", code], check=True)
-
-
-@pytest.mark.parametrize(
-    ("key", "name"),
-    [
-        ("batch.size", "batch"),
-        ("protocol.batch.options.size", "batch"),
-        ("variant.mine.options.size", "mine"),
-        ("gossip.size", "gossip"),
-        ("gossip.size", "my-gossip"),
-        ("caching.size", "caching-relays"),
-    ],
-)
-def test_an_option_of_one_architecture_is_not_averaged_over_the_others(key, name):
-    rows = [
-        run(each, share if each == name else 1.0, settings={key: size})
-        for each in (name, "star", "other")
-        for size, share in ((1, 1.0), (10, 0.5))
-    ]
-    (mean,) = [line for line in answer(rows) if line.startswith("Mean")]
-    assert mean.startswith(f"Mean delivery in {name} by {key}:")
-    assert "size=10 50 %" in mean
-
-
-@pytest.mark.parametrize("key", ["fault.0.for_s", "fault[0].for_s"])
-def test_the_effect_of_a_key_does_not_depend_on_its_spelling(key):
-    shares = {1: 0.9, 100: 0.5}
-    rows = [
-        run(name, share, settings={key: at}) for name in ("star", "gossip") for at, share in shares.items()
-    ]
-    assert f"Mean delivery by {key}: for_s=1 90" in " ".join(answer(rows))
 
 
 def test_contenders_with_different_seeds_are_not_ranked_firmly():
@@ -330,10 +201,124 @@ def test_contenders_with_different_seeds_are_not_ranked_firmly():
     assert answer([*star, run("gossip", 0.5, seed=4)])[0].startswith("None of the 4 seeds")
 
 
-def test_different_deadlines_are_not_named_as_one():
-    assert "observations on time (b 50 %)" in answer([run("a", 1.0), run("b", 0.5, deadline_s=0.1)])[0]
-
-
 def test_a_sweep_of_the_faults_that_kill_replaces_is_said_first():
     rows = [run("star", 0.5, settings={"fault.0.for_s": n}, killed=("hub",)) for n in (1, 2)]
     assert answer(rows)[0].startswith("--kill replaces the spec's faults, so fault.0.for_s was not tested")
+
+
+def because(share, name, reason, brief="", **changes):
+    return run(name, share, reason=reason, **changes)._replace(facts=Facts(brief=brief))
+
+
+CHEAP = {"bytes_per_delivered": 200.0}
+UNSTORED = {"tier_kept": 0, "storage_availability": 0.0, "storage_reason": "no leader was elected"}
+CALLS = {"scheduled": 0, "expected": 0, "client_calls": 100, "client_throughput_per_s": 7.0}
+HEADLINES = {
+    "Caching wins: 100 % on time, with 80 % less traffic than gossip. Star: 74 % (hub outage).": (
+        ["caching"],
+        [
+            because(0.74, "star", "the hub was down", "hub outage"),
+            run("caching", 1.0, **CHEAP),
+            run("gossip", 1.0),
+        ],
+    ),
+    "Gossip wins: 100 % on time, but with 5.0 times the traffic of star. Star: 75 %.": (
+        ["gossip"],
+        [run("star", 0.75, **CHEAP), run("gossip", 1.0)],
+    ),
+    "Gossip and star tie: 100 % on time.": (["gossip", "star"], [run("star", 1.0), run("gossip", 1.0)]),
+    "No clear winner: star and gossip are within noise in on-time rate, with 80 % to 82 % on time.": (
+        ["star", "gossip"],
+        [run("star", 0.82), run("gossip", 0.8, **CHEAP)],
+    ),
+    "Nothing was stored: no leader was elected. 100 % of the observations arrived on time.": (
+        None,
+        [run("star", 1.0, **UNSTORED), run("caching", 1.0, **UNSTORED, **CHEAP)],
+    ),
+    "Nothing was stored: no leader was elected. 60 % to 100 % of the observations arrived on time. "
+    "On-time rate: caching 100 %, star 60 %.": (
+        None,
+        [run("star", 0.6, **UNSTORED), run("caching", 1.0, **UNSTORED)],
+    ),
+    "Storage was available only 11 % of the time. 100 % of the observations arrived on time.": (
+        None,
+        [run("star", 1.0, storage_availability=0.11)],
+    ),
+    "Most observations were stored late: the disk was slow. 100 % of the observations arrived on time.": (
+        None,
+        [run("star", 1.0, tier_latency_p50_s=9.0, storage_reason="the disk was slow")],
+    ),
+    "Every architecture delivered only 10 % to 40 % on time: frames collided. "
+    "On-time rate: gossip 40 %, star 10 %.": (
+        None,
+        [because(0.1, "star", "frames collided"), because(0.4, "gossip", "frames collided")],
+    ),
+    "Star delivered only 9.0 % on time: cam1 was down.": (
+        None,
+        [because(0.09, "star", "cam1 was down", delivery_ratio=1.0, never_made=910)],
+    ),
+    "Star delivered only 30 % on time, most often because the hub was down.": (
+        None,
+        [because(0.6, "star", "cam1 was down"), because(0.0, "star", "the hub was down", seed=2)],
+    ),
+    "A guarantee was violated in gossip: data was stored twice. Star wins: 90 % on time. Gossip: 100 %.": (
+        ["star"],
+        [run("star", 0.9), run("gossip", 1.0, verdict="broken", stored_twice=2)],
+    ),
+    "A battery was empty after 30 s. Star delivered 100 % on time.": (
+        ["star"],
+        [run("star", 1.0)._replace(facts=Facts(empty_at_s=30.0))],
+    ),
+    "The store was available only 30 % of the time: there was no majority. "
+    "The store answered only 34 % of the calls, at 7/s.": (
+        None,
+        [
+            run(
+                "star",
+                None,
+                client_success_ratio=0.34,
+                client_availability=0.3,
+                client_reason="there was no majority",
+                **CALLS,
+            )
+        ],
+    ),
+}
+
+
+@pytest.mark.parametrize("headline", HEADLINES)
+def test_the_worst_news_comes_first_in_any_order_of_runs(headline):
+    leaders, rows = HEADLINES[headline]
+    for order in permutations(rows):
+        assert answer(order)[0] == headline
+        won = winner(order)
+        assert (won and [rank.name for rank in won.leaders]) == leaders
+
+
+def test_headlines_have_about_twenty_words():
+    lengths = []
+    for seed in range(40):
+        results = zip(NAMES, random_results(Random(seed), seeds=1 + seed % 4), strict=True)
+        rows = [
+            run(name, seed=n, reason="the hub was down", **each)
+            for name, own in results
+            for n, each in enumerate(own)
+        ]
+        lengths.append(len(answer(rows)[0].replace(" %", "%").split()))
+    assert max(lengths) <= 30
+    assert sum(lengths) / len(lengths) <= 24
+
+
+def test_every_promise_has_words():
+    assert tuple(BROKEN_PROMISES) == PROMISES
+
+
+def test_the_table_omits_a_repeated_row_and_spells_out_infinity():
+    def table(*runs):
+        return {each.label: each.cells for each in entries([Contender("star", runs)], [])}
+
+    assert "on-time rate, of generated" not in table(run("star", 0.5))
+    assert table(run("star", 0.5, delivery_ratio=1.0))["on-time rate, of generated"] == ["100 %"]
+    assert table(run("star", 1.0), run("star", 0.1, seed=2, latency_p50_s=None))["latency p50"] == [
+        "50 ms to never"
+    ]

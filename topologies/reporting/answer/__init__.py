@@ -1,1 +1,1 @@
-"""Ranks the contenders of a comparison and states the result in a few sentences."""
+"""The answer to a run or a comparison: `decision` computes it, and `sentences` puts it into words."""

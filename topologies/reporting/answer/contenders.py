@@ -1,7 +1,6 @@
 """Groups rows of `summary.csv` into contenders, and ranks them by a figure.
 
-A contender is an architecture, a combination of swept settings, or both. This module decides who leads.
-`answer` puts that into words, and `screen` tabulates it, so both show the same means.
+A contender is an architecture, a combination of swept settings, or both.
 """
 
 from __future__ import annotations
@@ -26,6 +25,19 @@ RELATIVE_TIE = 0.1
 VARYING = "(details vary between runs)"
 
 
+class Facts(NamedTuple):
+    """What a headline uses beyond `summary.csv`. A campaign's journal does not keep these."""
+
+    brief: str = ""
+    """The main reason for misses, in a few words."""
+    broken_brief: str = ""
+    loss_reason: str = ""
+    empty_at_s: float | None = None
+    """When the first battery ran empty during the run."""
+    battery_life_s: float | None = None
+    """Projected. None unless battery life is a key figure."""
+
+
 class RunRow(NamedTuple):
     """One run: its row of `summary.csv`, and its place in a comparison or campaign."""
 
@@ -41,10 +53,15 @@ class RunRow(NamedTuple):
     """The victims of `--kill`. None without that option."""
     exact: bool = False
     """Whether the runs with this many victims cover every possible set."""
+    facts: Facts = Facts()
 
     @property
     def invalid(self) -> bool:
         return bool(self.row.get("validity") == "invalid")
+
+    @property
+    def storage_reason(self) -> str:
+        return self.row.get("storage_reason") or self.row.get("client_reason") or ""
 
     @property
     def k(self) -> int:
@@ -154,7 +171,7 @@ STORAGE_LATENCY = compared(figures.Storage.tier_latency_p50_s, "median storage l
 LATENCY = compared(figures.Delivery.latency_p50_s, "median latency")
 TAIL_LATENCY = compared(figures.Delivery.latency_p99_s, "p99 latency")
 BYTES = Criterion(  # The rows of older campaigns have only the bytes on all links.
-    "bytes per delivery", lambda row: row.get("air_bytes_per_delivered", row.get("bytes_per_delivered")), size
+    "traffic", lambda row: row.get("air_bytes_per_delivered", row.get("bytes_per_delivered")), size
 )
 ENERGY = compared(figures.Cost.battery_energy_mean_j, "energy")
 
@@ -180,7 +197,7 @@ def differing_kinds(contenders: Sequence[Contender], overall: Criterion) -> dict
     }.get(overall, figures.Delivery.delivery_ratio_of_)
     keys = {key for each in contenders for run in each.runs for key in run.row}
     names = sorted(key.removeprefix(column.name) for key in keys if key.startswith(column.name))
-    kinds = {kind: compared(column, noun=kind, kind=kind) for kind in names}
+    kinds = {kind: compared(column, noun=f"{kind} delivery", kind=kind) for kind in names}
     means = [[m for kind in kinds.values() if (m := each.mean(kind)) is not None] for each in contenders]
     if not any(map(overall.differs, means)):
         return {}
@@ -284,27 +301,39 @@ def paired(a: Rank, b: Rank, figure: Criterion) -> Difference | None:
     )
 
 
-def main_reason(runs: Iterable[RunRow], *, of_survivors: bool = False) -> str:
-    """The reason that the runs with most of the misses have in common, or else the most common one.
+def typical_run(runs: Iterable[RunRow]) -> RunRow | None:
+    """The worst run among those whose reason caused the most misses."""
+    groups = _by_reason(runs, "scheduled_ratio", "reason")
+    run = max(groups[0], key=lambda each: each[0])[1] if groups else None
+    return run if run and run.row.get("reason") else None
 
-    Under `--kill`, a run is skipped if the victims' own silence makes up most of its misses.
-    """
-    groups: defaultdict[str, list[tuple[float, str]]] = defaultdict(list)
+
+def main_reason(runs: Iterable[RunRow], *, of_survivors: bool = False) -> str:
+    """The reason that the runs with most of the misses have in common, or else the most common one."""
     share, reason = (
         ("survivors_delivery_ratio", "survivors_reason") if of_survivors else ("scheduled_ratio", "reason")
     )
-    for run in runs:
-        share_missed, text = 1 - (run.row.get(share) or 0.0), run.row.get(reason) or ""
-        if not (run.killed and 2 * (NEVER_MADE.value(run.row) or 0.0) >= share_missed):
-            groups[run.row.get(f"{reason}_group") or text].append((run.weight * share_missed, text))
-    missed = {group: sum(share for share, _ in found) for group, found in groups.items()}
-    main = max(sorted(missed, reverse=True), key=missed.__getitem__, default="")
-    if not main:
-        return ""
-    _, text = max(groups[main])
-    if 2 * missed[main] < sum(missed.values()):
+    main, *others = _by_reason(runs, share, reason) or [[]]
+    _, text = max(((missed, run.row.get(reason) or "") for missed, run in main), default=(0.0, ""))
+    if text and sum(missed for missed, _ in main) < sum(missed for each in others for missed, _ in each):
         return f"it differs between the runs; most often, {text}"
-    return text if all(other == text for _, other in groups[main]) else f"{text} {VARYING}"
+    return text if all((run.row.get(reason) or "") == text for _, run in main) else f"{text} {VARYING}"
+
+
+def _by_reason(runs: Iterable[RunRow], share: str, reason: str) -> list[list[tuple[float, RunRow]]]:
+    """Runs with their weighted misses, grouped by reason, the most harmful reason first.
+
+    Under `--kill`, a run is skipped if the victims' own silence makes up most of its misses.
+    """
+    groups: defaultdict[str, list[tuple[float, RunRow]]] = defaultdict(list)
+    for run in runs:
+        missed = 1 - (run.row.get(share) or 0.0)
+        if not (run.killed and 2 * (NEVER_MADE.value(run.row) or 0.0) >= missed):
+            groups[run.row.get(f"{reason}_group") or run.row.get(reason) or ""].append(
+                (run.weight * missed, run)
+            )
+    order = sorted(groups, key=lambda key: (sum(missed for missed, _ in groups[key]), key), reverse=True)
+    return [groups[key] for key in order]
 
 
 def main_storage_reason(runs: Iterable[RunRow]) -> str:

@@ -1,397 +1,251 @@
-"""The answer to a run, comparison or campaign, in a few sentences.
-
-It is computed from rows of `summary.csv` alone, so the terminal, the report and a campaign say the same.
-`contest` words one comparison. This module chooses what to compare, and adds what a reader must know to
-trust the result: violated guarantees, devices that were down, excluded runs, and the number of seeds.
-"""
+"""Puts a `Headline` into words, the worst news first. The terminal, reports and campaigns share them."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Iterator, Sequence
+from math import inf
+from statistics import mode
 
-from topologies.reporting.answer.clients import AVAILABILITY, client_clauses, limit_clauses, only_clients
-from topologies.reporting.answer.contenders import (
-    MADE,
-    NEVER_MADE,
-    REACHABLE,
-    SCHEDULED,
-    SHARE_TIE,
-    STORAGE_AVAILABLE,
-    STORAGE_DOWN,
-    STORAGE_LOST,
-    SURVIVORS,
-    Contender,
-    Criterion,
-    Rank,
-    RunRow,
-    contenders_of,
-    delivery_figure,
-    differing_kinds,
-    grouped,
-    label,
-    main_limit,
-    main_reason,
-    main_storage_reason,
-    naming,
-    ranked,
-    swept_keys,
-    tied,
-    undecided,
-)
-from topologies.reporting.answer.contest import Contest, contest, in_some, listed, of_what, ranking, span
-from topologies.spec.model import Spec
-from topologies.spec.options import VARIANTS
+from topologies.formats import battery_life, percent
+from topologies.reporting.answer import clients, scope
+from topologies.reporting.answer import contenders as by
+from topologies.reporting.answer.contenders import Contender, Criterion, Rank, RunRow, ranked
+from topologies.reporting.answer.contest import COSTS, Winner
+from topologies.reporting.answer.decision import GOOD_RATE, LARGE_GAP, OUTAGES, Harm, Headline, decide
+from topologies.reporting.answer.phrases import in_some, listed, means, sentence
+from topologies.statistics.differences import in_words, points
 
+WORDS_MAX = 28
+"""Sentences that would make the headline longer follow it as details."""
 BROKEN_PROMISES = {
     "lost": "acknowledged data was lost",
     "stored_twice": "data was stored twice",
     "out_of_order": "data was stored out of order",
     "stale": "a cache served stale data",
     "not_linearizable": "the store was not linearizable",
-    "not_recovered": "service did not recover after the last fault",
+    "not_recovered": "service did not recover",
 }
 """By column of `summary.csv`."""
-
-
-class Answer(NamedTuple):
-    sentences: list[str]
-    causes: list[str]
-    """The reasons for misses and the saturated resources that the sentences name."""
+_HARMS = {
+    Harm.LOST: "storage lost {} delivered observations",
+    Harm.WRITES_LOST: "the store lost {} acknowledged writes",
+    Harm.NOTHING_STORED: "nothing was stored",
+    Harm.UNAVAILABLE: "storage was available only {} of the time",
+    Harm.UNAVAILABLE_TO_CLIENTS: "the store was available only {} of the time",
+    Harm.STORED_LATE: "most observations were stored late",
+}
 
 
 def answer(rows: Sequence[RunRow]) -> list[str]:
-    """Return whole sentences. The first is the answer, and the others explain and qualify it.
-
-    INVALID runs are left out, and a sentence says so. Under `--kill`, the runs with the most victims are
-    compared by their delivery among survivors.
-    """
-    return answer_with_causes(rows).sentences
-
-
-def answer_with_causes(rows: Sequence[RunRow]) -> Answer:
-    valid = [run for run in rows if not run.invalid]
-    if not valid:
+    """Return the headline, and then sentences that qualify it."""
+    found = decide(rows)
+    if not found.field:
         which = "the run is" if len(rows) == 1 else f"all {len(rows)} runs are"
-        return Answer([f"There is no answer: {which} INVALID, so the figures only reflect this machine."], [])
-    k = max(run.k for run in valid)
-    runs = [run for run in valid if run.k == k]
-    delivery = AVAILABILITY if only_clients(runs) else delivery_figure(runs)
-    (first, *details), causes = _result(runs, delivery)
+        return [f"There is no answer: {which} INVALID, so the figures only reflect this machine."]
+    headline, *rest = map(sentence, _news(found, rows))
+    while rest and sum(word != "%" for word in f"{headline} {rest[0]}".split()) <= WORDS_MAX:
+        headline += f" {rest.pop(0)}"
+    details = [*_details(found), *scope.limits(_runs(found.field), found.rate)]
+    return [headline, *rest, *map(sentence, details)]
+
+
+def _news(found: Headline, rows: Sequence[RunRow]) -> list[str]:
+    k = found.field[0].runs[0].k
+    news = [_harm(harm, hit, found) for harm, hit in found.harmed.items()]
+    if invalid := [run.name for run in rows if run.invalid]:
+        text = f"excluded as INVALID: {len(invalid)} of {len(rows)} runs ({listed(sorted(set(invalid)))})"
+        news.insert(Harm.BROKEN in found.harmed, text)
+    if not found.ranks:
+        nothing = "no surviving device observed anything" if k else "nothing was observed"
+        return [
+            *news,
+            "no client call ended in the measurement window" if found.rate is clients.SUCCESS else nothing,
+        ]
+    unfair = list(scope.objections([run for run in rows if run.k == k]))
+    result = [_everybody(found)] if unfair else list(_result(found))
     if k:
-        first = _under_kill(first, runs, valid)
-    details += [f"{key} changed no figure; these runs may not use it" for key in _idle_keys(runs)]
-    if keys := _window_keys(runs):
-        first = (
-            f"the settings of {listed(keys)} cannot be ranked, because their measurement windows differ; "
-            f"in those windows, {first}"
+        result[0] = f"with {k} {'machine' if k == 1 else 'machines'} down, {result[0]}"
+    if drained := [
+        each for each in found.field if any(run.facts.empty_at_s is not None for run in each.runs)
+    ]:
+        at_s = min(run.facts.empty_at_s for run in _runs(drained) if run.facts.empty_at_s is not None)
+        result.insert(
+            found.winner is None, f"a battery was empty after {battery_life(at_s)}{_in(drained, found)}"
         )
-        details.insert(0, "the window ends at duration_s minus cooldown_s, which defaults to the deadline")
-    first = _unpaired([run for run in rows if run.k == k]) + first
-    if len(valid) < len(rows):
-        first = f"in the valid runs, {first}"
-    harm, harmed = _harm(contenders_of(valid))
-    clauses = [first + harmed, *harm, *details, *_left_out(rows, runs, delivery), *_seeds(runs)]
-    return Answer([_sentence(clause) for clause in clauses], causes)
+    return [*news, *unfair, *result, *_weak_spots(found, rows)]
 
 
-def _result(runs: Sequence[RunRow], delivery: Criterion) -> tuple[list[str], list[str]]:
-    """The clauses on what was measured, and the causes that they name."""
-    contenders = contenders_of(runs)
-    if only_clients(runs):
-        limits = limit_clauses(contenders)
-        return [*client_clauses(contenders), *limits], list(limits.values())
-    if not ranked(contenders, delivery):
-        return ["no surviving device observed anything" if runs[0].k else "nothing was observed"], []
-    found = _compare(runs, delivery)
-    prefix = "in those windows, " if _window_keys(runs) else ""
-    clauses = [found.result, *(prefix + each for each in found.details)]
-    stalled, serious = _storage(contenders, delivery) if STORAGE_DOWN not in found.named else ("", False)
-    if serious:
-        clauses[0] += f"; {stalled}"
-    elif stalled:
-        clauses.append(stalled)
-    causes = _causes(contenders, delivery, found.reason)
-    clauses += [*_not_generated(contenders, delivery), *causes, *client_clauses(contenders)]
-    return clauses, [found.reason, *causes.values()]
+def _harm(harm: Harm, hit: Sequence[Contender], found: Headline) -> str:
+    if harm in OUTAGES:
+        hit = [each.with_victims(found.field[0].runs[0].k) for each in hit]
+    runs, where = [run for run in _runs(hit) if harm in OUTAGES or harm.value.value(run.row)], _in(hit, found)
+    if len(runs) < len(_runs(hit)):
+        where += f" in {len(runs)} of {len(_runs(hit))} runs"
+    if harm is Harm.BROKEN:
+        what = [text for key, text in BROKEN_PROMISES.items() if any(run.row.get(key) for run in runs)]
+        briefs = [run.facts.broken_brief for run in runs if run.facts.broken_brief]
+        text = f"a guarantee was violated{where}" + (f": {what[0]}" if what else "")
+        return f"{text} ({mode(briefs)})" if briefs else text
+    affected = [Contender(name, [run for run in own if run in runs]) for name, own in hit]
+    text = _HARMS[harm].format(means(affected, harm.value)) + where
+    if harm in (Harm.LOST, Harm.WRITES_LOST):
+        return _because(text, [run.facts.loss_reason for run in runs])
+    return _because(text, [run.storage_reason for run in runs])
 
 
-def _under_kill(result: str, runs: Sequence[RunRow], for_any_k: Sequence[RunRow]) -> str:
-    k, contenders = runs[0].k, contenders_of(runs)
-    result = f"with {'one machine' if k == 1 else f'{k} machines'} permanently down, {result}"
-    result += _reachable(contenders) + _worse_with_fewer(for_any_k, contenders, k)
-    if replaced := [key for key in swept_keys(runs) if key.startswith(("fault", "random_fault"))]:
-        return f"--kill replaces the spec's faults, so {listed(replaced)} was not tested; {result}"
-    return result
+def _because(text: str, causes: Sequence[str]) -> str:
+    return f"{text}: {mode(filter(None, causes))}" if any(causes) else text
 
 
-def _unpaired(runs: Sequence[RunRow]) -> str:
-    """Words before a ranking whose contenders met different random events, as in a report of two folders."""
-    seeds = [{run.seed for run in each.runs} for each in contenders_of(runs)]
-    shared, every = len(set.intersection(*seeds)), len(set.union(*seeds))
-    if shared == every or "seed" in swept_keys(runs):
-        return ""
-    some = f"only {shared}" if shared else "none"
-    return f"{some} of the {every} seeds ran in every case, so the ranking may be due to chance: "
-
-
-def _idle_keys(runs: Sequence[RunRow]) -> list[str]:
-    """The swept keys whose values all give the same figures, seed by seed."""
-
-    def is_idle(key: str) -> bool:
-        others = [each for each in runs[0].settings if each != key]
-        twins = grouped(runs, lambda run: f"{run.name} {run.seed} {run.killed} {label(run, others)}")
-        rows = ([{**run.row, "architecture": ""} for run in each.runs] for each in twins)
-        return all(
-            len(each) > 1 and "bytes_on_air" in each[0] and each.count(each[0]) == len(each) for each in rows
-        )
-
-    return list(filter(is_idle, swept_keys(runs)))
-
-
-def _window_keys(runs: Sequence[RunRow]) -> list[str]:
-    """The swept keys that move the measurement window. The deadline does so via the default cool-down."""
-    keys = [key for key in swept_keys(runs) if key in ("duration_s", "warmup_s", "cooldown_s", "deadline_s")]
-    if keys != ["deadline_s"]:
-        return keys
-    counts: dict[str, set[int | None]] = {}
-    for run in runs:
-        others = [key for key in run.settings if key not in keys]
-        counts.setdefault(f"{run.name} {run.seed} {label(run, others)}", set()).add(run.row.get("scheduled"))
-    return keys if any(len(each) > 1 for each in counts.values()) else []
-
-
-def _compare(runs: Sequence[RunRow], delivery: Criterion) -> Contest:
-    keys = swept_keys(runs)
-    if keys and len({run.name for run in runs}) > 1:
-        return _architectures_by_setting(runs, delivery, keys)
-    found = contest(contenders_of(runs), delivery, keys)
-    if len(keys) > 1 and found.figure is not None:
-        found.details[:0] = [each for key in keys for each in _effects(runs, found.figure, key, keys)]
-    return found
-
-
-def _architectures_by_setting(runs: Sequence[RunRow], delivery: Criterion, keys: Sequence[str]) -> Contest:
-    """Say whether the winner depends on the settings, then describe the setting with the widest gap.
-
-    If a kind of data has other leaders than the total, the first sentence names them too.
-    """
-    settings = grouped(runs, lambda run: label(run, keys))
-    fields = {each.name: grouped(each.runs, lambda run: run.name) for each in settings}
-    ranks = _ranks(fields, delivery)
-    first, figures = _winners(ranks, delivery, keys, of_what(runs, delivery)), [delivery]
-    overall = _leaders(ranks, delivery)
-    for kind, figure in differing_kinds(contenders_of(runs), delivery).items():
-        of_kind = _ranks(fields, figure)
-        if any({*overall.get(name, ())} - {*names} for name, names in _leaders(of_kind, figure).items()):
-            first += f"; for {kind} data, {_winners(of_kind, figure, keys, 'on time')}"
-            ranks, figures = of_kind, [figure, delivery]
-            break
-    widest = max(ranks, key=lambda name: (ranks[name][0].mean - ranks[name][-1].mean, -ranks[name][0].mean))
-    found = contest(fields[widest], delivery)
-    effects = [each for figure in figures for key in keys for each in _effects(runs, figure, key, keys)]
-    details = [f"at {widest}, {each}" for each in (found.result, *found.details)]
-    return Contest(first, details + effects, delivery, reason=found.reason)
-
-
-def _ranks(fields: Mapping[str, Sequence[Contender]], figure: Criterion) -> dict[str, list[Rank]]:
-    return {name: found for name, field in fields.items() if (found := ranked(field, figure))}
-
-
-def _leaders(ranks: Mapping[str, Sequence[Rank]], figure: Criterion) -> dict[str, list[str]]:
-    """By setting: those that are not shown to be worse than the best."""
-    return {
-        name: [rank.name for rank in (*tied(each, figure), *undecided(each, figure))]
-        for name, each in ranks.items()
-    }
-
-
-def _winners(ranks: Mapping[str, Sequence[Rank]], delivery: Criterion, keys: Sequence[str], what: str) -> str:
-    leaders = _leaders(ranks, delivery)
-    decided = {name: names for name, names in leaders.items() if len(names) < len(ranks[name])}
-    always = [name for name in next(iter(leaders.values())) if all(name in each for each in leaders.values())]
-    if not decided:
-        means = [rank.mean for each in ranks.values() for rank in each]
-        first = (
-            f"no architecture clearly led in delivery at any setting of {listed(keys)}; "
-            f"they delivered {span(means, delivery)} {what}"
-        )
-        highest = {each[0].name if len(tied(each, delivery)) == 1 else "" for each in ranks.values()}
-        if len(highest) == 1 and (name := min(highest)):
-            first += f"; {name} always had the highest mean, but more seeds are needed"
-    elif always:
-        means = [rank.mean for each in ranks.values() for rank in each if rank.name in always]
-        others = [rank.mean for each in ranks.values() for rank in each if rank.name not in always]
-        alone = all(len(names) == len(always) for names in leaders.values())
-        unsure = any(undecided(each, delivery) for each in ranks.values())
-        shared = "led or was statistically tied" if unsure else "led or tied"
-        first = (
-            f"{listed(always)} {'led' if alone else shared} at every setting of {listed(keys)}, with "
-            f"{span(means, delivery)} {what} (the others {span(others, delivery)})"
-        )
+def _result(found: Headline) -> Iterator[str]:
+    won, rates = found.winner, [rank.mean for rank in found.ranks]
+    if won is None or len(rates) == 1:
+        gap = [_contrast(found.gap, found.rate)] if found.gap else []
+        yield from ([*gap, _everybody(found)] if rates[-1] >= GOOD_RATE else [_everybody(found), *gap])
+    elif rates[0] < GOOD_RATE and not found.rate.differs(rates):
+        yield _everybody(found)
+        if won.beaten:
+            best = won.leaders[0]
+            yield f"{best.name} had {_relative(best, won.beaten[0], won.criterion, found.rate)}"
     else:
-        places: dict[tuple[str, ...], list[str]] = {}
-        for name, names in decided.items():
-            places.setdefault(tuple(sorted(names)), []).append(name)
-        named = sorted(places, key=lambda who: len(who) > 1)[:3]  # sole winners first
-        wins = [f"{listed(who)} at {listed(places[who], 2)}" for who in named]
-        first = f"the winner changes with {listed(keys)}: {'; '.join(wins)}"
-        if len(places) <= len(named) and (ties := len(ranks) - len(decided)):
-            first += f"; no clear winner at {ties} more"
-    return first
+        yield _by_setting(found) if found.by_setting else _winner(won, found)
+        leaders = [rank.contender for rank in won.leaders]
+        for other in [rank for rank in found.ranks if found.by_setting or rank.contender not in leaders][-1:]:
+            cause = _brief([other.contender], found.rate)
+            if cause == _brief(leaders, found.rate) and not found.by_setting:
+                cause = ""
+            if found.rate.differs([other.mean, ranked(leaders, found.rate)[0].mean]):
+                yield f"{other.name}: {percent(other.mean)}{cause}"
 
 
-def _effects(runs: Sequence[RunRow], figure: Criterion, key: str, keys: Sequence[str]) -> list[str]:
-    """The effect of one architecture's own option is told for it and for each of its variants, singly."""
-    architectures = grouped(runs, lambda run: run.name)
-    table, _, rest = key.replace("[", ".").partition(".")
-    owner = rest.partition(".")[0] if table in ("variant", "protocol") else table
-    is_common = table in Spec.__struct_fields__ and table == owner and table not in VARIANTS
-    if is_common or len(architectures) == 1:
-        return [_effect(runs, figure, key, keys)[0]]
-    clauses = []
-    for name, members in architectures:
-        built_in = VARIANTS.get(name)
-        clause, changed = _effect(members, figure, key, keys, f" in {name}")
-        # A row does not tell what a user's variant is based on, so it is named if the key changed it.
-        if name == owner or (table != "variant" and (built_in.of == owner if built_in else changed)):
-            clauses.append(clause)
-    return clauses or [_effect(runs, figure, key, keys)[0]]
+def _everybody(found: Headline) -> str:
+    """The rate of all contenders and its main cause, without a winner."""
+    best, rate, alone = found.ranks[0], found.rate, len(found.ranks) == 1
+    amount = ("only " if 0 < best.mean < GOOD_RATE else "") + means(found.field, rate)
+    if rate is clients.SUCCESS:
+        text = f"the store answered {amount} of the calls, at {means(found.field, clients.THROUGHPUT)}"
+    elif found.harmed:
+        text = f"{amount} of the observations arrived on time"
+    else:
+        who = "every setting" if by.swept_keys(_runs(found.field)) else "every architecture"
+        text = f"{best.name if alone else who} delivered {amount} on time"
+    if found.ranks[-1].mean == 1 or not (run := by.typical_run(_runs(found.field))):
+        return text
+    causes = {each.row.get("reason_group") or each.row.get("reason") for each in _runs(found.field)}
+    return f"{text}{':' if len(causes - {'', None}) == 1 else ', most often because'} {run.row['reason']}"
 
 
-def _effect(
-    runs: Sequence[RunRow], figure: Criterion, key: str, keys: Sequence[str], where: str = ""
-) -> tuple[str, bool]:
-    """A clause, and whether the key changed the figure at any setting of the other keys."""
-    others = [each for each in keys if each != key]
+def _winner(won: Winner, found: Headline) -> str:
+    leaders, criterion = [rank.contender for rank in won.leaders], won.criterion
+    names = listed([each.name for each in leaders], 3)
+    rate = f"{means(leaders, found.rate)} {_unit(found.rate)}{_brief(leaders, found.rate)}"
+    if not won.significant:
+        return f"no clear winner: {names} are within noise in {_noun(criterion, found.rate)}, with {rate}"
+    text = f"{names} {'wins' if len(leaders) == 1 else 'tie'}: {rate}"
+    if not won.beaten:
+        return text
+    best, second = won.leaders[0], won.beaten[0]
+    if criterion is not found.rate:
+        return f"{text}, with {_relative(best, second, criterion, found.rate)}"
+    factor, cost = max((_factor(best, second, cost), cost.noun) for cost in COSTS)
+    return f"{text}, but with {factor:.1f} times the {cost} of {second.name}" if factor > 1 else text
 
-    def by_value(members: Sequence[RunRow]) -> list[Contender]:
-        return grouped(members, lambda run: label(run, [key]))
 
-    noun = (
-        f"delivery of {figure.noun} data"
-        if figure.share and figure not in (MADE, SCHEDULED, SURVIVORS)
-        else figure.noun
+def _relative(best: Rank, second: Rank, criterion: Criterion, rate: Criterion) -> str:
+    if criterion in (by.BYTES, by.ENERGY):
+        return f"{100 * (1 - best.mean / second.mean) // 1:.0f} % less {criterion.noun} than {second.name}"
+    ours, theirs = criterion.format(best.mean), criterion.format(second.mean)
+    return f"{_noun(criterion, rate)} {ours} against {theirs} for {second.name}"
+
+
+def _factor(a: Rank, b: Rank, cost: Criterion) -> float:
+    ours, theirs = a.contender.mean(cost), b.contender.mean(cost)
+    return ours / theirs if ours and theirs and ours < inf and cost.differs([ours, theirs]) else 1.0
+
+
+def _contrast(gap: Winner, rate: Criterion) -> str:
+    ends = (f"{rank.name} {gap.criterion.format(rank.mean)}" for rank in (gap.leaders[0], gap.beaten[-1]))
+    return f"{_noun(gap.criterion, rate)}: {', '.join(ends)}"
+
+
+def _by_setting(found: Headline) -> str:
+    keys = listed(by.swept_keys(_runs(found.field)), 2)
+    places: dict[tuple[str, ...], list[str]] = {}
+    for setting, won in found.by_setting.items():
+        places.setdefault(tuple(sorted(rank.name for rank in won.leaders)) if won else (), []).append(setting)
+    always = sorted(set.intersection(*map(set, places)))
+    if not always:
+        wins = [f"{' or '.join(who) or 'none'} at {listed(at, 2)}" for who, at in places.items()]
+        return f"the winner changes with {keys}: {'; '.join(wins[:3])}{'; and others' if wins[3:] else ''}"
+    if len(always) > 1:
+        return f"no clear winner between {listed(always, 3)} at any setting of {keys}"
+    rate = means([each for each in found.field if each.runs[0].name in always], found.rate)
+    verb = "wins" if len(places) == 1 else "wins or ties"
+    return f"{always[0]} {verb} at every setting of {keys}: {rate} {_unit(found.rate)}"
+
+
+def _weak_spots(found: Headline, rows: Sequence[RunRow]) -> Iterator[str]:
+    """What the overall rate of the best contender hides."""
+    best = (found.winner.leaders if found.winner else found.ranks)[0].contender
+    floor = (best.mean(found.rate) or 0.0) - LARGE_GAP
+    kinds = by.differing_kinds([best], found.rate).items()
+    share, kind = min(
+        ((r.mean, kind) for kind, each in kinds for r in ranked([best], each)), default=(1.0, "")
     )
-    rest = grouped(runs, lambda run: f"{run.name} {label(run, others)}")
-    means = [[rank.mean for rank in ranked(by_value(each.runs), figure)] for each in rest]
-    if all(len(each) < 2 for each in means):
-        return f"{noun}{where} cannot be compared by {key}, because too few runs have it", False
-    if not any(map(figure.differs, means)):
-        return f"{key} had little effect on {noun}{where}", False
-    return f"mean {noun}{where} by {key}: {ranking(ranked(by_value(runs), figure), figure)}", True
-
-
-def _not_generated(contenders: Sequence[Contender], delivery: Criterion) -> list[str]:
-    shares = [rank.mean for rank in ranked(contenders, NEVER_MADE)]
-    if delivery is not SCHEDULED or not any(shares):
-        return []
-    made = [rank.mean for rank in ranked(contenders, MADE)]
-    text = f"{span(shares, NEVER_MADE)} of the observations were not generated (devices were down or lagging)"
-    return [f"{text}; of the rest, {span(made, MADE)} arrived on time" if made else text]
-
-
-def _storage(contenders: Sequence[Contender], delivery: Criterion) -> tuple[str, bool]:
-    """A clause if storage was unavailable, and whether that spoils the result of the best contender."""
-    shares = [rank.mean for rank in ranked(contenders, STORAGE_AVAILABLE)]
-    if not STORAGE_AVAILABLE.differs([1.0, *shares]):
-        return "", False
-    best = ranked(contenders, delivery)[0]
-    available = best.contender.mean(STORAGE_AVAILABLE)
-    unsafe = any(run.row.get("verdict") != "safe" for run in best.contender.runs)
-    serious = unsafe and available is not None and available < best.mean
-    return f"storage was available for {span(shares, STORAGE_AVAILABLE)} of the time", serious
-
-
-def _causes(contenders: Sequence[Contender], delivery: Criterion, given_reason: str) -> dict[str, str]:
-    """Clauses on the worst and the best contender's misses and on saturation, each with its cause."""
-    ranks = ranked(contenders, delivery)
-    found: dict[str, str] = {}
-
-    def add(title: str, cause_of: Callable[[Sequence[RunRow]], str], candidates: Sequence[Rank]) -> None:
-        if cause := next(filter(None, (cause_of(rank.contender.runs) for rank in candidates)), ""):
-            sharing = [rank.name for rank in reversed(ranks) if cause_of(rank.contender.runs) == cause]
-            found[f"{title}{in_some(sharing, contenders)}: {cause}"] = cause
-
-    for rank in (ranks[-1], ranks[0]):
-        if main_reason(rank.contender.runs) != given_reason and delivery.differs([1.0, rank.mean]):
-            add("main reason for misses", main_reason, [rank])
-    add("main reason for delays or losses in storage", main_storage_reason, ranks)
-    add("saturated", main_limit, ranks[::-1])
-    return found
-
-
-def _worse_with_fewer(runs: Sequence[RunRow], at_most: Sequence[Contender], k: int) -> str:
-    """Each number of victims has its own sample, so fewer victims can do more harm."""
-    name, means = naming(runs), {each.name: each.mean(SURVIVORS) or 0.0 for each in at_most}
-    worse = [
-        (rank.mean, fewer, rank.name)
-        for fewer in range(1, k)
-        for rank in ranked(grouped((run for run in runs if run.k == fewer), name), SURVIVORS)
-        if rank.mean < means.get(rank.name, 0.0) - SHARE_TIE
-    ]
-    if not worse:
-        return ""
-    mean, fewer, who = min(worse)
-    return f"; but with {fewer} down and other victims, {who} delivered {SURVIVORS.format(mean)}"
-
-
-def _reachable(contenders: Sequence[Contender]) -> str:
-    shares = [rank.mean for rank in ranked(contenders, REACHABLE)]
-    return f"; only {span(shares, REACHABLE)} were still connected" if shares and min(shares) < 1 else ""
-
-
-def _harm(contenders: Sequence[Contender]) -> tuple[list[str], str]:
-    """Clauses on broken promises and lost data, and the warning that the first sentence gets for them."""
-    clauses, warning = [], ""
-
-    def whose(names: Sequence[str]) -> str:
-        return f" in {listed(names, 2)}" if len(contenders) > 1 else ""
-
-    if losing := [each for each in contenders if each.mean(STORAGE_LOST)]:
-        lost = [value for each in losing for _, value in each.having(STORAGE_LOST)]
-        amount = f"{'up to ' if len(set(lost)) > 1 else ''}{max(lost):.0f}"
-        warning = f"; storage lost {amount} delivered observations{whose([each.name for each in losing])}"
-    broken = [
-        (each.name, run) for each in contenders for run in each.runs if run.row.get("verdict") == "broken"
-    ]
-    if broken:
-        names = list(dict.fromkeys(name for name, _ in broken))
-        what = [text for key, text in BROKEN_PROMISES.items() if any(run.row.get(key) for _, run in broken)]
-        warning += f"; a guarantee was violated{whose(names)}" + (f": {listed(what, 2)}" if what else "")
-        if (total := sum(len(each.runs) for each in contenders)) > len(contenders):
-            clauses.append(f"broken: {len(broken)} of {total} runs")
-    return clauses, warning
-
-
-def _left_out(rows: Sequence[RunRow], compared: Sequence[RunRow], delivery: Criterion) -> list[str]:
-    clauses = []
-    if invalid := [run for run in rows if run.invalid]:
-        names = listed(list(dict.fromkeys(run.name for run in invalid)))
-        clauses.append(f"excluded as INVALID: {len(invalid)} of {len(rows)} runs ({names})")
-    empty = sum(delivery.value(run.row) is None for run in compared)
-    if 0 < empty < len(compared):
-        clauses.append(f"excluded because nothing was observed: {empty} of {len(compared)} runs")
-    return clauses
-
-
-def _seeds(runs: Sequence[RunRow]) -> list[str]:
-    if runs[0].exact and all(
-        len(each.runs) == len({frozenset(run.killed or ()) for run in each.runs}) > 1
-        for each in contenders_of(runs)
+    if share < floor:
+        yield f"only {percent(share)} of the {kind} data was on time{_in([best], found)}"
+    name = by.naming(_runs(found.field))
+    fewer = [run for run in rows if 0 < run.k < best.runs[0].k and not run.invalid and name(run) == best.name]
+    for rank in ranked(by.grouped(fewer, lambda run: str(run.k)), found.rate)[-1:]:
+        if rank.mean < floor:
+            yield f"with {rank.name} down and other victims, {best.name} had only {percent(rank.mean)}"
+    if not found.harmed and any(causes := [run.storage_reason for run in best.runs]):
+        yield _because(f"storage was slow at times{_in([best], found)}", causes)
+    if best.mean(clients.STALE):
+        yield f"{means([best], clients.STALE)} of the reads were stale{_in([best], found)}"
+    if stuck := [each for each in found.field if any(run.row.get("changes_unfinished") for run in each.runs)]:
+        yield f"a change had not finished when the run ended{_in(stuck, found)}"
+    if found.winner and (
+        lives_s := [run.facts.battery_life_s for run in best.runs if run.facts.battery_life_s]
     ):
-        return ["each set of victims ran once; packet loss would differ with another seed"]
-    if len({run.seed for run in runs}) > 1 or len(runs) == 1:
-        return []
-    victims = " with one set of victims" if runs[0].killed else ""
-    return [f"single run{victims}. Use --seeds 10 for confidence intervals"]
+        yield f"shortest battery life{_in([best], found)}: {battery_life(sum(lives_s) / len(lives_s))}"
 
 
-def _sentence(clause: str) -> str:
-    """A spec key or a setting keeps its case.
+def _details(found: Headline) -> Iterator[str]:
+    if (won := found.winner or found.gap) and not found.by_setting and (won.beaten or won.leaders[1:]):
+        a, b = won.leaders[0], won.beaten[0] if won.beaten and won.significant else won.leaders[-1]
+        criterion = won.criterion
 
-    >>> _sentence("star led"), _sentence("storage.hosts changed little")
-    ('Star led.', 'storage.hosts changed little.')
-    """
-    return f"{clause[0].upper() if re.match(r'[a-z-]+[ ,:]', clause) else clause[0]}{clause[1:]}."
+        def signed(amount: float) -> str:
+            return ("-" if amount < 0 else "") + criterion.format(abs(amount))
+
+        if (difference := by.paired(a, b, criterion)) and difference.pairs > 1:
+            text = in_words(difference, a.name, b.name, points if criterion.share else signed)
+            yield text if criterion is found.rate else f"in {_noun(criterion, found.rate)}, {text}"
+    if limit := by.main_limit(_runs(found.field)):
+        limited = [each for each in found.field if by.main_limit(each.runs) == limit]
+        yield f"bottleneck{_in(limited, found)}: {limit}"
+
+
+def _brief(field: Sequence[Contender], rate: Criterion) -> str:
+    """The main cause of misses in parentheses, if there are enough to matter."""
+    run = by.typical_run(_runs(field))
+    if run is None or not rate.differs([1.0, ranked(field, rate)[-1].mean]):
+        return ""
+    return f" ({run.facts.brief or run.row['reason']})"
+
+
+def _noun(criterion: Criterion, rate: Criterion) -> str:
+    return "on-time rate" if criterion is rate and rate is not clients.SUCCESS else criterion.noun
+
+
+def _unit(rate: Criterion) -> str:
+    return "of calls answered" if rate is clients.SUCCESS else "on time"
+
+
+def _in(some: Sequence[Contender], found: Headline) -> str:
+    return in_some([each.name for each in some], found.field)
+
+
+def _runs(field: Sequence[Contender]) -> list[RunRow]:
+    return [run for each in field for run in each.runs]

@@ -9,6 +9,8 @@ from topologies.figures import Cost, Delivery, Figure, Roaming, Storage
 from topologies.metrics.naming import describe_outage
 from topologies.metrics.outages import Outage, overlapping
 from topologies.metrics.summary import Summary
+from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.answer.decision import Harm, decide
 from topologies.reporting.grouping import (
     architectures,
     effect_of,
@@ -43,10 +45,13 @@ def cards(found: Sequence[Line], summaries: Sequence[Summary], k: int) -> Cards:
     if is_about_batteries(summaries):
         general += pick(Cost.lifetime_s, Cost.mb_per_month)
     groups = {f"With {summaries[0].survivors.k} failed" if k else "": general}
-    if is_about_storage(summaries):
+    failed = _storage_failed(summaries)
+    if failed or is_about_storage(summaries):
         latencies = pick(Storage.tier_latency_p50_s, Storage.tier_latency_p99_s)
         storage = latencies + pick(Storage.lost_in_storage, Storage.tier_unavailable_s)
-        if storage and not k:  # delivery says little about storage, so it is not the headline
+        if failed and any(run.tier.unavailable_s for run in summaries):
+            storage += pick(Storage.storage_availability)
+        if storage and (failed or not k):  # delivery says little about storage, so it is not the headline
             general[:0] = filter(None, [headline])
             headline = storage.pop(-1 if any(run.tier.unavailable_s for run in summaries) else 0)
             headline = headline._replace(label=f"storage: {headline.label}")
@@ -59,6 +64,14 @@ def cards(found: Sequence[Line], summaries: Sequence[Summary], k: int) -> Cards:
     else:
         groups["Handovers"] = pick(Roaming.link_silence_max_s, Roaming.application_pause_max_s)
     return Cards(headline, {title: rows for title, rows in groups.items() if rows})
+
+
+def _storage_failed(summaries: Sequence[Summary]) -> bool:
+    """Whether the on-time rate at the sink would hide that storage did worse."""
+    rows = [RunRow(each.run.architecture, {}, each.run.seed, 1.0, each.row) for each in summaries]
+    return any(
+        harm in (Harm.NOTHING_STORED, Harm.UNAVAILABLE, Harm.STORED_LATE) for harm in decide(rows).harmed
+    )
 
 
 def is_about_storage(summaries: Sequence[Summary]) -> bool:

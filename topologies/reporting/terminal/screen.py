@@ -24,13 +24,13 @@ from topologies.reporting.answer.contenders import (
     Contender,
     contenders_of,
     delivery_figure,
-    main_limit,
     main_reason,
+    main_storage_reason,
     naming,
     ranked,
 )
-from topologies.reporting.answer.contest import in_some, listed
-from topologies.reporting.answer.sentences import answer_with_causes
+from topologies.reporting.answer.phrases import in_some, listed
+from topologies.reporting.answer.sentences import answer
 from topologies.reporting.diagnostics import diagnostics_of
 from topologies.reporting.grouping import architectures, counted, fabric_label
 from topologies.reporting.key_figures import entries, footnotes, heading
@@ -75,9 +75,9 @@ class _Content:
 
     def __init__(self, runs: Sequence[ShownRun], folder: Path) -> None:
         rows = [run.row for run in runs]
-        answer, contenders = answer_with_causes(rows), contenders_of(rows)
+        contenders = contenders_of(rows)
         self._title, self._footer = _title(runs, contenders), footer(runs, folder, folded=True)
-        self._sentences = _wrapped_answer(answer.sentences)
+        self._sentences = _wrapped_answer(answer(rows))
         self._names, k = [heading(each) for each in contenders], max(row.k for row in rows)
         self._figures = entries(contenders, [run.summary for run in runs if run.row.k == k])
         self._in_columns = side_by_side(self._names, self._figures, WIDTH) is not None
@@ -86,7 +86,7 @@ class _Content:
         self._notes = [
             *_notes([*footnotes(self._figures), *_failures(runs)], priority=0),
             *_notes((str(d) for d in diagnostics_of(runs) if d.code == NEVER_FAILED.code), priority=1),
-            *_notes(_causes(contenders, answer.causes), priority=3),
+            *_notes(_causes(contenders), priority=3),
             *_notes(_power([run.summary for run in runs if run.row.k == k]), priority=4),
             *_notes(_degraded(runs), priority=5),
             *_notes(_jobs(runs), priority=6),
@@ -191,15 +191,15 @@ def _failures(runs: Sequence[ShownRun]) -> Iterable[str]:
         yield f"BROKEN: {among(broken)}: {broken[0].summary.verdict.sentence}"
 
 
-def _causes(contenders: Sequence[Contender], in_answer: Sequence[str]) -> Iterable[str]:
-    """The reasons for misses and the saturated resources that the answer does not name."""
+def _causes(contenders: Sequence[Contender]) -> Iterable[str]:
+    """Each contender's main reasons, if they differ. A common reason is in the headline."""
     k = max(run.k for each in contenders for run in each.runs)  # the table shows the runs with most victims
-    for label, cause_of in (("main reason", main_reason), ("saturated", main_limit)):
+    for label, cause_of in (("main reason", main_reason), ("reason in storage", main_storage_reason)):
         affected: dict[str, list[str]] = {}
         for each in contenders:
             affected.setdefault(cause_of(each.with_victims(k).without_invalid().runs), []).append(each.name)
         for cause, names in affected.items():
-            if cause and cause not in in_answer:
+            if cause and len(affected) > 1:
                 yield f"{label}{in_some(names, contenders)}: {cause}"
 
 

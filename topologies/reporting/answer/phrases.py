@@ -1,0 +1,43 @@
+"""Lists, ranges and sentences."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from topologies.reporting.answer.contenders import Contender, Criterion, ranked
+from underlay.wording import abridged_list
+
+
+def listed(words: Sequence[str], most: int = 4) -> str:
+    """Join words as in a sentence, in at most `most` items.
+
+    >>> listed("abc"), listed("abcde", 3)
+    ('a, b and c', 'a, b and 3 more')
+    """
+    if len(words) > most:
+        return abridged_list(words, most - 1)
+    return words[0] if len(words) == 1 else f"{', '.join(words[:-1])} and {words[-1]}"
+
+
+def in_some(names: Sequence[str], everybody: Sequence[Contender]) -> str:
+    """` in star and gossip`. Empty if that would name everybody."""
+    return f" in {listed(names, 3)}" if len(names) < len(everybody) else ""
+
+
+def span(values: Sequence[float], figure: Criterion) -> str:
+    """`74 %`, or `74 % to 80 %`."""
+    return " to ".join(dict.fromkeys((figure.format(min(values)), figure.format(max(values)))))
+
+
+def means(field: Sequence[Contender], figure: Criterion) -> str:
+    return span([rank.mean for rank in ranked(field, figure)], figure)
+
+
+def sentence(clause: str) -> str:
+    """A spec key or a setting keeps its case.
+
+    >>> sentence("star wins"), sentence("hosts=3 wins")
+    ('Star wins.', 'hosts=3 wins.')
+    """
+    return f"{clause[0].upper() if re.match(r'[a-z-]+[ ,:]', clause) else clause[0]}{clause[1:]}."
