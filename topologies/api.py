@@ -30,9 +30,10 @@ from topologies.planning.roaming import baseline_of
 from topologies.results import Comparison as Comparison
 from topologies.results import Run as Run
 from topologies.results import load as load
-from topologies.running.comparison import plan_comparison, run_comparison
+from topologies.running.comparison import Case, plan_comparison, run_comparison, write_reports
 from topologies.running.fabrics import choose_fabric, enforcer_of
 from topologies.running.folders import atomic_folder, new_folder, writing
+from topologies.running.grid import Settings
 from topologies.running.progress import Progress, watched
 from topologies.running.runner import OnMessage, known_before, quiet, run_experiment, warnings_to, write_page
 from topologies.running.targets import check_target
@@ -44,6 +45,7 @@ from topologies.studies.campaigns.execution import campaign as campaign
 from topologies.studies.campaigns.results import Campaign as Campaign
 from topologies.studies.questions.asking import Answer as Answer
 from topologies.studies.questions.asking import question as question
+from topologies.studies.robustness.study import RobustnessStudy
 from topologies.study_folders import is_campaign, is_study
 from underlay import diagnostics
 from underlay.errors import InputError
@@ -159,6 +161,7 @@ def compare(
     repeat_late: bool = True,
     workers: int | None = None,
     messages: bool = False,
+    robust: bool = False,
 ) -> Comparison:
     """Run the architectures of a spec on the same network under the same faults.
 
@@ -172,31 +175,48 @@ def compare(
         repeat_late: repeat a run that is invalid because the machine was late: with a larger dilation if
             that is `auto`, otherwise once.
         workers: simulations to run at once. The default is one per core.
+        robust: also simulate other values of the assumptions that the spec leaves open, and store in
+            `Comparison.robustness` whether the winner changes. A single seed becomes five in the simulation.
 
     Other arguments and errors are as in `run`. Finished runs survive an interrupt or a failed run.
     """
     settings = {**swept(settings), **({"pcap": [True]} if pcap else {})}
     settings |= {"messages": [True]} if messages else {}
-    cases = plan_comparison(
-        spec,
-        architectures=architectures,
-        seed=whole(seed, "seed"),
-        seeds=whole(seeds, "seeds"),
-        settings=settings,
-        kill=whole(kill, "kill"),
-        targeted=targeted,
-    )
+    seed, seeds, kill = whole(seed, "seed"), whole(seeds, "seeds"), whole(kill, "kill")
+
+    def plan(settings: Settings, seeds: int) -> list[Case]:
+        return plan_comparison(
+            spec,
+            architectures=architectures,
+            seed=seed,
+            seeds=seeds,
+            settings=settings,
+            kill=kill,
+            targeted=targeted,
+        )
+
+    study = RobustnessStudy(given(spec, architectures), plan, settings, seeds, fabric) if robust else None
+    cases = study.cases if study else plan(settings, seeds)
     with warnings_to(say):
-        return run_comparison(
+        comparison = run_comparison(
             cases,
             fabric=fabric,
             out=out,
             command=command,
             say=say,
-            report=report,
+            report=report and not study,
             repeat_late=repeat_late,
             workers=workers,
         )
+        if study:
+            try:
+                study.run(comparison, say, workers)
+            except BaseException:
+                say(f"--robust did not finish; the comparison itself is complete in {comparison.folder}")
+                raise
+            if report:
+                write_reports(comparison)
+    return comparison
 
 
 def up(

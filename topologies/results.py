@@ -19,6 +19,7 @@ from topologies.metrics.verdict import RunVerdict
 from topologies.notebook_view import Displayed, View
 from topologies.reporting.diagnostics import diagnostics_of
 from topologies.reporting.notebook import runs_view
+from topologies.reporting.robustness import Robustness, read_robustness
 from topologies.reporting.shown_runs import ShownRun, shown_runs
 from topologies.study_folders import refuse_study
 from underlay.diagnostics import Diagnostic
@@ -154,6 +155,11 @@ class Comparison(Displayed):
         """The warnings, assumptions and notes of all runs, grouped and without ignored codes."""
         return diagnostics_of(self._shown(), comparison_index.incompleteness(self.folder))
 
+    @property
+    def robustness(self) -> Robustness | None:
+        """Whether the winner depends on an assumption. None unless it was compared with `robust`."""
+        return read_robustness(self.folder)
+
     def together(self) -> list[RunGroup]:
         """Group the runs by swept settings. With a single architecture, all runs form one group."""
         if len({case.architecture for case in self.cases}) == 1:
@@ -190,7 +196,8 @@ class Comparison(Displayed):
     def _view(self) -> View:
         if not self.runs:
             return View(repr(self), ["No run has finished."], diagnostics=self.diagnostics)
-        return runs_view(self._shown(), self.folder)
+        view, robustness = runs_view(self._shown(), self.folder), self.robustness
+        return view._replace(notes=[*robustness.sentences(), *view.notes]) if robustness else view
 
 
 def setting_labels(settings: Mapping[str, Any]) -> list[str]:

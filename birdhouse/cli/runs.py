@@ -112,10 +112,19 @@ def compare(
     workers: WorkersOption = None,
     show_all: AllOption = False,
     dilation: DilationOption = None,
+    robust: Annotated[
+        bool,
+        typer.Option(
+            "--robust",
+            help="Test whether the winner depends on an assumption that you did not set: fade length, "
+            "route repair time or channel sharing. Simulates 5 seeds per case unless --seeds is 2 or more.",
+        ),
+    ] = False,
 ) -> None:
     """Run all architectures of a spec on the same network and compare them."""
     with loading():
         from birdhouse.cli.outcome import answer_of, exit_if_unmet, print_comparison
+        from birdhouse.cli.robustness import print_robustness
 
     comparison = topologies.compare(
         spec,
@@ -129,18 +138,23 @@ def compare(
         report=with_report,
         repeat_late=repeat_late,
         workers=workers,
+        robust=robust,
         pcap=pcap,
         messages=messages,
         out=out,
         command=command_line(),
         say=log_once(),
     )
+    robustness = comparison.robustness
     if as_json:
         print_json_result(
             {"folder": str(comparison.folder), "runs": comparison.table(), "answer": answer_of(comparison)}
+            | ({"robustness": robustness} if robustness else {})
         )
     else:
         print_comparison(comparison, show_all=show_all)
+        if robustness:
+            print_robustness(robustness)
     exit_if_unmet(comparison.runs)
 
 

@@ -122,13 +122,19 @@ def _private_links(table: str, settings: LinkClass, links: Sequence[Link]) -> It
             message = f"links with their own values leave the channel of {table} and never collide or sleep"
             hint = "Use a degrade fault to change one pair on a channel."
             yield rules.PRIVATE_LINKS(message, hint, subjects=left)
-    elif settings.shared is None:
-        # Only radios of the same kind could share a channel.
-        for profile, count in Counter(link.profile for link in links if _can_share(link)).most_common(1):
-            degrees = Counter(end for link in links if link.profile == profile for end in (link.a, link.b))
-            if max(degrees.values()) > 1:
-                message = f"{count:,} private links ({profile}) never share airtime or collide"
-                yield rules.PRIVATE_LINKS(message, f"Set {table}.shared = true to make them one channel.")
+    elif settings.shared is None and (profile := shareable_profile(links)):
+        count = sum(link.profile == profile for link in links)
+        message = f"{count:,} private links ({profile}) never share airtime or collide"
+        yield rules.PRIVATE_LINKS(message, f"Set {table}.shared = true to make them one channel.")
+
+
+def shareable_profile(links: Sequence[Link]) -> str | None:
+    """The most common radio of these links, if two of its links meet and so could share a channel."""
+    for profile, _ in Counter(link.profile for link in links if _can_share(link)).most_common(1):
+        degrees = Counter(end for link in links if link.profile == profile for end in (link.a, link.b))
+        if max(degrees.values()) > 1:
+            return profile
+    return None
 
 
 def _can_share(link: Link) -> bool:

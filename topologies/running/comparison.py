@@ -19,6 +19,8 @@ from topologies.faults.victims import FailureSet, busiest_first
 from topologies.given import AnySpec, Architectures, given
 from topologies.manifest import FabricChoice
 from topologies.planning.experiment import Experiment, with_crashes
+from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.shown_runs import shown_runs
 from topologies.results import Comparison, write_csv
 from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, keep_logs, new_folder
@@ -34,6 +36,7 @@ from underlay.support.pool import Workers, send_note
 
 SET_ASIDE = "set-aside"
 """The subfolder for invalid attempts that were repeated. They count in no metric."""
+_BATCH = "batch"
 
 
 class Case(msgspec.Struct, frozen=True):
@@ -112,10 +115,7 @@ def run_comparison(
     With `announce`, the fabric and each run get a progress line. Call it within `warnings_to`.
     """
     first = cases[0].spec
-    devices = max(len(case.experiment.topology.roles) for case in cases)
-    chosen = choose_fabric(
-        first, fabric, devices, list(dict.fromkeys(case.experiment.name for case in cases))
-    )
+    chosen = fabric_of(cases, fabric)
     heading = say if announce else quiet
     heading(f"{chosen.fabric} ({chosen.reason})")
     count = min(worker_count(workers), len(cases))
@@ -136,7 +136,7 @@ def run_comparison(
                 runner.run_all(cases, pool, records, heading, progress.update)
             _write_index(partial, records)
             if report:
-                _write_reports(Comparison(partial))
+                write_reports(Comparison(partial))
         except (KeyboardInterrupt, Exception) as error:
             if not records:
                 raise
@@ -154,6 +154,42 @@ def run_comparison(
     result = Comparison(folder)
     diagnostics.report(result.diagnostics)
     return result
+
+
+def fabric_of(cases: Sequence[Case], asked: str | None) -> FabricChoice:
+    """The fabric for all cases. Raises Unavailable or InputError."""
+    devices = max(len(case.experiment.topology.roles) for case in cases)
+    names = list(dict.fromkeys(case.experiment.name for case in cases))
+    return choose_fabric(cases[0].spec, asked, devices, names)
+
+
+def simulate_batches(
+    batches: Mapping[str, Sequence[Case]], folder: Path, say: OnMessage, workers: int | None
+) -> dict[str, list[RunRow]]:
+    """Simulate several named comparisons on one pool, in a scratch folder. Each gets one progress line."""
+    names = list(batches)
+    cases = [
+        msgspec.structs.replace(case, settings={**case.settings, _BATCH: n})
+        for n, name in enumerate(names)
+        for case in batches[name]
+    ]
+    records: list[CaseRecord] = []
+
+    def announce(_: str) -> None:
+        n = cases[len(records)].settings[_BATCH]
+        if not records or records[-1].settings[_BATCH] != n:
+            say(f"[{n + 1}/{len(names)}] {names[n]}")
+
+    count = min(worker_count(workers), len(cases))
+    progress = Progress(say, (case.experiment.name for case in cases), count)
+    runner = _Runner(fabric_of(cases, "simulation"), folder, "", repeat_late=False, many_seeds=True)
+    with progress, prompt_workers(count, progress.update) as pool:
+        runner.run_all(cases, pool, records, announce, progress.update)
+    (folder / Comparison.FILE).write_bytes(msgspec.json.encode(records))
+    rows: dict[str, list[RunRow]] = {name: [] for name in names}
+    for run in shown_runs([folder / each.folder for each in records], Comparison(folder).names()):
+        rows[names[run.row.settings[_BATCH]]].append(run.row)
+    return rows
 
 
 def _write_index(partial: Path, records: Sequence[CaseRecord]) -> None:
@@ -257,7 +293,7 @@ def _folder_safe(value: Any) -> str:
     return "".join(c if c.isalnum() or c in "._-" else "_" for c in str(value))
 
 
-def _write_reports(comparison: Comparison) -> None:
+def write_reports(comparison: Comparison) -> None:
     """One page, or one for each combination of swept settings."""
     for group in comparison.together():
         name = ",".join(["report", *_settings_label(group.settings)])

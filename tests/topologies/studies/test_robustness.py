@@ -1,0 +1,93 @@
+"""`compare --robust` varies only open assumptions, and tells a new winner from noise."""
+
+import pytest
+
+import birdhouse
+from birdhouse.cli.settings import parse_settings
+from topologies.given import given
+from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.shown_runs import shown_runs
+from topologies.studies.robustness.assumptions import open_assumptions
+from topologies.studies.robustness.judging import effect, outcome
+
+FADE, REPAIR, SHARED = "links.radio.fade_s", "route_convergence_s", "links.radio.shared"
+YARD = {
+    "duration_s": 24,
+    "warmup_s": 3,
+    "deadline_s": 6,
+    "architectures": ["caching", "gossip"],
+    "network": {"shape": "grid", "birdhouses": 6, "relays": 1, "sink_at": ["hub", "relay1"]},
+    "links": {"radio": {"profile": "wifi-good"}},
+    "sensor": [{"kind": "temperature", "period_s": 1}],
+    "fault": [{"kind": "crash", "device": "hub", "at_s": 6, "for_s": 9}],
+}
+
+
+@pytest.mark.parametrize(
+    ("spec", "variants", "keys"),
+    [
+        pytest.param(YARD, [{}], {FADE, REPAIR, SHARED}, id="nothing is set"),
+        pytest.param(given(YARD).read(), [{}], {FADE, REPAIR, SHARED}, id="a Spec lists its defaults"),
+        pytest.param(YARD | {REPAIR: 5}, [{}], {FADE, SHARED}, id="the file sets the default"),
+        pytest.param(YARD, [{REPAIR: 5, SHARED: False}], {FADE}, id="overrides set the defaults"),
+        pytest.param(YARD, [{}, {"links.radio.burst_frames": 2}], {REPAIR, SHARED}, id="one variant sets it"),
+        pytest.param(YARD, [{"links.radio.loss_ratio": 0}], {REPAIR, SHARED}, id="no loss"),
+        pytest.param(YARD, [{"fault": [], "links.radio.profile": "lte"}], {FADE}, id="cellular, no fault"),
+    ],
+)
+def test_only_open_assumptions_with_an_effect_are_varied(spec, variants, keys):
+    found = open_assumptions(given(spec), variants)
+    assert {key for each in found for case in each.cases for key in case.overrides} == keys
+
+
+def rows(cheap):
+    """A costly architecture that delivers 98 %, and a cheap one with these rates."""
+    return [
+        RunRow(name, {}, seed, 1.0, {"scheduled": 1000, "scheduled_ratio": rate, "bytes_per_delivered": size})
+        for name, size, rates in (("cheap", 100, cheap), ("costly", 900, [0.98] * len(cheap)))
+        for seed, rate in enumerate(rates)
+    ]
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "expected"),
+    [
+        pytest.param([0.8, 0.81, 0.8], [0.6, 0.61, 0.6], "same", id="the lead grows"),
+        pytest.param([0.8, 0.81, 0.8], [0.98, 0.98, 0.98], "changes", id="the loser catches up"),
+        pytest.param([0.968, 0.969, 0.968], [0.972, 0.971, 0.97], "unclear", id="just across a threshold"),
+        pytest.param([0.98, 0.98, 0.98], [0.98, 0.98, 0.7], "unclear", id="one unlucky seed"),
+    ],
+)
+def test_noise_does_not_change_the_winner(before, after, expected):
+    assert effect(rows(before), rows(after)) == expected
+
+
+def compare(out, settings, **options):
+    return birdhouse.compare(YARD, fabric="simulation", workers=1, settings=settings, out=out, **options)
+
+
+def test_a_change_is_named_stored_and_repeatable(tmp_path):
+    fixed = {FADE: 0, SHARED: False}
+    compare(tmp_path / "a", fixed, seeds=3, robust=True)
+    found = birdhouse.load(tmp_path / "a").robustness
+    (check,) = found.checks
+    (trial,) = (each for each in check.trials if each.effect == "changes")
+    assert (found.holds, check.baseline.winners, trial.outcome.winners) == (False, ("gossip",), ("caching",))
+    assert trial.arguments in (tmp_path / "a" / "report.html").read_text()
+    again = compare(
+        tmp_path / "b", fixed | parse_settings(trial.arguments.split()[1::2]), seeds=3, report=False
+    )
+    assert outcome([each.row for each in shown_runs([run.folder for run in again.runs])]) == trial.outcome
+
+
+def test_a_swept_assumption_leaves_nothing_to_vary(tmp_path):
+    settings = {"links.radio.profile": "ideal", REPAIR: [1, 5]}
+    found = compare(tmp_path / "a", settings, seeds=2, robust=True, report=False).robustness
+    assert found.holds is None
+    assert [(each.settings, each.trials) for each in found.checks] == [({REPAIR: 1}, ()), ({REPAIR: 5}, ())]
+
+
+def test_a_single_contender_is_refused_before_it_runs(tmp_path):
+    with pytest.raises(birdhouse.InputError, match="nothing to compare"):
+        compare(tmp_path / "a", {}, architectures="star", robust=True)
+    assert not any(tmp_path.iterdir())

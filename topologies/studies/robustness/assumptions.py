@@ -1,0 +1,139 @@
+"""Lists the defaults that a spec relies on, with other plausible values. docs/robustness.md has the sources.
+
+A default is listed only if it has an effect in this spec, and the user did not set its key.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+import msgspec
+
+from topologies.faults.timeline import timeline
+from topologies.given import Given
+from topologies.network.assumptions import shareable_profile
+from topologies.network.links import class_of
+from topologies.network.topology import build_topology
+from topologies.spec.model import LinkSettings
+from topologies.spec.reader import errors_in_file, parse_toml, to_toml
+from topologies.spec.route_repair import DEFAULT_REPAIR_S, repair_s
+from underlay.faults import Crash, LinkDown, OneWayCut, Partition
+from underlay.link import LinkSpec
+from underlay.network import Network
+from underlay.transmissions import measured_changes
+
+ASSUMED = "assumed"
+_FADES_S = {0: "independent losses", 2: "fades of 2 s"}
+_REPAIR_KEY = "route_convergence_s"
+_CHANGE_ROUTES = (Crash, LinkDown, OneWayCut, Partition)
+
+
+class Alternative(NamedTuple):
+    """Another value for an assumption."""
+
+    label: str
+    """Follows the word "with", as in `with fades of 2 s`."""
+    overrides: dict[str, Any]
+    basis: str = ASSUMED
+    """Where the value comes from."""
+
+
+class Assumption(NamedTuple):
+    name: str
+    cases: list[Alternative]
+
+
+_REPAIRS = [
+    Alternative("route repair in 1 s", {_REPAIR_KEY: 1}),
+    Alternative(f"route repair in {repair_s('babel'):g} s", {_REPAIR_KEY: "babel"}, "Babel, measured"),
+    Alternative(f"route repair in {repair_s('rpl'):g} s", {_REPAIR_KEY: "rpl"}, "RPL's timer"),
+]
+
+
+def open_assumptions(
+    source: Given, variants: Sequence[Mapping[str, Any]] = ({},), *, crashes: bool = False
+) -> list[Assumption]:
+    """The assumptions that affect at least one variant, and that no variant sets. Raises InputError.
+
+    Args:
+        variants: the overrides of each version of the spec that is compared.
+        crashes: whether the caller adds crashes, as `--kill` does.
+    """
+    with errors_in_file(source.file):
+        specs = [_Variant(source, overrides) for overrides in variants]
+        taken = {key for each in specs for key in each.keys_set()}
+        fades = [
+            Alternative(label, {key: fade_s for each in specs for key in each.fade_keys(fade_s, taken)})
+            for fade_s, label in _FADES_S.items()
+        ]
+        reroutes = _REPAIR_KEY not in taken and (crashes or any(each.reroutes() for each in specs))
+    shared = {key: True for each in specs for key in each.sharing_keys() if key not in taken}
+    found = [
+        Assumption("fade length", [case for case in fades if case.overrides]),
+        Assumption("route repair time", _REPAIRS if reroutes else []),
+        Assumption("channel sharing", [Alternative("a shared radio channel", shared)] if shared else []),
+    ]
+    return [each for each in found if each.cases]
+
+
+class _Variant:
+    """One version of the spec, and the keys that would have an effect on it."""
+
+    def __init__(self, source: Given, overrides: Mapping[str, Any]) -> None:
+        self._source, self._overrides = source, overrides
+        self._spec = spec = source.read(overrides.items())
+        self._topology = build_topology(spec, source.file.parent)
+        self._classes = msgspec.structs.asdict(spec.links)
+        self._tables: dict[str, LinkSettings] = {
+            **{f"links.{kind}": table for kind, table in self._classes.items()},
+            **{f"channel.{n}": table for n, table in enumerate(spec.channel)},
+            # A link without its own profile inherits from its class.
+            **{f"link.{n}": table for n, table in enumerate(spec.link) if table.profile},
+        }
+
+    def keys_set(self) -> Iterator[str]:
+        """The keys of assumptions that the user has decided."""
+        for name, table in self._tables.items():
+            if table.given().keys() & {"fade_s", "burst_frames"}:
+                yield f"{name}.fade_s"
+        yield from (f"links.{kind}.shared" for kind, each in self._classes.items() if each.shared is not None)
+        written = parse_toml(self._source.text).keys()
+        # A loaded `Spec` and the spec stored with a run list every default, so a key there is no decision.
+        in_file = _REPAIR_KEY in written and not written >= parse_toml(to_toml(self._spec)).keys()
+        if in_file or _REPAIR_KEY in self._overrides or self._spec.route_convergence_s != DEFAULT_REPAIR_S:
+            yield _REPAIR_KEY
+
+    def fade_keys(self, fade_s: float, taken: set[str]) -> Iterator[str]:
+        """The keys at which this fade length would change a lossy hop."""
+        before = _lossy(self._topology.network)
+        for key in (f"{name}.fade_s" for name in self._tables):
+            if before and key not in taken:
+                changed = self._source.read([*self._overrides.items(), (key, fade_s)])
+                if _lossy(build_topology(changed, self._source.file.parent).network) != before:
+                    yield key
+
+    def sharing_keys(self) -> Iterator[str]:
+        """The classes whose radios could share a channel. Links with their own values would stay private."""
+        own = {frozenset(link.between) for link in self._spec.link}
+        links = [link for link in self._topology.network.links if frozenset((link.a, link.b)) not in own]
+        for kind in self._classes:
+            if shareable_profile([link for link in links if class_of(link, self._topology) == kind]):
+                yield f"links.{kind}.shared"
+
+    def reroutes(self) -> bool:
+        """Whether routes can change during a run."""
+        network = self._topology.network
+        return (
+            self._spec.has_triggers
+            or bool(measured_changes(network).keys() - {0})
+            or any(len(set(device.track.points_m)) > 1 for device in network.devices if device.track)
+            or any(isinstance(each.fault, _CHANGE_ROUTES) for each in timeline(self._spec, self._topology))
+        )
+
+
+def _lossy(network: Network) -> list[LinkSpec]:
+    specs = [each for link in network.links for each in (link.forward, link.backward)]
+    for channel in network.channels:
+        specs += [channel.spec, *(each for _, _, each in channel.pair_specs)]
+    return [each for each in specs if 0 < each.loss_ratio < 1]

@@ -1,0 +1,85 @@
+"""Decides whether an assumption changed the winner, or only noise did.
+
+The winner is the headline's. Its rules have thresholds: a lead of 1.1 points wins, and one of 0.9 is a tie
+that cost decides. So another winner alone proves nothing. The lead itself must have moved, seed by seed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import product
+from math import isfinite
+
+from topologies.reporting.answer.contenders import Contender, Criterion, RunRow, ranked
+from topologies.reporting.answer.contest import best_at
+from topologies.reporting.answer.decision import Headline, decide
+from topologies.reporting.robustness import Effect, Outcome
+from topologies.statistics.differences import difference
+
+
+def outcome(rows: Sequence[RunRow]) -> Outcome:
+    found = decide(rows)
+    figure, ranks = found.rate, found.ranks
+    if best := found.winner:
+        figure = best.criterion
+        ranks = ranked((rank.contender for rank in (*best.leaders, *best.beaten)), figure)
+    return Outcome(_winners(found), figure.noun, {rank.name: figure.format(rank.mean) for rank in ranks})
+
+
+def effect(baseline: Sequence[RunRow], trial: Sequence[RunRow]) -> Effect:
+    """Both have the same contenders and seeds."""
+    before, after = decide(baseline), decide(trial)
+    old, new = _winners(before), _winners(after)
+    if old == new:
+        return "same"
+    figures = [before.rate, *(harm.value for harm in (*before.harmed, *after.harmed))]
+    if before.winner is None or after.winner is None:
+        moved = any(_moved(before, after, figure, [name]) for name, figure in product(old or new, figures))
+        return "changes" if moved else "unclear"
+    if set(old) & set(new) and not after.winner.significant:
+        return "same" if set(new) < set(old) else "unclear"
+    figures += [before.winner.criterion, after.winner.criterion]
+    pairs = [[a, b] for a, b in product(old, new) if a not in new or b not in old]
+    for pair, figure in product(pairs, figures):
+        if _ahead(before, figure, pair) != _ahead(after, figure, pair) and _moved(
+            before, after, figure, pair
+        ):
+            return "changes"
+    return "unclear"
+
+
+def _winners(found: Headline) -> tuple[str, ...]:
+    return tuple(sorted({rank.name for rank in found.winner.leaders})) if found.winner else ()
+
+
+def _named(found: Headline, names: Sequence[str]) -> list[Contender]:
+    return [each for name in names for each in found.field if each.name == name]
+
+
+def _ahead(found: Headline, figure: Criterion, names: Sequence[str]) -> set[str]:
+    return {rank.name for rank in best_at(_named(found, names), figure).leaders}
+
+
+def _moved(before: Headline, after: Headline, figure: Criterion, names: Sequence[str]) -> bool:
+    """Whether one contender's value, or the gap between two, differs significantly between the cases."""
+    old, new = (_by_seed(_named(each, names), figure) for each in (before, after))
+    runs = [run for run in before.field[0].runs if run.seed in old and run.seed in new]
+    if not runs:
+        return False
+    found = difference(
+        [new[run.seed] for run in runs],
+        [old[run.seed] for run in runs],
+        [run.weight for run in runs],
+        negligible=figure.negligible(0.0),
+        exact=figure.share and all(run.exact for run in runs),
+        victims=[tuple(sorted(run.killed or ())) for run in runs],
+    )
+    return found.conclusion in ("better", "worse")
+
+
+def _by_seed(contenders: Sequence[Contender], figure: Criterion) -> dict[int, float]:
+    """The first contender's value, minus the second's if there is one."""
+    values = [{run.seed: x for run, x in each.having(figure) if isfinite(x)} for each in contenders]
+    if len(values) < 2:
+        return values[0] if values else {}
+    return {seed: x - values[1][seed] for seed, x in values[0].items() if seed in values[1]}

@@ -1,0 +1,156 @@
+"""Repeats a comparison in the simulation, with one assumption changed at a time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextvars import Context
+from itertools import product
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, NamedTuple
+
+import msgspec
+
+from topologies.given import Given
+from topologies.planning.plan import build_plan
+from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.robustness import FILE, Check, Robustness, Trial
+from topologies.reporting.shown_runs import shown_runs
+from topologies.results import Comparison
+from topologies.running.comparison import Case, fabric_of, simulate_batches
+from topologies.running.folders import writing
+from topologies.running.grid import Settings
+from topologies.running.runner import OnMessage
+from topologies.spec.architectures.program import PROGRAM
+from topologies.studies.robustness.assumptions import Alternative, open_assumptions
+from topologies.studies.robustness.judging import effect, outcome
+from underlay.diagnostics import collecting
+from underlay.errors import InputError
+
+SEEDS = 5
+"""Replaces a single seed, which cannot tell a change of the winner from noise."""
+_AS_SPECIFIED = "as specified"
+
+Planner = Callable[[Settings, int], list[Case]]
+"""Plans the user's comparison with these settings and this number of seeds."""
+
+
+class _Point(NamedTuple):
+    """Contenders that are compared with each other, and their planned trials."""
+
+    settings: dict[str, Any]
+    baseline: list[Case]
+    trials: list[tuple[str, Alternative, list[Case]]]
+    skipped: dict[str, str]
+
+    def batch(self, label: str) -> str:
+        return ", ".join([*(f"{key}={value}" for key, value in self.settings.items()), label])
+
+
+class RobustnessStudy:
+    """Plans all trials, so that bad input is refused before anything runs. Raises InputError.
+
+    Attributes:
+        cases: the runs of the comparison itself. In the simulation, they are also the trials' baseline.
+    """
+
+    def __init__(
+        self, source: Given, plan: Planner, settings: Settings, seeds: int, fabric: str | None
+    ) -> None:
+        self._source, self._plan = source, plan
+        self._seeds = SEEDS if seeds == 1 else seeds
+        if len(settings.get("seed", ())) > 1:
+            raise InputError("cannot be combined with a sweep of seed", key="--robust", hint="use --seeds")
+        cases = plan(settings, self._seeds)
+        _check_comparable(cases)
+        self._emulated = fabric_of(cases, fabric).fabric != "simulation"
+        self.cases = plan(settings, seeds) if self._emulated else cases
+        self._arguments = [] if seeds == self._seeds else [f"--seeds {self._seeds}"]
+        self._arguments += ["--fabric simulation"] if self._emulated else []
+        # As in `Comparison.together`: the swept values compete only if the architectures do not.
+        several = len({case.experiment.name for case in cases}) > 1
+        swept = {key: settings[key] for key in cases[0].settings if several and key != "architectures"}
+        self._points = [self._point(settings, values) for values in _combinations(swept)]
+
+    def run(self, comparison: Comparison, say: OnMessage, workers: int | None) -> None:
+        """Store the result in the folder of the finished comparison. The trials' runs are not kept."""
+        batches = {}
+        for point in self._points:
+            if self._emulated and point.trials:
+                batches[point.batch(_AS_SPECIFIED)] = point.baseline
+            batches |= {point.batch(case.label): runs for _, case, runs in point.trials}
+        if batches:
+            say(f"--robust: {sum(map(len, batches.values()))} more simulations")
+        rows = Context().run(_simulated, batches, comparison.folder, say, workers)
+        own = [run.row for run in shown_runs([run.folder for run in comparison.runs], comparison.names())]
+        checks = tuple(self._check(point, own, rows) for point in self._points)
+        effects = {trial.effect for check in checks for trial in check.trials}
+        holds = False if "changes" in effects else True if effects == {"same"} else None
+        with writing(comparison.folder / FILE):
+            (comparison.folder / FILE).write_bytes(
+                msgspec.json.encode(Robustness(holds, self._seeds, checks))
+            )
+
+    def _point(self, settings: Settings, values: dict[str, Any]) -> _Point:
+        settings = {**settings, **_fixed(values)}
+        point = _Point(values, self._plan(settings, self._seeds), [], {})
+        crashes = point.baseline[-1].kills is not None
+        for name, cases in open_assumptions(self._source, list(_combinations(settings)), crashes=crashes):
+            for case in cases:
+                try:
+                    runs = self._plan({**settings, **_fixed(case.overrides)}, self._seeds)
+                    for run in runs:
+                        if run.spec.seed == runs[0].spec.seed and not run.kills:
+                            build_plan(run.experiment)
+                except InputError as error:
+                    point.skipped[case.label] = error.problem
+                else:
+                    point.trials.append((name, case, _deciding(runs)))
+        return point._replace(baseline=_deciding(point.baseline))
+
+    def _check(self, point: _Point, own: Sequence[RunRow], rows: dict[str, list[RunRow]]) -> Check:
+        baseline = rows.get(point.batch(_AS_SPECIFIED)) or [
+            row for row in own if point.settings.items() <= row.settings.items()
+        ]
+        trials = []
+        for name, (label, overrides, basis), _ in point.trials:
+            found = rows[point.batch(label)]
+            sets = [f"--set {key}={str(value).lower()}" for key, value in overrides.items()]
+            arguments = " ".join([*sets, *self._arguments])
+            trials.append(
+                Trial(name, label, basis, overrides, arguments, outcome(found), effect(baseline, found))
+            )
+        return Check(point.settings, outcome(baseline), tuple(trials), point.skipped)
+
+
+def _check_comparable(cases: Sequence[Case]) -> None:
+    if len({(case.experiment.name, repr(case.settings)) for case in cases}) < 2:
+        hint = "give two architectures, or sweep a key with --set KEY=A,B"
+        raise InputError("there is nothing to compare", key="--robust", hint=hint)
+    if real := next(
+        (case.experiment.name for case in cases if case.experiment.architecture == PROGRAM), None
+    ):
+        hint = "leave it out, or sweep the assumptions with --set"
+        raise InputError(f"{real} runs real programs, which cannot be simulated", key="--robust", hint=hint)
+
+
+def _deciding(cases: Sequence[Case]) -> list[Case]:
+    """Under `--kill`, the most crashes decide. Targeted victims are chosen from the runs without any."""
+    needed = (cases[-1].kills, 0) if cases[-1].failures is None else (cases[-1].kills,)
+    return [case for case in cases if case.kills in needed]
+
+
+def _simulated(
+    batches: dict[str, list[Case]], parent: Path, say: OnMessage, workers: int | None
+) -> dict[str, list[RunRow]]:
+    """Call it in a new context: the trials' warnings concern specs that the user did not write."""
+    with collecting(lambda _: None), TemporaryDirectory(prefix="trials-", dir=parent) as folder:
+        return simulate_batches(batches, Path(folder), say, workers) if batches else {}
+
+
+def _combinations(settings: Settings) -> Iterator[dict[str, Any]]:
+    return (dict(zip(settings, values, strict=True)) for values in product(*settings.values()))
+
+
+def _fixed(values: dict[str, Any]) -> Settings:
+    return {key: [value] for key, value in values.items()}
