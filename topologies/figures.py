@@ -243,6 +243,8 @@ class Reasons(Section, title="Reasons"):
     """The grouping key of `survivors_reason`."""
     storage_reason = Figure("ledger.main_storage_reason", NOTE)
     """The main reason why arrivals were stored late or lost."""
+    client_reason = Figure("clients.reason", NOTE)
+    """The main reason why the store did not answer its clients."""
     limit = Figure("main_limit", NOTE)
     """The saturated resource, if any. Without sensors, [the clients' bottleneck](clients.md#the-limit)."""
     unknown_ratio = Figure("ledger.unknown_ratio", RATIO, "less")

@@ -126,6 +126,8 @@ class RunSchedule(msgspec.Struct, frozen=True, kw_only=True):
     """The tables whose faults neither repeat nor are random."""
     drain_tables: tuple[str, ...] = ()
     """The cascades that fire when a battery has used up its charge."""
+    election_timeout_s: float | None = None
+    """None without a storage tier, and in older runs."""
 
     def write(self, folder: Path) -> None:
         (folder / FILE).write_bytes(msgspec.json.encode(self) + b"\n")

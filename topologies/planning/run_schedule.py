@@ -51,6 +51,7 @@ def schedule_of(experiment: Experiment) -> RunSchedule:
             if each.access
             for device in each.access.class_a
         },
+        election_timeout_s=experiment.timing.election_timeout_s if experiment.tier else None,
         storage_stretch=experiment.timing.recovery_stretch(*experiment.topology.sinks)
         if experiment.tier
         else 1.0,

@@ -16,6 +16,8 @@ from topologies.metrics.clients.consistency import History, propagation_s
 from topologies.metrics.clients.limits import limit_of
 from topologies.metrics.delivery import percentile
 from topologies.metrics.ledger.books import Books
+from topologies.metrics.ledger.causes import UNKNOWN, Finding
+from topologies.metrics.ledger.reasons import clause
 from topologies.metrics.ledger.suspects import stops
 from topologies.metrics.records.clients import ClientCall
 from underlay.support.intervals import Period, length, union, within
@@ -66,6 +68,8 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     first_trouble_s: float | None = None
     """The end of the first counted stall or failed call. For a stall from the warm-up, when it became one."""
     bottlenecks: tuple[str, ...] = ()
+    reason: str = ""
+    """A clause that names the main cause of the stalls. Empty without any."""
 
 
 class StoreUse:
@@ -150,6 +154,7 @@ class StoreUse:
             final_throughput_per_s=self._final_throughput_per_s(),
             first_trouble_s=self._first_trouble_s(calls),
             bottlenecks=bottlenecks,
+            reason=self._reason(),
         )
 
     @cached_property
@@ -169,6 +174,17 @@ class StoreUse:
             throughput_before_per_s=self._throughput_per_s(start_s, results[0].at_s),
             throughput_after_per_s=self._throughput_per_s(max(each.end_s for each in results), stop_s),
         )
+
+    def _reason(self) -> str:
+        stalled_s: defaultdict[Finding, float] = defaultdict(float)
+        for service, periods in self.stalls.items():
+            for period in periods:
+                if counted_s := length(within(self._active, *period)):
+                    stalled_s[self._books.storage.of_stall(*period, service.device, service.group)] += (
+                        counted_s
+                    )
+        main = max(stalled_s, key=stalled_s.__getitem__, default=UNKNOWN)
+        return "" if main == UNKNOWN else clause([main])
 
     def _first_trouble_s(self, calls: Sequence[ClientCall]) -> float | None:
         periods = (period for each in self.stalls.values() for period in each)

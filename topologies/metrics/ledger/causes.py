@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from topologies.metrics.ledger.mechanisms import Mechanism
 from topologies.metrics.outages import Outage
 
 
@@ -29,7 +30,7 @@ CAUSES: dict[str, Wording] = {
     "channel-traffic": Wording(
         "other traffic filled the radio channel at {}", "other traffic on the channel"
     ),
-    "duty-cycle": Wording("{} had used up the airtime that the duty cycle allows", "duty cycle limit"),
+    "duty-cycle": Wording("{} had used up the duty cycle's airtime", "duty cycle limit"),
     "processor": Wording("the processor of {} was saturated", "overloaded processor on {}"),
     "disk": Wording("the disk of {} was saturated", "overloaded disk on {}"),
     "air": Wording("frames were lost on the link {}", "loss on {}"),
@@ -124,6 +125,8 @@ class Finding(NamedTuple):
     """The devices of a place that is not a single device, such as a hop."""
     recorded: bool = False
     """Whether the trace records the cause. Otherwise it is inferred."""
+    mechanism: Mechanism | None = None
+    """For a stall of the store: the rule of its protocol that was not met."""
 
     def with_keys(self, *keys: str) -> Finding:
         return self._replace(keys=tuple(dict.fromkeys((*self.keys, *keys)))) if keys else self

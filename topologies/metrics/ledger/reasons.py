@@ -56,16 +56,20 @@ def clause(findings: Iterable[Finding]) -> str:
     counts = Counter(findings)
     ranked = [finding for finding, _ in counts.most_common()]
     cause = ranked[0].cause
+    if mechanism := ranked[0].mechanism:
+        return mechanism.clause(_faults([fault for each in ranked for fault in each.faults]))
     if cause in FAULT_CAUSES:
         text = CAUSES[cause].text.format(_faults([fault for each in ranked for fault in each.faults]))
     else:
         lost = [fault.subject for each in ranked for fault in each.faults if cause == "disk-lost"]
-        places = list(dict.fromkeys(lost or (each.place for each in ranked)))
+        places = list(dict.fromkeys(lost)) or _main_places(counts)
         text = filled(CAUSES[cause].text, _named(places), plural=len(places) > 1)
     if not (behind := _behind(counts)):
         return text
     if cause == "cut-later":
         return f"{text}; until then, {clause(behind)}"
+    if cause == "link-queue":  # The saturated resource names the place.
+        text = "the send queue overflowed"
     return f"{clause(behind)}, so {text}" if cause in _OVERFLOWS else f"{text} while {clause(behind)}"
 
 
@@ -73,13 +77,24 @@ def brief(findings: Iterable[Finding]) -> str:
     """A noun phrase for findings with one cause. An overflow is named after what caused the backlog."""
     counts = Counter(findings)
     first = counts.most_common(1)[0][0]
+    if first.mechanism:
+        return first.mechanism.brief
     if first.cause in (*_OVERFLOWS, "cut-later") and (behind := _behind(counts)):
         return brief(behind)
     if first.cause in FAULT_CAUSES:
         return CAUSES[first.cause].brief.format(name_outages(_ranked(counts)))
-    places = len({each.place for each in counts})
-    several = f"{places} {'links' if len(first.devices) == 2 else 'devices'}"
-    return CAUSES[first.cause].brief.format(several if places > 1 else _named([first.place]))
+    places = _main_places(counts)
+    several = f"{len(places)} {'links' if len(first.devices) == 2 else 'devices'}"
+    return CAUSES[first.cause].brief.format(several if places[1:] else _named(places))
+
+
+def _main_places(counts: Counter[Finding]) -> list[str]:
+    """The most frequent first, without those that have under a tenth of its count."""
+    places = Counter[str]()
+    for finding, count in counts.items():
+        places[finding.place] += count
+    ranked = places.most_common()
+    return [place for place, count in ranked if 10 * count >= ranked[0][1]]
 
 
 def _behind(counts: Counter[Finding]) -> Counter[Finding]:

@@ -42,6 +42,8 @@ class StorageRecords(Topic):
     """The dead letters of all gateways, even if another destination took them."""
     groups: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     """The hosts of each replica group that holds data."""
+    hosts_of: dict[str, set[str]] = field(default_factory=dict)
+    """The storage hosts that run each node: a group's replica, the controller or the view service."""
     admitted_s: defaultdict[tuple[str, str], list[float]] = field(default_factory=lambda: defaultdict(list))
     """When a host joined a Paxos group with a new disk, by host and group."""
     views: list[StorageView] = field(default_factory=list)
@@ -82,8 +84,11 @@ class StorageRecords(Topic):
 
     @reads("node-started")
     def _on_replica_started(self, record: Record) -> None:
-        if record["device"] in self._storage_hosts and re.fullmatch(r"g\d+", record.get("node", "")):
-            self.groups[record["node"]].add(record["device"])
+        device, node = record["device"], record.get("node", "")
+        if device in self._storage_hosts:
+            self.hosts_of.setdefault(node, set()).add(device)
+            if re.fullmatch(r"g\d+", node):
+                self.groups[node].add(device)
 
     @reads("replica-admitted")
     def _on_replica_admitted(self, record: Record) -> None:

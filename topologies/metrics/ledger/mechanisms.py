@@ -1,0 +1,65 @@
+"""The ways in which a store can stall, and their wording. `replication.py` finds which one applies."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from topologies.formats import seconds
+
+_WORDING = {
+    "no-majority": ("only {up} of {replicas} {were} up, so there was no majority ({faults})", "no majority"),
+    "all-down": ("none of the {replicas} was up ({faults})", "all replicas down"),
+    "split": ("no majority of the {replicas} could reach each other ({faults})", "no majority"),
+    "only-copy": ("{faults}, and there was no other replica to take over", "only replica down"),
+    "failover": ("{faults}, so the {replicas} had to elect a leader", "leader election"),
+    "never-elected": ("the replicas never elected a leader", "no leader elected"),
+    "short-timeout": ("the replicas never elected a leader: {timing}", "election timeout too short"),
+    "unstable": ("the replicas could not keep a leader: {timing}", "election timeout too short"),
+    "no-takeover": (
+        "the view service was {service}, so the backup could not take over ({faults})",
+        "view service {service}",
+    ),
+    "no-new-backup": (
+        "the view service was {service}, so the backup could not be replaced ({faults})",
+        "view service {service}",
+    ),
+    "no-first-view": (
+        "the view service was down, so no primary was appointed ({faults})",
+        "view service down",
+    ),
+    "no-backup": ("{faults}, and no up-to-date backup could take over", "no up-to-date backup"),
+    "takeover": ("{faults}, and the backup had to wait for a timeout to take over", "failover to the backup"),
+    "backup-lost": ("{faults}, so the primary had to wait for a new backup", "backup replacement"),
+    "cut-off": ("the store's leader could not be reached ({faults})", "leader unreachable"),
+    "no-gateway": ("{faults}, so no gateway could write to the store", "gateway outage"),
+}
+"""A clause, and a noun phrase for headlines."""
+
+
+class Mechanism(NamedTuple):
+    """Why a replica group could not answer."""
+
+    name: str
+    group: str = ""
+    """Empty if the store has only one."""
+    up: int = 0
+    members: int = 0
+    service: str = "down"
+    """The view service's state: `down` or `cut off`."""
+    timeout_s: float = 0.0
+    round_trip_s: float = 0.0
+
+    def clause(self, faults: str) -> str:
+        return _WORDING[self.name][0].format(
+            faults=faults,
+            up=self.up,
+            were="was" if self.up == 1 else "were",
+            replicas=f"{self.members} replicas" + (f" of {self.group}" if self.group else ""),
+            service=self.service,
+            timing=f"the election timeout ({seconds(self.timeout_s)}) was too short "
+            f"for their round trip ({seconds(self.round_trip_s)})",
+        )
+
+    @property
+    def brief(self) -> str:
+        return _WORDING[self.name][1].format(service=self.service)

@@ -1,0 +1,214 @@
+"""Applies each store's rule for progress to the recorded members, leaders, views and faults.
+
+A single server must run. Paxos needs a connected majority with a leader. Primary/backup needs both servers
+of its view, or else a view service and a server with the whole state. The caller must reach the leader.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from itertools import chain, combinations, pairwise
+from math import inf
+from operator import attrgetter, itemgetter
+
+from kv.tiers import CONTROLLER, VIEWS
+from topologies.metrics.ledger.causes import Claim, Finding, by_fault
+from topologies.metrics.ledger.mechanisms import Mechanism
+from topologies.metrics.ledger.suspects import CUTS, stops
+from topologies.metrics.ledger.ways import Host, Leg, Ways
+from topologies.metrics.outages import Outage
+from topologies.metrics.records.storage import StorageView
+from topologies.metrics.trace_data import TraceData
+from underlay.trace import NODES
+
+SETTLING_S = 2.0
+"""An election and the client's retry can outlast the fault that caused them by this long, on a LAN."""
+ELECTION_ROUND_TRIPS = 2
+"""One for the pre-vote and one for the vote."""
+_TIMEOUT = "storage.election_timeout_s"
+_ELECTION = Finding("election", keys=(_TIMEOUT, "warmup_s"))
+
+
+class Replication:
+    def __init__(self, trace: TraceData, ways: Ways) -> None:
+        self._trace, self._ways, self._suspects = trace, ways, ways.suspects
+        self.settling_s = SETTLING_S * trace.schedule.storage_stretch
+        faults = (*ways.suspects.all.outages, *ways.suspects.disk_losses.outages)
+        self._changes_s = sorted(
+            {
+                t_s
+                for each in faults
+                for t_s in (each.start_s, each.start_s + ways.convergence_s, each.until(inf))
+            }
+            | {t_s for terms in trace.leaders.values() for t_s, _ in terms}
+            | {t_s for view in trace.views for t_s in (view.began_s, view.synced_s)}
+            | {t_s for times_s in trace.admitted_s.values() for t_s in times_s}
+        )
+
+    def claims(self, start_s: float, end_s: float, caller: str = "", group: str = "") -> Iterator[Claim]:
+        """What blocked each part of a period. By default, the gateways call all groups."""
+        trace, changes_s = self._trace, self._changes_s
+        inside_s = changes_s[bisect_right(changes_s, start_s) : bisect_right(changes_s, end_s)]
+        callers = [caller] if caller else sorted(trace.manifest.sinks)
+        for from_s, to_s in pairwise([start_s, *inside_s, end_s]):
+            t_s = (from_s + to_s) / 2
+            if running := [each for each in callers if not self._stopped(each, t_s)]:
+                groups = [group] if group in trace.groups else self._serving(t_s)
+                found = (self._blocked(each, running, t_s) for each in groups)
+                yield from (Claim(to_s - from_s, each) for each in found if each)
+            else:
+                faults = [fault for each in callers for fault in self._stopped(each, t_s)]
+                mechanism = Mechanism("no-gateway") if trace.groups and not caller else None
+                yield Claim(to_s - from_s, _finding(mechanism, faults))
+
+    def unseated_by(self, leader: str, members: Collection[str], lost_s: float) -> tuple[Outage, ...]:
+        """The first faults that stopped a leader, or took its majority among `members`."""
+        peers = sorted(set(members) - {leader})
+        needed = (len(peers) + 2) // 2
+        for since_s in (lost_s, lost_s - self.settling_s):  # A short fault can end before the election does.
+            taken: defaultdict[Outage, set[str]] = defaultdict(set)
+            for peer in (leader, *peers):
+                for outage in self._between(leader, peer, since_s, lost_s):
+                    taken[outage].add(peer)
+            in_order = sorted(taken, key=attrgetter("start_s"))
+            for count, last in enumerate(in_order, 1):
+                if leader in taken[last]:
+                    return (last,)
+                together = tuple(each for each in in_order[:count] if each.until(inf) >= last.start_s)
+                if len({peer for each in together for peer in taken[each]}) >= needed:
+                    return together
+        return ()
+
+    def _serving(self, t_s: float) -> list[str]:
+        """The groups that exist by then, and the controller until a gateway has learnt the slots from it."""
+        trace = self._trace
+        later = {c.subject for c in trace.schedule.changes if c.kind == "join" and c.hosts and c.at_s > t_s}
+        groups = sorted(trace.groups.keys() - later)
+        asks = CONTROLLER in trace.hosts_of and t_s < next(iter(trace.stored.values()), inf)
+        return [*groups, CONTROLLER] if asks else groups
+
+    def _members(self, group: str, t_s: float) -> list[str]:
+        trace = self._trace
+        hosts = set(trace.hosts_of[group])
+        for change in trace.schedule.changes:
+            if change.kind == "replace":
+                admitted_s = min(trace.admitted_s.get((change.hosts[0], group), ()), default=inf)
+                hosts.discard(change.subject if admitted_s <= t_s else change.hosts[0])
+        return sorted(hosts)
+
+    def _blocked(self, group: str, callers: Sequence[str], t_s: float) -> Finding | None:
+        members = self._members(group, t_s)
+        leader, leads = self._leader(group, t_s)
+        if self._trace.manifest.storage == "primary-backup":
+            found = self._of_view(leader, t_s, leads=leads)
+        elif len(members) == 1:
+            leader, faults = members[0], self._stopped(members[0], t_s)
+            found = _finding(Mechanism("only-copy"), faults) if faults else None
+        else:
+            found = self._of_paxos(group, members, t_s)
+        if found or not leader:
+            return found
+        cuts = [self._between(each, leader, t_s, t_s) for each in callers]
+        return _finding(Mechanism("cut-off"), chain(*cuts)) if all(cuts) else None
+
+    def _leader(self, group: str, t_s: float) -> tuple[str, bool]:
+        """The latest leader, or "" before the first, and whether it is still in office."""
+        terms = self._trace.leaders.get(group, [])
+        count = bisect_right(terms, t_s, key=itemgetter(0))
+        if not count:
+            return "", False
+        since_s, leader = terms[count - 1]
+        if not leader:
+            return terms[count - 2][1], False
+        restarts = self._suspects.memory_losses(leader).during(since_s, t_s)
+        return leader, not self._stopped(leader, t_s) and all(each.start_s < since_s for each in restarts)
+
+    def _of_paxos(self, group: str, members: Sequence[str], t_s: float) -> Finding | None:
+        out = {}
+        for host in members:  # A replica that lost its disk votes only once it has been admitted again.
+            admitted_s = (each for each in self._trace.admitted_s.get((host, group), ()) if each <= t_s)
+            out[host] = self._wiped(host, max(admitted_s, default=0.0), t_s) or self._stopped(host, t_s)
+        up, majority = [host for host in members if not out[host]], len(members) // 2 + 1
+        name = "the shard controller" if group == CONTROLLER else f"group {group}"
+        state = name if self._trace.manifest.storage == "sharded" else "", len(up), len(members)
+        if len(up) < majority:
+            mechanism = Mechanism("no-majority" if up else "all-down", *state)
+            return _finding(mechanism, chain(*out.values()), "storage.replicas")
+        cuts = {(a, b): self._between(a, b, t_s, t_s) for a in up for b in up}
+        electable = [a for a in up if sum(not cuts[a, b] for b in up) >= majority]
+        if not electable:
+            return _finding(Mechanism("split", *state), chain(*cuts.values(), *out.values()))
+        leader, leads = self._leader(group, t_s)
+        if leads and leader in electable:
+            return None
+        if leader and (faults := out.get(leader) or self.unseated_by(leader, members, t_s)):
+            return _finding(Mechanism("failover", *state), faults, _TIMEOUT)
+        return self._without_fault(members, ever_led=bool(self._trace.leaders.get(group)))
+
+    def _without_fault(self, members: Sequence[str], *, ever_led: bool) -> Finding:
+        """Why a connected majority has no leader."""
+        ways = (self._ways.at((Leg(Host(a), Host(b)),), 0.0) for a, b in combinations(members, 2))
+        trip_s = min((way.round_trip_s for way in ways), default=0.0)
+        timeout_s = self._trace.schedule.election_timeout_s
+        if timeout_s and timeout_s < ELECTION_ROUND_TRIPS * trip_s:
+            name = "unstable" if ever_led else "short-timeout"
+            return _ELECTION._replace(mechanism=Mechanism(name, timeout_s=timeout_s, round_trip_s=trip_s))
+        return _ELECTION if ever_led else _ELECTION._replace(mechanism=Mechanism("never-elected"))
+
+    def _of_view(self, leader: str, t_s: float, *, leads: bool) -> Finding | None:
+        trace = self._trace
+        service = min(trace.hosts_of.get(VIEWS, ()), default="")
+        halted = trace.views_lost and trace.views_lost[1] <= t_s
+        down = (self._wiped(service, 0.0, t_s) if halted else []) or self._stopped(service, t_s)
+        count = bisect_right(trace.views, t_s, key=attrgetter("began_s"))
+        if not leader:
+            return _finding(Mechanism("no-first-view"), down) if down else _ELECTION
+        if not count:  # The first release recorded no views.
+            faults = () if leads else self.unseated_by(leader, (), t_s)
+            return _finding(Mechanism("no-takeover") if down else None, (*faults, *down)) if faults else None
+        view = trace.views[count - 1]
+        if found := self._broken(view, service, down, t_s):
+            return found
+        if count > 1 and (view.synced_s > t_s or not leads):  # The view change is not complete.
+            return self._broken(trace.views[count - 2], service, [], view.began_s - 1e-6)
+        return None
+
+    def _broken(self, view: StorageView, service: str, down: list[Outage], t_s: float) -> Finding | None:
+        """Why a view cannot serve and has no successor yet. `down` are the faults of the view service."""
+        primary, backup = view.hosts[0], view.hosts[-1]
+        of_primary, of_backup = (
+            self._wiped(host, view.began_s, t_s) or self._stopped(host, t_s) for host in (primary, backup)
+        )
+        faults = [*of_primary, *of_backup] or self._between(primary, backup, t_s, t_s)
+        if not faults:
+            return None
+        lost = of_primary or (not down and not of_backup and self._between(primary, service, t_s, t_s))
+        if lost and (of_backup or view.synced_s > t_s):
+            return _finding(Mechanism("no-backup"), faults)
+        if absent := down or self._between(backup if lost else primary, service, t_s, t_s):
+            name = "no-takeover" if lost else "no-new-backup"
+            return _finding(Mechanism(name, service="down" if down else "cut off"), (*faults, *absent))
+        return _finding(Mechanism("takeover" if lost else "backup-lost"), faults, _TIMEOUT)
+
+    def _stopped(self, host: str, t_s: float) -> list[Outage]:
+        return self._between(host, host, t_s, t_s)
+
+    def _wiped(self, host: str, since_s: float, t_s: float) -> list[Outage]:
+        return [each for each in self._suspects.disk_losses.during(since_s, t_s) if each.subject == host]
+
+    def _between(self, a: str, b: str, start_s: float, end_s: float) -> list[Outage]:
+        """The outages in a period that stop `b`, or close the route that the routers had between the two."""
+        at = self._suspects.at
+        found = [each for each in at(b).during(start_s, end_s) if stops(each, NODES)]
+        for hop in self._ways.at((Leg(Host(a), Host(b)),), end_s).hops if a != b else ():
+            found += (each for each in at(hop).during(start_s, end_s) if each.kind in CUTS)
+            found += (each for each in at(hop[1]).during(start_s, end_s) if each.kind == "crash")
+        return found
+
+
+def _finding(mechanism: Mechanism | None, faults: Iterable[Outage], *keys: str) -> Finding:
+    """The latest fault comes first, because the store withstood the earlier ones."""
+    latest_first = sorted(dict.fromkeys(faults), key=lambda each: -each.start_s)
+    return by_fault(*latest_first, keys=("storage.kind", *keys))._replace(mechanism=mechanism)
