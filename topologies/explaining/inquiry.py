@@ -204,6 +204,8 @@ def _uncertainties(books: Books) -> Iterator[str]:
     trace = books.trace
     if not trace.counted.schedule_known and trace.manifest.has_sensors:
         yield "the run's schedule is unknown, so only generated observations are counted"
+    if trace.schedule.architecture == "protocol" and not all(each.recorded for each in books.ledger.reasons):
+        yield "what your protocol waited for is inferred from its messages"
     if early := ran_ahead(trace):
         yield early
 

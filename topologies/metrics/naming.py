@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from topologies.metrics.outages import Outage
 from underlay.faults import KINDS
-from underlay.wording import with_article
+from underlay.wording import abridged_list, with_article
 
 GROUPS_LETTERS_MAX = 32
 _NOUNS = {
@@ -52,7 +52,7 @@ def describe_outage(outage: Outage, *, plural: bool = False) -> str:
         case "partition" if len(outage.devices) == 1:
             return f"{named} was cut off"
         case "partition" if len(subject) > GROUPS_LETTERS_MAX:
-            named = f"{len(outage.devices)} machines apart"
+            named = abridged_list(outage.devices, 1)
     kind = KINDS[outage.detail if outage.kind == "crash" and outage.detail else outage.kind]
     return filled(kind.clause, named, plural=plural, service=outage.detail)
 

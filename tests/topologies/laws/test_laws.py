@@ -56,15 +56,9 @@ def fates_add_up(spec, folder):
 def cooldown_only_settles_what_was_under_way(spec, folder):
     short, long = simulate(spec, folder / "short"), simulate(with_cooldown(spec, 30), folder / "long")
     assert figures(long) == figures(short)
-    # A queue's drops are counted, not named, so pairs of one source may trade their fates.
-    # A broker may hold what a crashed source never heard it acknowledge (docs/why.md).
-    star = spec["architectures"] == ["star"]
-    sure = [
-        each
-        for each in misses(short)
-        if not (star and each.place == each.source and each.finding.cause == "memory")
-    ]
-    before, after = (Counter((each.source, each.fate) for each in found) for found in (sure, misses(long)))
+    before, after = (
+        Counter(((each.id, each.receiver), each.fate) for each in misses(run)) for run in (short, long)
+    )
     assert [key for key in before - after if key[1] != "under_way"] == []
 
 

@@ -102,10 +102,11 @@ def test_figures_and_reasons_are_those_of_the_programs(tmp_path):
     found = {}
     for miss in Books(trace).accounts.misses:
         found.setdefault(miss.source, set()).add((miss.fate, miss.finding.cause))
-    assert found["cam1"] == {("lost", "air")}
+    # Inside a program, an observation counts as lost only once a later one has overtaken it.
+    assert found["cam1"] - {("under_way", "air")} == {("lost", "air")}
     assert ("lost", "fault") in found["cam2"]
     assert found["cam3"] == {("under_way", "not-read")}
-    assert found["cam4"] == {("lost", "not-printed")}
+    assert found["cam4"] - {("under_way", "not-printed")} == {("lost", "not-printed")}
     assert ("never_made", "fault") in found["cam5"]
     assert found["cam6"] == {("lost", "altered")}
 

@@ -57,6 +57,8 @@ class Architecture:
     relayed = True
     """Whether the devices on the route handle observations, and do not just forward packets."""
     answered = True
+    subscriber = NODES
+    """The process that receives observations."""
     brokers: Sequence[str] = ()
     """The devices of which every observation must pass one."""
 
@@ -75,6 +77,10 @@ class Architecture:
         copied_s, holder = self._copy(case) if case.source in self.trace.schedule.sleepers else (inf, "")
         handed_over = 2 * copied_s < case.made_s + case.arrived_s
         return self._onward(Host(holder if handed_over else case.source), case)
+
+    def ahead(self, case: Case, holder: str) -> tuple[Leg, ...]:
+        """The legs of which one has to take the observation further."""
+        return self._onward(Host(holder), case)
 
     def claims(self, wait: Wait) -> Iterator[Claim]:
         """The protocol's own windows and timers."""
@@ -95,9 +101,9 @@ class Architecture:
         """Whether the device has to receive more than one answer to each of its frames."""
         return True
 
-    def _onward(self, start: Host, case: Case, process: str = NODES) -> tuple[Leg, ...]:
+    def _onward(self, start: Host, case: Case) -> tuple[Leg, ...]:
         targets = self.targets(case.receiver)
-        ends = (Host(target, process, replaceable=len(targets) > 1) for target in targets)
+        ends = (Host(target, self.subscriber, replaceable=len(targets) > 1) for target in targets)
         return tuple(Leg(start, end, self.relayed, self.answered) for end in ends)
 
     def _copy(self, case: Case) -> tuple[float, str]:
@@ -144,6 +150,11 @@ class Star(Architecture):
         if copied_s < halfway_s:
             return second
         return first + second if self._sinks[1:] or self._offline(case.receiver, halfway_s) else first
+
+    def ahead(self, case: Case, holder: str) -> tuple[Leg, ...]:
+        if holder != case.source and self._copy(case)[1]:
+            return super().ahead(case, holder)
+        return tuple(Leg(Host(case.source), Host(name, BROKER)) for name in self.brokers)
 
     def claims(self, wait: Wait) -> Iterator[Claim]:
         case, way, _ = wait
@@ -314,12 +325,14 @@ class Protocol(Architecture):
 class Program(Architecture):
     """A user's programs. The trace shows only what they read and printed."""
 
+    subscriber = SINK
+
     def __init__(self, trace: TraceData, ways: Ways) -> None:
         super().__init__(trace, ways)
         self.relayed = bool(self.options.get(RELAY))
 
     def legs(self, case: Case) -> tuple[Leg, ...]:
-        return self._onward(Host(case.source, SOURCE), case, SINK)
+        return self._onward(Host(case.source, SOURCE), case)
 
     def claims(self, wait: Wait) -> Iterator[Claim]:
         case, _, until_s = wait

@@ -14,7 +14,7 @@ from math import inf
 from topologies.metrics.ledger.architectures import Wait, architecture_of
 from topologies.metrics.ledger.causes import UNKNOWN, Claim, Finding, by_fault, on_hop
 from topologies.metrics.ledger.flows import Case
-from topologies.metrics.ledger.obstacles import Obstacles
+from topologies.metrics.ledger.obstacles import Obstacles, blocks
 from topologies.metrics.ledger.reachability import mean_loss_ratio
 from topologies.metrics.ledger.ways import Ways
 from topologies.metrics.trace_data import TraceData
@@ -87,6 +87,8 @@ class Journeys:
             yield obstacles.nearby(case, way, until_s)
         yield obstacles.loss(way.hops, case.made_s - obstacles.aftermath_s, until_s)
         yield self.architecture.clue(wait)
+        recent = way.outages(case.made_s - self.deadline_s, until_s)  # Its backlog may still be draining.
+        yield from (by_fault(each) for each in recent if blocks(each, way))
 
     def _slow_clock(self, case: Case) -> Claim | None:
         """A fault that slowed the source's timers, so that it generated the observation late."""

@@ -57,11 +57,9 @@ class Undelivered:
 
     def outcome(self, case: Case) -> tuple[Fate, Finding, str]:
         journeys, place = self._journeys, self.place(case)
-        targets = journeys.targets(case.receiver)
-        legs = tuple(leg for leg in journeys.architecture.legs(case) if leg.start.device == place.device)
-        since_s, cut = min(
-            self._dead_end(legs), self._cut_off(place.device, targets), key=lambda each: each[0]
-        )
+        dead_end = self._dead_end(journeys.architecture.ahead(case, place.device))
+        cut_off = self._cut_off(place.device, journeys.targets(case.receiver))
+        since_s, cut = min(dead_end, cut_off, key=lambda each: each[0])
         if since_s >= place.lost_s:
             fate: Fate = "under_way" if place.lost_s == inf else "lost"
             return fate, place.loss or journeys.held_back(case), place.device
@@ -79,8 +77,12 @@ class Undelivered:
         return Place(location.device, drop.t_s, finding and finding._replace(recorded=location.recorded))
 
     def _on_hop(self, drop: Drop) -> Finding | None:
-        hop = drop.device, drop.peer
-        match drop.reason if hop in self._ways.reachability.media else "":
+        hop, media = (drop.device, drop.peer), self._ways.reachability.media
+        if drop.link and not drop.peer:  # A broadcast. Any hop of its channel has the same queue.
+            hop = next(
+                (each for each in self._ways.hops_at(drop.device) if media[each].name == drop.link), hop
+            )
+        match drop.reason if hop in media else "":
             case "loss" | "corrupted":
                 return self._obstacles.lost_on(hop, drop.t_s, drop.t_s)
             case "collision":
@@ -103,7 +105,7 @@ class Undelivered:
             lines = ways.suspects.at(drop.peer or drop.device), ways.suspects.at((drop.device, drop.peer))
             found = [each for line in lines for each in line.during(case.made_s, t_s + _RECORD_LAG_S)]
         outage = min((each for each in found if each.kind in _STOPPING), key=_START, default=None)
-        return outage and self._obstacles.blamed(outage, way, t_s)
+        return self._obstacles.blamed(outage, way, t_s) if outage else None
 
     def _in_device(self, case: Case, drop: Drop) -> Finding | None:
         suspects, device = self._ways.suspects, drop.device
@@ -186,7 +188,5 @@ class Undelivered:
             if not outages:
                 return inf, UNKNOWN
             ends.append(min(outages, key=_START))
-        if not ends:
-            return inf, UNKNOWN
         last = max(ends, key=_START)
         return last.start_s, self._obstacles.blamed(last, self._ways.at(legs, -inf), last.start_s)

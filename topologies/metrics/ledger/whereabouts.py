@@ -118,12 +118,14 @@ class Whereabouts:
     def _inferred(self, case: Case, targets: Targets, drops: list[Drop]) -> Location:
         """It is at the nearest device that is known to have had it.
 
-        It is lost if that device dropped it, or crashed without a durable copy, or if it is overdue.
+        It is lost if that device or the subscriber dropped it, if a crash erased it, or if it is overdue.
         """
         architecture = self._trace.schedule.architecture
         since_s, holder = self._nearest(case, targets)
         sent_once = architecture == "unconfirmed"
-        if final := [each for each in drops if sent_once or (each.node and each.device == holder)]:
+        if final := [
+            each for each in drops if sent_once or (each.node and each.device in (holder, *targets))
+        ]:
             return Location(final[-1].device, final[-1])
         overdue = self._overdue(case, targets)
         process = BROKER if architecture == "star" and holder != case.source else NODES

@@ -85,7 +85,7 @@ def test_frames_lost_long_after_the_reading_are_found(architecture, sleep, tmp_p
     }
     ledger = run(tmp_path, architecture, sleep, duration_s=14400, deadline_s=3600, **keys).summary.ledger
     assert ledger.fates.lost > 5
-    assert {each.cause for each in ledger.reasons} <= {"air", "air-route", "collisions"}
+    assert {each.cause for each in ledger.reasons} <= {"air", "collisions"}
 
 
 @pytest.mark.parametrize(
