@@ -14,7 +14,7 @@ DeviceReason = Literal[
     "down", "asleep", "no-route", "receive-buffer", "crash", "stream-reset", "message-fault"
 ]
 NodeReason = Literal[
-    "buffer-full", "evicted", "expired", "gave-up", "no-subscriber", "rejected", "discarded", "disk-lost"
+    "buffer-full", "evicted", "expired", "no-subscriber", "rejected", "discarded", "disk-lost"
 ]
 DropReason = HopReason | DeviceReason | NodeReason
 WaitingFor = Literal["link", "duty-cycle", "stream", "processor", "disk"]

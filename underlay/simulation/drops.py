@@ -58,15 +58,8 @@ class DropRecorder:
     def on_hop(self, hop: Hop, fate: float, a: object, b: object, reason: DropReason | None = None) -> None:
         """The hop dropped a packet. Without a `reason`, the negative `fate` gives it."""
         ids, to, resent = self._contents(a, b, hop.target)
-        if not ids:
-            return
-        now_s = self._events.now
-        start_s = max(now_s, hop.uncounted_until_s()) if fate == LOST else now_s
-        drop = hop.source, ids, reason or self._reason(hop, fate, start_s), hop.target, hop.medium, to, resent
-        if start_s > now_s:  # It is not lost while it waits for the duty cycle, which can outlast the run.
-            self._events.at(start_s, self._on_started, self.hold(hop, a, b), drop)
-        else:
-            self._log.add(now_s, drop)
+        if ids:
+            self._record(hop, fate, reason, ids, to, resent, a, b)
 
     def cut(self, hop: Hop, a: object, b: object) -> None:
         """Count and record a packet on a closed hop."""
@@ -75,18 +68,20 @@ class DropRecorder:
 
     def on_channel(self, missed: Sequence[tuple[Hop, float]], a: object, b: object) -> None:
         """The hearers of one transmission that missed it, with their fates. Counts those that are cut."""
-        refused = [hop for hop, fate in missed if fate == QUEUE_FULL]
-        if len(refused) > 1:  # The queue dropped one packet, and not one for each hearer.
-            ids, to, resent = self._contents(a, b, "")
-            hop = refused[0]
-            reason = reason_of(QUEUE_FULL, hop.duty_cycle_ratio)
-            if ids:
-                self._log.add(self._events.now, (hop.source, ids, reason, "", hop.medium, to, resent))
+        ids, to, resent = self._contents(a, b, "")
+        refused = []
         for hop, fate in missed:
             if fate == CUT:
-                self.cut(hop, a, b)
-            elif fate != QUEUE_FULL or len(refused) == 1:
-                self.on_hop(hop, fate, a, b)
+                hop.count_cut()
+            if fate == QUEUE_FULL:
+                refused.append(hop)
+            elif ids:
+                self._record(hop, fate, None, ids, to or hop.target, resent, a, b)
+        if ids and refused:  # The queue dropped one packet, and not one for each hearer.
+            hop = refused[0]
+            peer = hop.target if len(refused) == 1 else ""
+            reason = reason_of(QUEUE_FULL, hop.duty_cycle_ratio)
+            self._log.add(self._events.now, (hop.source, ids, reason, peer, hop.medium, to or peer, resent))
 
     def hold(self, hop: Hop, a: object, b: object) -> int:
         """Note a packet that waits for a hop outside the event queue. Returns a token for `release`."""
@@ -114,22 +109,41 @@ class DropRecorder:
         if ids:
             self._in_transit.setdefault(place, {}).update(dict.fromkeys(ids))
 
+    def _record(
+        self,
+        hop: Hop,
+        fate: float,
+        reason: DropReason | None,
+        ids: tuple[str, ...],
+        to: str,
+        resent: bool,
+        a: object,
+        b: object,
+    ) -> None:
+        start_s = now_s = self._events.now
+        if fate == LOST:
+            start_s = max(now_s, hop.uncounted_until_s())
+            reason = "loss" if hop.in_range(start_s) else "out-of-range"
+        elif reason is None:
+            reason = self._why_closed(hop) if fate == CUT else reason_of(fate, hop.duty_cycle_ratio)
+        drop = hop.source, ids, reason, hop.target, hop.medium, to, resent
+        if start_s > now_s:  # It is not lost while it waits for the duty cycle, which can outlast the run.
+            self._events.at(start_s, self._on_started, self.hold(hop, a, b), drop)
+        else:
+            self._log.add(now_s, drop)
+
     def _on_started(self, token: int, drop: Drop) -> None:
         self.release(token)
         self._log.add(self._events.now, drop)
 
-    def _reason(self, hop: Hop, fate: float, t_s: float) -> DropReason:
-        if fate == LOST:
-            return "loss" if hop.in_range(t_s) else "out-of-range"
-        if fate == CUT and not self._state.powered(hop.source):
+    def _why_closed(self, hop: Hop) -> DropReason:
+        if not self._state.powered(hop.source):
             return "crash"
-        if fate == CUT and not self._state.powered(hop.target):
-            return "down"
-        return reason_of(fate, hop.duty_cycle_ratio)
+        return "cut" if self._state.powered(hop.target) else "down"
 
     def _contents(self, a: object, b: object, to: str) -> tuple[tuple[str, ...], str, bool]:
         if isinstance(b, Message):
-            return self._ids(b), to, False
+            return self._ids(b) if b.carries_payload else (), to, False
         if self._find is None or not isinstance(a, Carrier):
             return (), to, False
         messages, to, resent = a.contents()
