@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from edge.events import Delivered, Generated, OriginServed, Served
+from edge.events import Delivered, Generated, OriginServed, Served, Stored
 from topologies.manifest import DeviceInfo, EmulationValidity, FabricChoice, LinkInfo, Manifest
 from underlay.energy import Radio
 from underlay.faults import AnyFault, Crash, Restart
@@ -29,6 +29,11 @@ def made(t_s: float, id_: str, kind: str = "temperature", size_bytes: int = 50) 
 def arrived(t_s: float, id_: str, at: str = "sink", hops: int = 0) -> Timed:
     """It reached a subscriber."""
     return t_s, at, Delivered(id_, hops)
+
+
+def stored(t_s: float, id_: str) -> Timed:
+    """The sink made it durable."""
+    return t_s, "sink", Stored(id_)
 
 
 def broke(t_s: float, fault: AnyFault) -> Timed:
@@ -145,6 +150,7 @@ def caricature(folder: Path, architecture: str, seed: int = 1, **changes: Any) -
             if fate is not None:
                 slow_s = 0.4 if kind == "photograph" else 0.0
                 records.append(arrived(t_s + fate + slow_s, id_, hops=1 + rng.randrange(4)))
+                records.append(stored(t_s + fate + slow_s, id_))
     factor = {"star": 1.0, "caching": 1.3, "gossip": 2.6}.get(architecture, 1.1)
     for t in range(1, 150):
         for link in links:

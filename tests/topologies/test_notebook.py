@@ -60,7 +60,7 @@ def test_a_comparison_and_a_run_show_their_figures_and_what_was_not_met(comparis
     assert "NOT MET in star" in text
     rows, text = shown(comparison.runs[0])
     assert rows[1] == ["on-time rate", shares[0]]
-    assert f"Star delivered {shares[0]}" in text
+    assert f"Star delivered only {shares[0]}" in text
 
 
 def test_check_why_and_diff_show_their_answers(spec, comparison):

@@ -40,7 +40,7 @@ def test_what_was_on_the_sinks_disk_is_lost(tmp_path, kind, then, lost_until_s):
     assert (summary.tier.lost, summary.tier.held) == (lost, len(stored_s) - lost)
     shown = {line.label: line.text("star") for line in lines([summary])}
     assert shown["arrived, then lost in storage"] == str(lost)
-    assert f"storage lost {lost} delivered" in answer([RunRow("star", {}, 1, 1.0, summary.row)])[0]
+    assert f"Storage lost {lost} delivered" in answer([RunRow("star", {}, 1, 1.0, summary.row)])[0]
 
 
 def test_a_commit_that_reached_the_disk_in_a_crash_counts_as_stored(tmp_path):

@@ -226,6 +226,10 @@ HEADLINES = {
         ["gossip"],
         [run("star", 0.75, **CHEAP), run("gossip", 1.0)],
     ),
+    "Unconfirmed wins: 80 % on time, but it lost 20 % of the data. Star: 60 %.": (
+        ["unconfirmed"],
+        [run("star", 0.6, lost_on_the_way=0), run("unconfirmed", 0.8, lost_on_the_way=200)],
+    ),
     "Gossip and star tie: 100 % on time.": (["gossip", "star"], [run("star", 1.0), run("gossip", 1.0)]),
     "No clear winner: star and gossip are within noise in on-time rate, with 80 % to 82 % on time.": (
         ["star", "gossip"],

@@ -72,7 +72,7 @@ def test_kinds_of_storage_without_a_fault_open_with_their_write_latency(tmp_path
     runs = [manifest(architecture=kind, storage=kind) for kind in ("paxos", "sharded")]
     text = page([write_run(tmp_path / run.storage, ON_TIME, run) for run in runs], tmp_path / "report.html")
     assert "<b>Write latency</b>" in text.partition("<nav")[0]
-    assert text.count("</b>storage: time unavailable</div>") == 2, "nothing was ever stored"
+    assert text.count("</b>storage: available</div>") == 2, "nothing was ever stored"
 
 
 def test_a_short_run_repeats_no_tick(tmp_path):

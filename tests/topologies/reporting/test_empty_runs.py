@@ -22,7 +22,7 @@ def test_a_setting_in_which_nothing_is_due_leaves_the_answer_of_the_others(tmp_p
     settings = {"sensor.0.period_s": [1, 10_000]}
     found = birdhouse.compare(spec, fabric="simulation", settings=settings, out=tmp_path, report=False)
     assert [run.summary.row["scheduled"] for run in found.runs] == [40, 0]
-    assert "delivered 25 % of the scheduled" in " ".join(answer_of(found))
+    assert "delivered only 25 % on time" in " ".join(answer_of(found))
     shown = [line.text("star") for line in lines([run.summary for run in found.runs]) if "p50" in line.label]
     assert shown
     assert "∞" not in "".join(shown)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from edge.events import Served
-from tests.topologies.made_up_runs import arrived, broke, comparison, made, manifest, write_run
+from tests.topologies.made_up_runs import arrived, broke, comparison, made, manifest, stored, write_run
 from tests.topologies.reporting.pages import page
 from topologies import reporting
 from topologies.manifest import DeviceInfo, EmulationValidity, FabricChoice
@@ -38,7 +38,7 @@ def three(tmp_path_factory: pytest.TempPathFactory) -> list[Path]:
 
 def test_the_answer_is_computed_from_the_runs(three: list[Path], tmp_path: Path) -> None:
     text = page(three, tmp_path / "report.html")
-    assert headline(text).startswith("Gossip delivered the most, 100 %")
+    assert headline(text).startswith("Gossip wins: 100 %")
     assert card(text, "star")["lost or no route"] == str(read_summary(three[0]).effects[0].lost)
 
 
@@ -51,7 +51,7 @@ def test_the_cards_are_about_the_most_decisive_outage(tmp_path: Path) -> None:
         for n in range(10, 90):
             records.append(made(float(n), f"cam1:{n}"))
             if name == "gossip" or not 50 <= n < 55:
-                records.append(arrived(n + 0.2, f"cam1:{n}"))
+                records += [arrived(n + 0.2, f"cam1:{n}"), stored(n + 0.2, f"cam1:{n}")]
         folders.append(write_run(tmp_path / name, records, manifest(architecture=name)))
     assert most_decisive_outage([summarize(folders[0])]).subject == "relay9", "alone: the most harmful"
     text = page(folders, tmp_path / "report.html")
@@ -59,11 +59,22 @@ def test_the_cards_are_about_the_most_decisive_outage(tmp_path: Path) -> None:
     assert [card(text, name)["within 10 s, of generated"] for name in ("star", "gossip")] == ["0 %", "100 %"]
 
 
+def test_the_cards_do_not_praise_a_run_that_stored_nothing(tmp_path: Path) -> None:
+    run = write_run(tmp_path / "run", [made(10.0, "cam1:0"), arrived(10.0, "cam1:0")])
+    text = page([run], tmp_path / "report.html")
+    assert headline(text).startswith("Nothing was stored")
+    assert "<b>0 %</b>storage: available" in text
+
+
 def test_only_kill_separates_runs_by_their_failures(tmp_path: Path) -> None:
-    calm = write_run(tmp_path / "0", [made(20.0, "cam1:0"), arrived(21.0, "cam1:0")], manifest(kills=0))
+    calm = write_run(
+        tmp_path / "0",
+        [made(20.0, "cam1:0"), arrived(21.0, "cam1:0"), stored(21.0, "cam1:0")],
+        manifest(kills=0),
+    )
     harmed = write_run(tmp_path / "1", [broke(15.0, Crash("hub")), made(20.0, "cam1:0")], manifest(kills=1))
     text = page([calm, harmed], tmp_path / "report.html")
-    assert "With one machine permanently down, star delivered 0" in text
+    assert "With 1 machine down, star delivered 0" in text
     assert "<b>Survivability</b>" in text.partition("<nav")[0]
     assert "<b>0 %</b>survivors on time, 1 down" in text
     assert "The other tables and charts show the 1 with k = 0" in text

@@ -10,7 +10,7 @@ from typer.testing import CliRunner
 
 import topologies
 from birdhouse.cli.app import app
-from tests.topologies.made_up_runs import arrived, made, manifest, write_run
+from tests.topologies.made_up_runs import arrived, made, manifest, stored, write_run
 from tests.topologies.reporting.terminal import row
 from topologies.formats import percent, size
 from topologies.manifest import EmulationValidity
@@ -80,7 +80,7 @@ def test_every_mean_is_the_mean_of_the_runs_files(tmp_path, monkeypatch):
     files = [json.loads(path.read_text()) for path in tmp_path.glob("out/*/summary.json")]
     assert {any(o["end_s"] is None for o in each["outages"]) for each in files} == {True, False}
     share = percent(fmean(each["delivery"]["ratio"] for each in files))
-    assert row(text, "on-time rate, of generated") == [share]
+    assert row(text, "on-time rate") == [share]
     assert row(text, "bytes on air / delivered") == [
         size(fmean(each["traffic"]["air_bytes_per_delivered"] for each in files))
     ]
@@ -104,8 +104,15 @@ def test_lost_data_and_unmet_expectations_survive_a_crowded_screen(tmp_path, mon
     assert "NOT MET in 18 of 18 runs" in words
 
 
+def test_a_battery_that_runs_empty_opens_the_answer(tmp_path, monkeypatch):
+    weak = 'device = [{ devices = "cam4", battery_j = 5 }]\n'
+    weak += 'cascade = [{ kind = "empty-battery", device = "cam4" }]\n'
+    text = birdhouse("run --no-report", SPEC + weak, tmp_path, monkeypatch)
+    assert text.split("\n\n")[-2].startswith("A battery was empty after")
+
+
 def made_up(folder, name, arrives, **changes):
-    records = [made(20.0, "cam1:0"), *[arrived(21.0, "cam1:0")] * arrives]
+    records = [made(20.0, "cam1:0"), *[arrived(21.0, "cam1:0"), stored(21.0, "cam1:0")] * arrives]
     return write_run(folder, records, manifest(architecture=name, **changes))
 
 
@@ -121,7 +128,7 @@ def test_an_invalid_run_is_named_and_enters_no_mean(tmp_path, monkeypatch):
         [made_up(here / "a", "star", True), made_up(here / "b", "star", False, seed=8, verdict=lagged)]
     )
     assert "INVALID: 1 of 2 runs (star)" in fitting(text)
-    assert row(text, "on-time rate, of generated") == ["100 %"]
+    assert row(text, "on-time rate") == ["100 %"]
 
 
 def test_users_names_stay_text_and_fit(tmp_path, monkeypatch):
@@ -129,7 +136,7 @@ def test_users_names_stay_text_and_fit(tmp_path, monkeypatch):
     here = tmp_path.relative_to(tmp_path)
     names = ["[/red]", "鳥" * 70, "x" * 200]
     text = text_of([made_up(here / str(n), name, n == 0) for n, name in enumerate(names)])
-    assert "[/red] delivered the most" in fitting(text)
+    assert "[/red] wins" in fitting(text)
 
 
 def test_the_ledger_of_the_report_adds_up_and_agrees_with_the_screen(tmp_path, monkeypatch):

@@ -10,7 +10,7 @@ from topologies.formats import battery_life, percent
 from topologies.reporting.answer import clients, scope
 from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer.contenders import Contender, Criterion, Rank, RunRow, ranked
-from topologies.reporting.answer.contest import COSTS, Winner
+from topologies.reporting.answer.contest import COSTS, Winner, best_at
 from topologies.reporting.answer.decision import GOOD_RATE, LARGE_GAP, OUTAGES, Harm, Headline, decide
 from topologies.reporting.answer.phrases import in_some, listed, means, sentence
 from topologies.statistics.differences import in_words, points
@@ -147,6 +147,10 @@ def _winner(won: Winner, found: Headline) -> str:
     best, second = won.leaders[0], won.beaten[0]
     if criterion is not found.rate:
         return f"{text}, with {_relative(best, second, criterion, found.rate)}"
+    if (lost := best.contender.mean(by.DATA_LOST) or 0.0) > (
+        second.contender.mean(by.DATA_LOST) or 0.0
+    ) + by.SHARE_TIE:
+        return f"{text}, but it lost {percent(lost)} of the data"
     factor, cost = max((_factor(best, second, cost), cost.noun) for cost in COSTS)
     return f"{text}, but with {factor:.1f} times the {cost} of {second.name}" if factor > 1 else text
 
@@ -211,17 +215,24 @@ def _weak_spots(found: Headline, rows: Sequence[RunRow]) -> Iterator[str]:
         yield f"shortest battery life{_in([best], found)}: {battery_life(sum(lives_s) / len(lives_s))}"
 
 
+def _difference(won: Winner, rate: Criterion) -> Iterator[str]:
+    """The confidence interval of the best contender's lead over the next one that is not tied."""
+    criterion, best = won.criterion, won.leaders[0]
+    other = won.beaten[0] if won.beaten and won.significant else won.leaders[-1]
+
+    def signed(amount: float) -> str:
+        return ("-" if amount < 0 else "") + criterion.format(abs(amount))
+
+    if other is not best and (found := by.paired(best, other, criterion)) and found.pairs > 1:
+        text = in_words(found, best.name, other.name, points if criterion.share else signed)
+        yield text if criterion is rate else f"in {criterion.noun}, {text}"
+
+
 def _details(found: Headline) -> Iterator[str]:
-    if (won := found.winner or found.gap) and not found.by_setting and (won.beaten or won.leaders[1:]):
-        a, b = won.leaders[0], won.beaten[0] if won.beaten and won.significant else won.leaders[-1]
-        criterion = won.criterion
-
-        def signed(amount: float) -> str:
-            return ("-" if amount < 0 else "") + criterion.format(abs(amount))
-
-        if (difference := by.paired(a, b, criterion)) and difference.pairs > 1:
-            text = in_words(difference, a.name, b.name, points if criterion.share else signed)
-            yield text if criterion is found.rate else f"in {_noun(criterion, found.rate)}, {text}"
+    if found.winner and not found.by_setting:
+        yield from _difference(best_at(found.field, found.rate), found.rate)
+        if found.winner.criterion is not found.rate:
+            yield from _difference(found.winner, found.rate)
     if limit := by.main_limit(_runs(found.field)):
         limited = [each for each in found.field if by.main_limit(each.runs) == limit]
         yield f"bottleneck{_in(limited, found)}: {limit}"

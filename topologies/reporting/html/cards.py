@@ -50,7 +50,7 @@ def cards(found: Sequence[Line], summaries: Sequence[Summary], k: int) -> Cards:
         latencies = pick(Storage.tier_latency_p50_s, Storage.tier_latency_p99_s)
         storage = latencies + pick(Storage.lost_in_storage, Storage.tier_unavailable_s)
         if failed and any(run.tier.unavailable_s for run in summaries):
-            storage += pick(Storage.storage_availability)
+            storage.append(_availability(summaries))
         if storage and (failed or not k):  # delivery says little about storage, so it is not the headline
             general[:0] = filter(None, [headline])
             headline = storage.pop(-1 if any(run.tier.unavailable_s for run in summaries) else 0)
@@ -64,6 +64,13 @@ def cards(found: Sequence[Line], summaries: Sequence[Summary], k: int) -> Cards:
     else:
         groups["Handovers"] = pick(Roaming.link_silence_max_s, Roaming.application_pause_max_s)
     return Cards(headline, {title: rows for title, rows in groups.items() if rows})
+
+
+def _availability(summaries: Sequence[Summary]) -> Line:
+    """The table of metrics lacks this row if the sink itself is the storage."""
+    figure = Storage.storage_availability
+    spreads = {name: Spread.of(map(figure.of, runs)) for name, runs in architectures(summaries).items()}
+    return Line(figure.label, None, figure.unit.format, spreads, Storage.title)
 
 
 def _storage_failed(summaries: Sequence[Summary]) -> bool:

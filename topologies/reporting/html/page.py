@@ -28,6 +28,7 @@ from topologies.reporting.html.ledger import accounts
 from topologies.reporting.html.store import store_section
 from topologies.reporting.html.templates import render_page
 from topologies.reporting.html.verification import verification
+from topologies.reporting.robustness import robustness_of
 from topologies.reporting.rows import Line, left_out, lines
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.verdicts import CHECK_TITLES, tally, worst_runs, worst_state
@@ -57,6 +58,7 @@ def render(shown: Sequence[ShownRun], warnings: Sequence[Diagnostic]) -> str:
         fabric=fabric_label(everything),
         answer=without_sensors.answer_to(shown),
         diagnostics=diagnostics_of(shown, warnings),
+        robustness=robustness_of(shown),
         everything=everything,
         by_architecture=architectures(everything),
         tally=tally,
