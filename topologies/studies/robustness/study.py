@@ -105,8 +105,8 @@ class RobustnessStudy:
                 except InputError as error:
                     point.skipped[case.label] = error.problem
                 else:
-                    point.trials.append((name, case, _deciding(runs)))
-        return point._replace(baseline=_deciding(point.baseline))
+                    point.trials.append((name, case, runs))
+        return point
 
     def _check(self, point: _Point, own: Sequence[RunRow], rows: dict[str, list[RunRow]]) -> Check:
         baseline = rows.get(point.batch(_AS_SPECIFIED)) or [
@@ -132,12 +132,6 @@ def _check_comparable(cases: Sequence[Case]) -> None:
     ):
         hint = "leave it out, or sweep the assumptions with --set"
         raise InputError(f"{real} runs real programs, which cannot be simulated", key="--robust", hint=hint)
-
-
-def _deciding(cases: Sequence[Case]) -> list[Case]:
-    """Under `--kill`, the most crashes decide. Targeted victims are chosen from the runs without any."""
-    needed = (cases[-1].kills, 0) if cases[-1].failures is None else (cases[-1].kills,)
-    return [case for case in cases if case.kills in needed]
 
 
 def _simulated(
