@@ -7,7 +7,7 @@ from statistics import fmean
 from typing import Literal, NamedTuple
 
 from topologies.reporting.answer.contenders import Contender, Criterion, main_limit
-from topologies.reporting.answer.contest import listed, span
+from topologies.reporting.answer.phrases import listed, span
 from topologies.spec.question import CASES_MAX, QuestionSettings
 from topologies.statistics.differences import points
 from topologies.studies.questions import findings
