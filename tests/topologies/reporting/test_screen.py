@@ -106,7 +106,7 @@ def test_lost_data_and_unmet_expectations_survive_a_crowded_screen(tmp_path, mon
 
 def test_a_battery_that_runs_empty_opens_the_answer(tmp_path, monkeypatch):
     weak = 'device = [{ devices = "cam4", battery_j = 5 }]\n'
-    weak += 'cascade = [{ kind = "empty-battery", device = "cam4" }]\n'
+    weak += 'cascade = [{ kind = "empty-battery", device = "cam4", charge_ratio = 1 }]\n'
     text = birdhouse("run --no-report", SPEC + weak, tmp_path, monkeypatch)
     assert text.split("\n\n")[-2].startswith("A battery was empty after")
 

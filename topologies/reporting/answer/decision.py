@@ -23,6 +23,8 @@ def _stored_nothing(row: by.Row) -> bool:
 
 
 def _stored_late(row: by.Row) -> bool:
+    if (row.get("scheduled_ratio") or 0.0) < FAILING_RATE:  # most were late before they reached storage
+        return False
     return bool(row.get("storage_reason")) and (by.STORAGE_LATENCY.value(row) or 0.0) > row["deadline_s"]
 
 
