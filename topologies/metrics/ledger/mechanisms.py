@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from topologies.formats import seconds
+from topologies.metrics.outages import Outage
 
 _WORDING = {
     "no-majority": ("only {up} of {replicas} {were} up, so there was no majority ({faults})", "no majority"),
@@ -13,8 +14,8 @@ _WORDING = {
     "only-copy": ("{faults}, and there was no other replica to take over", "only replica down"),
     "failover": ("{faults}, so the {replicas} had to elect a leader", "leader election"),
     "never-elected": ("the replicas never elected a leader", "no leader elected"),
-    "short-timeout": ("the replicas never elected a leader: {timing}", "election timeout too short"),
-    "unstable": ("the replicas could not keep a leader: {timing}", "election timeout too short"),
+    "short-timeout": ("the replicas never elected a leader, as {timing}", "election timeout too short"),
+    "unstable": ("the replicas could not keep a leader, as {timing}", "election timeout too short"),
     "no-takeover": (
         "the view service was {service}, so the backup could not take over ({faults})",
         "view service {service}",
@@ -23,13 +24,17 @@ _WORDING = {
         "the view service was {service}, so the backup could not be replaced ({faults})",
         "view service {service}",
     ),
-    "no-first-view": (
+    "no-view": (
         "the view service was down, so no primary was appointed ({faults})",
         "view service down",
     ),
     "no-backup": ("{faults}, and no up-to-date backup could take over", "no up-to-date backup"),
     "takeover": ("{faults}, and the backup had to wait for a timeout to take over", "failover to the backup"),
     "backup-lost": ("{faults}, so the primary had to wait for a new backup", "backup replacement"),
+    "needs-both": (
+        "{faults}, and a write needs both the primary and the backup",
+        "primary or backup unreachable",
+    ),
     "cut-off": ("the store's leader could not be reached ({faults})", "leader unreachable"),
     "no-gateway": ("{faults}, so no gateway could write to the store", "gateway outage"),
 }
@@ -48,6 +53,8 @@ class Mechanism(NamedTuple):
     """The view service's state: `down` or `cut off`."""
     timeout_s: float = 0.0
     round_trip_s: float = 0.0
+    faults: tuple[Outage, ...] = ()
+    """Those that caused this state. The whole stall may have more."""
 
     def clause(self, faults: str) -> str:
         return _WORDING[self.name][0].format(

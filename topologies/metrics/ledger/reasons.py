@@ -57,7 +57,7 @@ def clause(findings: Iterable[Finding]) -> str:
     ranked = [finding for finding, _ in counts.most_common()]
     cause = ranked[0].cause
     if mechanism := ranked[0].mechanism:
-        return mechanism.clause(_faults([fault for each in ranked for fault in each.faults]))
+        return mechanism.clause(_faults(mechanism.faults))
     if cause in FAULT_CAUSES:
         text = CAUSES[cause].text.format(_faults([fault for each in ranked for fault in each.faults]))
     else:

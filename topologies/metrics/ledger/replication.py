@@ -144,7 +144,8 @@ class Replication:
         if leads and leader in electable:
             return None
         if leader and (faults := out.get(leader) or self.unseated_by(leader, members, t_s)):
-            return _finding(Mechanism("failover", *state), faults, _TIMEOUT)
+            elects = self._outlast(faults, t_s, (since_s for since_s, _ in self._trace.leaders[group]))
+            return _finding(Mechanism("failover" if elects else "cut-off", *state), faults, _TIMEOUT)
         return self._without_fault(members, ever_led=bool(self._trace.leaders.get(group)))
 
     def _without_fault(self, members: Sequence[str], *, ever_led: bool) -> Finding:
@@ -164,11 +165,13 @@ class Replication:
         down = (self._wiped(service, 0.0, t_s) if halted else []) or self._stopped(service, t_s)
         count = bisect_right(trace.views, t_s, key=attrgetter("began_s"))
         if not leader:
-            return _finding(Mechanism("no-first-view"), down) if down else _ELECTION
-        if not count:  # The first release recorded no views.
+            return _finding(Mechanism("no-view"), down) if down else _ELECTION
+        if not count:  # An older trace may have no views.
             faults = () if leads else self.unseated_by(leader, (), t_s)
             return _finding(Mechanism("no-takeover") if down else None, (*faults, *down)) if faults else None
         view = trace.views[count - 1]
+        if down and not leads and not self._stopped(view.hosts[0], t_s):  # It restarted, and needs a view.
+            return _finding(Mechanism("no-view"), down)
         if found := self._broken(view, service, down, t_s):
             return found
         if count > 1 and (view.synced_s > t_s or not leads):  # The view change is not complete.
@@ -190,13 +193,22 @@ class Replication:
         if absent := down or self._between(backup if lost else primary, service, t_s, t_s):
             name = "no-takeover" if lost else "no-new-backup"
             return _finding(Mechanism(name, service="down" if down else "cut off"), (*faults, *absent))
+        if not self._outlast(faults, t_s, (each.began_s for each in self._trace.views)):
+            return _finding(Mechanism("needs-both"), faults)
         return _finding(Mechanism("takeover" if lost else "backup-lost"), faults, _TIMEOUT)
+
+    def _outlast(self, faults: Iterable[Outage], t_s: float, changes_s: Iterable[float]) -> bool:
+        """Whether faults lasted long enough to cause one of these changes of leader or view."""
+        until_s = max(t_s, *(each.until(inf) for each in faults)) + self.settling_s
+        return until_s == inf or any(t_s <= each <= until_s for each in changes_s)
 
     def _stopped(self, host: str, t_s: float) -> list[Outage]:
         return self._between(host, host, t_s, t_s)
 
     def _wiped(self, host: str, since_s: float, t_s: float) -> list[Outage]:
-        return [each for each in self._suspects.disk_losses.during(since_s, t_s) if each.subject == host]
+        """Damage to a disk takes effect at the host's next start."""
+        losses = (each for each in self._suspects.disk_losses.during(0.0, t_s) if each.subject == host)
+        return [each for each in losses if since_s < self._trace.next_start_s(host, each.start_s) <= t_s]
 
     def _between(self, a: str, b: str, start_s: float, end_s: float) -> list[Outage]:
         """The outages in a period that stop `b`, or close the route that the routers had between the two."""
@@ -211,4 +223,6 @@ class Replication:
 def _finding(mechanism: Mechanism | None, faults: Iterable[Outage], *keys: str) -> Finding:
     """The latest fault comes first, because the store withstood the earlier ones."""
     latest_first = sorted(dict.fromkeys(faults), key=lambda each: -each.start_s)
+    if mechanism:
+        mechanism = mechanism._replace(faults=tuple(latest_first))
     return by_fault(*latest_first, keys=("storage.kind", *keys))._replace(mechanism=mechanism)

@@ -168,7 +168,7 @@ def test_faults_in_storage_are_not_blamed_for_a_dead_camera(run):
     faults = [fault("crash", 6, ["store1", "store2"], for_s=12), fault("crash", 23, "cam3")]
     summary = run(storage=PAXOS, fault=faults).summary
     assert summary.row["reason"] == "cam3 was down"
-    assert summary.row["storage_reason"] == "store1 and store2 were down"
+    assert summary.row["storage_reason"].endswith("no majority (store1 and store2 were down)")
     assert summary.verdict.sentence == "Source cam3 was permanently down (crash cam3 at 23.0 s)."
 
 
@@ -200,7 +200,11 @@ def test_a_queue_that_outlasts_a_low_rate_is_announced(tmp_path, slow, queue_byt
 @pytest.mark.parametrize("storage", [PAXOS | {"hosts": 6}, {"kind": "sharded", "hosts": 6, "groups": 2}])
 def test_a_host_outside_the_stalled_group_is_not_blamed(run, storage):
     faults = [fault("crash", 6, "store6"), fault("crash", 9, ["store1", "store2"], for_s=12)]
-    assert run(storage=storage, fault=faults).summary.row["storage_reason"] == "store1 and store2 were down"
+    assert (
+        run(storage=storage, fault=faults)
+        .summary.row["storage_reason"]
+        .endswith("no majority (store1 and store2 were down)")
+    )
 
 
 def test_an_earlier_fault_does_not_speed_up_the_routes_around_a_later_one(run):

@@ -32,8 +32,23 @@ STALLS = {
     ),
     "no majority of the 3 replicas could reach each other": (PAXOS, [split(["store1"], ["store2"])]),
     "leader could not be reached": (PAXOS, [split(["store1", "store2", "store3"])]),
-    "store1 was down, so the 3 replicas had to elect a leader": (PAXOS, [crash(1)]),
-    "no other replica": ({"kind": "single"}, [crash(1)]),
+    "store1 was down, so the 3 replicas had to elect a leader": (
+        PAXOS,
+        [crash(1), crash(2, 3) | {"kind": "lose-disk"}],
+    ),
+    "no majority (store2 was paused and the disk of store3 was lost)": (
+        PAXOS,
+        [
+            crash(2) | {"kind": "pause", "for_s": 5},
+            crash(3) | {"for_s": 0.2},
+            crash(3, 3) | {"kind": "lose-disk"},
+        ],
+    ),
+    "could not be reached (store1 was paused)": (
+        PAXOS | {"election_timeout_s": 2},
+        [crash(1) | {"kind": "pause", "for_s": 0.8}],
+    ),
+    "no other replica": (PAXOS | {"replicas": 1}, [crash(1)]),
     "the view service was down, so the backup could not take over": (PAIR, [crash(4, 3), crash(1)]),
     "the view service was down, so the backup could not be replaced": (PAIR, [crash(4, 3), crash(2)]),
     "no up-to-date backup": (PAIR, [crash(1), crash(2)]),
