@@ -9,6 +9,7 @@ from statistics import fmean
 import msgspec
 
 from topologies.metrics.clients.changes import replaced_s
+from topologies.metrics.roles import Role, roles_of
 from topologies.metrics.trace_data import TraceData
 from topologies.metrics.usage_series import total
 
@@ -43,6 +44,8 @@ class TierCost(msgspec.Struct, frozen=True, kw_only=True):
     load_max_over_mean: float | None
     usd_per_gb: float | None
     hosts: dict[str, HostCost]
+    roles: dict[str, list[Role]] = {}
+    """Of the storage hosts, gateways and brokers, in order of time."""
 
 
 def tier_cost(trace: TraceData) -> TierCost | None:
@@ -95,4 +98,5 @@ def tier_cost(trace: TraceData) -> TierCost | None:
         load_max_over_mean=round(max(loads) / fmean(loads), 4) if any(loads) else None,
         usd_per_gb=round(price / user_bytes, 6) if user_bytes else None,
         hosts=hosts,
+        roles=roles_of(trace),
     )

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from topologies.formats import run_span, run_time
 from topologies.manifest import Manifest
+from topologies.metrics.roles import roles_of
 from topologies.replay import excerpt as bounds
 from topologies.replay import exports
 from topologies.replay.elections import elections_of, is_of_a_round, with_votes
@@ -20,6 +21,7 @@ from topologies.replay.history import History
 from topologies.replay.messages import read_messages
 from topologies.replay.model import Election, Selection, Step, Story, Transmission
 from topologies.replay.page import page
+from topologies.replay.progress import Progress
 from topologies.replay.recording import recording
 from topologies.replay.window import WINDOW_S, windowed
 from topologies.results import Comparison, Run, load
@@ -27,7 +29,6 @@ from topologies.rules import runs as rules
 from topologies.running.folders import writing
 from topologies.running.runner import quiet, warnings_to
 from topologies.running.targets import check_target
-from topologies.schedule import RunSchedule
 from underlay.diagnostics import Diagnostic, report, visible
 from underlay.errors import InputError, unknown
 from underlay.support.files import replacing
@@ -149,8 +150,8 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
     elections = elections_of(history, run.folder)
     anchors_s = [each.t_s - _LEAD_S for each in history.landmarks if each.kind != "repair"]
     chosen = _election(elections, selection.election)
-    schedule = RunSchedule.read(run.folder)
-    due = schedule.due if schedule else {}
+    schedule = history.store.schedule
+    due = schedule.due
     due_s = None
     if selection.observation and selection.observation not in history.made:
         due_s = _due_s(due, selection.observation)
@@ -163,8 +164,10 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
         excerpt.offer(step)
     history.offer_steps(excerpt.offer)
     rounds: list[Transmission] = []
+    progress = Progress({each.name for each in manifest.devices if each.role == "storage"})
 
     def offer(message: Transmission) -> bool:
+        progress.offer(message)
         if needed := is_of_a_round(message):
             rounds.append(message)
         return excerpt.offer(message) or needed
@@ -200,7 +203,9 @@ def _story(run: Run, selection: Selection, say: Callable[[str], None], *, trust:
         elections=tuple(with_votes(each, rounds) for each in elections),
         load=history.load,
         window=window,
-        awake={device: history.awake(device, window) for device in (schedule.sleepers if schedule else ())},
+        roles=roles_of(history.store),
+        progress=progress.series,
+        awake={device: history.awake(device, window) for device in schedule.sleepers},
     )
 
 

@@ -5,7 +5,9 @@
 const rowTime = (t) => (isLong ? moment(t, 3) : t.toFixed(6));
 const ROW = 36;
 const HEAD = 30;
-const LANE_MIN = 46;
+const LANE_MIN = 40;
+const LABEL_SHARE = 0.32; // of the width
+const RAW_VALUE = /[0-9a-f]{8}|[[({<…]|^(False|None)?$/i; // Random ids, structures and unset flags appear only in the details.
 const CHARACTER = 6.6; // the usual width of one
 const EARLIER_ARROWS_MAX = 25; // that begin above the rows in sight and end in them
 const RECEIVERS_MAX = 8; // of a broadcast that get a lane, if the lanes follow the rows in sight
@@ -54,9 +56,10 @@ function drawDiagram() {
   const [top, bottom] = rowsInSight();
   const [first, last] = [Math.max(0, top - 1), Math.min(rows.length - 1, bottom + 1)];
   const gutter = 22 + CHARACTER * rowTime(run.window[1]).length * (width < 500 ? 0.85 : 1);
-  const fit = allLanes.length * LANE_MIN <= width - gutter;
+  const labelsX = width * (1 - LABEL_SHARE);
+  const fit = allLanes.length * LANE_MIN <= labelsX - gutter;
   const lanes = fit ? allLanes : lanesOf(rows.slice(first, last + 1), RECEIVERS_MAX);
-  const pitch = (width - gutter - 8) / (lanes.length || 1);
+  const pitch = (labelsX - gutter - 4) / (lanes.length || 1);
   const xs = new Map(lanes.map((name, n) => [name, gutter + (n + 0.5) * pitch]));
   const y = (row) => HEAD + (row + 0.68) * ROW - scrollTop;
   const band = (row, name) => shape("rect", { class: name, y: HEAD + row * ROW - scrollTop, width, height: ROW });
@@ -82,7 +85,6 @@ function drawDiagram() {
   for (let row = first; row <= last; row++) {
     const entry = rows[row];
     const x = xs.get(entry.devices[0]);
-    const own = entry.devices.map((name) => xs.get(name)).filter(Boolean);
     const isArrow = entry.message && entry.source !== entry.target;
     if (["fault", "repair", "office"].includes(entry.kind)) shapes.push(band(row, `band ${entry.tone}`));
     if (isArrow) shapes.push(...arrows(row, xs, y));
@@ -93,7 +95,7 @@ function drawDiagram() {
     }
     labels.push(shape("text", { class: "time", x: 6, y: y(row) + 3 }, rowTime(entry.t)));
     const toward = isArrow && !fit ? ` → ${labelOf(entry.target)}` : ""; // Its end may be far out of sight.
-    labels.push(rowLabel(entry, toward, (isArrow ? Math.min(...own) : x) + 8, y(row) - 7, gutter, width));
+    labels.push(rowLabel(entry, toward, labelsX, y(row), width));
   }
   const head = [shape("rect", { class: "head", width, height: HEAD }), shape("text", { class: "time", x: 6, y: 19 }, isLong ? "time" : "time in s")];
   // The names of narrow lanes take turns on two lines, which doubles their room.
@@ -108,8 +110,7 @@ function drawDiagram() {
   });
   svg.setAttribute("width", width);
   svg.setAttribute("height", height);
-  const tips = shapes.filter((each) => each.matches(".tip, .cross")); // Labels cover lines, but not their ends.
-  svg.replaceChildren(...shapes.filter((each) => !tips.includes(each)), ...labels, ...tips, ...head);
+  svg.replaceChildren(...shapes, ...labels, ...head);
 }
 
 function arrows(row, xs, y) {
@@ -133,19 +134,21 @@ function arrows(row, xs, y) {
   });
 }
 
-/** The label begins at `x`, or further left if its name would not fit. Fields get the room that is left. */
-function rowLabel(entry, toward, x, y, gutter, width) {
+/** Labels have a column of their own, so no arrow crosses them. Details go on a second line. */
+function rowLabel(entry, toward, x, y, width) {
   const { observation } = view.followed;
   const ids = entry.observations.includes(observation) ? [observation, ...entry.observations.filter((id) => id !== observation)] : entry.observations;
   const name = entry.message ?? "";
   const said = entry.message ? (ids.length ? ` ${listed(ids, 2)}` : "") + toward : entry.text;
-  const left = Math.max(gutter, Math.min(x, width - 6 - 1.12 * CHARACTER * (name + said).length));
-  const room = Math.floor((width - left - 6) / CHARACTER) - Math.ceil(name.length * 1.15);
-  const fields = Object.entries(entry.fields ?? {}).map((field) => ` ${field.join("=")}`).join("");
+  const room = Math.floor((width - x - 4) / CHARACTER);
+  const fields = Object.entries(entry.fields ?? {}).filter(([, value]) => !RAW_VALUE.test(value)).map((field) => ` ${field.join("=")}`);
+  const first = room - Math.ceil(name.length * 1.15);
+  const cut = said.length <= first ? said.length : Math.max(0, said.lastIndexOf(" ", first));
+  const rest = fields.reduce((line, field) => ((line + field).length <= room ? line + field : line), said.slice(cut));
   return shape(
-    "text", { class: `label ${entry.lost ? "lost" : entry.tone}`, x: left, y },
+    "text", { class: `label ${entry.lost ? "lost" : entry.tone}`, x, y: rest ? y - 9 : y + 3 },
     shape("tspan", { class: "name" }, name),
-    shape("tspan", {}, shortened(said, room)),
-    shape("tspan", { class: "fields" }, room - said.length > 8 ? shortened(fields, Math.min(40, room - said.length - 2)) : ""),
+    shape("tspan", {}, said.slice(0, cut)),
+    shape("tspan", { class: cut < said.length ? "" : "fields", x, dy: 14 }, shortened(rest.trim(), room)),
   );
 }

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from math import inf
@@ -12,7 +11,8 @@ from msgspec.structs import replace
 
 from kv.sharding.config import Configuration, join
 from kv.slots import slot_of
-from topologies.formats import seconds
+from kv.tiers import VIEWS
+from topologies.formats import run_time, seconds
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.outages import Outage
 from topologies.metrics.trace_data import TraceData
@@ -43,13 +43,13 @@ def elections_of(history: History, folder: Path) -> list[Election]:
         vacant_s, why = 0.0, f"{term.group} had no leader yet."
         if before := previous.get(term.group):
             lost_s = min(before.end_s, term.start_s)
-            choosers = history.view_hosts or history.members[term.group]
+            choosers = history.store.hosts_of.get(VIEWS) or history.store.hosts_of[term.group]
             faults = causes().of_lost_office(before.device, choosers, lost_s)
             vacant_s, why = _vacancy(before, term, faults)
         times_s = [vacant_s, term.start_s]
         for write in own:
             if write.confirmed_s:
-                stored_s = history.stored.get(write.observation or "", write.confirmed_s)
+                stored_s = history.store.stored.get(write.observation or "", write.confirmed_s)
                 times_s += write.called_s, write.confirmed_s, stored_s
         found.append(Election(number, term, min(times_s), max(times_s), own, sentences=(why,)))
         previous[term.group] = term
@@ -69,7 +69,7 @@ def with_votes(election: Election, rounds: Sequence[Transmission]) -> Election:
     own = [each for each in of_group if each.fields["ballot"] == term.ballot]
     calls = [each for each in own if each.message in _CALLS and each.sender == winner]
     if not calls:
-        said = f"{term.device} became leader at {term.start_s:.3f} s."
+        said = f"{term.device} became leader at {run_time(term.start_s, 3)}."
         return replace(election, sentences=(*election.sentences, said, *_waiting(election)))
     promised_s = {
         each.source: each.arrivals[0][1]
@@ -86,7 +86,7 @@ def with_votes(election: Election, rounds: Sequence[Transmission]) -> Election:
     }
     # A candidate that nobody answers asks again in the same ballot.
     called_s = next((each.t_s for each in calls if each.t_s >= election.start_s), calls[0].t_s)
-    said = f"{term.device} called the election at {called_s:.3f} s, with ballot {term.ballot}."
+    said = f"{term.device} called the election at {run_time(called_s, 3)}, with ballot {term.ballot}."
     if rivals:
         said += f" {_names(list(rivals))} also asked for votes."
     votes = f"{_names([*voters, f'{term.device} itself'])} voted for it"
@@ -94,18 +94,16 @@ def with_votes(election: Election, rounds: Sequence[Transmission]) -> Election:
         votes += f"; the vote of {_names(late)} came after the majority"
     if silent:
         votes += f"; no vote came from {_names(silent)}"
-    sentences = (said, f"{votes}.", f"It became leader at {term.start_s:.3f} s.", *_waiting(election))
+    sentences = (said, f"{votes}.", f"It became leader at {run_time(term.start_s, 3)}.", *_waiting(election))
     return replace(election, called_s=called_s, voters=voters, sentences=(*election.sentences, *sentences))
 
 
 def _group_of_key(history: History) -> Callable[[str], str]:
     """A run keeps its tier's first configuration, which g1, g2, ... join in this order."""
-    groups = sorted(
-        (each for each in history.members if re.fullmatch(r"g\d+", each)), key=lambda g: int(g[1:])
-    )
+    groups = sorted(history.store.groups, key=lambda group: int(group[1:]))
     configuration = Configuration()
     for group in groups:
-        configuration = join(configuration, group, [address(min(history.members[group]), group)])
+        configuration = join(configuration, group, [address(min(history.store.groups[group]), group)])
     table = configuration.table()
     return lambda key: table[slot_of(key.encode())]
 
@@ -113,11 +111,11 @@ def _group_of_key(history: History) -> Callable[[str], str]:
 def _vacancy(previous: Term, term: Term, faults: Sequence[Outage]) -> tuple[float, str]:
     """When the group lost its leader, and a sentence on that."""
     if faults:
-        named = _names([f"{each.name} at {each.start_s:.3f} s" for each in faults])
+        named = _names([f"{each.name} at {run_time(each.start_s, 3)}" for each in faults])
         vacant_s = max(previous.start_s, *(each.start_s for each in faults))
         return vacant_s, f"{previous.device} led {term.group} before: {named}."
     if previous.end_s <= term.start_s:
-        return previous.end_s, f"{previous.device} led {term.group} until {previous.end_s:.3f} s."
+        return previous.end_s, f"{previous.device} led {term.group} until {run_time(previous.end_s, 3)}."
     return previous.start_s, f"{previous.device} still acted as the leader of {term.group}."
 
 
@@ -131,7 +129,8 @@ def _waiting(election: Election) -> Iterator[str]:
     which = (
         "One write was waiting then:" if count == 1 else f"{count:,} writes were waiting then. The oldest:"
     )
-    yield f"{which} that of {first.observation or first.key} began at {first.called_s:.3f} s and {end}."
+    began = run_time(first.called_s, 3)
+    yield f"{which} that of {first.observation or first.key} began at {began} and {end}."
 
 
 def _names(names: Sequence[str]) -> str:

@@ -14,7 +14,9 @@ from topologies.message_contents import observation_of_key
 from topologies.metrics.outages import Outage
 from topologies.metrics.records import handlers, reads
 from topologies.metrics.records.sleep import SleepRecords
+from topologies.metrics.records.storage import StorageRecords
 from topologies.replay.model import Load, Step, Term, Write
+from topologies.schedule import RunSchedule
 from underlay.support.intervals import Period, within
 from underlay.trace import NODES, Record, read_written
 
@@ -29,10 +31,8 @@ class History:
         landmarks: faults and changes of leader.
         made: when each observation was made.
         writes: by key.
-        stored: when each observation was first stored.
         last_step_s: when each observation was last delivered, stored or dropped.
-        members: the storage hosts that run each node, such as a group's replica.
-        view_hosts: where the view service runs, which chooses a primary.
+        store: the members, leaders and views of the storage tier.
         sent: the number of messages and of their bytes, by device.
         end_s, complete: the time of the last record, and whether that is the end of the run.
     """
@@ -42,15 +42,12 @@ class History:
         self.made: dict[str, float] = {}
         self.terms: list[Term] = []
         self.writes: dict[str, Write] = {}
-        self.stored: dict[str, float] = {}
         self.last_step_s: dict[str, float] = {}
         self._sleep = SleepRecords()
         self._usage_start_s: float | None = None
-        self.members: defaultdict[str, set[str]] = defaultdict(set)
+        self.store = StorageRecords(manifest, RunSchedule.read(folder) or RunSchedule())
         self.sent: Counter[tuple[str, Literal["count", "bytes"]]] = Counter()
-        self.view_hosts: set[str] = set()
         self.end_s, self.complete = 0.0, False
-        self._hosts = {each.name for each in manifest.devices if each.role == "storage"}
         self._path = folder / "trace.jsonl"
         self._manifest = manifest
         self._calls: dict[tuple[str, int], list[str]] = {}
@@ -59,7 +56,7 @@ class History:
         interval_s = ceil(manifest.duration_s * series / LOAD_VALUES_MAX)
         self._intervals = ceil(manifest.duration_s / interval_s)
         self.load = Load(interval_s, defaultdict(self._zeros), defaultdict(self._zeros))
-        find = handlers(self, self._sleep).get
+        find = handlers(self, self._sleep, self.store).get
         for record in read_written(self._path):
             for take in find(record["event"], ()):
                 take(record)
@@ -111,19 +108,6 @@ class History:
     @reads("generated")
     def _on_generated(self, record: Record) -> None:
         self.made.setdefault(record["id"], record["t"])
-
-    @reads("stored")
-    def _on_stored(self, record: Record) -> None:
-        self.stored.setdefault(record["id"], record["t"])
-
-    @reads("node-started")
-    def _on_node_started(self, record: Record) -> None:
-        if record["device"] in self._hosts:
-            self.members[record.get("node", "")].add(record["device"])
-
-    @reads("view-began")
-    def _on_view_began(self, record: Record) -> None:
-        self.view_hosts.add(record["device"])
 
     @reads("messages-sent")
     def _on_messages_sent(self, record: Record) -> None:

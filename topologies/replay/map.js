@@ -12,6 +12,11 @@ const bounds = [1, 2].map((axis) => {
   const values = run.devices.flatMap((device) => device.way.map((point) => point[axis]));
   return [values.reduce((a, b) => Math.min(a, b)), values.reduce((a, b) => Math.max(a, b))];
 });
+const neighbours = new Map(run.devices.map(({ name }) => [name, []]));
+for (const [a, b] of run.links) {
+  neighbours.get(a).push(b);
+  neighbours.get(b).push(a);
+}
 let places = new Map(); // in pixels, as last drawn
 
 function positionAt(way, t) {
@@ -49,6 +54,7 @@ function knowsAllHolders() {
 
 function drawMap() {
   showState();
+  drawHosts();
   const { pen, width, height } = cleared($("#map"));
   const colours = Object.fromEntries(
     ["paper", "ink", "muted", "rule", "alert", "data", "vote", "other", "lead", "load"].map((name) => [name, colour(name)]),
@@ -174,21 +180,28 @@ function drawDevices(pen, line, colours, outages, radius) {
       line([[x - d, y - size / 2], [x + d, y + size / 2]], colours.paper, 1.8);
     }
     const rank = active.has(name) || leaders.has(name) ? 0 : faulty.has(name) ? 1 : role === "birdhouse" ? 3 : 2;
-    if (rank < 3 || devices.size <= LABELLED_MAX) labels.push({ text: shortened(label, 18), x, y, size, rank });
+    if (rank < 3 || devices.size <= LABELLED_MAX) labels.push({ name, text: shortened(label, 18), x, y, size, rank });
   }
   drawLabels(pen, colours, labels.sort((a, b) => a.rank - b.rank).slice(0, LABELLED_MAX));
 }
 
-/** Each label goes below or above its device, or is left out if both would cover an earlier one. */
+/** Each label goes to the side of its device that is furthest from its links, and never covers an earlier one. */
 function drawLabels(pen, colours, labels) {
   Object.assign(pen, { textAlign: "center", textBaseline: "middle", strokeStyle: colours.paper, lineWidth: 3.5, lineJoin: "round" });
   const taken = [];
-  for (const { text, x, y, size, rank } of labels) {
+  for (const { name, text, x, y, size, rank } of labels) {
     pen.font = `${rank < 3 ? 600 : 400} 12px system-ui, sans-serif`;
     const half = pen.measureText(text).width / 2;
-    const middle = clamp(x, half, $("#map").clientWidth - half);
-    const isFree = (at) => taken.every((box) => Math.abs(box.x - middle) > box.half + half || Math.abs(box.y - at) > 12);
-    const at = [y + size + 12, y - size - 11].find(isFree);
+    const angles = neighbours.get(name).map((peer) => Math.atan2(places.get(peer)[1] - y, places.get(peer)[0] - x));
+    const crowding = ([dx, dy]) => Math.max(0.2, ...angles.map((angle) => dx * Math.cos(angle) + dy * Math.sin(angle)));
+    const isFree = ([cx, cy]) => taken.every((box) => Math.abs(box.x - cx) > box.half + half || Math.abs(box.y - cy) > 12);
+    const inside = (cx) => clamp(cx, half, $("#map").clientWidth - half);
+    const beside = (dx) => x + dx * (size + 7 + half);
+    const [middle, at] = [[0, 1], [0, -1], [1, 0], [-1, 0]]
+      .filter(([dx]) => !dx || inside(beside(dx)) === beside(dx))
+      .sort((a, b) => crowding(a) - crowding(b))
+      .map(([dx, dy]) => [inside(beside(dx)), y + dy * (size + 12)])
+      .find(isFree) ?? [];
     if (at === undefined) continue;
     taken.push({ x: middle, y: at, half });
     pen.fillStyle = rank < 3 ? colours.ink : colours.muted;

@@ -7,6 +7,7 @@ from typing import Literal
 import msgspec
 
 from topologies.manifest import Manifest
+from topologies.metrics.roles import Role
 from topologies.metrics.summary import Summary
 from underlay.diagnostics import Diagnostic
 from underlay.node import Address, device_of
@@ -148,6 +149,9 @@ class Story(msgspec.Struct, frozen=True, kw_only=True):
     """The time that the page covers."""
     awake: dict[str, list[tuple[float, float]]]
     """When each sleeping device was awake in that time."""
+    roles: dict[str, list[Role]] = {}
+    progress: dict[Address, list[tuple[float, int]]] = {}
+    """By replica, each time at which it reported another position in its log."""
 
     @property
     def messages(self) -> list[Transmission]:

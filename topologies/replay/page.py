@@ -14,6 +14,7 @@ from topologies.metrics.outages import Outage
 from topologies.replay.model import Step, Story, Transmission
 from topologies.reporting.html.templates import render_page
 from topologies.reporting.verdicts import CHECK_TITLES
+from underlay.node import address
 
 LINKS_MAX = 4000
 """With more, the map leaves out the pairs of shared channels."""
@@ -41,6 +42,7 @@ def page(story: Story) -> str:
         "to_scale": bool(manifest.ways),
         "abridged": story.abridged,
         "has_messages": bool(story.source),
+        "hosts": list(_hosts(story)),
         "terms": story.terms,
         "elections": story.elections,
         "findings": list(_findings(story)),
@@ -100,6 +102,17 @@ def _devices(manifest: Manifest) -> list[dict[str, Any]]:
         {"name": each.name, "label": each.label or each.name, "role": each.role, "way": ways[each.name]}
         for each in manifest.devices
     ]
+
+
+def _hosts(story: Story) -> Iterator[dict[str, Any]]:
+    """One row for each replica, and for each role outside a group."""
+    for device, roles in story.roles.items():
+        for group in dict.fromkeys(each.group or each.name for each in roles):
+            own = [
+                (each.start_s, str(each), each.name) for each in roles if group == (each.group or each.name)
+            ]
+            progress = story.progress.get(address(device, group), [])
+            yield {"device": device, "group": group, "roles": own, "progress": progress}
 
 
 def _bowed(manifest: Manifest, at: Mapping[str, tuple[float, float]]) -> dict[str, tuple[float, float]]:

@@ -5,11 +5,15 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from topologies.formats import dollars, percent, size
+from topologies.formats import dollars, percent, run_time, size
+from topologies.metrics.roles import Role
 from topologies.metrics.summary import Summary
 from topologies.reporting.charts import time_charts
 from topologies.reporting.charts.palette import Palette
 from topologies.reporting.grouping import architectures
+from underlay.wording import abridged_list
+
+_ROLE_CHANGES_MAX = 3
 
 
 def store_section(summaries: Sequence[Summary], palette: Palette) -> dict[str, Any] | None:
@@ -26,6 +30,10 @@ def store_section(summaries: Sequence[Summary], palette: Palette) -> dict[str, A
         "limits": {name: run.clients.limit for name, run in firsts.items() if run.clients},
         "changes": {name: run.changes.each for name, run in firsts.items() if run.changes},
         "assumed": any(host.disk_assumed for cost in costs.values() for host in cost.hosts.values()),
+        "roles": {
+            name: {host: _history(roles, firsts[name].run.warmup_s) for host, roles in cost.roles.items()}
+            for name, cost in costs.items()
+        },
         "hosts": {
             name: {
                 host: {
@@ -42,3 +50,10 @@ def store_section(summaries: Sequence[Summary], palette: Palette) -> dict[str, A
             for name, cost in costs.items()
         },
     }
+
+
+def _history(roles: Sequence[Role], warmup_s: float) -> str:
+    """A host's roles at the end of the warm-up, and how they changed."""
+    first = {each.group or each.name: str(each) for each in roles if each.start_s <= warmup_s}
+    later = [f"{each} from {run_time(each.start_s, 1)}" for each in roles if each.start_s > warmup_s]
+    return "; ".join(filter(None, (", ".join(first.values()), abridged_list(later, _ROLE_CHANGES_MAX))))

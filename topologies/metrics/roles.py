@@ -1,0 +1,76 @@
+"""The role of each host over time, for the report and the replay."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from math import inf
+
+import msgspec
+
+from kv.tiers import CONTROLLER, VIEWS
+from topologies.metrics.records.storage import StorageRecords
+from topologies.schedule import RunSchedule
+
+
+class Role(msgspec.Struct, frozen=True):
+    """It lasts until the host's next role in the same group."""
+
+    name: str
+    group: str = ""
+    start_s: float = 0.0
+
+    def __str__(self) -> str:
+        group = "the shard controller" if self.group == CONTROLLER else self.group
+        return f"{self.name} of {group}" if group and self.name != "spare" else self.name
+
+
+def roles_of(records: StorageRecords) -> dict[str, list[Role]]:
+    """The devices that have any, each with its roles in order of time."""
+    manifest, schedule = records.manifest, records.schedule
+    found: defaultdict[str, list[Role]] = defaultdict(list)
+    for host, role in _fixed(records, schedule):
+        found[host].append(role)
+    changes = _in_views(records) if manifest.storage == "primary-backup" else _in_groups(records, schedule)
+    current: dict[tuple[str, str], str] = {}
+    for host, role in sorted(changes, key=lambda each: each[1].start_s):
+        if current.get((host, role.group)) not in (role.name, "former replica"):
+            current[host, role.group] = role.name
+            found[host].append(role)
+    named = (each.name for each in manifest.devices if each.name in found or each.role == "storage")
+    return {host: found[host] or [Role("spare")] for host in named}
+
+
+def _fixed(records: StorageRecords, schedule: RunSchedule) -> Iterator[tuple[str, Role]]:
+    manifest = records.manifest
+    yield from ((host, Role("view service")) for host in sorted(records.hosts_of.get(VIEWS, ())))
+    if manifest.storage != "sink":
+        yield from ((sink, Role("gateway")) for sink in sorted(manifest.sinks))
+    if manifest.has_sensors and (schedule.architecture or manifest.architecture) == "star":
+        hubs, relays = ([d.name for d in manifest.devices if d.role == role] for role in ("hub", "relay"))
+        yield from ((hub, Role("broker")) for hub in hubs[:1])
+        yield from ((relay, Role("standby broker")) for relay in relays[: schedule.options.get("standby", 0)])
+
+
+def _in_views(records: StorageRecords) -> Iterator[tuple[str, Role]]:
+    for group, hosts in records.groups.items():
+        for host in sorted(hosts):
+            if not records.views:
+                yield host, Role("server", group)
+            for view in records.views:
+                names = dict(zip(view.hosts, ("primary", "backup"), strict=False))
+                yield host, Role(names.get(host, "spare"), group, view.began_s)
+
+
+def _in_groups(records: StorageRecords, schedule: RunSchedule) -> Iterator[tuple[str, Role]]:
+    joined_s = {host: change.at_s for change in reversed(schedule.changes) for host in change.hosts}
+    for group in (*sorted(records.groups), CONTROLLER):
+        for host in sorted(records.hosts_of.get(group, ())):
+            since_s = joined_s.get(host, 0.0)
+            yield host, Role("replica", group, since_s)
+            for t_s, leader in records.leaders.get(group, ()):
+                if t_s >= since_s:
+                    yield host, Role("leader" if host == leader else "replica", group, t_s)
+        for change in (each for each in schedule.changes if each.kind == "replace"):
+            if (t_s := min(records.admitted_s.get((change.hosts[0], group), ()), default=inf)) < inf:
+                yield change.subject, Role("former replica", group, t_s)
