@@ -27,8 +27,10 @@ nav:
       - Install: install.md
       - Run an experiment: experiments.md
       - Read a comparison: comparisons.md
+      - Is the winner robust?: robustness.md
       - Plan a deployment: guides/plan-a-deployment.md
       - Ask why: why.md
+      - Find a fix: fixes.md
       - Replay a run: replay.md
       - Break things: failures.md
       - Run a campaign: campaigns.md

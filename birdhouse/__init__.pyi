@@ -60,6 +60,9 @@ from topologies.replay.api import Replay as Replay
 from topologies.replay.api import replay as replay
 from topologies.spec.architectures import Options as Options
 from topologies.spec.model import Spec as Spec
+from topologies.studies.fixes.result import Fix as Fix
+from topologies.studies.fixes.result import Fixes as Fixes
+from topologies.studies.fixes.search import find_fixes as find_fixes
 from topologies.studies.lifetime.results import LifetimeStudy as LifetimeStudy
 from topologies.studies.lifetime.study import lifetime as lifetime
 from underlay.diagnostics import Diagnostic as Diagnostic

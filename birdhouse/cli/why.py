@@ -7,15 +7,17 @@ from pathlib import Path
 from textwrap import fill
 from typing import TYPE_CHECKING, Annotated
 
+import msgspec
 import typer
 from msgspec.structs import replace
 
 from birdhouse.cli.diagnostics import print_notes, with_diagnostics
-from birdhouse.cli.options import JsonOption, TrustOption, log
+from birdhouse.cli.options import JsonOption, TrustOption, WorkersOption, log
 from underlay.diagnostics import report, visible
 
 if TYPE_CHECKING:
     from topologies.explaining.why import Why
+    from topologies.results import Run
 
 
 @with_diagnostics
@@ -28,13 +30,23 @@ def why(
         ),
     ] = None,
     test: Annotated[
-        bool, typer.Option("--test", help="Simulate the run again without each suspected fault.")
+        bool,
+        typer.Option("--test", help="Search for a fix, and simulate the run without each suspected fault."),
     ] = False,
     trust: TrustOption = False,
     everything: Annotated[bool, typer.Option("--all", help="Show every reason.")] = False,
     as_json: JsonOption = False,
+    budget: Annotated[
+        float,
+        typer.Option(
+            metavar="SECONDS",
+            min=0,
+            help="How long --test may search for a fix to each run. 0 skips the search.",
+        ),
+    ] = 300,
+    workers: WorkersOption = None,
 ) -> None:
-    """Rank the causes of late or missing observations, and show the spec keys that affect them."""
+    """Rank the causes of late or missing observations. With --test, find settings that help."""
     from birdhouse.cli.tables import print_json
     from topologies.results import Run, load
 
@@ -45,18 +57,41 @@ def why(
     answers = [each.why(subject, test=test, trust=trust) for each in runs]
     report(found for each in answers for found in each.diagnostics)
     answers = [replace(each, diagnostics=visible(each.diagnostics)) for each in answers]
+    fixes = {}
+    if test and budget and not subject:
+        from topologies.studies.fixes.search import find_fixes
+
+        for each in runs:
+            fixes[str(each.folder)] = find_fixes(each, budget_s=budget, workers=workers, trust=trust, say=log)
     if as_json:
-        print_json(answers[0] if isinstance(loaded, Run) else answers)
+        data = [msgspec.structs.asdict(each) | {"fixes": fixes.get(each.run)} for each in answers]
+        print_json(data[0] if isinstance(loaded, Run) else data)
     elif len(answers) == 1 or everything or test:
-        for answer in answers:
+        for each, answer in zip(runs, answers, strict=True):
             if len(answers) > 1:
                 print(f"== {answer.run}")
-            _print(answer, everything)
+            _print(_with_headline(answer, each), everything)
+            if answer.run in fixes:
+                print(f"\n{fixes[answer.run]}")
     else:
         for answer in answers:
             _wrapped(f"{Path(answer.run).name}: {answer.answer}")
         print_notes()
         print(f"Name one run for its details, such as {answers[0].run}, or use --all.")
+
+
+def _with_headline(answer: Why, run: Run) -> Why:
+    """Open as `birdhouse run` does. Of the answer, keep what neither that nor the reasons say."""
+    from topologies.explaining.inquiry import client_answer, refutation
+    from topologies.reporting.shown_runs import shown_runs
+    from topologies.reporting.without_sensors import answer_to
+
+    if answer.subject or not (answer.fates.scheduled or run.summary.clients):
+        return answer
+    text = answer_to(shown_runs([run.folder]))[0] + refutation(answer)
+    if clients := run.summary.clients:
+        text += f" {client_answer(clients, with_stalls=run.manifest.has_sensors)}"
+    return replace(answer, answer=text)
 
 
 def _print(answer: Why, everything: bool) -> None:

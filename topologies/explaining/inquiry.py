@@ -76,7 +76,7 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
         own = result.subject if is_source else ""
         repeated, notes = repeats(folder, books, list(dict.fromkeys(suspects)), own, trust=trust)
         result, found = replace(result, repeats=repeated), found + notes
-    answer = _answer(books, use.clients, result) + _refutation(result)
+    answer = _answer(books, use.clients, result) + refutation(result)
     shown = visible(found, manifest.ignore)
     return replace(result, answer=answer, diagnostics=shown, notes=tuple(map(str, shown)))
 
@@ -100,7 +100,7 @@ def _store_faults(books: Books, use: StoreUse) -> Iterator[Outage]:
         yield from books.outages
 
 
-def _refutation(result: Why) -> str:
+def refutation(result: Why) -> str:
     """A sentence if the repeats regain less than half of what the main reason's faults are blamed for."""
     main = result.reasons[0] if result.reasons else None
     if main is None or not main.faults or len(result.repeats) < 2:
@@ -116,9 +116,9 @@ def _refutation(result: Why) -> str:
 
 def _answer(books: Books, clients: Clients | None, result: Why) -> str:
     if clients and not books.trace.manifest.has_sensors:
-        return _client_answer(clients)
+        return client_answer(clients)
     delivery = _delivery_answer(books, result)
-    return f"{delivery} {_client_answer(clients)}" if clients and not result.subject else delivery
+    return f"{delivery} {client_answer(clients)}" if clients and not result.subject else delivery
 
 
 def _delivery_answer(books: Books, result: Why) -> str:
@@ -164,16 +164,18 @@ def _storage_answer(found: Sequence[Reason]) -> str:
     return f"Of the observations, {harm}, {'mostly ' if found[1:] else ''}because {found[0].text}."
 
 
-def _client_answer(clients: Clients) -> str:
+def client_answer(clients: Clients, *, with_stalls: bool = True) -> str:
     if clients.availability is None:
         return "No client made a call in the measurement window."
     sentences = [
         f"{clients.answered:,} of {clients.calls:,} client calls were answered, "
         f"{per_second(clients.throughput_per_s or 0.0)}."
     ]
+    if with_stalls and clients.reason:
+        sentences.append(f"Calls stalled because {clients.reason}.")
     if clients.shed:
         sentences.append(f"{clients.shed:,} were shed, because client.outstanding_max calls were in flight.")
-    if clients.availability < 1:
+    if with_stalls and clients.availability < 1:
         sentences.append(f"The store was available for {percent(clients.availability)} of the time.")
     if clients.limit:
         sentences.append(f"Bottleneck: {clients.limit}.")
@@ -218,10 +220,8 @@ def _stalls(books: Books) -> Iterator[tuple[str, tuple[float, float] | None]]:
     for start_s, end_s in sorted(longest):
         lasted = "until the end" if end_s >= manifest.duration_s else f"for {seconds(end_s - start_s)}"
         finding = books.storage.of_stall(start_s, end_s)
-        faults = f" ({'; '.join(each.label for each in finding.faults[:3])})" if finding.faults else ""
-        keys = f"; see {finding.keys[0]}" if finding.keys else ""
         yield (
-            f"{run_time(start_s, 2)}: storage stalled {lasted}: {clause([finding])}{faults}{keys}",
+            f"{run_time(start_s, 2)}: storage stalled {lasted}: {clause([finding])}",
             (start_s, end_s),
         )
     if len(counted) > len(longest):

@@ -51,7 +51,7 @@ def repeats(
     records = (each for each in read_trace(folder / "trace.jsonl") if each["event"] == "fault-applied")
     tables = tables_of(applied(records))
     if not tables:
-        return (), [rules.PARTIAL_TEST("the run has no fault, so there is nothing to test")]
+        return (), [rules.PARTIAL_TEST("the run has no fault, so none can be left out")]
     spec = with_faults(load_spec(folder / "spec.toml"), (table for _, table in tables))
     experiment = stored_experiment(spec, folder, manifest, trust=trust)
     groups: dict[tuple[str, str, str], list[Outage]] = {}
@@ -86,13 +86,7 @@ def stored_experiment(spec: Spec, folder: Path, manifest: Manifest, *, trust: bo
     """
     if (code := _code_of(spec, manifest.architecture)) and not trust:
         raise InputError(f"repeating the run would execute {code}", hint="allow that with --trust")
-    copies = {
-        name: replace(each, file=str(folder.absolute() / each.file))
-        for name, each in spec.protocol.items()
-        if each.file
-    }
-    spec = with_copy_found(replace(spec, protocol=spec.protocol | copies), folder)
-    spec = with_files(spec, lambda name: name if Path(name).exists() else written_name(name, manifest.inputs))
+    spec = with_stored_files(spec, folder, manifest)
     named = [Path(word).parent for word in shlex.split(manifest.command) if word.endswith(".toml")]
     errors = []
     for place in dict.fromkeys((*named, Path(), folder)):
@@ -103,6 +97,17 @@ def stored_experiment(spec: Spec, folder: Path, manifest: Manifest, *, trust: bo
             errors.append(error)
     errors[0].add_note("a repetition needs the files that the spec names; call it in the spec's folder")
     raise errors[0]
+
+
+def with_stored_files(spec: Spec, folder: Path, manifest: Manifest) -> Spec:
+    """A run's spec, naming the copies in its folder."""
+    copies = {
+        name: replace(each, file=str(folder.absolute() / each.file))
+        for name, each in spec.protocol.items()
+        if each.file
+    }
+    spec = with_copy_found(replace(spec, protocol=spec.protocol | copies), folder)
+    return with_files(spec, lambda name: name if Path(name).exists() else written_name(name, manifest.inputs))
 
 
 def code_to_replay(folder: Path, manifest: Manifest) -> str:

@@ -15,8 +15,8 @@ from underlay.diagnostics import Diagnostic, visible
 from underlay.wording import abridged_list
 
 REASONS_SHOWN = 6
-IDLE_RATIO = 0.0015
-"""Every lower utilisation is printed as 0.1 %, so a ranking would show nothing."""
+IDLE_RATIO = 0.5
+"""A resource that is less busy explains nothing, and is not printed."""
 
 
 class Repeat(msgspec.Struct, frozen=True):
@@ -81,28 +81,27 @@ class Why(Displayed, msgspec.Struct, frozen=True, kw_only=True):
 
     def _sections(self, most: int) -> dict[str, list[str]]:
         """The lines under each heading that has any."""
-        start_s, stop_s = self.window_s
-        due = f"Due from {run_span(start_s, stop_s)}, with a deadline of {run_time(self.deadline_s)}"
-        kinds = {"all": self.fates, **(self.by_kind if len(self.by_kind) > 1 else {})}
+        due = f"Deliveries (deadline {run_time(self.deadline_s)})"
+        kinds = self.by_kind or {"all": self.fates}
         repeats = [f"without {each.without}: {_change(self.repeats[0], each)}" for each in self.repeats[1:]]
         sections = {
-            due: [f"{name}: {fates_text(fates)}" for name, fates in kinds.items() if self.fates.scheduled],
             "Reasons": list(self._reason_lines(self.reasons, most)),
             "Reasons in storage": list(self._reason_lines(self.storage_reasons, most)),
             "What happened": list(self._event_lines()),
-            "Busiest resources": []
-            if all(map(_is_idle, self.limits))
-            else list(map(limit_line, self.limits)),
+            due: [
+                f"{name}: {fates_text(each)}" for name, each in kinds.items() if each.on_time < each.scheduled
+            ],
+            "Busiest resources": [limit_line(each) for each in self.limits if not _is_idle(each)],
             "Simulated again, with all other faults unchanged": repeats,
         }
         return {heading: lines for heading, lines in sections.items() if lines}
 
     def _reason_lines(self, reasons: tuple[Reason, ...], most: int) -> Iterator[str]:
         flags = ("--trust",) if self.replay_executes and self.trusted else ()
-        for rank, reason in enumerate(reasons[:most], 1):
-            yield f"{rank}. {reason_line(reason, self.fates.scheduled)}"
-            yield from (f"   {line}" for line in reason_details(reason))
-            yield f"   watch: {replay_command(self.run, *of_reason(reason), *flags)}"
+        for reason in reasons[:most]:
+            yield reason_line(reason)
+            yield from (f"  {line}" for line in reason_details(reason))
+            yield f"  watch: {replay_command(self.run, *of_reason(reason), *flags)}"
         if rest := reasons[most:]:
             yield f"and {sum(each.count for each in rest):,} for {len(rest)} more reasons (--all)"
 
@@ -130,10 +129,8 @@ def fates_text(fates: Fates) -> str:
     return f"{fates.scheduled:,} scheduled = {' + '.join(parts) or '0'}"
 
 
-def reason_line(reason: Reason, scheduled: int) -> str:
-    """The number of pairs, their share of those scheduled, and the reason."""
-    share = f" ({percent(reason.count / scheduled)})" if scheduled >= reason.count else ""
-    return f"{reason.count:,}{share}: {reason.text}"
+def reason_line(reason: Reason) -> str:
+    return f"{reason.text} ({'recorded' if reason.recorded else 'inferred'})"
 
 
 def reason_details(reason: Reason) -> Iterator[str]:
@@ -143,22 +140,20 @@ def reason_details(reason: Reason) -> Iterator[str]:
         if reason.end_s > reason.start_s
         else run_time(reason.start_s, 1)
     )
-    yield f"{fates}; {_names(reason.kinds)}; scheduled at {due}, such as {reason.example}"
+    yield f"{fates} ({_names(reason.kinds)}, scheduled at {due})"
     if reason.waiting_at:
         yield f"waiting at: {_names(reason.waiting_at)}"
     if reason.faults:
         more = f" and {reason.more_faults:,} more" if reason.more_faults else ""
         yield f"faults: {'; '.join(reason.faults)}{more}"
     if reason.after_repair:
-        yield f"{reason.after_repair:,} due after the repair, before routes and protocol had recovered"
-    if reason.keys:
-        yield f"keys: {', '.join(reason.keys)}"
+        yield f"{reason.after_repair:,} of them after the fault ended, while the network was recovering"
 
 
 def limit_line(limit: Limit) -> str:
     text = f"{limit.text}: {percent(limit.utilisation)} busy"
     if limit.utilisation >= LIMIT_RATIO:
-        return f"{text}, saturated ({', '.join(limit.keys)})"
+        return f"{text}, saturated"
     if limit.peak_utilisation >= LIMIT_RATIO:
         return f"{text}, but {percent(limit.peak_utilisation)} in a peak at {run_time(limit.peak_at_s)}"
     return text

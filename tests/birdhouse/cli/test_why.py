@@ -42,11 +42,13 @@ def why(*arguments):
     return " ".join(result.stdout.split())
 
 
-def test_the_first_line_has_the_count_and_the_reason(comparison):
+def test_the_headline_comes_first_and_reasons_name_their_evidence(comparison):
     text = why(comparison.runs[0].folder)
-    assert text.startswith("105 of 120 deliveries were on time (88 %). Reason: cam1 and cam2 were down.")
+    assert text.startswith("Star delivered")
+    assert "cam1 and cam2 were down (recorded) 15 not generated" in text
     assert "120 scheduled = 105 on time + 15 not generated" in text
-    assert "keys: fault[0], fault[1]" in text
+    assert "fault[0]" not in text
+    assert "busy" not in text
 
 
 @pytest.mark.parametrize(
@@ -78,7 +80,7 @@ def test_an_unknown_subject_is_refused(comparison, subject, hint):
 
 
 def test_repeating_without_each_suspect_says_what_it_cost(comparison):
-    repeats = json.loads(why(comparison.runs[0].folder, "--test", "--json"))["repeats"]
+    repeats = json.loads(why(comparison.runs[0].folder, "--test", "--budget", 0, "--json"))["repeats"]
     assert [(each["without"], each["on_time"]) for each in repeats] == [
         ("nothing", 105),
         ("crash cam1 at 10.0 s", 115),

@@ -151,7 +151,7 @@ def test_the_ledger_of_the_report_adds_up_and_agrees_with_the_screen(tmp_path, m
     assert sum(map(int, re.findall(r'"share">(\d+)</td>', reasons))) == total[0] - total[1]
     assert row(text, "not generated") == [str(total[-1])]
     assert row(text, "on-time rate") == [table[0][-1]] != row(text, "on-time rate, of generated")
-    assert "<code>fault[0]" in reasons
+    assert ">inferred<" in reasons
 
 
 def test_architectures_that_are_degraded_for_one_cause_share_a_line(tmp_path):

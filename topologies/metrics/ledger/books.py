@@ -54,6 +54,7 @@ class Books:
         down = [
             length(each) / (manifest.stop_s - manifest.warmup_s) for each in accounts.unavailable.values()
         ]
+        arrived = sum(id_ in self.stalls.given_s for id_ in self.trace.counted.made)
         return Ledger(
             fates=accounts.between(-inf, inf),
             by_kind=accounts.by("kind"),
@@ -64,4 +65,5 @@ class Books:
             availability=round(1 - fmean(down), 6) if down else None,
             limits=accounts.resources.limits(),
             schedule_known=self.trace.counted.schedule_known,
+            stored_in_time_ratio=1 - len(self.storage_misses) / arrived if arrived else None,
         )

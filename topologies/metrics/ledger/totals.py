@@ -117,6 +117,8 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
     """The busiest first."""
     schedule_known: bool = True
     """False for an old run whose schedule cannot be rebuilt. Then only what was made is accounted for."""
+    stored_in_time_ratio: float | None = None
+    """The share of the observations at the sink that have no storage reason. None if none arrived."""
 
     @property
     def unknown_ratio(self) -> float | None:

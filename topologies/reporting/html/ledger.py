@@ -17,7 +17,6 @@ from topologies.reporting.rows import PARTIAL
 from topologies.reporting.verdicts import limit_text
 
 REASONS_MAX = 5
-KEYS_MAX = 4
 
 
 class FateRow(NamedTuple):
@@ -35,7 +34,8 @@ class ReasonRow(NamedTuple):
     """Of what was scheduled."""
     text: str
     fates: str
-    keys: list[str]
+    evidence: str
+    """Whether the reason was recorded or inferred."""
     replay: str = ""
     """The command that shows an example. Empty if the row has several runs."""
 
@@ -48,8 +48,8 @@ class Account(NamedTuple):
     reasons: list[ReasonRow]
     unknown: str
     """The share of the schedule whose reason the trace does not tell."""
-    limits: list[tuple[str, Sequence[str]]]
-    """The busiest resource of each kind in any run, with its spec keys."""
+    limits: list[str]
+    """The busiest resource of each kind in any run."""
     schedule_known: bool
 
 
@@ -80,7 +80,7 @@ def _account(name: str, runs: Sequence[Summary]) -> Account:
         _reason_rows([ledger.reasons for ledger in ledgers], weights, scheduled)
         + _reason_rows([ledger.storage_reasons for ledger in ledgers], weights, scheduled),
         percent(fmean([ledger.unknown for ledger in ledgers], weights) / scheduled),
-        [(limit_text(limit), limit.keys[:KEYS_MAX]) for limit in busiest.values()],
+        [limit_text(limit) for limit in busiest.values()],
         all(ledger.schedule_known for ledger in ledgers),
     )
 
@@ -116,18 +116,18 @@ def _reason_rows(
 
     def row(text: str, found: Sequence[tuple[Reason, float]]) -> ReasonRow:
         fates = sum((Counter(reason.fates) for reason, _ in found), Counter[str]())
-        keys = list(dict.fromkeys(key for reason, _ in found for key in reason.keys))
+        evidence = "recorded" if all(reason.recorded for reason, _ in found) else "inferred"
         words = ", ".join(FATE_WORDS[fate] for fate, _ in fates.most_common())
         replay = replay_command("RUN", *of_reason(found[0][0])) if len(by_run) == 1 else ""
         return ReasonRow(
-            count(amount(found)), percent(amount(found) / scheduled), text, words, keys[:KEYS_MAX], replay
+            count(amount(found)), percent(amount(found) / scheduled), text, words, evidence, replay
         )
 
     ranked = sorted(merged.items(), key=lambda item: -amount(item[1]))
     if len(ranked) <= REASONS_MAX + 1:
         return [row(*each) for each in ranked]
     rest = [each for _, found in ranked[REASONS_MAX:] for each in found]
-    others = row(f"{len(ranked) - REASONS_MAX} other reasons", rest)._replace(keys=[], replay="")
+    others = row(f"{len(ranked) - REASONS_MAX} other reasons", rest)._replace(evidence="", replay="")
     return [*(row(*each) for each in ranked[:REASONS_MAX]), others]
 
 

@@ -1,0 +1,156 @@
+"""`why --test` finds fixes that work when pasted, and rejects changes that only look like one."""
+
+import enum
+import json
+import shlex
+from collections import Counter
+from pathlib import Path
+from statistics import fmean
+from typing import Annotated, Literal
+
+import msgspec
+import pytest
+from typer.testing import CliRunner
+
+import birdhouse
+from birdhouse.cli.app import app
+from birdhouse.cli.settings import single_settings
+from topologies.studies.fixes.candidates import other_values
+from topologies.studies.fixes.result import arguments_of
+from topologies.studies.fixes.search import confirmed
+from topologies.studies.fixes.trials import Outcome
+
+SMALL = {
+    "duration_s": 16,
+    "warmup_s": 2,
+    "deadline_s": 2,
+    "architectures": ["unconfirmed"],
+    "network": {"shape": "star", "birdhouses": 2},
+    "links": {"radio": {"profile": "wifi-good", "loss_ratio": 0}},
+}
+WAITING = """
+from birdhouse import Dissemination, Message, Observation, Options
+
+class Settings(Options):
+    wait_s: float = 0.1
+
+class Data(Message):
+    item: Observation
+
+class Waiting(Dissemination):
+    options: Settings
+
+    def on_start(self, ctx):
+        self.items = []
+        ctx.set_timer("send", self.options.wait_s)
+
+    def on_observation(self, ctx, observation):
+        self.items.append(observation)
+
+    def on_timer(self, ctx, key):
+        for item in self.items:
+            ctx.send(ctx.sinks[0], Data(item))
+        self.on_start(ctx)
+
+    def on_message(self, ctx, sender, message):
+        ctx.deliver(message.item)
+"""
+
+
+@pytest.fixture(autouse=True)
+def _in_empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def run(out="my run", settings=None, **keys):
+    return birdhouse.run(SMALL | keys, fabric="simulation", out=out, settings=settings, report=False)
+
+
+def crashes(*devices):
+    return [{"kind": "crash", "device": each, "at_s": 4} for each in devices]
+
+
+def paste(command):
+    result = CliRunner().invoke(app, shlex.split(command)[1:], catch_exceptions=False)
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
+def test_the_printed_command_reproduces_the_gain_of_a_second_uplink():
+    run(network={"shape": "tree", "birdhouses": 2, "relays": 2}, fault=crashes("relay1"))
+    fixes = json.loads(paste("birdhouse why 'my run' --test --json --workers 2"))["fixes"]
+    (fix,) = [each for each in fixes["found"] if each["settings"] == {"network.uplinks": 2}]
+    means = []
+    for out, arguments in ("before", ""), ("after", fix["arguments"]):
+        paste(f"{fixes['command']} {arguments} --out {out} --no-report --workers 1")
+        means.append(fmean(row[fixes["figure"]] for row in birdhouse.load(out).table()))
+    assert means == pytest.approx(fix["share"])
+    assert means[1] - means[0] == pytest.approx(fix["gain"]["mean"])
+    assert birdhouse.load("my run").manifest.seed not in fixes["seeds"]
+
+
+def test_more_replicas_cure_a_lost_majority():
+    fixes = birdhouse.find_fixes(run(storage={"kind": "paxos"}, fault=crashes("store2", "store3")), workers=1)
+    assert fixes.figure == "stored_in_time_ratio"
+    assert [fix.settings for fix in fixes.found] == [{"storage.replicas": 5}]
+
+
+def test_an_option_of_a_users_protocol_is_set_in_its_variant():
+    Path("waiting.py").write_text(WAITING)
+    keys = {
+        "architectures": ["slow"],
+        "protocol": {"waiting": {"file": "waiting.py"}},
+        "variant": {"slow": {"of": "waiting", "options": {"wait_s": 6}}},
+    }
+    slow = run(**keys)
+    with pytest.raises(birdhouse.InputError, match="--trust"):
+        birdhouse.find_fixes(slow)
+    (fix,) = birdhouse.find_fixes(slow, trust=True, workers=1).found
+    assert fix.arguments == "--set variant.slow.options.wait_s=1"
+    assert run("fixed", fix.settings, **keys).summary.row["scheduled_ratio"] == 1
+
+
+@pytest.mark.parametrize(
+    ("dead", "budget_s", "text"),
+    [([], 300, "Nothing to fix"), (["cam1"], 300, "No fix found"), (["cam1"], 1e-9, "use --budget")],
+)
+def test_says_why_there_is_no_fix(dead, budget_s, text):
+    assert text in str(birdhouse.find_fixes(run(fault=crashes(*dead)), budget_s=budget_s, workers=1))
+
+
+@pytest.mark.parametrize(
+    "flaw",
+    [
+        {"scheduled": 9},
+        {"faults": Counter()},
+        {"broken": True},
+        {"shares": {"a": 1, "b": 0.8}},
+        {"shares": {"a": 0.2, "b": 1}},
+    ],
+    ids=["less work", "the fault misses", "a broken guarantee", "the failure moves", "not significant"],
+)
+def test_rejects_an_apparent_gain(flaw):
+    before = Outcome({"a": 0.5, "b": 1}, 10, Counter(["fault[0]"]), False, 1, None)
+    cured = before._replace(shares={"a": 1, "b": 1})
+    assert confirmed({}, "a", [before] * 6, [cured] * 6)
+    assert confirmed({}, "a", [before] * 6, [cured, cured._replace(**flaw)] * 3) is None
+
+
+@pytest.mark.parametrize(
+    ("kind", "value", "others"),
+    [
+        (bool, True, [False]),
+        (Literal["a", "b"], "a", ["b"]),
+        (enum.Enum("Mode", "x y"), 1, [2]),
+        (Annotated[float, msgspec.Meta(le=1)], 0.4, [0.1, 1]),
+        (int | None, 8, [2, 32]),
+        (str, "a", []),
+    ],
+)
+def test_values_follow_the_declared_type(kind, value, others):
+    assert other_values(msgspec.inspect.type_info(kind), "option", value, 5) == others
+
+
+def test_arguments_survive_the_shell():
+    settings = {"device": [{"devices": "*", "cpu_share": 0.5}], "a": "it's, $HOME", "b": "1", "c": False}
+    assert single_settings(shlex.split(arguments_of(settings))[1::2]) == settings

@@ -1,0 +1,1 @@
+"""Searches for settings that cure the failure of a run: `birdhouse why --test`."""

@@ -1,0 +1,113 @@
+"""What the search for fixes found, as data and as text."""
+
+from __future__ import annotations
+
+import json
+import shlex
+from collections.abc import Iterator, Mapping
+from typing import Any, Literal
+
+import msgspec
+
+from topologies.formats import battery_life, percent, size
+from topologies.notebook_view import Displayed, View
+from topologies.statistics.estimates import Estimate
+
+FIGURES = {
+    "scheduled_ratio": "on time",
+    "stored_in_time_ratio": "stored in time",
+    "client_availability": "client availability",
+    "client_success_ratio": "calls answered in time",
+}
+_NO_FIX = {
+    "nothing-wrong": "Nothing to fix: less than 1 % was late or missing.",
+    "not-reproduced": "No fix was tested: the failure does not occur when the run's spec is simulated.",
+    "nothing-helps": "No fix found: none of {} changes to options, capacity and structure clearly helped.",
+    "out-of-time": "No fix was confirmed within the time budget.",
+}
+
+
+class Fix(msgspec.Struct, frozen=True):
+    """A confirmed change. Each pair has the means over the fresh seeds, without and with it."""
+
+    settings: dict[str, Any]
+    arguments: str
+    """The settings as `--set` arguments, quoted for a POSIX shell."""
+    share: tuple[float, float]
+    gain: Estimate
+    sent_bytes: tuple[float, float]
+    lifetime_s: tuple[float, float] | None
+    """Until the first battery is empty. None without batteries."""
+
+
+class Fixes(Displayed, msgspec.Struct, frozen=True):
+    """The result of `find_fixes`. `str` gives the text."""
+
+    status: Literal["found", "nothing-wrong", "not-reproduced", "nothing-helps", "out-of-time"]
+    figure: str = ""
+    """The share to improve."""
+    found: tuple[Fix, ...] = ()
+    """Up to three, the best first."""
+    tried: int = 0
+    """The number of changes that were simulated."""
+    seeds: tuple[int, ...] = ()
+    """The fresh seeds."""
+    command: str = ""
+    """Runs the fresh seeds unchanged. Append a fix's `arguments` to reproduce its gain."""
+    needed_s: int | None = None
+    """If the budget cut the search short: an estimate of the budget for all of it."""
+
+    def __str__(self) -> str:
+        return "\n".join(self.lines())
+
+    def lines(self) -> Iterator[str]:
+        """The text. Its lines must not be wrapped, because some are for pasting."""
+        if self.found:
+            yield f"Fixes (the best of {self.tried} changes, confirmed on {len(self.seeds)} fresh seeds):"
+            for fix in self.found:
+                before, after = map(percent, fix.share)
+                yield f"  {fix.arguments}"
+                yield f"    {FIGURES[self.figure]}: {before} → {after}, {_gain(fix.gain)}"
+                yield f"    {_cost(fix)}"
+            yield f"To reproduce the first, compare {self.figure} with and without --set:"
+            yield f"  {self.command} {self.found[0].arguments}"
+        else:
+            yield _NO_FIX[self.status].format(self.tried)
+        if self.needed_s:
+            yield f"The search was cut short. To try every change, use --budget {self.needed_s} or more."
+
+    def _view(self) -> View:
+        first, *rest = self.lines()
+        return View("Fixes", [first], rows=[("Details", "\n".join(rest))] if rest else [])
+
+
+def arguments_of(settings: Mapping[str, Any]) -> str:
+    """
+    >>> print(arguments_of({"network.ring": True, "network.sink_at": ["hub", "cam1"]}))
+    --set network.ring=true --set 'network.sink_at=["hub", "cam1"]'
+    """
+    return " ".join(f"--set {shlex.quote(f'{key}={_toml(value)}')}" for key, value in settings.items())
+
+
+def _toml(value: Any) -> str:
+    if isinstance(value, dict):
+        return "{" + ", ".join(f"{key} = {_toml(item)}" for key, item in value.items()) + "}"
+    if isinstance(value, list):
+        return f"[{', '.join(map(_toml, value))}]"
+    return (
+        repr(value).removesuffix(".0") if isinstance(value, float) else json.dumps(value, ensure_ascii=False)
+    )
+
+
+def _gain(gain: Estimate) -> str:
+    points = f"{100 * gain.mean:+.1f} points"
+    if gain.basis != "sample":
+        return f"{points} on every seed"
+    return f"{points} (95 % interval: {100 * gain.low:.1f} to {100 * gain.high:.1f})"
+
+
+def _cost(fix: Fix) -> str:
+    traffic = f"traffic: {' → '.join(map(size, fix.sent_bytes))}"
+    if fix.lifetime_s is None:
+        return traffic
+    return f"{traffic}; battery life: {' → '.join(map(battery_life, fix.lifetime_s))}"

@@ -1,0 +1,117 @@
+"""Simulates a stored run with one change and one seed, and judges the result against the unchanged run."""
+
+from __future__ import annotations
+
+import time
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from statistics import fmean
+from tempfile import TemporaryDirectory
+from typing import Any, NamedTuple
+
+from topologies.explaining.repeats import with_stored_files
+from topologies.manifest import FabricChoice, Manifest
+from topologies.metrics.ledger.books import Books
+from topologies.metrics.summary import Summary, summary_of
+from topologies.metrics.trace_data import TraceData
+from topologies.planning.plan import build_plan
+from topologies.running.grid import Grid
+from topologies.running.runner import record_run
+from topologies.spec.reader import load_spec
+from topologies.studies.fixes.candidates import Change
+from topologies.studies.fixes.result import FIGURES
+from underlay.errors import InputError, RunFailed
+
+HARM_MAX = 0.01
+"""How much a fix may lower the mean of another share."""
+_SIMULATION = FabricChoice("simulation", "simulation", "simulation", "a trial of a fix")
+_CLOCK_CHECKS = 200
+
+
+class Trial(NamedTuple):
+    run: Path
+    spec_folder: Path
+    change: Change
+    seed: int
+    stop_at: float
+    """The `time.time()` at which the search must end."""
+
+
+class Outcome(NamedTuple):
+    shares: dict[str, float]
+    """The figures that a fix can improve, or must not harm. More is better."""
+    scheduled: int
+    faults: Counter[str]
+    """The number of outages that each fault table of the spec caused."""
+    broken: bool
+    sent_bytes: float
+    lifetime_s: float | None
+
+
+class OutOfTime(Exception):
+    """The search has used its budget."""
+
+
+def simulate(trial: Trial) -> Outcome | None:
+    """None if the change does not fit the spec, or the protocol fails with it. Raises OutOfTime."""
+    manifest = Manifest.read(trial.run)
+    try:
+        grid = Grid(
+            lambda values: with_stored_files(load_spec(trial.run / "spec.toml", values), trial.run, manifest),
+            trial.spec_folder / "spec.toml",
+            architectures=[manifest.architecture],
+            seed=trial.seed,
+            settings={key: [value] for key, value in trial.change.items()},
+        )
+        (experiment,) = grid.points[0].experiments(trial.seed)
+        with TemporaryDirectory(prefix="birdhouse-") as name:
+            pauses = _until(trial.stop_at, experiment.spec.duration_s)
+            record_run(experiment, build_plan(experiment), _SIMULATION, Path(name), pauses=pauses)
+            trace = TraceData.of(Path(name))
+            summary = summary_of(trace)
+    except (InputError, RunFailed):
+        if trial.change:
+            return None
+        raise
+    row: dict[str, Any] = summary.row
+    tables = (table for outage in Books(trace).outages for table in outage.tables)
+    fates = summary.ledger.fates
+    # A shorter queue can put more on time by discarding the rest, which only turns late data into lost data.
+    kept_ratio = (fates.on_time + fates.late + fates.under_way) / max(fates.scheduled, 1)
+    return Outcome(
+        shares_of(summary) | {"kept_ratio": kept_ratio},
+        fates.scheduled,
+        Counter(each for each in tables if each.startswith(("fault", "random_fault"))),
+        row["verdict"] == "broken",
+        (row["bytes_on_air"] or 0) + (row["tier_bytes"] or 0),
+        row["lifetime_s"],
+    )
+
+
+def shares_of(summary: Summary) -> dict[str, float]:
+    """Those of the figures that apply to a run."""
+    row: dict[str, Any] = summary.row
+    return {name: row[name] for name in FIGURES if row[name] is not None}
+
+
+def values_of(outcomes: Sequence[Outcome], figure: str) -> list[float]:
+    return [each.shares.get(figure, 0.0) for each in outcomes]
+
+
+def is_fair(before: Sequence[Outcome], after: Sequence[Outcome]) -> bool:
+    """Whether a change kept the workload and the faults, and did not move the failure elsewhere."""
+    return all(
+        new.scheduled >= old.scheduled and new.faults >= old.faults and new.broken <= old.broken
+        for old, new in zip(before, after, strict=True)
+    ) and all(
+        fmean(values_of(after, name)) >= fmean(values_of(before, name)) - HARM_MAX
+        for name in before[0].shares
+    )
+
+
+def _until(stop_at: float, duration_s: float) -> Iterator[float]:
+    for step in range(1, _CLOCK_CHECKS):
+        if time.time() > stop_at:
+            raise OutOfTime
+        yield duration_s * step / _CLOCK_CHECKS
