@@ -220,8 +220,9 @@ def _stalls(books: Books) -> Iterator[tuple[str, tuple[float, float] | None]]:
     for start_s, end_s in sorted(longest):
         lasted = "until the end" if end_s >= manifest.duration_s else f"for {seconds(end_s - start_s)}"
         finding = books.storage.of_stall(start_s, end_s)
+        faults = f" ({'; '.join(each.label for each in finding.faults[:3])})" if finding.faults else ""
         yield (
-            f"{run_time(start_s, 2)}: storage stalled {lasted}: {clause([finding])}",
+            f"{run_time(start_s, 2)}: storage stalled {lasted}{faults}: {clause([finding])}",
             (start_s, end_s),
         )
     if len(counted) > len(longest):

@@ -15,7 +15,9 @@ from typer.testing import CliRunner
 import birdhouse
 from birdhouse.cli.app import app
 from birdhouse.cli.settings import single_settings
-from topologies.studies.fixes.candidates import other_values
+from topologies.planning.experiment import build_experiment
+from topologies.spec.reader import parse_spec, to_toml
+from topologies.studies.fixes.candidates import candidates, other_values
 from topologies.studies.fixes.result import arguments_of
 from topologies.studies.fixes.search import confirmed
 from topologies.studies.fixes.trials import Outcome
@@ -154,3 +156,10 @@ def test_values_follow_the_declared_type(kind, value, others):
 def test_arguments_survive_the_shell():
     settings = {"device": [{"devices": "*", "cpu_share": 0.5}], "a": "it's, $HOME", "b": "1", "c": False}
     assert single_settings(shlex.split(arguments_of(settings))[1::2]) == settings
+
+
+def test_a_change_means_the_same_in_a_short_spec_as_in_the_stored_one():
+    short = 'storage.kind = "paxos"'
+    spec = parse_spec(short)
+    for change in candidates(build_experiment(spec, "unconfirmed"), ["device.disk"]):
+        assert parse_spec(short, change.items()) == parse_spec(to_toml(spec), change.items())

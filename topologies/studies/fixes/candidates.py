@@ -15,6 +15,7 @@ from topologies.manifest import link_infos
 from topologies.planning.experiment import Experiment
 from topologies.planning.run_schedule import schedule_of
 from topologies.protocols.loading import load
+from topologies.spec.model import Spec
 from topologies.spec.reader import dotted, parse_toml, to_toml
 from topologies.spec.shapes import Tree
 
@@ -89,16 +90,18 @@ def _structure(experiment: Experiment) -> Iterator[Change]:
         yield {"route_convergence_s": 1}
     if not experiment.sources:
         return
+    # The user's spec may have no [network]. Setting a key creates that table, which then needs a shape.
+    shape: Change = {"network.shape": "tree"} if spec.network == Spec().network else {}
     if isinstance(spec.network, Tree):
-        yield {"network.uplinks": spec.network.uplinks + 1}
+        yield {"network.uplinks": spec.network.uplinks + 1, **shape}
         if not spec.network.ring:
-            yield {"network.ring": True}
+            yield {"network.ring": True, **shape}
     roles = topology.roles
     attached = list(spec.network.sink_at) or [name for name in roles if roles[name] == "hub"]
     relays = [name for name in roles if roles[name] == "relay"]
     for device in dict.fromkeys((*relays[:1], *relays[-1:], *topology.birdhouses[-1:])):
         if device not in attached:
-            yield {"network.sink_at": [*attached, device]}
+            yield {"network.sink_at": [*attached, device], **shape}
 
 
 def _storage(experiment: Experiment) -> Iterator[Change]:

@@ -22,7 +22,7 @@ FIGURES = {
 _NO_FIX = {
     "nothing-wrong": "Nothing to fix: less than 1 % was late or missing.",
     "not-reproduced": "No fix was tested: the failure does not occur when the run's spec is simulated.",
-    "nothing-helps": "No fix found: none of {} changes to options, capacity and structure clearly helped.",
+    "nothing-helps": "No fix found: none of {} changes clearly helped without doing harm.",
     "out-of-time": "No fix was confirmed within the time budget.",
 }
 

@@ -402,7 +402,7 @@ def test_a_slow_storage_link_explains_even_short_stalls(run):
     sensor = [*BASE["sensor"], CAMERA[0] | {"pictures": "large"}]
     stalls = run(links=links, sensor=sensor, storage=PAXOS).why().events
     assert stalls
-    assert all(line.endswith("see links.storage.rate_kbps") for line in stalls)
+    assert all("the link" in line and "saturated" in line for line in stalls)
 
 
 def test_a_missed_first_observation_does_not_count_from_before_its_fault(run):
