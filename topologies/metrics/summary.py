@@ -292,7 +292,7 @@ def summary_of(trace: TraceData) -> Summary:
             books.accounts.misses,
         ),
         convergence=convergence(pairs, [o.subject for o in found if o.kind == "crash" and o.end_s is None]),
-        series=delivery_series(pairs, start_s, stop_s),
+        series=delivery_series(pairs, start_s, stop_s, found),
         discarded=dict(sorted(trace.discarded.items())),
         disconnects=trace.disconnects,
         health=Health(
