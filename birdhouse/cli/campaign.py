@@ -156,10 +156,11 @@ def _print_all(result: Campaign, last: str) -> None:
     from birdhouse.cli.tables import console, rows_table
     from topologies.studies.campaigns import wording
 
+    print(*wording.answer(result), "", sep="\n")
     console().print(rows_table(wording.cell_rows(result)))
     print(*wording.notes(result), *wording.leads(result), sep="\n")
     console().print(rows_table(wording.worst_rows(result)))
     for finding in wording.findings(result):
         print(finding.title, *finding.sentences, *finding.faults, finding.command, sep="\n  ", end="\n\n")
     print_notes()
-    print("", *wording.answer(result), last, sep="\n")
+    print("", last, sep="\n")

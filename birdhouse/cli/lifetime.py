@@ -57,7 +57,8 @@ def lifetime(
     if not show_all:
         print(one_screen(table.short_rows(result.outlooks), [note], answer, last))
         return
+    print(*answer, "", sep="\n")
     for group in wording.by_setting(result):
         console().print(rows_table(table.all_rows(group)))
     print_notes()
-    print(note, *wording.comparisons(result), "", *answer, last, sep="\n")
+    print(note, *wording.comparisons(result), "", last, sep="\n")

@@ -1,4 +1,4 @@
-"""Fits the result of a campaign or a lifetime study on one screen that ends with the answer."""
+"""Fits the result of a campaign or a lifetime study on one screen that opens with the answer."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ MORE = "--all shows the rest."
 
 
 def one_screen(rows: Sequence[Row], notes: Sequence[str], answer: Sequence[str], last: str) -> str:
-    """A table, notes, the answer and a last line, which is never wrapped because it holds a path.
+    """The answer, a table, notes and a last line, which is never wrapped because it holds a path.
 
     The answer's first sentence always appears in full. The table, the notes and the rest
     of the answer are each cut at their end to fit.
     """
     first, *details = answer
-    ending = _wrapped(["", first])
-    ending += _as_many_as_fit(details, min(ANSWER_LINES_MAX, HEIGHT - TABLE_LINES_MIN - len(ending) - 3))
-    room = HEIGHT - len(ending) - 3
+    opening = _wrapped([first])
+    opening += _as_many_as_fit(details, min(ANSWER_LINES_MAX, HEIGHT - TABLE_LINES_MIN - len(opening) - 4))
+    room = HEIGHT - len(opening) - 4
     table = _table(rows, max(TABLE_LINES_MIN, room - min(len(_wrapped(notes)), room // 2)))
-    return "\n".join([*table, MORE, "", *_as_many_as_fit(notes, room - len(table)), *ending, last])
+    return "\n".join([*opening, "", *table, MORE, "", *_as_many_as_fit(notes, room - len(table)), last])
 
 
 def _table(rows: Sequence[Row], lines_max: int) -> list[str]:

@@ -59,6 +59,7 @@ def answer_of(comparison: Comparison) -> list[str]:
 def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) -> None:
     from birdhouse.cli.job_tables import print_run_jobs  # imports the job engine
 
+    _print_lines([*answer_lines(runs), Text()])
     for each in tables:
         console().print(each)
     analyses = {run.folder.name: found for run in runs if (found := read_analysis(run.folder)) is not None}
@@ -66,7 +67,7 @@ def _print_all(tables: Iterable[Table], runs: Sequence[ShownRun], folder: Path) 
         console().print(table.protocols(analyses))
     print_run_jobs([(run.folder, run.manifest.architecture, read_jobs(run.folder)) for run in runs])
     print_notes()
-    _print_lines([Text(), *answer_lines(runs), Text(), *footer(runs, folder, folded=False)])
+    _print_lines([Text(), *footer(runs, folder, folded=False)])
 
 
 def _print_lines(lines: Iterable[Text]) -> None:

@@ -7,6 +7,7 @@ from rich.text import Text
 
 from birdhouse.cli.tables import console
 from topologies.reporting.robustness import Robustness
+from topologies.reporting.terminal.screen import WIDTH
 
 
 def print_robustness(robustness: Robustness) -> None:
@@ -19,4 +20,4 @@ def print_robustness(robustness: Robustness) -> None:
             table = Table("case", "winner", "deciding figure", box=None, pad_edge=False)
             for row in check.rows():
                 table.add_row(*map(Text, row))
-            out.print("", table, "")
+            out.print("", table, "", width=WIDTH)

@@ -8,6 +8,7 @@ from typing import Any, Literal
 
 import msgspec
 
+from topologies.reporting.answer.phrases import listed
 from topologies.reporting.shown_runs import ShownRun
 from underlay.errors import InputError
 
@@ -25,15 +26,18 @@ class Outcome(msgspec.Struct, frozen=True):
     """The figure that decided."""
     values: dict[str, str]
     """Each contender's mean of that figure, formatted."""
+    undecided: bool = False
+    """Whether the winners' means differ, but the seeds are too few to tell them apart."""
+    seeds_for_all_victims: int | None = None
 
     @property
     def winner(self) -> str:
-        return " or ".join(self.winners) or "none"
+        return "undecided" if self.undecided else " or ".join(self.winners) or "none"
 
     @property
     def clause(self) -> str:
         if len(self.winners) > 1:
-            return f"there is no clear winner between {' and '.join(self.winners)}"
+            return f"there is no clear winner between {listed(self.winners)}"
         return f"{self.winner} wins" if self.winners else "there is no winner"
 
     @property
@@ -75,7 +79,11 @@ class Check(msgspec.Struct, frozen=True):
     def rows(self) -> list[tuple[str, str, str]]:
         """The case, its winner and the deciding figure."""
         return [("as specified", self.baseline.winner, self.baseline.evidence)] + [
-            (f"{each.label} ({each.basis})", each.outcome.winner + _NOTES[each.effect], each.outcome.evidence)
+            (
+                f"{each.label} ({each.basis})",
+                each.outcome.winner + ("" if each.outcome.undecided else _NOTES[each.effect]),
+                each.outcome.evidence,
+            )
             for each in self.trials
         ]
 
@@ -87,6 +95,10 @@ class Check(msgspec.Struct, frozen=True):
             names = " and on ".join(dict.fromkeys(each.assumption for each in changed))
             yield f"Not robust: the winner depends on {names}. As specified, {clause}."
             yield from (f"With {each.label}, {each.outcome.clause}: {each.arguments}" for each in changed)
+        elif self.trials and self.baseline.undecided:
+            yield f"Undecided: {clause}."
+            seeds = self.baseline.seeds_for_all_victims
+            yield f"Use --seeds {seeds} to try every set of victims." if seeds else "Use more --seeds."
         elif unclear:
             yield f"No case clearly changes the result: {clause}."
             yield f"More --seeds are needed to decide with {' or '.join(unclear)}."

@@ -19,6 +19,17 @@ from topologies.reporting.power import is_about_batteries
 if TYPE_CHECKING:
     from topologies.job_results import JobResult
 
+_SATURATION = (
+    "link",
+    "channel",
+    "cross-traffic",
+    "channel-traffic",
+    "hidden-terminals",
+    "duty-cycle",
+    "processor",
+    "disk",
+)
+
 
 class ShownRun(NamedTuple):
     """One run. Its manifest and summary carry the name under which it is shown."""
@@ -83,6 +94,7 @@ def _facts(summary: Summary) -> Facts:
             (each.start_s for each in summary.outages if each.detail == "empty-battery"), default=None
         ),
         battery_life_s=summary.energy.lifetime_s if is_about_batteries([summary]) else None,
+        saturated=any(each.cause in _SATURATION for each in ledger.reasons[:1]),
     )
 
 

@@ -13,7 +13,7 @@ def test_it_fits_keeps_the_answer_and_counts_the_rows_it_hides(name, size):
     lines = one_screen(rows, texts, ["Star wins.", *texts], "report: x").splitlines()
     assert len(lines) < 40
     assert max(map(len, lines)) <= 80
-    assert "Star wins." in lines
+    assert lines[0] == "Star wins."
     assert lines[-1] == "report: x"
     hidden = sum(int(line.split()[1]) for line in lines if line.endswith("more rows"))
     assert hidden + sum(line.startswith("star") for line in lines) == size
@@ -23,6 +23,6 @@ def test_long_labels_keep_the_architecture_and_the_values():
     rows = [
         {"architecture": "star, links.radio.loss_ratio=0, links.backhaul.loss_ratio=0.3", "on time": "90 %"}
     ]
-    legend, _, row, *_ = one_screen(rows, [], ["Star wins."], "report: x").splitlines()
+    _, _, legend, _, row, *_ = one_screen(rows, [], ["Star wins."], "report: x").splitlines()
     assert legend.endswith("links.radio.loss_ratio, links.backhaul.loss_ratio.")
     assert row.split() == ["star,", "0,", "0.3", "90", "%"]

@@ -36,7 +36,7 @@ def run(name, share, *, seed=1, settings=None, weight=1.0, killed=None, exact=Fa
     ],
 )
 def test_clearly_more_data_loss_loses_a_tie(others, lost, in_storage, expected):
-    star = run("star", 0.66, lost_on_the_way=0, tier_lost=in_storage)
+    star = run("star", 0.66, lost_on_the_way=0, tier_lost=in_storage, latency_p50_s=0.5)
     fast = run("unconfirmed", 0.66, lost_on_the_way=lost, tier_lost=0, latency_p50_s=0.001)
     won = winner([fast, star, *others])
     assert (*(rank.name for rank in won.leaders), won.criterion.noun) == expected
@@ -91,6 +91,26 @@ def test_when_delivery_ties_the_figure_that_differs_is_the_answer(key, values, w
     assert first.startswith(f"Bravo wins: 100 % on time, with {words}")
 
 
+@pytest.mark.parametrize(("deadline_s", "leaders"), [(60, ["alpha", "bravo"]), (0.1, ["alpha"])])
+def test_latency_decides_only_if_it_matters_for_the_deadline(deadline_s, leaders):
+    tails_s = zip(NAMES, (0.035, 0.044, 20), strict=True)
+    rows = [run(name, 1.0, latency_p99_s=tail_s, deadline_s=deadline_s) for name, tail_s in tails_s]
+    assert [rank.name for rank in winner(rows).leaders] == leaders
+
+
+def test_a_failing_kind_comes_before_the_overall_rate():
+    rows = [run("star", 0.9, scheduled_ratio_of_photograph=0.2, scheduled_ratio_of_motion=1.0)]
+    assert answer(rows) == [
+        "Only 20 % of the photograph data was on time. Overall, star delivered only 90 % on time."
+    ]
+
+
+@pytest.mark.parametrize("saturated", [True, False])
+def test_a_bottleneck_is_named_unless_it_is_the_cause(saturated):
+    row = run("star", 0.3, reason="a cause", limit="a link")._replace(facts=Facts(saturated=saturated))
+    assert ("Bottleneck: a link." in answer([row])) != saturated
+
+
 def test_a_winner_that_changes_with_a_setting_is_the_answer():
     shares = {("star", 0): 1.0, ("gossip", 0): 0.9, ("star", 0.3): 0.4, ("gossip", 0.3): 0.8}
     rows = [run(name, share, settings={"links.loss": loss}) for (name, loss), share in shares.items()]
@@ -102,7 +122,7 @@ def test_a_winner_that_changes_with_a_setting_is_the_answer():
 @pytest.mark.parametrize(
     ("gains", "words", "hedged"),
     [
-        ((0.1, 0.11, 0.09, 0.1), "Bravo is better than alpha by 10.0 points", False),
+        ((0.1, 0.11, 0.09, 0.1), "In on-time rate, bravo is better than alpha by 10.0 points", False),
         ((0.2, -0.1, 0.15, -0.05), "more seeds would be needed", True),
         ((0.001, -0.001, 0.002, 0.0), "no difference above", False),
     ],
@@ -120,7 +140,7 @@ def test_kill_compares_the_survivors_of_the_most_victims_by_weight():
     rows = [run("star", 1.0, seed=n, killed=()) for n in (1, 2)]
     rows += [run("star", 0.0, seed=1, killed=("hub",), weight=0.5, scheduled_ratio=0.2)]
     rows += [run("star", 1.0, seed=2, killed=("cam1",), weight=1.5, scheduled_ratio=0.8)]
-    assert answer(rows)[0].startswith("With 1 machine down, star delivered only 75 %")
+    assert answer(rows)[0].startswith("With 1 machine down, star delivered only 75 % on time among survivors")
 
 
 def test_networks_with_other_weights_are_not_equal_because_each_seed_is():
@@ -130,7 +150,7 @@ def test_networks_with_other_weights_are_not_equal_because_each_seed_is():
         for name in weights
         for seed, weight in enumerate(weights[name])
     ]
-    assert any("Large minus small is 12.5 points" in sentence for sentence in answer(rows))
+    assert any("large minus small is 12.5 points" in sentence for sentence in answer(rows))
 
 
 def test_no_more_seeds_are_asked_for_than_there_are_sets_of_victims():
@@ -139,7 +159,7 @@ def test_no_more_seeds_are_asked_for_than_there_are_sets_of_victims():
         run(name, share, seed=seed, killed=(f"cam{seed}",), survivors_sets=5)
         for (name, seed), share in shares.items()
     ]
-    assert "about 3 more seeds would be needed" in " ".join(answer(rows))
+    assert "Use --seeds 5 to try every set of victims" in " ".join(answer(rows))
 
 
 def test_a_kind_that_the_winner_fails_is_in_the_first_sentence():

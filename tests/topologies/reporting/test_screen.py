@@ -63,12 +63,12 @@ def fitting(text):
     ],
     ids=["a job", "six architectures", "kill", "two keys", "28 contenders"],
 )
-def test_the_screen_fits_and_ends_with_the_answer(line, extra, tmp_path, monkeypatch):
+def test_the_screen_fits_and_opens_with_the_answer(line, extra, tmp_path, monkeypatch):
     text = birdhouse(f"{line} --no-report", SPEC + extra, tmp_path, monkeypatch)
     fitting(text)
     loaded = topologies.load("out")
     runs = shown_runs([run.folder for run in getattr(loaded, "runs", [loaded])])
-    *_, said, paths = text.split("\n\n")
+    said, *_, paths = text.split("\n\n")
     assert " ".join(said.split()) == " ".join(answer([run.row for run in runs]))
     assert "birdhouse why out" in paths
     assert paths.endswith("results: out\n")
@@ -88,11 +88,11 @@ def test_every_mean_is_the_mean_of_the_runs_files(tmp_path, monkeypatch):
     assert re.search("of generated</th><td>(.*?) <small>", page)[1] == share
 
 
-def test_all_prints_the_other_tables_and_still_ends_with_the_answer(tmp_path, monkeypatch):
+def test_all_prints_the_other_tables_and_still_opens_with_the_answer(tmp_path, monkeypatch):
     text = birdhouse("run --all --no-report", SPEC + CRASH + JOB, tmp_path, monkeypatch)
     assert "While the hub was down" in text
     assert "job hourly, run on the storage hosts" in text
-    assert text.split("\n\n")[-2].startswith("Star delivered")
+    assert text.startswith("Star delivered")
 
 
 @pytest.mark.slow
@@ -108,7 +108,7 @@ def test_a_battery_that_runs_empty_opens_the_answer(tmp_path, monkeypatch):
     weak = 'device = [{ devices = "cam4", battery_j = 5 }]\n'
     weak += 'cascade = [{ kind = "empty-battery", device = "cam4", charge_ratio = 1 }]\n'
     text = birdhouse("run --no-report", SPEC + weak, tmp_path, monkeypatch)
-    assert text.split("\n\n")[-2].startswith("A battery was empty after")
+    assert text.startswith("A battery was empty after")
 
 
 def made_up(folder, name, arrives, **changes):
@@ -154,7 +154,16 @@ def test_the_ledger_of_the_report_adds_up_and_agrees_with_the_screen(tmp_path, m
     assert ">inferred<" in reasons
 
 
-def test_architectures_that_are_degraded_for_one_cause_share_a_line(tmp_path):
-    text = " ".join(text_of([made_up(tmp_path / name, name, False) for name in ("a", "b", "c")]).split())
-    assert re.findall("(?:is|are) degraded", text) == ["are degraded"]
-    assert "a, b and c are degraded" in text
+def test_no_note_repeats_the_headline(tmp_path, monkeypatch):
+    text = birdhouse("run --no-report", SPEC + CRASH, tmp_path, monkeypatch)
+    assert row(text, "verdict") == ["degraded"]
+    assert "is degraded" not in text
+
+
+def test_a_sweep_has_one_note_on_batteries(tmp_path, monkeypatch):
+    spec = 'duration_s = 7200\nnetwork = { shape = "grid", birdhouses = 2 }\n'
+    spec += 'sensor = [{ kind = "temperature", period_s = 600 }]'
+    text = birdhouse(
+        "compare -a star --set links.radio.delay_ms=1,2 --no-report", spec, tmp_path, monkeypatch
+    )
+    assert text.count("mean power in") == 1

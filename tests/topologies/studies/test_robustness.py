@@ -3,9 +3,12 @@
 import pytest
 
 import birdhouse
+from birdhouse.cli.robustness import print_robustness
 from birdhouse.cli.settings import parse_settings
 from topologies.given import given
 from topologies.reporting.answer.contenders import RunRow
+from topologies.reporting.answer.sentences import answer
+from topologies.reporting.robustness import Check, Robustness, Trial
 from topologies.reporting.shown_runs import shown_runs
 from topologies.studies.robustness.assumptions import open_assumptions
 from topologies.studies.robustness.judging import effect, outcome
@@ -60,6 +63,24 @@ def rows(cheap):
 )
 def test_noise_does_not_change_the_winner(before, after, expected):
     assert effect(rows(before), rows(after)) == expected
+
+
+def test_an_undecided_comparison_does_not_hold(capsys):
+    runs = [
+        RunRow(name, {}, n, 1.0, {"survivors_delivery_ratio": rate, "survivors_sets": 10}, [f"n{n}"])
+        for name, rates in (("star", (0, 1, 1)), ("caching", (1, 1, 1)), ("gossip", (1, 1, 1)))
+        for n, rate in enumerate(rates)
+    ]
+    advice = "Use --seeds 10 to try every set of victims."
+    headline, *details = answer(runs)
+    assert "is undecided" in headline
+    assert details == [advice, "Worst case so far: star delivered 0 % with n0 down."]
+    trial = Trial("fade length", "fades of 2 s", "assumed", {}, "", outcome(runs), effect(runs, runs))
+    assert trial.effect == "unclear"
+    print_robustness(Robustness(None, 3, (Check({}, outcome(runs), (trial,)),)))
+    lines = capsys.readouterr().out.splitlines()
+    assert advice in lines
+    assert max(map(len, lines)) <= 80
 
 
 def compare(out, settings, **options):

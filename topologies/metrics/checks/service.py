@@ -149,7 +149,7 @@ def missed_deadline(accounts: Accounts, victims: Collection[str]) -> Check:
         return Check("not applicable", "--kill left no source alive.")
     if not scheduled:
         return Check("unknown", "No observation was due in the measurement window.")
-    among = " between surviving devices" if victims else ""
+    among = " between surviving devices, counting those before the crash," if victims else ""
     count, of_all = on_time, f"of {scheduled} scheduled deliveries{among} were on time"
     misses = [each for each in accounts.misses if each.source not in victims and each.receiver not in victims]
     if not _too_few(Fates(scheduled, on_time)):

@@ -36,6 +36,8 @@ class Facts(NamedTuple):
     """When the first battery ran empty during the run."""
     battery_life_s: float | None = None
     """Projected. None unless battery life is a key figure."""
+    saturated: bool = False
+    """Whether the main reason for misses is a saturated resource."""
 
 
 class RunRow(NamedTuple):
@@ -77,10 +79,12 @@ class Criterion(NamedTuple):
     format: Callable[[float], str]
     share: bool = False
     more_is_better: bool = False
+    floor: float = 0.0
+    """A difference up to this is a tie, however small the means are."""
 
     def negligible(self, *means: float) -> float:
         """The largest difference between these means that still counts as a tie."""
-        return SHARE_TIE if self.share else RELATIVE_TIE * max(means)
+        return SHARE_TIE if self.share else max(self.floor, RELATIVE_TIE * max(means))
 
     def differs(self, means: Sequence[float]) -> bool:
         return len(means) > 1 and round(max(means) - min(means) - self.negligible(*means), 9) > 0

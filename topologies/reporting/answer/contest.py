@@ -10,7 +10,8 @@ from topologies.reporting.answer import clients
 from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer.contenders import Contender, Criterion, Rank, ranked, tied, undecided
 
-COSTS = (by.BYTES, by.LATENCY, by.ENERGY)
+DEADLINE_TIE = 0.01
+"""Latencies that differ by at most this part of the deadline are called alike."""
 
 
 class Winner(NamedTuple):
@@ -48,6 +49,24 @@ def contest(field: Sequence[Contender], rate: Criterion) -> Winner:
     return found
 
 
+def main_costs(field: Sequence[Contender]) -> list[Criterion]:
+    return [by.BYTES, _against_deadline(by.LATENCY, field), by.ENERGY]
+
+
+def seeds_for_all_victims(won: Winner) -> int | None:
+    """The number of seeds that try every set of victims, if a sample of them left a share undecided."""
+    runs = [run for rank in won.leaders for run in rank.contender.runs if run.killed and not run.exact]
+    if won.significant or not won.criterion.share:
+        return None
+    sets = max((run.row.get("survivors_sets") or 0 for run in runs), default=0)
+    return sets if sets > len({run.seed for run in runs}) else None
+
+
+def _against_deadline(latency: Criterion, field: Sequence[Contender]) -> Criterion:
+    deadline_s = min((run.row.get("deadline_s") or 0.0 for each in field for run in each.runs), default=0.0)
+    return latency._replace(floor=DEADLINE_TIE * deadline_s)
+
+
 def _within_counting_noise(a: Rank, b: Rank) -> bool:
     """Single runs have no interval, so two binomial standard errors serve as a lower bound of their noise."""
     if len(a.contender.runs) > 1 or len(b.contender.runs) > 1:
@@ -63,10 +82,10 @@ def _tie_breakers(field: Sequence[Contender], rate: Criterion) -> Iterator[Crite
     yield from (by.DATA_LOST, *by.differing_kinds(field, rate).values(), by.HANDOVER)
     if any(run.facts.battery_life_s for each in field for run in each.runs):
         yield by.ENERGY
-    costs = [*COSTS, by.TAIL_LATENCY]
+    costs = [*main_costs(field), _against_deadline(by.TAIL_LATENCY, field)]
     if by.swept_keys([run for each in field for run in each.runs]):  # architectures share their storage tier
         yield by.STORAGE_DOWN
-        costs.append(by.STORAGE_LATENCY)
+        costs.append(_against_deadline(by.STORAGE_LATENCY, field))
     yield max(costs, key=lambda cost: _spread(field, cost))
 
 

@@ -10,8 +10,16 @@ from topologies.formats import battery_life, percent
 from topologies.reporting.answer import clients, scope
 from topologies.reporting.answer import contenders as by
 from topologies.reporting.answer.contenders import Contender, Criterion, Rank, RunRow, ranked
-from topologies.reporting.answer.contest import COSTS, Winner, best_at
-from topologies.reporting.answer.decision import GOOD_RATE, LARGE_GAP, OUTAGES, Harm, Headline, decide
+from topologies.reporting.answer.contest import Winner, best_at, main_costs, seeds_for_all_victims
+from topologies.reporting.answer.decision import (
+    FAILING_RATE,
+    GOOD_RATE,
+    LARGE_GAP,
+    OUTAGES,
+    Harm,
+    Headline,
+    decide,
+)
 from topologies.reporting.answer.phrases import in_some, listed, means, sentence
 from topologies.statistics.differences import in_words, points
 
@@ -72,7 +80,21 @@ def _news(found: Headline, rows: Sequence[RunRow]) -> list[str]:
         result.insert(
             found.winner is None, f"a battery was empty after {battery_life(at_s)}{_in(drained, found)}"
         )
+    if failing := _failing_kind(found):
+        return [*news, failing, *unfair, f"overall, {result[0]}", *result[1:], *_weak_spots(found, rows)]
     return [*news, *unfair, *result, *_weak_spots(found, rows)]
+
+
+def _failing_kind(found: Headline) -> str:
+    """The worst kind of data that every contender failed to deliver, if the overall rate hides it."""
+    kinds = by.differing_kinds(found.field, found.rate)
+    ranks = {kind: ranked(found.field, each) for kind, each in kinds.items()}
+    best = ((each[0].mean, kind) for kind, each in ranks.items() if len(each) == len(found.ranks))
+    share, kind = min(best, default=(1.0, ""))
+    if share >= min(FAILING_RATE, found.ranks[0].mean - LARGE_GAP) or found.ranks[0].mean < FAILING_RATE:
+        return ""
+    amount = f"only {means(found.field, kinds[kind])}" if share else "none"
+    return f"{amount} of the {kind} data was on time"
 
 
 def _harm(harm: Harm, hit: Sequence[Contender], found: Headline) -> str:
@@ -125,10 +147,10 @@ def _everybody(found: Headline) -> str:
     if rate is clients.SUCCESS:
         text = f"the store answered {amount} of the calls, at {means(found.field, clients.THROUGHPUT)}"
     elif found.harmed:
-        text = f"{amount} of the observations arrived on time"
+        text = f"{amount} of the observations arrived {_unit(rate)}"
     else:
         who = "every setting" if by.swept_keys(_runs(found.field)) else "every architecture"
-        text = f"{best.name if alone else who} delivered {amount} on time"
+        text = f"{best.name if alone else who} delivered {amount} {_unit(rate)}"
     if found.ranks[-1].mean == 1 or not (run := by.typical_run(_runs(found.field))):
         return text
     causes = {each.row.get("reason_group") or each.row.get("reason") for each in _runs(found.field)}
@@ -139,6 +161,8 @@ def _winner(won: Winner, found: Headline) -> str:
     leaders, criterion = [rank.contender for rank in won.leaders], won.criterion
     names = listed([each.name for each in leaders], 3)
     rate = f"{means(leaders, found.rate)} {_unit(found.rate)}{_brief(leaders, found.rate)}"
+    if seeds_for_all_victims(won):
+        return f"the comparison of {names} is undecided: {rate}"
     if not won.significant:
         return f"no clear winner: {names} are within noise in {_noun(criterion, found.rate)}, with {rate}"
     text = f"{names} {'wins' if len(leaders) == 1 else 'tie'}: {rate}"
@@ -151,7 +175,7 @@ def _winner(won: Winner, found: Headline) -> str:
         second.contender.mean(by.DATA_LOST) or 0.0
     ) + by.SHARE_TIE:
         return f"{text}, but it lost {percent(lost)} of the data"
-    factor, cost = max((_factor(best, second, cost), cost.noun) for cost in COSTS)
+    factor, cost = max((_factor(best, second, cost), cost.noun) for cost in main_costs(found.field))
     return f"{text}, but with {factor:.1f} times the {cost} of {second.name}" if factor > 1 else text
 
 
@@ -196,7 +220,7 @@ def _weak_spots(found: Headline, rows: Sequence[RunRow]) -> Iterator[str]:
     share, kind = min(
         ((r.mean, kind) for kind, each in kinds for r in ranked([best], each)), default=(1.0, "")
     )
-    if share < floor:
+    if share < floor and not _failing_kind(found):
         yield f"only {percent(share)} of the {kind} data was on time{_in([best], found)}"
     name = by.naming(_runs(found.field))
     fewer = [run for run in rows if 0 < run.k < best.runs[0].k and not run.invalid and name(run) == best.name]
@@ -225,17 +249,28 @@ def _difference(won: Winner, rate: Criterion) -> Iterator[str]:
 
     if other is not best and (found := by.paired(best, other, criterion)) and found.pairs > 1:
         text = in_words(found, best.name, other.name, points if criterion.share else signed)
-        yield text if criterion is rate else f"in {criterion.noun}, {text}"
+        yield f"in {_noun(criterion, rate)}, {text}"
+
+
+def _worst_victims(found: Headline) -> Iterator[str]:
+    rates = [(rate, each.name, run) for each in found.field for run, rate in each.having(found.rate)]
+    rate, name, run = min(rates, key=lambda each: each[0])
+    yield f"worst case so far: {name} delivered {percent(rate)} with {listed(run.killed or ())} down"
 
 
 def _details(found: Headline) -> Iterator[str]:
-    if found.winner and not found.by_setting:
-        yield from _difference(best_at(found.field, found.rate), found.rate)
+    if found.winner and (seeds := seeds_for_all_victims(found.winner)):
+        yield f"use --seeds {seeds} to try every set of victims"
+        yield from _worst_victims(found)
+    elif found.winner and not found.by_setting:
         if found.winner.criterion is not found.rate:
             yield from _difference(found.winner, found.rate)
+        yield from _difference(best_at(found.field, found.rate), found.rate)
     if limit := by.main_limit(_runs(found.field)):
         limited = [each for each in found.field if by.main_limit(each.runs) == limit]
-        yield f"bottleneck{_in(limited, found)}: {limit}"
+        typical = (by.typical_run(_runs(each)) for each in (limited, found.field))
+        if not all(run and run.facts.saturated for run in typical):  # otherwise it is the headline's cause
+            yield f"bottleneck{_in(limited, found)}: {limit}"
 
 
 def _brief(field: Sequence[Contender], rate: Criterion) -> str:
@@ -251,7 +286,9 @@ def _noun(criterion: Criterion, rate: Criterion) -> str:
 
 
 def _unit(rate: Criterion) -> str:
-    return "of calls answered" if rate is clients.SUCCESS else "on time"
+    return {clients.SUCCESS: "of calls answered", by.SURVIVORS: "on time among survivors"}.get(
+        rate, "on time"
+    )
 
 
 def _in(some: Sequence[Contender], found: Headline) -> str:

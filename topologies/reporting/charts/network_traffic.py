@@ -93,7 +93,7 @@ def _svg(
 def _devices(manifest: Manifest, runs: Sequence[Summary], at: Places) -> Iterator[str]:
     """The markers, then the labels. A label is on the side that faces away from the device's neighbours."""
     crashed = {outage.subject for run in runs for outage in run.outages if outage.kind == "crash"}
-    crowded, short, labels = len(at) > LABELLED_MAX, short_names(manifest.birdhouses), []
+    crowded, labels = len(at) > LABELLED_MAX, []
     below_peers: defaultdict[str, float] = defaultdict(float)
     for link in manifest.links:
         below_peers[link.a] += at[link.a][1] - at[link.b][1]
@@ -110,7 +110,7 @@ def _devices(manifest: Manifest, runs: Sequence[Summary], at: Places) -> Iterato
         if down:
             yield f'<path class="crashed" d="M{x} {y}m-3-3l6 6m0-6l-6 6"/>'
         if down or not crowded or device.role != "birdhouse":
-            text = abridged(device.label or short.get(device.name, device.name), _LETTERS_MAX)
+            text = abridged(device.label or device.name, _LETTERS_MAX)
             half_px = 0.3 * SMALL_PX * len(text)
             x = min(max(x, half_px), _WIDTH_PX - half_px)
             y += -radius - 5 if below_peers[device.name] < 0 else radius + 2 + SMALL_PX
@@ -132,18 +132,3 @@ def _in_pixels(at: Places) -> Places:
 
     xs, ys = zip(*at.values(), strict=True)
     return dict(zip(at, zip(stretched(xs, _WIDTH_PX), stretched(ys, _HEIGHT_PX), strict=True), strict=True))
-
-
-def short_names(names: Sequence[str]) -> dict[str, str]:
-    """Shorten numbered names to their number, except the first with each prefix.
-
-    >>> short_names(["cam1", "cam2", "barn", "cam3"])
-    {'cam1': 'cam1', 'cam2': '2', 'barn': 'barn', 'cam3': '3'}
-    """
-    seen: set[str] = set()
-    shortened = {}
-    for name in names:
-        prefix = name.rstrip("0123456789")
-        shortened[name] = name[len(prefix) :] if prefix in seen and prefix != name else name
-        seen.add(prefix)
-    return shortened

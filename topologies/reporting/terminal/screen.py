@@ -1,4 +1,4 @@
-"""What `run` and `compare` print by default: one screen that ends with the answer.
+"""What `run` and `compare` print by default: one screen that opens with the answer.
 
 If not everything fits, the least important rows and notes go first, and the last lines say that `--all`
 shows more. INVALID runs, lost data and unmet expectations always stay. Warnings are printed elsewhere.
@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterable, Sequence
-from math import ceil
+from math import ceil, inf
 from pathlib import Path
 from typing import NamedTuple
 
@@ -29,13 +29,14 @@ from topologies.reporting.answer.contenders import (
     naming,
     ranked,
 )
+from topologies.reporting.answer.decision import OUTAGES, decide
 from topologies.reporting.answer.phrases import in_some, listed
 from topologies.reporting.answer.sentences import answer
 from topologies.reporting.diagnostics import diagnostics_of
 from topologies.reporting.grouping import architectures, counted, fabric_label
 from topologies.reporting.key_figures import entries, footnotes, heading
 from topologies.reporting.network_sketch import printable
-from topologies.reporting.power import first_empty, is_about_batteries, main_parts
+from topologies.reporting.power import first_empty, is_about_batteries, main_parts, mean_lives_s
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.terminal.screen_table import least_important, one_below_another, side_by_side
 from topologies.reporting.verdicts import severity
@@ -100,7 +101,7 @@ class _Content:
         notes = [line for note in self._notes for line in note.lines]
         if hidden := self._hidden_notes:
             notes.append(Text(f"{hidden} more {'note' if hidden == 1 else 'notes'} with --all"))
-        parts = [self._title, table, notes, [line for each in self._sentences for line in each], self._footer]
+        parts = [[line for each in self._sentences for line in each], self._title, table, notes, self._footer]
         return [line for part in parts if part for line in (Text(), *part)][1:]
 
     def shorten(self) -> bool:
@@ -163,7 +164,8 @@ def _title(runs: Sequence[ShownRun], contenders: Sequence[Contender]) -> list[Te
         )
     if k := max(each.manifest.kills or 0 for each in runs):
         counted += f"; figures with {k} down unless stated"
-    return [*_wrapped(title, 2, style="bold"), *_wrapped(counted, 2)]
+        counted += "; survivors are measured from the last crash on"
+    return [*_wrapped(title, 2), *_wrapped(counted, 2)]
 
 
 def _notes(texts: Iterable[str], priority: int) -> list[Note]:
@@ -204,19 +206,25 @@ def _causes(contenders: Sequence[Contender]) -> Iterable[str]:
 
 
 def _power(summaries: Sequence[Summary]) -> Iterable[str]:
+    """Only for the contender whose battery is empty first. The table compares the contenders."""
     if is_about_batteries(summaries):
-        for name, group in architectures(counted(summaries)).items():
-            if text := first_empty(group):
-                yield f"first empty battery in {name}: {text}"
-            if text := main_parts(group):
-                yield f"mean power in {name}: {text}"
+        groups = architectures(counted(summaries))
+        name = min(groups, key=lambda each: min(mean_lives_s(groups[each]).values(), default=inf))
+        if text := first_empty(groups[name]):
+            yield f"first empty battery in {name}: {text}"
+        if text := main_parts(groups[name]):
+            yield f"mean power in {name}: {text}"
 
 
 def _degraded(runs: Sequence[ShownRun]) -> Iterable[str]:
-    """One line for each cause, with its worst run, however many architectures share it."""
+    """One line for each cause, with its worst run, unless the answer or a main reason already gives it."""
+    harmed = decide([run.row for run in runs]).harmed
+    unavailable = {each.name for harm in OUTAGES for each in harmed.get(harm, ())}
     by_cause: dict[str, list[Summary]] = {}
-    for group in architectures(run.summary for run in runs).values():
-        if (worst := max(group, key=severity)).verdict.state == "degraded":
+    for name, group in architectures(run.summary for run in runs).items():
+        worst = max(group, key=severity)
+        explained = name in unavailable or worst.verdict.named("degraded")[:1] == ("missed_deadline",)
+        if worst.verdict.state == "degraded" and not explained:
             by_cause.setdefault(worst.verdict.causes[0], []).append(worst)
     for group in by_cause.values():
         worst, names = max(group, key=severity), listed([each.run.architecture for each in group])

@@ -11,7 +11,7 @@ from itertools import product
 from math import isfinite
 
 from topologies.reporting.answer.contenders import Contender, Criterion, RunRow, ranked
-from topologies.reporting.answer.contest import best_at
+from topologies.reporting.answer.contest import best_at, seeds_for_all_victims
 from topologies.reporting.answer.decision import Headline, decide
 from topologies.reporting.robustness import Effect, Outcome
 from topologies.statistics.differences import difference
@@ -23,7 +23,9 @@ def outcome(rows: Sequence[RunRow]) -> Outcome:
     if best := found.winner:
         figure = best.criterion
         ranks = ranked((rank.contender for rank in (*best.leaders, *best.beaten)), figure)
-    return Outcome(_winners(found), figure.noun, {rank.name: figure.format(rank.mean) for rank in ranks})
+    values = {rank.name: figure.format(rank.mean) for rank in ranks}
+    seeds = seeds_for_all_victims(best) if best else None
+    return Outcome(_winners(found), figure.noun, values, _undecided(found), seeds)
 
 
 def effect(baseline: Sequence[RunRow], trial: Sequence[RunRow]) -> Effect:
@@ -31,13 +33,13 @@ def effect(baseline: Sequence[RunRow], trial: Sequence[RunRow]) -> Effect:
     before, after = decide(baseline), decide(trial)
     old, new = _winners(before), _winners(after)
     if old == new:
-        return "same"
+        return "unclear" if _undecided(before) or _undecided(after) else "same"
     figures = [before.rate, *(harm.value for harm in (*before.harmed, *after.harmed))]
     if before.winner is None or after.winner is None:
         moved = any(_moved(before, after, figure, [name]) for name, figure in product(old or new, figures))
         return "changes" if moved else "unclear"
     if set(old) & set(new) and not after.winner.significant:
-        return "same" if set(new) < set(old) else "unclear"
+        return "unclear"
     figures += [before.winner.criterion, after.winner.criterion]
     pairs = [[a, b] for a, b in product(old, new) if a not in new or b not in old]
     for pair, figure in product(pairs, figures):
@@ -50,6 +52,10 @@ def effect(baseline: Sequence[RunRow], trial: Sequence[RunRow]) -> Effect:
 
 def _winners(found: Headline) -> tuple[str, ...]:
     return tuple(sorted({rank.name for rank in found.winner.leaders})) if found.winner else ()
+
+
+def _undecided(found: Headline) -> bool:
+    return found.winner is not None and not found.winner.significant
 
 
 def _named(found: Headline, names: Sequence[str]) -> list[Contender]:
