@@ -165,7 +165,7 @@ def test_no_more_seeds_are_asked_for_than_there_are_sets_of_victims():
 def test_a_kind_that_the_winner_fails_is_in_the_first_sentence():
     kinds = {"scheduled_ratio_of_photograph": 0.0, "scheduled_ratio_of_motion": 1.0}
     first = answer([run("star", 0.5, **kinds), run("gossip", 0.998, **kinds)])[0]
-    assert first.endswith("Only 0 % of the photograph data was on time in gossip.")
+    assert first.startswith("None of the photograph data was on time.")
 
 
 def test_more_harm_from_fewer_victims_is_in_the_first_sentence():
