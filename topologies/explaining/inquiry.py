@@ -207,7 +207,7 @@ def _uncertainties(books: Books) -> Iterator[str]:
     if not trace.counted.schedule_known and trace.manifest.has_sensors:
         yield "the run's schedule is unknown, so only generated observations are counted"
     if trace.schedule.architecture == "protocol" and not all(each.recorded for each in books.ledger.reasons):
-        yield "what your protocol waited for is inferred from its messages"
+        yield "what your protocol did is inferred from its messages"
     if early := ran_ahead(trace):
         yield early
 

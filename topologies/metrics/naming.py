@@ -52,7 +52,7 @@ def describe_outage(outage: Outage, *, plural: bool = False) -> str:
         case "partition" if len(outage.devices) == 1:
             return f"{named} was cut off"
         case "partition" if len(subject) > GROUPS_LETTERS_MAX:
-            named = abridged_list(outage.devices, 1)
+            return f"the network was split at {abridged_list(outage.devices, 1)}"
     kind = KINDS[outage.detail if outage.kind == "crash" and outage.detail else outage.kind]
     return filled(kind.clause, named, plural=plural, service=outage.detail)
 

@@ -114,7 +114,7 @@ class Partition(Fault, frozen=True, tag="partition"):
     """Nothing passes between the groups. The devices in no group form one more."""
 
     takes = "groups"
-    clause = "the network was split ({})"
+    clause = "the network was split into {}"
     ended_by = "heal"
     cuts = True
     no_effect = "no link joins two of its groups"

@@ -108,6 +108,7 @@ CAUSES: dict[str, Wording] = {
 }
 """`{}` stands for the places of a cause, or for the faults of one in `FAULT_CAUSES`."""
 FAULT_CAUSES = ("fault", "convergence", "not-back", "aftermath", "cut-later")
+FRAME_LOSSES = ("air", "no-gateway", "collisions", "hidden-terminals")
 SPOOL_KEYS = ("gateway.spool_bytes", "gateway.spool_observations")
 
 

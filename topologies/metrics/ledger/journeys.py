@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from math import inf
 
 from topologies.metrics.ledger.architectures import Wait, architecture_of
-from topologies.metrics.ledger.causes import UNKNOWN, Claim, Finding, by_fault, on_hop
+from topologies.metrics.ledger.causes import FRAME_LOSSES, UNKNOWN, Claim, Finding, by_fault, on_hop
 from topologies.metrics.ledger.flows import Case
 from topologies.metrics.ledger.obstacles import Obstacles, blocks
 from topologies.metrics.ledger.reachability import mean_loss_ratio
@@ -32,7 +32,8 @@ class Journeys:
         self.architecture = architecture_of(trace, ways)
         self.targets = self.architecture.targets
         self.obstacles = Obstacles(trace, ways, self.architecture.patience_s)
-        self._previous: dict[tuple[str, str], tuple[Case, Finding]] = {}
+        self._previous: dict[tuple[str, str], tuple[Case, Finding, float]] = {}
+        """By flow: the last pair, its cause, and until when later pairs can inherit that."""
 
     def held_back(self, case: Case, until_s: float = inf) -> Finding:
         """The cause with the largest claim. Call it for the pairs of a flow in order of time."""
@@ -40,10 +41,27 @@ class Journeys:
         wait = Wait(case, self.ways.at(self.architecture.legs(case), case.made_s, until_s), until_s)
         claims = Claim(_NEGLIGIBLE_SHARE * wait.seconds, UNKNOWN), *filter(None, self._claims(wait))
         seconds, finding = max(claims, key=lambda claim: round(min(claim.seconds, wait.seconds), 2))
-        if seconds < SHARE_MIN * wait.seconds:
-            finding = next(filter(None, self._clues(wait)), finding)
-        self._previous[case.source, case.receiver] = case, finding
+        expires_s = until_s + self.obstacles.aftermath_s
+        if seconds >= SHARE_MIN * wait.seconds:
+            expires_s = max(expires_s, case.arrived_s if case.arrived_s < inf else 0.0)
+        elif clue := self._fresh_clue(wait):
+            finding = clue
+        elif inherited := self._queued_behind(case):
+            finding, expires_s = inherited
+        else:
+            finding, expires_s = next(filter(None, self._distant_clues(wait)), finding), case.made_s
+        self._previous[case.source, case.receiver] = case, finding, inf if finding.faults else expires_s
         return self.architecture.unexplained(case) if finding is UNKNOWN else finding
+
+    def lost(self, case: Case) -> Finding:
+        """The cause of a loss that has no record."""
+        finding, until_s = self.held_back(case), case.made_s + self.deadline_s
+        if finding.cause not in FRAME_LOSSES:
+            return finding
+        way = self.ways.at(self.architecture.legs(case), case.made_s, until_s)
+        beside = (hop for host in way.hosts if self.architecture.relayed for hop in self.ways.hops_at(host))
+        charged = (self.obstacles.charge_loss(case, hops, until_s) for hops in (way.hops, beside))
+        return next(filter(None, charged), self.architecture.unexplained(case))
 
     def _claims(self, wait: Wait) -> Iterator[Claim | None]:
         """Of equal claims the first wins, so what would be there without any fault comes first."""
@@ -72,17 +90,20 @@ class Journeys:
             table = table_of(way.hops[slowest])
             yield Claim(transit_s, on_hop("delay", slowest, f"{table}.delay_ms", f"{table}.rate_kbps"))
 
-    def _clues(self, wait: Wait) -> Iterator[Finding | None]:
-        """The nearest in place and time first."""
+    def _fresh_clue(self, wait: Wait) -> Finding | None:
+        """A drop on the route during the wait, preferably of the observation itself."""
         (case, way, until_s), obstacles = wait, self.obstacles
         own = (
             (each.device, each.peer)
             for each in self.trace.copies.drops.get(case.id, ())
             if each.t_s <= until_s
         )
-        yield obstacles.loss([hop for hop in own if hop in way.forward], case.made_s, until_s)
-        yield obstacles.dropped(way, case.made_s, until_s)
-        yield self._queued_behind(case)
+        loss = obstacles.loss([hop for hop in own if hop in way.forward], case.made_s, until_s)
+        return loss or obstacles.dropped(way, case.made_s, until_s)
+
+    def _distant_clues(self, wait: Wait) -> Iterator[Finding | None]:
+        """The nearest in place and time first."""
+        (case, way, until_s), obstacles = wait, self.obstacles
         if self.architecture.relayed:  # It may have taken another route than the shortest.
             yield obstacles.nearby(case, way, until_s)
         yield obstacles.loss(way.hops, case.made_s - obstacles.aftermath_s, until_s)
@@ -99,10 +120,14 @@ class Journeys:
                     return Claim(made.t_s - case.made_s, by_fault(outage))
         return None
 
-    def _queued_behind(self, case: Case) -> Finding | None:
-        """Head-of-line blocking: the cause of the previous pair, if that was still on its way."""
-        before, finding = self._previous.get((case.source, case.receiver), (case, UNKNOWN))
-        if finding is UNKNOWN or case.flow.resumed_s(before.made_s) <= case.made_s:
+    def _queued_behind(self, case: Case) -> tuple[Finding, float] | None:
+        """Head-of-line blocking: the cause of the previous pair, if still on its way, and its expiry.
+
+        Inheriting does not renew a cause. It expires when the protocol's timers must have fired, or when
+        the last pair with a claim of its own arrived. Only a fault can break a flow for good.
+        """
+        before, finding, expires_s = self._previous.get((case.source, case.receiver), (case, UNKNOWN, 0.0))
+        if finding is UNKNOWN or expires_s < case.made_s or case.flow.resumed_s(before.made_s) <= case.made_s:
             return None
         if finding.cause == "fault":
             fault = finding.faults[0]
@@ -111,5 +136,5 @@ class Journeys:
                 < case.made_s
                 < case.flow.resumed_s(fault.start_s)
             ):
-                return finding._replace(cause="not-back")
-        return finding
+                return finding._replace(cause="not-back"), expires_s
+        return finding, expires_s

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections import defaultdict
 from collections.abc import Hashable, Iterable, Mapping
 from functools import cache
 from itertools import accumulate
@@ -34,6 +35,7 @@ class Obstacles:
         self._lag_s = 0.0 if ways.convergence_s == inf else ways.convergence_s
         self.aftermath_s = patience_s + self._lag_s
         self._sums: dict[tuple[str, Hashable], tuple[list[int], list[float]]] = {}
+        self._charged: defaultdict[Pair, set[str]] = defaultdict(set)
         self._loss_around = cache(self._find_loss_around)
         self._has_hidden_sender = cache(self._find_hidden_sender)
 
@@ -121,12 +123,15 @@ class Obstacles:
         return Claim(seconds[resource], Finding(cause, resource.name, faults, keys, devices=resource.devices))
 
     def added_delay(self, way: Way, start_s: float, end_s: float) -> Claim | None:
-        """The fault that added most delay to a hop."""
+        """The fault that added most delay to a hop. Corruption claims its ratio of the time, as loss does."""
         claims = []
         for outage in way.outages(start_s, end_s):
             match self._ways.suspects.verb(outage):
                 case ReorderFrames(delay_ms=delay_ms) | Degrade(changes={"delay_ms": float(delay_ms)}):
                     claims.append(Claim(delay_ms / 1000, by_fault(outage)))
+                case CorruptFrames(ratio=ratio):
+                    in_force_s = min(outage.until(inf), end_s) - max(outage.start_s, start_s)
+                    claims.append(Claim(ratio * in_force_s, by_fault(outage)))
         return max(claims, key=lambda claim: claim.seconds, default=None)
 
     def dropped(self, way: Way, start_s: float, end_s: float) -> Finding | None:
@@ -154,9 +159,32 @@ class Obstacles:
         if not any(lost.values()):
             return None
         hop = max(lost, key=lost.__getitem__)
-        if self._count("collisions", (self._ways.reachability.media[hop].name, hop[0]), start_s, end_s):
-            return self.collision(hop)
-        return self.lost_on(hop, start_s, end_s)
+        return (
+            self.collision(hop) if self._collided(hop, start_s, end_s) else self.lost_on(hop, start_s, end_s)
+        )
+
+    def charge_loss(self, case: Case, hops: Iterable[Pair], until_s: float) -> Finding | None:
+        """Blame a lost observation on a hop. Each frame that the hop lost accounts for one at most."""
+        spare = [
+            hop
+            for hop in hops
+            if case.id in self._charged[hop]
+            or len(self._charged[hop]) < self._count("lost", hop, 0.0, until_s)
+        ]
+        for start_s in (case.made_s, 0.0):
+            if lost := {hop: n for hop in spare if (n := self._count("lost", hop, start_s, until_s))}:
+                hop = max(lost, key=lost.__getitem__)
+                self._charged[hop].add(case.id)
+                return self.loss([hop], start_s, until_s)
+        return None
+
+    def _collided(self, hop: Pair, start_s: float, end_s: float) -> bool:
+        """Whether the sender had collisions in a period, and they cost it more than the hop's own loss."""
+        medium = self._ways.reachability.media[hop]
+        usage = self._trace.access.get((medium.name, hop[0]))
+        if usage and usage.collisions < mean_loss_ratio(medium) * usage.transmissions:
+            return False
+        return bool(self._count("collisions", (medium.name, hop[0]), start_s, end_s))
 
     def class_a(self, device: str) -> Finding:
         table = self._trace.schedule.link_tables.get(self._trace.schedule.class_a[device], "links.radio")
@@ -224,7 +252,7 @@ class Obstacles:
         """Whether the frames that a device heard collided because their senders were hidden."""
         return any(
             self._has_hidden_sender((peer, channel.device))
-            and self._count("collisions", (channel.channel, peer), start_s, end_s)
+            and self._collided((peer, channel.device), start_s, end_s)
             for peer in self._ways.reachability.neighbours.get(channel.device, ())
         )
 

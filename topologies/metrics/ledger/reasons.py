@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence, Set
 from functools import cache, partial
@@ -21,6 +22,8 @@ from underlay.wording import abridged_list, with_article
 LISTED_MAX = 5
 """Places, faults and keys that a reason keeps."""
 _NAMED_MAX = 2
+_VARIANT_OF = {"not-sent-on": "held", "hidden-terminals": "collisions"}
+"""Causes with the same mechanism form one reason, which is worded after the more frequent."""
 _OVERFLOWS = ("link-queue", "receive-buffer", "queue-full", "broker-queue", "evicted")
 
 
@@ -57,9 +60,12 @@ def clause(findings: Iterable[Finding]) -> str:
     ranked = [finding for finding, _ in counts.most_common()]
     cause = ranked[0].cause
     if mechanism := ranked[0].mechanism:
-        return mechanism.clause(_faults(mechanism.faults))
+        return mechanism.clause(_faults(Counter(mechanism.faults)))
     if cause in FAULT_CAUSES:
-        text = CAUSES[cause].text.format(_faults([fault for each in ranked for fault in each.faults]))
+        faults = Counter[Outage]()
+        for each in ranked:
+            faults.update(dict.fromkeys(each.faults, counts[each]))
+        text = CAUSES[cause].text.format(_faults(faults))
     else:
         lost = [fault.subject for each in ranked for fault in each.faults if cause == "disk-lost"]
         places = list(dict.fromkeys(lost)) or _main_places(counts)
@@ -93,8 +99,22 @@ def _main_places(counts: Counter[Finding]) -> list[str]:
     places = Counter[str]()
     for finding, count in counts.items():
         places[finding.place] += count
-    ranked = places.most_common()
-    return [place for place, count in ranked if 10 * count >= ranked[0][1]]
+    most = max(places.values())
+    return [place for place in _in_order(places) if 10 * places[place] >= most]
+
+
+def _in_order(names: Counter[str]) -> list[str]:
+    """The most frequent first. Those with at least two thirds of the top count are sorted by name.
+
+    >>> _in_order(Counter(cam10=31, cam4=30, cam2=29, cam1=3, cam3=9))
+    ['cam2', 'cam4', 'cam10', 'cam3', 'cam1']
+    """
+    level = 2 * max(names.values()) / 3
+    return sorted(names, key=lambda name: (-min(names[name], level), _sort_key(name)))
+
+
+def _sort_key(name: str) -> str:
+    return re.sub(r"\d+", lambda number: number[0].zfill(10), name)
 
 
 def _behind(counts: Counter[Finding]) -> Counter[Finding]:
@@ -106,15 +126,17 @@ def _behind(counts: Counter[Finding]) -> Counter[Finding]:
     return next((each for each in behind.values() if 2 * each.total() > counts.total()), Counter())
 
 
-def _faults(faults: Sequence[Outage]) -> str:
+def _faults(faults: Counter[Outage]) -> str:
     """Faults of the first two kinds, such as `cam1 and cam2 were down and the hub was paused`."""
     kinds: dict[tuple[str, str], list[Outage]] = {}
     for fault in faults:
         kinds.setdefault((fault.kind, fault.detail), []).append(fault)
     clauses = []
     for alike in list(kinds.values())[:2]:
-        named = alike[:1] if alike[0].kind == "partition" else alike
-        subjects = list(dict.fromkeys(each.subject for each in named))
+        counts = Counter[str]()
+        for each in alike[:1] if alike[0].kind == "partition" else alike:
+            counts[each.subject] += faults[each]
+        subjects = _in_order(counts)
         clauses.append(describe_outage(replace(alike[0], subject=_named(subjects)), plural=len(subjects) > 1))
     return " and ".join(clauses)
 
@@ -129,7 +151,7 @@ def _named(places: Sequence[str]) -> str:
     places = [f"device {place}" if place.isdecimal() else place for place in places]
     if len(places) > _NAMED_MAX + 1:
         return abridged_list([with_article(place) for place in places], _NAMED_MAX)
-    *first, last = map(with_article, sorted(places))
+    *first, last = map(with_article, sorted(places, key=_sort_key))
     return f"{', '.join(first)} and {last}" if first else last
 
 
@@ -138,10 +160,8 @@ def _group(finding: Finding, sources: Set[str]) -> str:
 
     Faults that did harm only together are a reason of their own.
     """
-    if finding.cause == "not-sent-on":  # one reason, whether or not the protocol let it go before the end
-        return "held"
     if finding.cause not in ("fault", "convergence", "not-back", "memory"):
-        return finding.cause
+        return _VARIANT_OF.get(finding.cause, finding.cause)
     parts = {
         ":".join(filter(None, (each.kind, each.detail, each.subject * sources.isdisjoint(each.devices))))
         for each in finding.faults
@@ -180,9 +200,11 @@ def _reason(group: str, misses: Sequence[Miss]) -> Reason:
     blamed = _ranked(counts)
     labels = [fault.label for fault in blamed]
     in_force = union((fault.start_s, fault.until(inf)) for fault in blamed)
+    cause = Counter(miss.finding.cause for miss in misses).most_common(1)[0][0]
+    typical = _counted(miss for miss in misses if miss.finding.cause == cause)
     return Reason(
-        cause=findings[0].cause,
-        text=clause(counts),
+        cause=cause,
+        text=clause(typical),
         count=fates.total(),
         fates=dict(fates.most_common()),
         kinds=dict(kinds.most_common()),
@@ -196,6 +218,6 @@ def _reason(group: str, misses: Sequence[Miss]) -> Reason:
         end_s=misses[-1].due_s,
         example=misses[len(misses) // 2].id,
         group=group,
-        brief=brief(counts),
+        brief=brief(typical),
         recorded=all(each.recorded for each in findings),
     )

@@ -25,6 +25,8 @@ from underlay.trace import NODES
 Outcome = tuple[Fate, Finding, str]
 """A pair's fate, its reason, and where it waits or was lost."""
 _WOKE = attrgetter("woke_s")
+_SYMPTOMS = ("unknown", "no-connection")
+"""What a failed attempt looks like when the network shows no cause."""
 
 
 class _Wait(NamedTuple):
@@ -49,7 +51,19 @@ class SleepCauses:
         self.only_slept: set[str] = set()
 
     def outcome(self, case: Case) -> Outcome:
-        wait = self._wait(case) if case.source in self._trace.schedule.sleepers else None
+        if case.source not in self._trace.schedule.sleepers:
+            return self._explain(case)
+        fate, finding, place = self._of_sleeper(case)
+        attempts = self._trace.sleep.connections[case.source]
+        index = bisect_right(attempts, case.made_s, key=attrgetter("slept_s"))
+        if finding.cause in _SYMPTOMS and index < len(attempts):
+            first = attempts[index]
+            if first.backoff_s and first.slept_s < case.arrived_s:
+                finding = self._failure(case, first)
+        return fate, finding, place
+
+    def _of_sleeper(self, case: Case) -> Outcome:
+        wait = self._wait(case)
         if wait is None:
             return self._explain(case)
         if interrupted := self._interrupted(case, wait):
@@ -119,7 +133,7 @@ class SleepCauses:
         if key not in self._failures:
             start_s = max(attempt.woke_s, attempt.slept_s - self._journeys.deadline_s)
             found = self._journeys.held_back(case._replace(made_s=start_s), attempt.slept_s)
-            if found.cause in ("unknown", "no-connection"):
+            if found.cause in _SYMPTOMS:
                 found = Finding("backoff", case.source, keys=("device.sleep.timeout_s",))
             self._failures[key] = found._replace(keys=(*found.keys, "device.sleep.backoff_max_s"))
         return self._failures[key]

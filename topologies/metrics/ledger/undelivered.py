@@ -61,8 +61,9 @@ class Undelivered:
         cut_off = self._cut_off(place.device, journeys.targets(case.receiver))
         since_s, cut = min(dead_end, cut_off, key=lambda each: each[0])
         if since_s >= place.lost_s:
-            fate: Fate = "under_way" if place.lost_s == inf else "lost"
-            return fate, place.loss or journeys.held_back(case), place.device
+            if place.lost_s == inf:
+                return "under_way", journeys.held_back(case), place.device
+            return "lost", place.loss or journeys.lost(case), place.device
         if cut.faults and since_s > case.made_s + journeys.deadline_s:  # It was too late before the cut.
             cut = cut._replace(cause="cut-later", behind=journeys.held_back(case))
         return "no_path", cut, place.device

@@ -6,6 +6,11 @@ import pytest
 
 from tests.topologies.laws.random_specs import simulate
 from topologies.metrics import summarize
+from topologies.metrics.ledger.accounts import Miss
+from topologies.metrics.ledger.causes import Finding
+from topologies.metrics.ledger.mechanisms import Mechanism
+from topologies.metrics.ledger.reasons import clause, reasons
+from topologies.metrics.outages import Outage
 
 BASE = {
     "architectures": ["unconfirmed"],
@@ -28,6 +33,13 @@ CROWD = {
     "network": {"shape": "star", "birdhouses": 8},
     "links": {"radio": {"profile": "802.15.4", "shared": True, "loss_ratio": 0}},
     "sensor": [{"kind": "temperature", "period_s": 0.07}],
+}
+SPARSE = {
+    "architectures": ["star"],
+    "duration_s": 1200,
+    "network": {"shape": "tree", "birdhouses": 4, "relays": 2},
+    "links": {"radio": {"profile": "wifi-good"}},
+    "sensor": [{"kind": "temperature", "period_s": 60}],
 }
 PLANTED = {
     "slow route convergence": {
@@ -93,6 +105,42 @@ def test_losses_are_inferred_in_a_trace_without_drop_records(tmp_path):
     )
     (reason,) = summarize(run.folder).ledger.reasons
     assert (reason.cause, reason.count, reason.recorded) == ("air", count, False)
+    assert Counter(reason.places) <= lost_frames(run)
+
+
+def test_a_stray_lost_frame_is_not_blamed_for_a_flow_that_stays_stuck(tmp_path):
+    spec = SPARSE | {"device": [{"devices": "cam*", "sleep": {"timeout_s": 0.002}}]}
+    run = simulate(spec, tmp_path / "run")
+    ledger = run.summary.ledger
+    assert lost_frames(run)
+    assert ledger.main_reason.startswith("cam1, cam2 and 2 more gave up a connection")
+    assert ledger.reasons[0].count > 0.9 * ledger.fates.scheduled
+
+
+def test_heavy_corruption_outweighs_stray_lost_frames(tmp_path):
+    fault = {"kind": "corrupt-frames", "between": ["hub", "cam1"], "ratio": 0.9, "at_s": 0}
+    lossy = {"link": [{"between": ["cam3", "cam2"], "loss_ratio": 0.2}], "fault": [fault]}
+    run = simulate(BASE | lossy | {"architectures": ["star"]}, tmp_path / "run")
+    assert lost_frames(run)
+    assert [each.cause for each in run.summary.ledger.reasons] == ["fault"]
+
+
+def test_a_bad_pair_is_named_although_some_of_its_frames_collide(tmp_path):
+    radio = CROWD["links"]["radio"] | {"pair": [{"sender": "cam1", "receiver": "hub", "loss_ratio": 0.9}]}
+    network = {"shape": "star", "birdhouses": 4}
+    spec = BASE | {"architectures": ["star"], "network": network, "links": {"radio": radio}}
+    assert simulate(spec, tmp_path / "run").summary.ledger.reasons[0].brief == "loss on cam1 → hub"
+
+
+def test_collisions_of_both_kinds_rank_as_one_reason():
+    counts = {Finding("air", "a → b"): 6, Finding("collisions", "c"): 4, Finding("hidden-terminals", "d"): 3}
+    found = reasons(Miss("a:0", "a", "", 0.0, "sink", "lost", each) for each in Counter(counts).elements())
+    assert (found[0].count, found[0].text) == (7, "frames from c collided with others")
+
+
+def test_a_split_store_is_described_without_nested_parentheses():
+    split = Mechanism("split", members=3, faults=(Outage("partition", "a | b", 1.0, 2.0),))
+    assert clause([Finding("fault", mechanism=split)]).endswith("(the network was split into a | b)")
 
 
 def test_a_single_frame_is_no_peak_of_the_duty_cycle(tmp_path):
