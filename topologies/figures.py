@@ -347,9 +347,7 @@ class Storage(Section, title="Storage tier"):
     """The median time from the sink to the acknowledgement."""
     tier_latency_p99_s = Figure("tier.p99_s", LATENCY, "less", "write latency p99")
     """The 99th percentile of that latency."""
-    stored_in_time_ratio = Figure(
-        "ledger.stored_in_time_ratio", RATIO, "more", "arrivals stored in time", when="ledger.storage_reasons"
-    )
+    stored_in_time_ratio = Figure("ledger.stored_in_time_ratio", RATIO, "more", "arrivals stored in time")
     """The share of the observations at the sink that were neither lost there nor waited over `deadline_s`."""
     storage_availability = Figure("tier.availability", RATIO, "more", "available")
     """The share of the measurement window without a stall."""

@@ -48,11 +48,12 @@ def why(
 ) -> None:
     """Rank the causes of late or missing observations. With --test, find settings that help."""
     from birdhouse.cli.tables import print_json
+    from topologies.explaining.repeats import has_faults
     from topologies.results import Run, load
 
     loaded = load(run)
     runs = (loaded,) if isinstance(loaded, Run) else loaded.runs
-    if test:
+    if test and any(has_faults(each.folder) for each in runs):
         log("simulating again, once for each suspected fault")
     answers = [each.why(subject, test=test, trust=trust) for each in runs]
     report(found for each in answers for found in each.diagnostics)

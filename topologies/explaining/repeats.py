@@ -51,7 +51,7 @@ def repeats(
     records = (each for each in read_trace(folder / "trace.jsonl") if each["event"] == "fault-applied")
     tables = tables_of(applied(records))
     if not tables:
-        return (), [rules.PARTIAL_TEST("the run has no fault, so none can be left out")]
+        return (), [rules.PARTIAL_TEST("the run has no fault, so none can be left out")] if subject else []
     spec = with_faults(load_spec(folder / "spec.toml"), (table for _, table in tables))
     experiment = stored_experiment(spec, folder, manifest, trust=trust)
     groups: dict[tuple[str, str, str], list[Outage]] = {}
@@ -77,6 +77,12 @@ def repeats(
     if len(groups) != 1 or not all(_is_among(*each, *groups.values()) for each in tables):
         found.append(repeat("any fault", ()))
     return tuple(found), [rules.PARTIAL_TEST(each) for each in notes]
+
+
+def has_faults(folder: Path) -> bool:
+    """Whether `repeats` has anything to simulate for this run."""
+    trace = folder / "trace.jsonl"
+    return trace.exists() and any(each["event"] == "fault-applied" for each in read_trace(trace))
 
 
 def stored_experiment(spec: Spec, folder: Path, manifest: Manifest, *, trust: bool) -> Experiment:

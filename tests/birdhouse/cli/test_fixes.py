@@ -2,10 +2,13 @@
 
 import enum
 import json
+import re
 import shlex
+import tarfile
 from collections import Counter
 from pathlib import Path
 from statistics import fmean
+from types import SimpleNamespace
 from typing import Annotated, Literal
 
 import msgspec
@@ -15,12 +18,15 @@ from typer.testing import CliRunner
 import birdhouse
 from birdhouse.cli.app import app
 from birdhouse.cli.settings import single_settings
+from topologies.formats import percent
+from topologies.metrics.ledger.totals import Fates, Ledger
 from topologies.planning.experiment import build_experiment
 from topologies.spec.reader import parse_spec, to_toml
+from topologies.studies.fixes import search
 from topologies.studies.fixes.candidates import candidates, other_values
-from topologies.studies.fixes.result import arguments_of
+from topologies.studies.fixes.result import FIGURES, arguments_of
 from topologies.studies.fixes.search import confirmed
-from topologies.studies.fixes.trials import Outcome
+from topologies.studies.fixes.trials import Outcome, OutOfTime
 
 SMALL = {
     "duration_s": 16,
@@ -72,6 +78,11 @@ def crashes(*devices):
     return [{"kind": "crash", "device": each, "at_s": 4} for each in devices]
 
 
+def changes_for(text, **ledger):
+    experiment = build_experiment(parse_spec(text), "unconfirmed")
+    return [each.change for each in candidates(experiment, Ledger(**ledger))]
+
+
 def paste(command):
     result = CliRunner().invoke(app, shlex.split(command)[1:], catch_exceptions=False)
     assert result.exit_code == 0, result.output
@@ -84,17 +95,35 @@ def test_the_printed_command_reproduces_the_gain_of_a_second_uplink():
     (fix,) = [each for each in fixes["found"] if each["settings"] == {"network.uplinks": 2}]
     means = []
     for out, arguments in ("before", ""), ("after", fix["arguments"]):
-        paste(f"{fixes['command']} {arguments} --out {out} --no-report --workers 1")
+        text = paste(f"{fixes['command']} {arguments} --out {out} --no-report --workers 1")
+        assert FIGURES[fixes["figure"]] in text
         means.append(fmean(row[fixes["figure"]] for row in birdhouse.load(out).table()))
     assert means == pytest.approx(fix["share"])
     assert means[1] - means[0] == pytest.approx(fix["gain"]["mean"])
     assert birdhouse.load("my run").manifest.seed not in fixes["seeds"]
 
 
-def test_more_replicas_cure_a_lost_majority():
-    fixes = birdhouse.find_fixes(run(storage={"kind": "paxos"}, fault=crashes("store2", "store3")), workers=1)
-    assert fixes.figure == "stored_in_time_ratio"
-    assert [fix.settings for fix in fixes.found] == [{"storage.replicas": 5}]
+@pytest.mark.parametrize(
+    ("keys", "figure"),
+    [({}, "stored_in_time_ratio"), ({"sensor": [], "client": [{"rate_per_s": 2}]}, "client_")],
+)
+def test_more_replicas_cure_a_lost_majority_and_the_command_shows_it(keys, figure):
+    failed = run(storage={"kind": "paxos"}, fault=crashes("store2", "store3"), **keys)
+    fixes = birdhouse.find_fixes(failed, workers=1)
+    assert fixes.figure.startswith(figure)
+    (fix,) = fixes.found
+    assert fix.settings == {"storage.replicas": 5}
+    for arguments, share in zip(("", fix.arguments), fix.share, strict=True):
+        text = paste(f"{fixes.command} {arguments} --no-report --workers 1")
+        assert re.search(f"{FIGURES[fixes.figure]} +{percent(share)}", text)
+
+
+def test_searches_from_a_mininet_run_of_an_earlier_release():
+    with tarfile.open(Path(__file__).parents[2] / "compat/released/mininet.tar.xz") as archive:
+        archive.extractall(filter="data")
+    said = []
+    assert birdhouse.find_fixes("mininet", budget_s=1e-9, workers=1, say=said.append).status == "out-of-time"
+    assert said
 
 
 def test_an_option_of_a_users_protocol_is_set_in_its_variant():
@@ -114,7 +143,11 @@ def test_an_option_of_a_users_protocol_is_set_in_its_variant():
 
 @pytest.mark.parametrize(
     ("dead", "budget_s", "text"),
-    [([], 300, "Nothing to fix"), (["cam1"], 300, "No fix found"), (["cam1"], 1e-9, "use --budget")],
+    [
+        ([], 300, "Nothing to fix"),
+        (["cam1"], 300, "doing harm.\nTried: extra links"),
+        (["cam1"], 1e-9, "use --budget"),
+    ],
 )
 def test_says_why_there_is_no_fix(dead, budget_s, text):
     assert text in str(birdhouse.find_fixes(run(fault=crashes(*dead)), budget_s=budget_s, workers=1))
@@ -161,5 +194,72 @@ def test_arguments_survive_the_shell():
 def test_a_change_means_the_same_in_a_short_spec_as_in_the_stored_one():
     short = 'storage.kind = "paxos"'
     spec = parse_spec(short)
-    for change in candidates(build_experiment(spec, "unconfirmed"), ["device.disk"]):
+    for change in changes_for(short):
         assert parse_spec(short, change.items()) == parse_spec(to_toml(spec), change.items())
+
+
+@pytest.mark.parametrize(
+    ("keys", "faster"),
+    [
+        ("", ["802.11ah", "wifi-good"]),
+        (", shared = true", ["802.11ah", "wifi-good"]),
+        (", rate_kbps = 20", [80, 161]),
+    ],
+)
+def test_no_rate_exceeds_that_of_the_radio(keys, faster):
+    changes = changes_for(f'links.radio = {{ profile = "802.15.4"{keys} }}')
+    values = (each.get("links.radio.profile") or each.get("links.radio.rate_kbps") for each in changes)
+    assert list(filter(None, values)) == faster
+
+
+def test_the_sink_is_attached_at_the_worst_served_sources():
+    by_source = {"cam1": Fates(9, 8), "cam2": Fates(9, 1), "cam3": Fates(9, 9)}
+    changes = changes_for('network = { shape = "star", birdhouses = 3 }', by_source=by_source)
+    assert [each["network.sink_at"][-1] for each in changes if "network.sink_at" in each] == ["cam2", "cam1"]
+
+
+def test_a_signal_model_brings_power_and_the_route_metric():
+    changes = changes_for("""
+        network = { shape = "star", birdhouses = 1 }
+        channel = [{ name = "air", members = ["hub", "cam1"], profile = "802.15.4", signal = {} }]
+        device = [{ devices = "hub", position_m = [0, 0] }, { devices = "cam1", position_m = [40, 0] }]
+    """)
+    assert {"route_metric": "nominal"} in changes
+    assert [each["device"][-1]["tx_power_dbm"] for each in changes if "device" in each] == [6]
+
+
+@pytest.mark.parametrize(
+    ("sleep", "timeout_s"), [("{ timeout_s = 1 }", 10), ("{ timeout_s = 1, batch = 2 }", 10), ("true", 40)]
+)
+def test_a_sleeper_gets_the_default_timeout_or_a_longer_one(sleep, timeout_s):
+    text = f'device = [{{ devices = "cam1", sleep = {sleep} }}]'
+    (change,) = [each for each in changes_for(text) if "device.0.sleep" in each]
+    changed = build_experiment(parse_spec(text, change.items()), "unconfirmed")
+    assert changed.sleep["cam1"].timeout_s == timeout_s
+
+
+@pytest.mark.parametrize(
+    ("cure", "budget_s", "status"),
+    [("", 45, "nothing-helps"), ("network.sink_at", 34, "found"), ("network.sink_at", 25, "out-of-time")],
+)
+def test_a_slow_first_simulation_does_not_waste_the_budget(monkeypatch, cure, budget_s, status):
+    durations_s = []
+
+    def simulate(trial):
+        durations_s.append(1 if durations_s else 20)
+        if sum(durations_s) > trial.stop_at:
+            raise OutOfTime
+        return Outcome({"scheduled_ratio": 1 if cure in trial.change else 0.5}, 9, Counter(), False, 1, None)
+
+    monkeypatch.setattr(search, "time", SimpleNamespace(time=lambda: sum(durations_s)))
+    monkeypatch.setattr(search, "simulate", simulate)
+    fixes = birdhouse.find_fixes(run(fault=crashes("cam1")), budget_s=budget_s, workers=1)
+    assert fixes.status == status
+    assert bool(fixes.unconfirmed) == (status == "out-of-time")
+
+
+@pytest.mark.parametrize("dead", [[], ["cam1"]])
+def test_announces_repetitions_only_with_faults(dead):
+    run(fault=crashes(*dead))
+    result = CliRunner().invoke(app, ["why", "my run", "--test", "--budget", "0"], catch_exceptions=False)
+    assert ("suspected fault" in result.output) == bool(dead)

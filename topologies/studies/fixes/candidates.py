@@ -6,16 +6,20 @@ None touches a fault, a loss ratio, the workload or the deadline. Some may not f
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Any
+from fnmatch import fnmatchcase
+from math import inf
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec import inspect
 
-from topologies.manifest import link_infos
+from topologies.manifest import LinkInfo, link_infos
+from topologies.metrics.ledger.totals import LIMIT_RATIO, Ledger
 from topologies.planning.experiment import Experiment
 from topologies.planning.run_schedule import schedule_of
 from topologies.protocols.loading import load
 from topologies.spec.model import Spec
+from topologies.spec.profiles import link_profiles
 from topologies.spec.reader import dotted, parse_toml, to_toml
 from topologies.spec.shapes import Tree
 
@@ -23,16 +27,53 @@ Change = dict[str, Any]
 """Values by dotted key. Changes with the same first key are alternatives."""
 
 FACTOR = 4
+SINK_PLACES_MAX = 3
+POWER_STEP_DB = 6
+POWER_MAX_DBM = 20
+_FASTER = {
+    "lora-*": ("lora-sf7",),
+    "lorawan-*": ("lorawan-sf7",),
+    "802.15.4*": ("802.15.4", "802.11ah", "wifi-good"),
+    "ble": ("802.11ah", "wifi-good"),
+    "802.11ah": ("wifi-good",),
+    "wifi-edge": ("wifi-good",),
+    "gprs": ("lte-m", "lte"),
+    "nb-iot": ("lte-m", "lte"),
+    "lte-m": ("lte",),
+    "3g": ("lte",),
+    "geo": ("leo", "lte"),
+}
+"""The link profiles that can replace a slower one."""
 
 
-def candidates(experiment: Experiment, hints: Sequence[str]) -> list[Change]:
-    """The most promising first. `hints` are the keys that the ledger relates to the run's failures."""
-    hints = list(map(dotted, hints))
-    first = [*_storage(experiment), *_structure(experiment)]
-    rest = [*_links(experiment), *_devices(experiment, hints)]
+class Candidate(NamedTuple):
+    kind: str
+    """In words, such as "routing"."""
+    change: Change
+
+
+def candidates(experiment: Experiment, ledger: Ledger) -> list[Candidate]:
+    """The kinds take turns. In each, the keys that the ledger relates to the failures come first."""
+    limits = [each for each in ledger.limits if each.utilisation >= LIMIT_RATIO]
+    hints = [dotted(key) for each in (*ledger.reasons, *ledger.storage_reasons) for key in each.keys]
+    hints += [dotted(key) for each in limits for key in each.keys]
+    hints += [key.removesuffix("rate_kbps") + "profile" for key in hints if key.endswith(".rate_kbps")]
+    kinds = {
+        "storage": _storage(experiment),
+        "extra links to the sink": _structure(experiment, ledger),
+        "routing": _routing(experiment),
+        "transmit power": _power(experiment),
+        "link settings": _links(experiment),
+        "hardware": _devices(experiment, hints),
+        "sleep": _sleep(experiment),
+    }
     if experiment.sources:
-        rest += _options(experiment)
-    return sorted([*first, *rest], key=lambda each: each not in first and each.keys().isdisjoint(hints))
+        kinds["protocol options"] = _options(experiment)
+    found = []
+    for kind, changes in kinds.items():
+        ordered = sorted(changes, key=lambda each: each.keys().isdisjoint(hints))
+        found += [(n, Candidate(kind, each)) for n, each in enumerate(ordered)]
+    return [candidate for _, candidate in sorted(found, key=lambda each: each[0])]
 
 
 def other_values(kind: inspect.Type, name: str, value: Any, deadline_s: float) -> list[Any]:
@@ -84,10 +125,24 @@ def _options(experiment: Experiment) -> Iterator[Change]:
             yield {f"{table}.{name}": value}
 
 
-def _structure(experiment: Experiment) -> Iterator[Change]:
-    spec, topology = experiment.spec, experiment.topology
+def _routing(experiment: Experiment) -> Iterator[Change]:
+    spec, network = experiment.spec, experiment.topology.network
     if isinstance(spec.route_convergence_s, str) or spec.route_convergence_s > 1:
         yield {"route_convergence_s": 1}
+    if network.measured or any(channel.signal for channel in network.channels):
+        yield {"route_metric": "nominal" if spec.route_metric == "signal" else "signal"}
+
+
+def _power(experiment: Experiment) -> Iterator[Change]:
+    """Sets the power of the devices, because a channel's `range_m` would cancel a change of its own."""
+    powers = [each.signal.tx_power_dbm for each in experiment.topology.network.channels if each.signal]
+    for power_dbm in dict.fromkeys(each for each in powers if each < POWER_MAX_DBM):
+        table = {"devices": "*", "tx_power_dbm": min(power_dbm + POWER_STEP_DB, POWER_MAX_DBM)}
+        yield {"device": [*_device_tables(experiment), table]}
+
+
+def _structure(experiment: Experiment, ledger: Ledger) -> Iterator[Change]:
+    spec, topology = experiment.spec, experiment.topology
     if not experiment.sources:
         return
     # The user's spec may have no [network]. Setting a key creates that table, which then needs a shape.
@@ -99,7 +154,9 @@ def _structure(experiment: Experiment) -> Iterator[Change]:
     roles = topology.roles
     attached = list(spec.network.sink_at) or [name for name in roles if roles[name] == "hub"]
     relays = [name for name in roles if roles[name] == "relay"]
-    for device in dict.fromkeys((*relays[:1], *relays[-1:], *topology.birdhouses[-1:])):
+    missed = {name: each.scheduled - each.on_time for name, each in ledger.by_source.items()}
+    worst = sorted(filter(missed.get, missed), key=lambda name: -missed[name])[:SINK_PLACES_MAX]
+    for device in dict.fromkeys((*relays[:1], *relays[-1:], *worst)):
         if device not in attached:
             yield {"network.sink_at": [*attached, device], **shape}
 
@@ -135,32 +192,56 @@ def _links(experiment: Experiment) -> Iterator[Change]:
         usual = "storage" if "storage" in ends else "radio" if "birdhouse" in ends else "backhaul"
         slowest[dotted(own.get(link.name, f"links.{usual}"))] = link
     for table, link in slowest.items():
-        family, is_lora, _ = link.profile.partition("-sf")
-        if is_lora:  # Its rate follows from the spreading factor.
-            yield {f"{table}.profile": f"{family}-sf7"}
-        elif link.rate_kbps:
-            yield from ({f"{table}.rate_kbps": link.rate_kbps * each} for each in (FACTOR, FACTOR**2))
-        if link.profile in ("gprs", "3g", "nb-iot", "geo"):
-            yield {f"{table}.profile": "lte"}
+        yield from ({f"{table}.{key}": value} for key, value in _faster(link))
         if link.channel:
             yield {f"{table}.retries": 7}
         yield {f"{table}.queue_bytes": 4_000_000}
 
 
+def _faster(link: LinkInfo) -> Iterator[tuple[str, str | float]]:
+    """A profile's rate is a fact of its technology, so only a rate that the user chose is scaled."""
+    if not (rate_kbps := link.rate_kbps):
+        return
+    profiles = link_profiles()
+    own = profiles.get(link.profile)
+    if not own or rate_kbps not in (own.rate_kbps, own.down_rate_kbps):
+        limit_kbps = own.rate_kbps if own and own.rate_kbps and own.rate_kbps > rate_kbps else inf
+        rates = dict.fromkeys(min(rate_kbps * each, limit_kbps) for each in (FACTOR, FACTOR**2))
+        yield from (("rate_kbps", each) for each in rates)
+    elif link.measured_loss is None:  # A survey says nothing about another radio.
+        names = next((names for each, names in _FASTER.items() if fnmatchcase(link.profile, each)), ())
+        yield from (("profile", each) for each in names if (profiles[each].rate_kbps or inf) > rate_kbps)
+
+
+def _device_tables(experiment: Experiment) -> list[dict[str, Any]]:
+    return list(parse_toml(to_toml(experiment.spec))["device"])
+
+
+def _sleep(experiment: Experiment) -> Iterator[Change]:
+    timeout_s = max((each.timeout_s for each in experiment.sleep.values()), default=0)
+    for n, table in enumerate(_device_tables(experiment)):
+        if table.get("sleep", False) is False:
+            continue
+        sleep = {} if table["sleep"] is True else {key: each for key, each in table["sleep"].items() if each}
+        if sleep.get("timeout_s"):  # The default adapts to the route.
+            yield {f"device.{n}.sleep": {key: sleep[key] for key in sleep if key != "timeout_s"} or True}
+        else:
+            yield {f"device.{n}.sleep": sleep | {"timeout_s": round(timeout_s * FACTOR)}}
+        for key, value in sleep.items():
+            if isinstance(value, int | float):
+                kind = inspect.IntType() if key == "batch" else inspect.FloatType()
+                values = other_values(kind, key, value, experiment.spec.deadline_s)
+                yield from ({f"device.{n}.sleep.{key}": each} for each in values)
+
+
 def _devices(experiment: Experiment, hints: Sequence[str]) -> Iterator[Change]:
-    tables = parse_toml(to_toml(experiment.spec))["device"]
+    tables = _device_tables(experiment)
     for n, table in enumerate(tables):
         for key in ("cpu_share", "battery_j", "battery_mah", "panel_w"):
             if table.get(key):
                 yield from ({f"device.{n}.{key}": table[key] * each} for each in (FACTOR, FACTOR**2))
         if table.get("disk", "ssd") != "ssd":
             yield {f"device.{n}.disk": "ssd"}
-        if isinstance(sleep := table.get("sleep"), dict):
-            for key in filter(sleep.get, sleep):
-                kind = inspect.IntType() if key == "batch" else inspect.FloatType()
-                if isinstance(sleep[key], int | float):
-                    values = other_values(kind, key, sleep[key], experiment.spec.deadline_s)
-                    yield from ({f"device.{n}.sleep.{key}": each} for each in values)
     for key, value in (("cpu_share", 1), ("disk", "ssd")):  # where a device's profile sets the limit
         if f"device.{key}" in hints and not any(key in table for table in tables):
             yield {"device": [*tables, {"devices": "*", key: value}]}

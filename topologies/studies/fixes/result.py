@@ -9,16 +9,18 @@ from typing import Any, Literal
 
 import msgspec
 
+from topologies.figures import Clients, Storage
 from topologies.formats import battery_life, percent, size
 from topologies.notebook_view import Displayed, View
 from topologies.statistics.estimates import Estimate
 
 FIGURES = {
-    "scheduled_ratio": "on time",
-    "stored_in_time_ratio": "stored in time",
-    "client_availability": "client availability",
-    "client_success_ratio": "calls answered in time",
+    "scheduled_ratio": "on-time rate",
+    "stored_in_time_ratio": Storage.stored_in_time_ratio.label,
+    "client_availability": Clients.client_availability.label,
+    "client_success_ratio": Clients.client_success_ratio.label,
 }
+"""The shares to improve, each with the label of its row in the output of `Fixes.command`."""
 _NO_FIX = {
     "nothing-wrong": "Nothing to fix: less than 1 % was late or missing.",
     "not-reproduced": "No fix was tested: the failure does not occur when the run's spec is simulated.",
@@ -56,6 +58,10 @@ class Fixes(Displayed, msgspec.Struct, frozen=True):
     """Runs the fresh seeds unchanged. Append a fix's `arguments` to reproduce its gain."""
     needed_s: int | None = None
     """If the budget cut the search short: an estimate of the budget for all of it."""
+    kinds: tuple[str, ...] = ()
+    """The kinds of change that were simulated, in words."""
+    unconfirmed: str = ""
+    """The `--set` arguments of the best change that there was no time to confirm."""
 
     def __str__(self) -> str:
         return "\n".join(self.lines())
@@ -69,10 +75,14 @@ class Fixes(Displayed, msgspec.Struct, frozen=True):
                 yield f"  {fix.arguments}"
                 yield f"    {FIGURES[self.figure]}: {before} → {after}, {_gain(fix.gain)}"
                 yield f"    {_cost(fix)}"
-            yield f"To reproduce the first, compare {self.figure} with and without --set:"
+            yield f'To reproduce the first, compare "{FIGURES[self.figure]}" with and without --set:'
             yield f"  {self.command} {self.found[0].arguments}"
         else:
             yield _NO_FIX[self.status].format(self.tried)
+            if self.kinds:
+                yield f"Tried: {', '.join(self.kinds)}."
+            if self.unconfirmed:
+                yield f"This helped on the run's own seed: {self.unconfirmed}"
         if self.needed_s:
             yield f"The search was cut short. To try every change, use --budget {self.needed_s} or more."
 

@@ -7,21 +7,20 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from math import ceil, inf
 from pathlib import Path
-from statistics import fmean
+from statistics import fmean, median_low
 
 from topologies.explaining.repeats import stored_experiment
 from topologies.formats import seconds
-from topologies.metrics.ledger.totals import LIMIT_RATIO
 from topologies.planning.experiment import Experiment
 from topologies.results import Run, load
 from topologies.running.parallel import prompt_workers, worker_count
 from topologies.running.runner import OnMessage, quiet
 from topologies.spec.reader import load_spec
 from topologies.statistics.differences import difference
-from topologies.studies.fixes.candidates import Change, candidates
+from topologies.studies.fixes.candidates import Candidate, Change, candidates
 from topologies.studies.fixes.result import Fix, Fixes, arguments_of
 from topologies.studies.fixes.trials import Outcome, OutOfTime, Trial, is_fair, shares_of, simulate, values_of
 from underlay.errors import InputError
@@ -34,6 +33,8 @@ FAILURE_MIN = 0.01
 """A share that is closer than this to 100 % needs no fix."""
 GAIN_ENOUGH = 0.05
 """A fix must gain this much, or half of what is missing."""
+TIME_MARGIN = 1.5
+"""Allows for simulations that take longer than those so far."""
 
 
 def find_fixes(
@@ -77,91 +78,112 @@ class _Search:
         self._budget_s, self._stop_at = budget_s, time.time() + budget_s
         self._seed = experiment.spec.seed
         self._fresh = tuple(range(self._seed + 1000, self._seed + 1000 + SEEDS))
-        self._tried = 0
+        self._waiting = candidates(experiment, run.summary.ledger)
+        self._tried: list[Candidate] = []
+        self._share = 0.0
+        self._gains: list[tuple[float, Change]] = []
+        self._unchanged: list[Outcome] = []
+        self._judged: list[Change] = []
+        self._found: list[Fix] = []
+        self._rounds_s: list[float] = []
 
     def result(self) -> Fixes:
-        ledger = self._run.summary.ledger
-        hints = [key for each in (*ledger.reasons, *ledger.storage_reasons) for key in each.keys]
-        hints += [key for each in ledger.limits if each.utilisation >= LIMIT_RATIO for key in each.keys]
-        changes = candidates(self._experiment, hints)
-        rounds = 1 + (len(changes) + (1 + FINALISTS_MAX) * SEEDS) / self._pool.count
-        found: list[Fix] = []
-        run_s = self._budget_s
+        needed_s = None
+        self._say(f"searching for a fix, for at most {seconds(self._budget_s)} (--budget)")
         try:
-            self._say(f"searching for a fix, for at most {seconds(self._budget_s)} (--budget)")
             (baseline,) = filter(None, self._simulate([{}], [self._seed]))
-            run_s = max(self._budget_s - (self._stop_at - time.time()), 0.001)
-            if baseline.shares.get(self._figure, 1) > 1 - FAILURE_MIN:
+            self._share = baseline.shares.get(self._figure, 1)
+            if self._share > 1 - FAILURE_MIN:
                 return Fixes("not-reproduced", self._figure)
-            self._say(f"trying all {len(changes)} changes takes about {seconds(ceil(rounds * run_s))}")
-            count = affordable(int((self._budget_s / run_s - 1) * self._pool.count))
-            is_complete = count >= len(changes)
-            for fix in self._confirmed(self._finalists(changes[:count], baseline)):
-                found.append(fix)
-                if len(found) == FIXES_MAX:
-                    break
+            self._screen_all(baseline)
+            self._combine(baseline)
+            while finalists := self._finalists():
+                self._confirm(finalists[0])
         except OutOfTime:
-            is_complete = False
+            runs = len(self._waiting) + self._runs_to_confirm(max(len(self._finalists()), 1))
+            needed_s = ceil(self._budget_s + TIME_MARGIN * self._time_s(runs))
         command = ["birdhouse", "compare", self._run.folder / "spec.toml", "--fabric", "simulation"]
         command += ["--architecture", self._experiment.name, "--seed", self._fresh[0], "--seeds", SEEDS]
+        if self._figure != "scheduled_ratio":  # The short table may leave out any other row.
+            command.append("--all")
         return Fixes(
-            "found" if found else "nothing-helps" if is_complete else "out-of-time",
+            "found" if self._found else "out-of-time" if needed_s else "nothing-helps",
             self._figure,
-            tuple(sorted(found, key=lambda fix: -round(fix.gain.mean, 2))),
-            self._tried,
+            tuple(sorted(self._found, key=lambda fix: -round(fix.gain.mean, 2))),
+            len(self._tried),
             self._fresh,
             shlex.join(map(str, command)),
-            None if is_complete else ceil(2 * max(rounds * run_s, self._budget_s)),
+            needed_s,
+            tuple(dict.fromkeys(each.kind for each in self._tried)),
+            next(map(arguments_of, self._finalists()), ""),
         )
 
-    def _finalists(self, changes: Sequence[Change], baseline: Outcome) -> list[Change]:
-        """The best value of each key. If no change is a cure by itself, the best are also tried in pairs."""
-        before = baseline.shares[self._figure]
+    def _screen_all(self, baseline: Outcome) -> None:
+        total, count = len(self._waiting), self._pool.count
+        while self._waiting:
+            self._screen(self._waiting[:count], baseline)
+            del self._waiting[:count]
+            if self._waiting and (done := total - len(self._waiting)) % 5 < count:
+                rest = seconds(ceil(self._time_s(len(self._waiting))))
+                self._say(f"tried {done} of {total} changes; the rest takes about {rest}")
+            # Secure one fix while there is still time for it.
+            reserve_s = TIME_MARGIN * self._time_s(count + self._runs_to_confirm(1))
+            if not self._found and time.time() + reserve_s > self._stop_at and (best := self._finalists()):
+                self._confirm(best[0])
+
+    def _screen(self, batch: Sequence[Candidate], baseline: Outcome, gain_min: float = 0) -> None:
+        outcomes = self._simulate([each.change for each in batch], [self._seed])
+        for candidate, outcome in zip(batch, outcomes, strict=True):
+            if outcome:
+                self._tried.append(candidate)
+                gain = outcome.shares.get(self._figure, 0) - self._share
+                if gain > gain_min and is_fair([baseline], [outcome]):
+                    self._gains.append((gain, candidate.change))
+
+    def _combine(self, baseline: Outcome) -> None:
+        """If no change is a cure by itself, try the best with each of the next three."""
+        ranked = self._ranked()
+        if ranked and self._share + ranked[0][0] < 1 - GAIN_ENOUGH:
+            gain, best = ranked[0]
+            pairs = [Candidate("pairs of these", other | best) for _, other in ranked[1:4]]
+            self._screen(pairs, baseline, gain + GAIN_ENOUGH)
+
+    def _ranked(self) -> list[tuple[float, Change]]:
+        """The best value of each key with its gain, the best first."""
         best: dict[str, tuple[float, Change]] = {}
-        for gain, change in self._screened(changes, baseline):
+        for gain, change in sorted(self._gains, key=lambda each: -round(each[0] / (1 - self._share), 2)):
             best.setdefault(next(iter(change)), (gain, change))
-        ranked = list(best.values())
-        if ranked and before + ranked[0][0] < 1 - GAIN_ENOUGH:
-            gain, change = ranked[0]
-            pairs = self._screened([change | other for _, other in ranked[1:4]], baseline)
-            ranked[:0] = [each for each in pairs[:1] if each[0] >= gain + GAIN_ENOUGH]
-        return [change for gain, change in ranked if gain >= _gain_min(before)][:FINALISTS_MAX]
+        return list(best.values())
 
-    def _screened(self, changes: Sequence[Change], baseline: Outcome) -> list[tuple[float, Change]]:
-        """The fair changes that gain anything, the best first."""
-        gains = []
-        for n, outcome in enumerate(self._simulate(changes, [self._seed])):
-            self._tried += outcome is not None
-            if outcome and is_fair([baseline], [outcome]):
-                gains.append(
-                    (outcome.shares.get(self._figure, 0) - baseline.shares[self._figure], changes[n])
-                )
-            if (n + 1) % 10 == 0:
-                self._say(f"tried {n + 1} of {len(changes)} changes")
-        return sorted((each for each in gains if each[0] > 0), key=lambda each: -round(each[0], 2))
+    def _finalists(self) -> list[Change]:
+        """The changes to confirm next."""
+        room = min(FIXES_MAX - len(self._found), FINALISTS_MAX - len(self._judged))
+        good = (change for gain, change in self._ranked() if gain >= _gain_min(self._share))
+        return [each for each in good if each not in self._judged][:room]
 
-    def _confirmed(self, finalists: Sequence[Change]) -> Iterator[Fix]:
-        before: list[Outcome] = []
-        for change in finalists:
-            self._say(f"confirming {arguments_of(change)}")
-            before = before or list(filter(None, self._simulate([{}], self._fresh)))
-            after = list(filter(None, self._simulate([change], self._fresh)))
-            if len(after) == SEEDS and (fix := confirmed(change, self._figure, before, after)):
-                yield fix
+    def _confirm(self, change: Change) -> None:
+        self._say(f"confirming {arguments_of(change)}")
+        self._unchanged = self._unchanged or list(filter(None, self._simulate([{}], self._fresh)))
+        after = list(filter(None, self._simulate([change], self._fresh)))
+        self._judged.append(change)
+        if len(after) == SEEDS and (fix := confirmed(change, self._figure, self._unchanged, after)):
+            self._found.append(fix)
 
-    def _simulate(self, changes: Sequence[Change], seeds: Sequence[int]) -> Iterator[Outcome | None]:
+    def _runs_to_confirm(self, changes: int) -> int:
+        return SEEDS * (changes if self._unchanged else changes + 1)
+
+    def _time_s(self, runs: int) -> float:
+        """A forecast from the median round so far. A round is one simulation on each worker."""
+        return ceil(runs / self._pool.count) * median_low(self._rounds_s or [self._budget_s])
+
+    def _simulate(self, changes: Sequence[Change], seeds: Sequence[int]) -> list[Outcome | None]:
         folders = self._run.folder, self._experiment.folder
-        trials = (Trial(*folders, change, seed, self._stop_at) for change in changes for seed in seeds)
-        return self._pool.map(simulate, trials)
-
-
-def affordable(runs: int) -> int:
-    """How many changes to screen if there is time for `runs` simulations. The rest is for confirming.
-
-    >>> affordable(12), affordable(20), affordable(100)
-    (0, 4, 44)
-    """
-    return max((runs - 2 * SEEDS) // 2, 0)
+        trials = [Trial(*folders, change, seed, self._stop_at) for change in changes for seed in seeds]
+        started_at = time.time()
+        outcomes = list(self._pool.map(simulate, trials))
+        if any(outcomes):
+            self._rounds_s.append((time.time() - started_at) / ceil(len(trials) / self._pool.count))
+        return outcomes
 
 
 def confirmed(change: Change, figure: str, before: Sequence[Outcome], after: Sequence[Outcome]) -> Fix | None:
