@@ -155,7 +155,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
         """What `main_limit` names, without the measurements."""
         if self.clients and self.clients.limit and not self.run.has_sensors:
             return self.clients.bottlenecks
-        return tuple(each.text for each in self.ledger.limits[:1] if each.utilisation >= LIMIT_RATIO)
+        return tuple(each.subject for each in self.ledger.limits[:1] if each.utilisation >= LIMIT_RATIO)
 
     @property
     def unmet(self) -> tuple[Expectation, ...]:

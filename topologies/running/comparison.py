@@ -47,6 +47,8 @@ class Case(msgspec.Struct, frozen=True):
     kills: int | None = None
     failures: FailureSet | None = None
     """None without `kills`, or while targeted victims are still unknown."""
+    title: str = ""
+    """What warnings call the run, if not by its architecture and settings."""
 
     @property
     def spec(self) -> Spec:
@@ -152,7 +154,11 @@ def run_comparison(
             raise RunFailed(f"the results could not be written: {stopped}") from stopped
         raise stopped
     result = Comparison(folder)
-    diagnostics.report(result.diagnostics)
+    titles = {name: case.title for name, case in zip(result.names(), cases, strict=True) if case.title}
+    diagnostics.report(
+        msgspec.structs.replace(each, architectures=tuple(titles.get(n, n) for n in each.architectures))
+        for each in result.diagnostics
+    )
     return result
 
 

@@ -56,7 +56,7 @@ def limit_of(
         closed = sum(each.count for each in active if each.closed)
         if full:
             limit = min(full, key=lambda each: each.resource == "disk")  # a busy disk may well keep up
-            name, text = limit.text, _described(books, limit, start_s, end_s)
+            name, text = limit.subject, _described(books, limit, start_s, end_s)
         elif closed and not (all_answered or stalled):
             name = text = "deadline_s, within which calls got no answer"
         elif closed:
@@ -82,9 +82,9 @@ def _described(books: Books, limit: Limit, start_s: float, end_s: float) -> str:
         for group, terms in books.trace.leaders.items()
         if [host for t_s, host in terms if t_s <= (start_s + end_s) / 2][-1:] == [limit.name]
     ]
-    role = f" (leader of {', '.join(sorted(led))})" if led else ""
+    role = f" (leader of {', '.join(sorted(led))})" if led and not limit.tied else ""
     batches = f", {BATCHING}" if limit.resource == "disk" else ""
-    return f"{limit.text}{role}, {percent(limit.utilisation)} busy{batches}"
+    return f"{limit.subject}{role}, {limit.load}{batches}"
 
 
 def _devices(books: Books) -> set[str]:

@@ -19,6 +19,8 @@ from itertools import pairwise
 from math import ceil, inf
 from typing import Literal, NamedTuple
 
+from msgspec.structs import replace
+
 from topologies.manifest import LinkInfo
 from topologies.metrics.ledger.reachability import Reachability
 from topologies.metrics.ledger.suspects import Suspects
@@ -35,6 +37,7 @@ from underlay.wording import with_article
 
 PEAK_WINDOW_S = 5
 _RECORD_INTERVAL_S = 1.0
+_TIE_RATIO = 0.99
 _CANDIDATES = 4
 """Work that waits moves to later seconds, so the largest sum need not be the busiest resource."""
 
@@ -117,15 +120,23 @@ class Resources:
             if not device or device in resource.devices:
                 sums[resource.kind].append((self._trace.series.total(series, start_s, stop_s), resource))
         found = []
+        full_s = LIMIT_RATIO * (stop_s - start_s)
         for candidates in sums.values():
+            # The members of a channel share one medium, so they are not separate bottlenecks.
+            full = sum(work_s >= full_s and each.kind != "channel" for work_s, each in candidates)
             busy = {
                 resource: within(union(each[:2] for each in self._bursts(resource)), start_s, stop_s)
-                for _, resource in nlargest(_CANDIDATES, candidates)
+                for _, resource in nlargest(max(_CANDIDATES, full), candidates)
             }
             busy_s = {each: length(busy[each]) + self._light_s(each, start_s, stop_s) for each in busy}
             resource = max(busy_s, key=busy_s.__getitem__)
             if busy_s[resource]:
-                found.append(self._limit(resource, busy[resource], busy_s[resource], start_s, stop_s))
+                limit = self._limit(resource, busy[resource], busy_s[resource], start_s, stop_s)
+                least_s = max(full_s, _TIE_RATIO * busy_s[resource])
+                tied = sorted(
+                    each.name for each in busy if busy_s[each] >= least_s and each.kind != "channel"
+                )
+                found.append(replace(limit, tied=tuple(tied)) if tied[1:] else limit)
         return tuple(sorted(found, key=lambda limit: -limit.utilisation))
 
     def backlog_diagnostics(self) -> list[Diagnostic]:
@@ -139,9 +150,13 @@ class Resources:
         worst = max(backlogs_s, key=backlogs_s.__getitem__, default=None)
         if worst is None or backlogs_s[worst] < _RECORD_INTERVAL_S:
             return []
-        where = worst.name if worst.kind == "link" else worst.channel
+        where = [
+            each.name if each.kind == "link" else each.channel
+            for each in sorted(backlogs_s, key=lambda each: -backlogs_s[each])
+            if backlogs_s[each] >= _RECORD_INTERVAL_S
+        ]
         message = f"bytes and energy include {backlogs_s[worst]:,.0f} s of traffic still queued at the end"
-        return [rules.UNSENT_BACKLOG(message, subjects=[where], magnitude=backlogs_s[worst])]
+        return [rules.UNSENT_BACKLOG(message, subjects=where, magnitude=backlogs_s[worst])]
 
     def keys(self, resource: Resource) -> tuple[str, ...]:
         """The spec keys that would relieve a resource."""

@@ -8,6 +8,7 @@ from typing import Literal, get_args
 import msgspec
 
 from topologies.formats import percent
+from underlay.wording import abridged_list
 
 LIMIT_RATIO = 0.9
 """A resource that is busy for this share of the time is saturated."""
@@ -97,6 +98,18 @@ class Limit(msgspec.Struct, frozen=True, kw_only=True):
     peak_at_s: float
     keys: tuple[str, ...] = ()
     """The spec keys that would relieve it."""
+    tied: tuple[str, ...] = ()
+    """If several of this kind are equally saturated, the names of all of them."""
+
+    @property
+    def subject(self) -> str:
+        """`text`, or a noun phrase for all that are tied."""
+        kinds = f"{self.resource.replace('-', ' ')}s"
+        return f"{len(self.tied)} {kinds} ({abridged_list(self.tied, 4)})" if self.tied else self.text
+
+    @property
+    def load(self) -> str:
+        return f"{'each ' if self.tied else ''}{percent(self.utilisation)} busy"
 
 
 class Ledger(msgspec.Struct, frozen=True, kw_only=True):
@@ -140,4 +153,4 @@ class Ledger(msgspec.Struct, frozen=True, kw_only=True):
     def main_limit(self) -> str:
         """The busiest resource that is saturated, in words. Empty if there is none."""
         at_limit = (each for each in self.limits if each.utilisation >= LIMIT_RATIO)
-        return next((f"{each.text}, {percent(each.utilisation)} busy" for each in at_limit), "")
+        return next((f"{each.subject}, {each.load}" for each in at_limit), "")

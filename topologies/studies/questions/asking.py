@@ -165,7 +165,7 @@ def _answer(
     plan: QuestionPlan, cases: wording.Cases, comparison: Comparison, sites: Mapping[str, Site]
 ) -> Answer:
     settings, figures = plan.settings, criteria(plan.settings)
-    first, *others = wording.lines(settings, cases)
+    first, *others = mechanism.explained(settings, cases)
     leaders = {case: each.leaders for case, each in rankings(settings, cases).items()}
     if tests := settings.yes_if.values():
         leaders = {
@@ -188,7 +188,7 @@ def _answer(
     return Answer(
         settings.asks,
         plan.about,
-        [first, *broken(cases), *warned, *mechanism.lines(settings, cases), *others],
+        [first, *broken(cases), *warned, *others],
         table(settings, cases),
         {
             case: {each.name: {name: each.mean(one) for name, one in figures.items()} for each in choices}
@@ -208,7 +208,7 @@ def _notes(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) -> 
     yield from plan.remarks
     base = cases[AS_WRITTEN]
     if any(each.mean(figure) == inf for figure in deciding(plan.settings) for each in base):
-        yield "∞ means that too little arrived in some run."
+        yield "A latency of ∞ means that, in some run, too much never arrived or got no answer."
     if any(run.killed and not run.exact for each in base for run in each.runs):
         yield "The runs cover a weighted sample of the possible victims."
     if any(name.startswith("propagation") for name in figures):

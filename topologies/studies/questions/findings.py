@@ -105,7 +105,7 @@ def criteria(question: QuestionSettings) -> dict[str, Criterion]:
         column = figures.named(name)
         assert column is not None
         if not column.unit.words:
-            found[name] = criterion(name, noun)
+            found[name] = criterion(name, "on-time rate" if noun == "scheduled_ratio" else noun)
     return found
 
 

@@ -8,7 +8,7 @@ from topologies.reporting.answer.contenders import Contender, main_limit
 from topologies.spec.question import QuestionSettings
 from topologies.studies.questions.findings import criterion, deciding_names
 from topologies.studies.questions.plan import AS_WRITTEN
-from topologies.studies.questions.wording import Cases, Line, joined, sentence
+from topologies.studies.questions.wording import Cases, Line, joined, sections, sentence
 
 _DELIVERY = ("scheduled_ratio", "reason")
 _EXPLAINED = {
@@ -24,17 +24,28 @@ _EXPLAINED = {
 """By deciding figure: the rate whose shortfall is explained, and the column with its reason."""
 
 
-def lines(question: QuestionSettings, cases: Cases) -> Iterator[Line]:
-    """The first reason is the main one: that of the weakest choice, in the first case that has a reason."""
-    found = [
-        sentence(clause if case == AS_WRITTEN else f"with {case}, {clause}")
-        for case, choices in cases.items()
-        for clause in _clauses(question, choices)
-    ]
-    if found:
-        yield "Why", found[0]
-    if found[1:]:
-        yield "More reasons", "\n".join(found[1:])
+def explained(question: QuestionSettings, cases: Cases) -> Iterator[Line]:
+    """The answer and its cases, with the main reason after the line that introduces its case.
+
+    The main reason is that of the weakest choice, in the first case that has a reason.
+    """
+    reasons = {case: list(_clauses(question, choices)) for case, choices in cases.items()}
+    is_explained = False
+    for line, names in sections(question, cases):
+        yield line
+        if not is_explained and (case := next((name for name in names if reasons[name]), None)):
+            is_explained = True
+            yield "Why", _in_case(case, reasons[case].pop(0), named=len(names) > 1)
+    if more := [
+        _in_case(case, clause, named=case != AS_WRITTEN) for case in cases for clause in reasons[case]
+    ]:
+        yield "More reasons", "\n".join(more)
+
+
+def _in_case(case: str, clause: str, *, named: bool) -> str:
+    if case == AS_WRITTEN:
+        return sentence(f"{case}, {clause}" if named else clause)
+    return f"With {case}, {clause}." if named else f"In that case, {clause}."
 
 
 def _clauses(question: QuestionSettings, choices: Sequence[Contender]) -> Iterator[str]:
@@ -44,7 +55,9 @@ def _clauses(question: QuestionSettings, choices: Sequence[Contender]) -> Iterat
     if question.answer_kind != "bottleneck":
         limits = {each.name: limit for each in choices if (limit := main_limit(each.runs))}
         for limit in dict.fromkeys(limits.values()):
-            yield f"the bottleneck of {joined([name for name in limits if limits[name] == limit])} is {limit}"
+            names = [name for name in limits if limits[name] == limit]
+            whose = f"for {joined(names)}, " if len(names) < len(choices) else ""
+            yield f"{whose}the bottleneck is {limit}"
 
 
 def _shortfalls(choices: Sequence[Contender], column: str, reason: str) -> Iterator[str]:
@@ -57,5 +70,6 @@ def _shortfalls(choices: Sequence[Contender], column: str, reason: str) -> Itera
             # Of equally bad runs, the one in which others did best shows this choice's own weakness.
             run, value = min(runs, key=lambda pair: (pair[1], -best[pair[0].seed]))
             if rate.differs([1.0, value]) and (text := run.row.get(reason)):
-                which = f"the worst run of {each.name}" if len(runs) > 1 else each.name
-                yield f"in {which} ({rate.format(value)} {word}), {text}"
+                which = "the worst run" if len(runs) > 1 else "the run"
+                whose = f" of {each.name}" if len(choices) > 1 else ""
+                yield f"{which}{whose} was {rate.format(value)} {word}: {text}"

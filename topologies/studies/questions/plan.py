@@ -281,14 +281,17 @@ def _add(plan: QuestionPlan, case: str, specs: Mapping[str, Spec], seeds: int, f
         labels |= {"choice": f"{number}-{_slug(choice)}"} if plan.settings.choice else {}
         point = Point({}, spec, file, range(spec.seed, spec.seed + seeds), None)
         first = len(plan.runs) + len(runs)
-        runs += _runs(point, labels, average=plan.settings.average_victims)
+        title = choice if case == AS_WRITTEN else f"{choice} with {case}"
+        runs += _runs(point, labels, title, average=plan.settings.average_victims)
         cells[choice] = list(range(first, first + seeds))
     plan.runs += [run for run, _ in runs]
     plan.victims += [victims for _, victims in runs]
     plan.cells[case] = cells
 
 
-def _runs(point: Point, labels: dict[str, str], *, average: bool) -> Iterator[tuple[Case, Victims]]:
+def _runs(
+    point: Point, labels: dict[str, str], title: str, *, average: bool
+) -> Iterator[tuple[Case, Victims]]:
     versions = [(point.spec, Victims())] * len(point.seeds)
     if average:
         topology = point.topology
@@ -297,7 +300,7 @@ def _runs(point: Point, labels: dict[str, str], *, average: bool) -> Iterator[tu
     for seed, (spec, victims) in zip(point.seeds, versions, strict=True):
         own = Point({}, spec, point.file, point.seeds, None) if victims.devices else point
         (experiment,) = own.experiments(seed)
-        yield Case(experiment, labels), victims
+        yield Case(experiment, labels, title=title), victims
 
 
 def _cases(question: QuestionSettings, selected: Sequence[str] | None) -> dict[str, list[Override]]:

@@ -10,7 +10,7 @@ from topologies.studies.questions.wording import Cases
 
 
 def table(question: QuestionSettings, cases: Cases, *, short: bool = False) -> list[list[str]]:
-    """The short table has a further case only under the figure that decides it, or that it changes."""
+    """The short table has a further case only under the figures that decide it, or that it changes."""
     base, found = cases[AS_WRITTEN], rankings(question, cases)
     ranks = question.answer_kind == "choice" or bool(question.yes_if_best)
 
@@ -27,7 +27,7 @@ def table(question: QuestionSettings, cases: Cases, *, short: bool = False) -> l
 
     def matters(case: str, figure: Criterion) -> bool:
         if ranks and (steps := found[case].steps):
-            return steps[-1].figure.noun == figure.noun
+            return any(step.figure.noun == figure.noun for step in steps if step.worse or step is steps[-1])
         return case != question.baseline and bool(moves(base, cases[case], figure))
 
     rows = [["", *(f"{each.name}  " for each in base)]]

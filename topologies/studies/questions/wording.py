@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import product
 from statistics import fmean
 from typing import Literal, NamedTuple
 
@@ -30,27 +31,39 @@ class Change(NamedTuple):
 _SAME = Change("Same answer")
 
 
-def lines(question: QuestionSettings, cases: Cases) -> Iterator[Line]:
-    """The answer, then the further cases. Those with the same outcome share a line."""
+def sections(question: QuestionSettings, cases: Cases) -> Iterator[tuple[Line, list[str]]]:
+    """The answer, then the further cases, each line with the cases that it introduces.
+
+    Cases with the same outcome share a line. Without a baseline, they are the effect that was asked for.
+    """
     kinds = {"choice": _Choice, "effect": _Effect, "yes-no": _Proposal, "bottleneck": _Bottleneck}
     kind = (_Conditions if question.yes_if else kinds[question.answer_kind])(question, cases)
-    yield "Answer", kind.answer()
     sharing: dict[Change, list[str]] = {}
     for case in cases:
         if case not in (AS_WRITTEN, question.baseline):
             sharing.setdefault(kind.change(case), []).append(case)
-    for (heading, clause), names in sorted(sharing.items()):
-        yield heading, f"With {', or '.join(names)}" + (f": {clause}." if clause else ".")
+    answer, covered, further = [kind.answer()], [AS_WRITTEN], []
+    for change, names in sharing.items():
+        text = f"With {', or '.join(names)}" + (f": {change.clause}." if change.clause else ".")
+        if isinstance(kind, _Effect) and not question.baseline and change != _SAME:
+            answer.append(text)
+            covered += names
+        else:
+            further.append(((change.heading, text), names))
+    yield ("Answer", "\n".join(answer)), covered
+    yield from sorted(further, key=lambda section: section[0][0])
 
 
-def values(choices: Sequence[Contender], figure: Criterion) -> str:
-    """The means, as in `74 % for star, 100 % for caching and gossip`."""
+def values(choices: Sequence[Contender], figure: Criterion, among: Sequence[Contender] = ()) -> str:
+    """The means, as in `74 % for star, 100 % for caching and gossip`. Give all as `among` for a subset."""
     sharing: dict[str, list[str]] = {}
     for each in choices:
         mean, runs = each.mean(figure), len(each.having(figure))
         partial = f" (in {runs} of {len(each.runs)} runs)" if runs < len(each.runs) else ""
         text = "not measured" if mean is None else figure.format(mean) + partial
         sharing.setdefault(text, []).append(each.name)
+    if len(sharing) == 1 and len(choices) >= len(among):
+        return next(iter(sharing)) + (" for each" if len(choices) > 1 else "")
     return ", ".join(f"{text} for {joined(names)}" for text, names in sharing.items())
 
 
@@ -59,7 +72,8 @@ def joined(names: Sequence[str]) -> str:
 
 
 def sentence(clause: str) -> str:
-    return f"{clause[:1].upper()}{clause[1:]}."
+    """The name of a figure, such as `stored_twice`, keeps its spelling."""
+    return f"{clause}." if "_" in clause.partition(" ")[0] else f"{clause[:1].upper()}{clause[1:]}."
 
 
 class _Choice:
@@ -104,8 +118,9 @@ class _Choice:
 def _evidence(step: Step) -> str:
     best = span([rank.mean for rank in step.best], step.figure)
     if not step.rival:
-        return f"{step.figure.noun}: {best} for each"
-    return f"{step.figure.noun}: {best}, against {values([step.rival.contender], step.figure)}"
+        return f"{step.figure.noun}: {best}" + (" for each" if len(step.best) > 1 else "")
+    rival = values([step.rival.contender], step.figure, [step.best[0].contender, step.rival.contender])
+    return f"{step.figure.noun}: {best}, against {rival}"
 
 
 class _Proposal(_Choice):
@@ -136,9 +151,20 @@ class _Conditions(_Choice):
 
     def answer(self) -> str:
         tests = self.question.yes_if
-        if len(tests) == 1 and self.question.asks in tests:
-            return sentence(self._votes(self.question.asks, self.base))
-        return "\n".join(f"{asked} {sentence(self._votes(asked, self.base))}" for asked in tests)
+        return "\n".join(
+            ("" if list(tests) == [self.question.asks] else f"{asked} ")
+            + " ".join(map(sentence, (self._votes(asked, self.base), *self._measured(asked))))
+            for asked in tests
+        )
+
+    def _measured(self, asked: str) -> Iterator[str]:
+        """The figures behind a no, or else those of all choices."""
+        test = self.question.yes_if[asked]
+        shown = [each for each in self.base if findings.tally(each, test).failed] or self.base
+        for name, figure in findings.criteria(self.question).items():
+            if name in test:
+                varies = any(len({value for _, value in each.having(figure)}) > 1 for each in shown)
+                yield f"{figure.noun}{', on average' if varies else ''}: {values(shown, figure, self.base)}"
 
     def change(self, case: str) -> Change:
         clauses, flips = [], False
@@ -149,22 +175,30 @@ class _Conditions(_Choice):
             ]
             flips |= any(both == {"yes", "no"} for _, both in words)
             if changed := [now for now, both in words if len(both) > 1]:
-                about = f" ({asked})" if len(self.question.yes_if) > 1 else ""
-                clauses.append(self._votes(asked, changed) + about)
-        return Change("Answer flips" if flips else "Changes", "; ".join(clauses)) if clauses else _SAME
+                votes = self._votes(asked, changed)
+                is_alone = len(self.question.yes_if) == 1
+                clauses.append(votes if is_alone else f"{asked} {votes[0].upper()}{votes[1:]}")
+        return Change("Answer flips" if flips else "Changes", ". ".join(clauses)) if clauses else _SAME
 
     def _votes(self, asked: str, choices: Sequence[Contender]) -> str:
-        voters: dict[str, list[str]] = {"yes": [], "no": [], "unknown": []}
-        for each in choices:
-            runs = findings.tally(each, self.question.yes_if[asked])
-            partly = f" (in {runs.failed} of {sum(runs)} runs)" if runs.failed and runs.met else ""
-            voters[runs.word].append(each.name + partly)
-        everyone = [each.name for each in self.base]
-        return "; ".join(
-            word if names == everyone else f"{word} for {joined(names)}"
-            for word, names in voters.items()
-            if names
+        tallies = {each.name: findings.tally(each, self.question.yes_if[asked]) for each in choices}
+        votes = "; ".join(
+            word + self._whose(names)
+            for word in ("yes", "no", "unknown")
+            if (names := [name for name, runs in tallies.items() if runs.word == word])
         )
+        failing = {name: runs for name, runs in tallies.items() if runs.failed}
+        if not any(runs.met for runs in failing.values()):
+            return votes
+        counts = (
+            (f"in only {runs.met} of {sum(runs)} runs" if runs.met else "in no run")
+            + self._whose([name for name in failing if failing[name] == runs])
+            for runs in sorted(dict.fromkeys(failing.values()), reverse=True)
+        )
+        return f"{votes}. It holds {', and '.join(counts)}"
+
+    def _whose(self, names: Sequence[str]) -> str:
+        return "" if len(names) == len(self.base) else f" for {joined(names)}"
 
 
 class _Effect(_Choice):
@@ -179,27 +213,29 @@ class _Effect(_Choice):
         return " ".join(map(sentence, parts))
 
     def change(self, case: str) -> Change:
-        for figure in self.figures:
-            if moves := findings.moves(self.base, self.cases[case], figure, significant=True):
-                ways = (f"{way} for {joined([each.name for each in moved])}" for way, moved in moves.items())
-                return Change("Changes", f"the {figure.noun} {', and '.join(ways)}")
-        if any(findings.moves(self.base, self.cases[case], figure) for figure in self.figures):
-            return Change("Undecided", "the means change, but not significantly")
+        for significant, figure in product((True, False), self.figures):
+            if moves := findings.moves(self.base, self.cases[case], figure, significant=significant):
+                ways = (f"{way} to {values(moved, figure, self.base)}" for way, moved in moves.items())
+                clause = f"the {figure.noun} {', and '.join(ways)}"
+                if significant:
+                    return Change("Changes", clause)
+                return Change("Undecided", f"{clause}, but that may be chance")
         return _SAME
 
     def _effect(self, figure: Criterion) -> str:
         before = {each.name: each for each in self.cases.get(self.question.baseline, ())}
         old = {name: mean for name, each in before.items() if (mean := each.mean(figure)) is not None}
         if len(old) < len(self.base):
-            return f"the {figure.noun} is {values(self.base, figure)}"
+            where = "as written, " if len(self.cases) > 1 and figure is self.figures[0] else ""
+            return f"{where}the {figure.noun} is {values(self.base, figure)}"
         parts, steady = [], list(self.base)
         for way, moved in findings.moves(list(before.values()), self.base, figure).items():
             starts = [old[each.name] for each in moved]
             start = "" if figure.differs(starts) else f" from {figure.format(fmean(starts))}"
-            parts.append(f"{way}{start} to {values(moved, figure)}")
+            parts.append(f"{way}{start} to {values(moved, figure, self.base)}")
             steady = [each for each in steady if each not in moved]
         if steady:
-            parts.append(f"is {values(steady, figure)}, about as with {self.question.baseline}")
+            parts.append(f"is {values(steady, figure, self.base)}, about as with {self.question.baseline}")
         return f"the {figure.noun} {'; it '.join(parts)}"
 
 

@@ -169,7 +169,7 @@ def test_survivors_are_not_told_about_what_the_dead_never_made(tmp_path):
     answer = birdhouse.question("many-failures", settings=settings, seeds=1, cases=[], out=tmp_path)
     (run,) = birdhouse.load(answer.folder).runs
     assert any("cam" in reason.text and "never_made" in reason.fates for reason in run.summary.ledger.reasons)
-    assert dict(answer.lines)["Why"].startswith("In star (0 % on time), the hub was down")
+    assert dict(answer.lines)["Why"].startswith("The run was 0 % on time: the hub was down")
 
 
 @pytest.mark.parametrize("settings", [{"job.0.epoch_s": 100}, {"job.0.epoch_s": 20}, {"deadline_s": 1}])
@@ -207,3 +207,25 @@ def test_a_store_that_never_started_is_not_taken_for_one_that_failed(tmp_path):
     settings = {"fault": [{"at_s": 0, "kind": "crash", "device": "store1"}]}
     answer = birdhouse.question("placement", settings=settings, seeds=1, cases=[], out=tmp_path)
     assert "In 2 of 2 runs" in dict(answer.lines)["Caution"]
+
+
+def test_equally_saturated_links_are_all_named_and_warnings_name_choices(tmp_path):
+    (file := tmp_path / "thin.toml").write_text("""
+        duration_s = 20
+        deadline_s = 2
+        architectures = ["unconfirmed"]
+        network = { shape = "star", birdhouses = 4, relays = 0 }
+        links.radio.profile = "ideal"
+        sensor = [{ kind = "temperature", period_s = 1 }]
+        [question]
+        asks = "What limits delivery?"
+        kind = "bottleneck"
+        figures.scheduled_ratio = "on-time rate"
+        choice.thin.links.radio.rate_kbps = 0.3
+        case.echo.links.radio.delay_ms = 9
+    """)
+    answer = birdhouse.question(file, seeds=1, out=tmp_path / "out", workers=1)
+    links = [f"cam{n} → hub" for n in range(1, 5)]
+    assert answer.lines[0][1].startswith(f"4 links ({', '.join(links)}), each 100 % busy.")
+    (backlog,) = (each for each in answer.diagnostics if each.code == "unsent-backlog")
+    assert (sorted(backlog.subjects), backlog.architectures) == (links, ("thin", "thin with echo"))

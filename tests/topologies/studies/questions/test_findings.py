@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from topologies.reporting.answer.contenders import Contender, RunRow
 from topologies.spec.question import QuestionSettings
-from topologies.studies.questions import cautions, details, mechanism, wording
+from topologies.studies.questions import cautions, details, mechanism
 from topologies.studies.questions.plan import AS_WRITTEN
 
 RANKS = QuestionSettings(asks="?", figures={"scheduled_ratio": "delivery", "bytes_on_air": "bytes"})
@@ -28,8 +28,7 @@ def said(question, base, **cases):
     cases = {AS_WRITTEN: base, **cases}
     return dict(
         [
-            *wording.lines(question, cases),
-            *mechanism.lines(question, cases),
+            *mechanism.explained(question, cases),
             *details.lines(question, base),
             *cautions.broken(cases),
         ]
@@ -76,13 +75,18 @@ def test_one_run_is_enough_for_no_and_a_missing_figure_is_no_yes():
     columns = {"a": [0, 0, 0], "b": [0, 3, 0], "c": [0, None, 0]}
     choices = [choice(name, reordered=values) for name, values in columns.items()]
     found = said(ORDER, choices, calm=[choice(name, reordered=[0] * 3) for name in columns])
-    assert found["Answer"] == "In order? Yes for a; no for b (in 1 of 3 runs); unknown for c."
+    assert found["Answer"].startswith(
+        "In order? Yes for a; no for b; unknown for c. It holds in only 2 of 3 runs for b."
+    )
     assert found["Answer flips"] == "With calm: yes for b and c."
 
 
 def test_an_infinite_latency_is_not_below_a_bound():
     question = QuestionSettings(asks="?", yes_if={"Fast?": {"latency_p50_s": "<= 1"}})
-    assert said(question, [choice("a", latency_p50_s=[None], expected=[9])])["Answer"] == "Fast? No."
+    assert (
+        said(question, [choice("a", latency_p50_s=[None], expected=[9])])["Answer"]
+        == "Fast? No. latency_p50_s: ∞."
+    )
 
 
 def test_nothing_is_said_to_turn_round_from_an_answer_in_doubt():
@@ -117,7 +121,7 @@ def test_an_effect_is_measured_against_its_baseline_and_names_no_winner():
     assert found["Answer"] == (
         "The delivery falls from 100 % to 50 % for cheap; it is 100 % for dear, about as with no failure."
     )
-    assert found["Changes"] == "With repairs: the delivery rises for cheap."
+    assert found["Changes"] == "With repairs: the delivery rises to 80 % for cheap."
     assert found["Undecided"].startswith("With noise")
 
 
@@ -137,3 +141,31 @@ def test_a_bottleneck_is_named_first_and_changes_only_with_the_resource():
     assert found["Answer"].startswith("The disk, 100 %.")
     assert found["Same answer"] == "With less."
     assert found["Answer flips"] == "With idle: no resource is saturated."
+
+
+def only(share):
+    return [choice("a", scheduled_ratio=[share] * 3, reason=["frames were lost"] * 3)]
+
+
+def test_without_a_baseline_the_cases_are_the_effect():
+    question = replace(RANKS, kind="effect", figures={"scheduled_ratio": "rate"})
+    assert said(question, only(1.0), rain=only(0.81), hail=only(0.49))["Answer"].splitlines() == [
+        "As written, the rate is 100 %.",
+        "With rain: the rate falls to 81 %.",
+        "With hail: the rate falls to 49 %.",
+    ]
+
+
+def test_a_yes_has_its_figure_and_a_reason_follows_its_case():
+    question = QuestionSettings(asks="?", yes_if={"?": {"scheduled_ratio": ">= 0.95"}})
+    assert list(mechanism.explained(question, {AS_WRITTEN: only(1.0), "rain": only(0.5)})) == [
+        ("Answer", "Yes. On-time rate: 100 %."),
+        ("Answer flips", "With rain: no."),
+        ("Why", "In that case, the worst run was 50 % on time: frames were lost."),
+    ]
+
+
+def test_a_no_for_all_comes_before_the_counts():
+    columns = {"a": [0, 0, 1], "b": [1, 1, 1], "c": [0, 1, 0]}
+    answer = said(ORDER, [choice(name, reordered=values) for name, values in columns.items()])["Answer"]
+    assert answer.startswith("In order? No. It holds in only 2 of 3 runs for a and c, and in no run for b.")

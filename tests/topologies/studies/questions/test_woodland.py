@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 import birdhouse
+from tools.make_course import DOCS
 from topologies import examples_folder, reporting
 from topologies.metrics.ledger.totals import Fates
 from topologies.reporting.shown_runs import shown_runs
@@ -44,6 +45,13 @@ def test_lorawan_lasts_longest_but_does_not_win_without_photographs(answer):
     assert dict(answer.lines)["Caution"].startswith(
         "LoRaWAN delivered no photograph: the observation was too large"
     )
+
+
+def test_the_guide_has_the_rows_and_columns_of_the_answer(answer):
+    guide = (DOCS / "guides" / "plan-a-deployment.md").read_text(encoding="utf-8")
+    (_, *choices), *rows = answer.short_table
+    assert f"| | {' | '.join(map(str.strip, choices))} |" in guide
+    assert all(f"| {row[0].capitalize()} |" in guide for row in rows)
 
 
 def test_cameras_out_of_range_are_a_result(answer):
