@@ -218,6 +218,12 @@ def test_the_sink_is_attached_at_the_worst_served_sources():
     assert [each["network.sink_at"][-1] for each in changes if "network.sink_at" in each] == ["cam2", "cam1"]
 
 
+def test_the_sink_is_not_attached_at_an_end_device():
+    text = 'network = { shape = "star", birdhouses = 2 }\nlinks.radio.profile = "lorawan-sf7"'
+    changes = changes_for(text, by_source={"cam1": Fates(9, 1)})
+    assert [each for each in changes if "network.sink_at" in each] == []
+
+
 def test_a_signal_model_brings_power_and_the_route_metric():
     changes = changes_for("""
         network = { shape = "star", birdhouses = 1 }

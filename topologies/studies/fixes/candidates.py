@@ -155,7 +155,9 @@ def _structure(experiment: Experiment, ledger: Ledger) -> Iterator[Change]:
     attached = list(spec.network.sink_at) or [name for name in roles if roles[name] == "hub"]
     relays = [name for name in roles if roles[name] == "relay"]
     missed = {name: each.scheduled - each.on_time for name, each in ledger.by_source.items()}
-    worst = sorted(filter(missed.get, missed), key=lambda name: -missed[name])[:SINK_PLACES_MAX]
+    # A leaf, such as a LoRaWAN end device, cannot be a gateway. A backhaul there only replaces its radio.
+    places = [name for name in missed if missed[name] and name not in topology.network.leaves]
+    worst = sorted(places, key=lambda name: -missed[name])[:SINK_PLACES_MAX]
     for device in dict.fromkeys((*relays[:1], *relays[-1:], *worst)):
         if device not in attached:
             yield {"network.sink_at": [*attached, device], **shape}

@@ -117,7 +117,7 @@ def _gain(gain: Estimate) -> str:
 
 
 def _cost(fix: Fix) -> str:
-    traffic = f"traffic: {' → '.join(map(size, fix.sent_bytes))}"
+    traffic = f"traffic on all links: {' → '.join(map(size, fix.sent_bytes))}"
     if fix.lifetime_s is None:
         return traffic
     return f"{traffic}; battery life: {' → '.join(map(battery_life, fix.lifetime_s))}"
