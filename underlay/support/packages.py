@@ -10,6 +10,7 @@ from underlay.errors import Unavailable
 from underlay.kernel.system import require_linux
 
 NEEDED_FOR = {
+    "cryptography": "the certificates of `serve`",
     "duckdb": "SQL and Parquet",
     "mininet": "runs on Mininet and Mininet scripts",
     "python_calamine": "Excel and ODS workbooks",
