@@ -15,12 +15,35 @@ from kv.client import Directory, RetryPolicy, Sharded, Static
 from kv.client.tcp_client import Store
 from kv.messages import Status
 from kv.service.service import Service, is_served, load
-from kv.tiers import CONTROLLER, port_of
+from kv.tiers import CONTROLLER, Tier, port_of
 from underlay.errors import InputError, RunFailed
 from underlay.node import Address, address, device_of
+from underlay.security.tls import Identity
 
-Where = Path | Mapping[str, str]
-"""The store's folder, or the IP addresses of some or all storage hosts by name."""
+
+class SecureStore(msgspec.Struct, frozen=True):
+    """A store with a fixed layout whose hosts require mutual TLS, as under `birdhouse serve`."""
+
+    tier: Tier
+    addresses: Mapping[str, str]
+    """The IP address of each host."""
+    ports: Mapping[str, int]
+    """The port of each group."""
+    identity: Identity
+    certificate_names: Mapping[str, str]
+    """The name that each host's certificate must have."""
+    data: Path | None = None
+    """Has a subfolder for each host that runs on this machine."""
+
+    def locate(self, replica: Address) -> tuple[str, int] | None:
+        """IP address and port of a replica, if it is known."""
+        host, _, node = replica.partition("/")
+        known = host in self.addresses and node in self.ports
+        return (self.addresses[host], self.ports[node]) if known else None
+
+
+Where = Path | Mapping[str, str] | SecureStore
+"""A folder of `kv serve`, the IP addresses of some or all storage hosts by name, or a `SecureStore`."""
 
 DEADLINE_S = 10.0
 _TRY_S = 0.5
@@ -38,6 +61,8 @@ class Connection(msgspec.Struct, frozen=True):
     replicas: tuple[Address, ...]
     folder: Path | None = None
     """The store's folder, if it is on this machine."""
+    tier: Tier | None = None
+    """The layout, unless it had to be discovered."""
 
 
 def use(
@@ -59,19 +84,25 @@ async def connect(where: Where, deadline_s: float = DEADLINE_S, lanes: int = 1) 
     if isinstance(where, Path):
         service = load(where)
         layout = service.tier
-        replicas_known = {
-            *layout.controller,
-            *layout.replaces,
-            *(a for group in layout.groups.values() for a in group),
-        }
-        present = tuple(replica for replica in sorted(replicas_known) if device_of(replica) in layout.hosts)
+        present = _replicas(layout)
         _refuse_another_store(where, service, present)
         async with Store(layout.directory(), service.locate, patience, lanes=lanes) as store:
-            yield Connection(store, present, where)
+            yield Connection(store, present, where, layout)
+    elif isinstance(where, SecureStore):
+        layout, names = where.tier, where.certificate_names
+        async with Store(
+            layout.directory(), where.locate, patience, lanes=lanes, identity=where.identity, hosts=names
+        ) as store:
+            yield Connection(store, _replicas(layout), where.data, layout)
     else:
         directory, replicas = await _discover(where)
         async with Store(directory, _locator(where), patience, lanes=lanes) as store:
             yield Connection(store, replicas)
+
+
+def _replicas(layout: Tier) -> tuple[Address, ...]:
+    known = {*layout.controller, *layout.replaces, *(a for group in layout.groups.values() for a in group)}
+    return tuple(replica for replica in sorted(known) if device_of(replica) in layout.hosts)
 
 
 def _refuse_another_store(folder: Path, service: Service, replicas: tuple[Address, ...]) -> None:

@@ -20,11 +20,10 @@ from kv.maintenance.snapshots import LENGTH_BYTES, PAUSE_S, SNAPSHOT, Extent, It
 from kv.service.connection import Connection, Where, use
 from kv.service.diagnosis import outages
 from kv.service.recovery.backup_file import MAGIC, Backup, Header, Writer
-from kv.service.service import load
 from kv.service.status import StoreStatus, fetch_status
 from kv.sharding.config import GROUPS_MAX, expand
 from kv.slots import SLOTS
-from kv.tiers import CONTROLLER, Kind
+from kv.tiers import CONTROLLER, Kind, Tier
 from underlay.errors import InputError, RunFailed
 from underlay.node import Address, address
 from underlay.support.files import replacing
@@ -126,7 +125,7 @@ async def _attempt(client: Connection, now: StoreStatus, file: BinaryIO) -> Back
         taken = await _together(ask(leader, b"TAKE") for leader in leaders)
         extents = [msgspec.msgpack.decode(data, type=Extent) for data in taken]
         source = sources(dict(zip(leaders, extents, strict=True)))
-        writer = Writer(file, _header(client.folder, now, unix_s, extents))
+        writer = Writer(file, _header(client.tier, now, unix_s, extents))
         await _together(map(copy, leaders))
         return writer.finish()
     finally:
@@ -144,11 +143,11 @@ async def _together(calls: Iterable[Coroutine[None, None, T]]) -> list[T]:
             task.cancel()
 
 
-def _header(folder: Path | None, now: StoreStatus, unix_s: float, extents: list[Extent]) -> Header:
+def _header(tier: Tier | None, now: StoreStatus, unix_s: float, extents: list[Extent]) -> Header:
     kind: Kind = "sharded" if now.groups[0].group == CONTROLLER else "paxos"
     if any(replica.role == "primary" for replica in now.replicas):
         kind = "primary-backup"
-    hosts = load(folder).tier.hosts if folder else {each.host for each in now.replicas}
+    hosts = tier.hosts if tier else {each.host for each in now.replicas}
     return Header(
         unix_s,
         max(extent.revision for extent in extents),

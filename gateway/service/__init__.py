@@ -1,0 +1,1 @@
+"""`birdhouse serve`: the gateway and the store for real sensors, on one machine or several."""

@@ -1,0 +1,306 @@
+"""`cluster.toml`: the hosts, ports and settings of a service, and the names and addresses derived from them.
+
+Each host runs a storage device under its own name, and usually a gateway device. `cluster_folder` owns the
+files around this one.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from contextlib import suppress
+from ipaddress import IPv4Address, ip_address
+from pathlib import Path
+from typing import Annotated, Any
+
+import msgspec
+
+from gateway.delivery.routing.config import Routing
+from gateway.delivery.routing.routes import STORE
+from gateway.delivery.routing.targets import OnDisk
+from gateway.retention.sweeper import Retention
+from kv.paxos import Settings
+from kv.redis.router import NODE as ROUTER
+from kv.sharding.config import REPLICAS_MAX
+from kv.tiers import CONTROLLER, Tier, tier
+from underlay.errors import InputError, unknown
+from underlay.support.text import decode
+
+FILE = "cluster.toml"
+DEFAULT_FOLDER = Path("birdhouse-data")
+LOOPBACK = "127.0.0.1"
+LOCAL_CERTIFICATE = "localhost"
+NODE_PORTS = 100
+"""How many ports are reserved from `ports.nodes` on."""
+
+_GATEWAY = "-gateway"
+_RESERVED = ("data", "tokens", "replaced")
+"""A host's folder lies beside these in the administrator's folder."""
+_HOST = re.compile(r"[a-z][a-z0-9-]{0,31}")
+_DNS_NAME = re.compile(r"(?=.{1,253}$)([A-Za-z0-9-]{1,63}\.)*[A-Za-z][A-Za-z0-9-]{0,62}")
+_SETTINGS = Settings(election_timeout_s=1.0)
+"""The timeout is long because a busy machine may stall for half a second."""
+
+Port = Annotated[int, msgspec.Meta(ge=1, le=65535)]
+
+
+class Host(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """One machine."""
+
+    address: str
+    """Its IPv4 address, on which it listens and from which it connects."""
+    names: tuple[str, ...] = ()
+    """Other DNS names or IP addresses that clients use, for its certificate."""
+    gateway: bool = True
+    generation: Annotated[int, msgspec.Meta(ge=1, le=1_000_000)] = 1
+    """Raised by each replacement. Certificates and data of other generations are refused."""
+
+
+class Ports(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The ports, which are the same on every machine."""
+
+    http: Port = 8080
+    redis: Port = 6379
+    mqtt: Port = 8883
+    coap: Port = 5683
+    nodes: Port = 7100
+    """The first of `NODE_PORTS` ports for the traffic between hosts."""
+
+
+class Storage(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The size of the store, and how long it keeps readings."""
+
+    groups: Annotated[int, msgspec.Meta(ge=1, le=32)] = 3
+    replicas: Annotated[int, msgspec.Meta(ge=1, le=REPLICAS_MAX)] = 3
+    keep_days: Annotated[float, msgspec.Meta(gt=0, le=1e6)] | None = None
+    keep_bytes: Annotated[int, msgspec.Meta(ge=1)] | None = None
+
+
+class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The content of `cluster.toml`."""
+
+    id: Annotated[str, msgspec.Meta(min_length=1)]
+    """Random. It ties data folders to this cluster."""
+    hosts: Annotated[dict[str, Host], msgspec.Meta(min_length=1, max_length=64)]
+    ports: Ports = Ports()
+    storage: Storage = Storage()
+    gateway: Routing = Routing()
+    local: bool = False
+    """Whether all hosts run on one machine, from one folder."""
+
+    @property
+    def tier(self) -> Tier:
+        """The placement of the replicas. It does not depend on the order of the hosts in the file."""
+        size = self.storage
+        return tier("sharded", sorted(self.hosts), size.groups, size.replicas, settings=_SETTINGS)
+
+    @property
+    def gateways(self) -> tuple[str, ...]:
+        """The gateway devices."""
+        return tuple(map(gateway_of, self._gateway_hosts))
+
+    @property
+    def devices(self) -> dict[str, str]:
+        """The host of each device."""
+        storage = {host: host for host in sorted(self.hosts)}
+        return storage | {gateway_of(host): host for host in self._gateway_hosts}
+
+    @property
+    def addresses(self) -> dict[str, str]:
+        """The IP address of each device."""
+        return {device: self.hosts[host].address for device, host in self.devices.items()}
+
+    @property
+    def certificate_names(self) -> dict[str, str]:
+        """The name that each device's certificate must have."""
+        return {
+            device: LOCAL_CERTIFICATE if self.local else f"{host}#{self.hosts[host].generation}"
+            for device, host in self.devices.items()
+        }
+
+    @property
+    def node_ports(self) -> dict[str, int]:
+        """The ports of the store's nodes."""
+        nodes = (CONTROLLER, *self.tier.groups, ROUTER)
+        return {node: port for port, node in enumerate(nodes, self.ports.nodes)}
+
+    @property
+    def first_free_port(self) -> int:
+        """The first port for other nodes than the store's."""
+        return self.ports.nodes + len(self.node_ports)
+
+    @property
+    def redis_endpoints(self) -> dict[str, tuple[str, int]]:
+        """Where Redis clients reach each host."""
+        return {
+            host: (self.client_address(host), self.ports.redis + (number if self.local else 0))
+            for number, host in enumerate(sorted(self.hosts))
+        }
+
+    @property
+    def urls(self) -> tuple[str, ...]:
+        """The base URL of each gateway."""
+        scheme = "http" if self.local else "https"
+        return tuple(f"{scheme}://{self.client_address(h)}:{self.ports.http}" for h in self._gateway_hosts)
+
+    def client_address(self, host: str) -> str:
+        """The address on which the host listens for clients."""
+        return LOOPBACK if self.local else self.hosts[host].address
+
+    def retention(self, gateway: str) -> Retention:
+        """This gateway device's share of the retention work."""
+        if not self.gateway.table.leading_to(STORE):
+            return Retention()
+        limits, gateways = self.storage, self.gateways
+        return Retention(limits.keep_days, limits.keep_bytes, len(gateways), gateways.index(gateway))
+
+    @property
+    def _gateway_hosts(self) -> list[str]:
+        return sorted(name for name, host in self.hosts.items() if host.gateway)
+
+
+def gateway_of(host: str) -> str:
+    """The host's gateway device.
+
+    >>> gateway_of("barn")
+    'barn-gateway'
+    """
+    return host + _GATEWAY
+
+
+def load(folder: Path) -> Cluster:
+    """Read and check the folder's cluster file. Raises InputError."""
+    return parse(read_text(folder), folder / FILE)
+
+
+def read_text(folder: Path) -> str:
+    """The text of the folder's cluster file. Raises InputError."""
+    try:
+        return decode((folder / FILE).read_bytes())
+    except FileNotFoundError as error:
+        hint = "use --dir with a folder from `birdhouse cluster init` or `birdhouse serve`"
+        raise InputError(f"there is no {FILE}", file=folder, hint=hint) from error
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", file=folder / FILE) from error
+    except ValueError as error:
+        raise InputError(str(error), file=folder / FILE) from error
+
+
+def parse(text: str, file: Path | None = None) -> Cluster:
+    """Decode and check a cluster file. Raises InputError."""
+    try:
+        return from_tables(tomllib.loads(text))
+    except (ValueError, RecursionError) as error:
+        raise InputError(f"invalid TOML: {error}", file=file) from error
+    except InputError as error:
+        raise InputError(error.problem, file=file, key=error.key, hint=error.hint) from error
+
+
+def from_tables(tables: dict[str, Any]) -> Cluster:
+    """Check the tables of a cluster file. Raises InputError."""
+    hosts = tables.get("hosts")
+    for name, host in hosts.items() if isinstance(hosts, dict) else ():
+        _check_host(name, _convert(host, Host, f"hosts.{name}"))
+    for key, kind in (("ports", Ports), ("storage", Storage), ("gateway", Routing)):
+        _convert(tables.get(key, {}), kind, key)
+    cluster: Cluster = _convert(tables, Cluster, "")
+    _check_addresses(cluster)
+    _check_ports(cluster)
+    _check_gateways(cluster)
+    if cluster.storage.replicas > len(cluster.hosts):
+        hint = f"use at most {len(cluster.hosts)}"
+        raise InputError("there are more replicas than hosts", key="storage.replicas", hint=hint)
+    return cluster
+
+
+def _convert(table: object, kind: type[msgspec.Struct], key: str) -> Any:
+    for name in table if isinstance(table, dict) else ():
+        if name not in kind.__struct_fields__:
+            raise unknown("key", name, kind.__struct_fields__, key)
+    try:
+        return msgspec.convert(table, kind)
+    except msgspec.ValidationError as error:
+        problem, _, path = str(error).partition(" - at `$")
+        problem = problem.replace("Object missing required field", "missing key").replace(" | null", "")
+        problem = problem.replace("`object`", "a table")
+        raise InputError(problem[0].lower() + problem[1:], key=(key + path).strip(".`")) from error
+
+
+def _check_host(name: str, host: Host) -> None:
+    if not _HOST.fullmatch(name):
+        hint = "use up to 32 lower-case letters, digits and hyphens, starting with a letter"
+        raise InputError(f"{name!r} is not a valid host name", key="hosts", hint=hint)
+    if name in _RESERVED or name.endswith(_GATEWAY):
+        hint = f"avoid {', '.join(_RESERVED)} and the ending {_GATEWAY}"
+        raise InputError(f"the host name {name!r} is reserved", key="hosts", hint=hint)
+    if not _is_machine_address(host.address):
+        raise InputError(
+            f"{host.address!r} is not the IPv4 address of a machine",
+            key=f"hosts.{name}.address",
+            hint="use an address such as 10.0.0.1, without a port",
+        )
+    for each in host.names:
+        if not _is_certificate_name(each):
+            problem = f"{each!r} is neither a DNS name nor an IP address"
+            raise InputError(problem, key=f"hosts.{name}.names", hint="use a name such as barn.example.org")
+
+
+def _is_machine_address(text: str) -> bool:
+    with suppress(ValueError):
+        address = IPv4Address(text)
+        return not (address.is_unspecified or address.is_multicast or address.is_reserved)
+    return False
+
+
+def _is_certificate_name(text: str) -> bool:
+    with suppress(ValueError):
+        return not ip_address(text).is_unspecified
+    return bool(_DNS_NAME.fullmatch(text))
+
+
+def _check_addresses(cluster: Cluster) -> None:
+    on_loopback = [name for name, host in cluster.hosts.items() if IPv4Address(host.address).is_loopback]
+    owners: dict[str, str] = {}
+    for name, host in cluster.hosts.items():
+        key = f"hosts.{name}.address"
+        if (owner := owners.setdefault(host.address, name)) != name:
+            problem = f"{owner} already has the address {host.address}"
+            raise InputError(problem, key=key, hint="give each host its own address")
+        if cluster.local and name not in on_loopback:
+            hint = "use `birdhouse cluster init` for several machines"
+            raise InputError("a local service needs loopback addresses", key=key, hint=hint)
+        if name in on_loopback and len(on_loopback) < len(cluster.hosts):
+            problem = f"the other machines cannot reach {host.address}"
+            raise InputError(problem, key=key, hint="use the machine's address in their network")
+
+
+def _check_ports(cluster: Cluster) -> None:
+    counts = {"nodes": NODE_PORTS, "redis": len(cluster.hosts) if cluster.local else 1, "mqtt": 1, "http": 1}
+    taken: dict[str, range] = {}
+    for name, count in counts.items():
+        first, key = getattr(cluster.ports, name), f"ports.{name}"
+        if first + count > 65536:
+            raise InputError(f"needs {count} consecutive ports", key=key, hint=f"at most {65536 - count}")
+        for other, ports in taken.items():
+            if first < ports.stop and ports.start < first + count:
+                used = f"{ports[0]} to {ports[-1]}" if len(ports) > 1 else ports[0]
+                problem = f"{first} collides with ports.{other}, which uses {used}"
+                raise InputError(problem, key=key, hint="change one of them")
+        if not (cluster.local and name == "nodes"):  # local nodes do not listen on the clients' address
+            taken[name] = range(first, first + count)
+
+
+def _check_gateways(cluster: Cluster) -> None:
+    if not cluster.gateways:
+        raise InputError("no host has a gateway", key="hosts", hint="remove one `gateway = false`")
+    if cluster.local and len(cluster.gateways) > 1:
+        hint = "set `gateway = false` on the other hosts"
+        raise InputError("a local service has only one gateway", key="hosts", hint=hint)
+    cluster.gateway.check("gateway")
+    for name, destination in cluster.gateway.destination.items():
+        if not isinstance(destination, OnDisk):
+            raise InputError(
+                "this type of destination exists only in experiments",
+                key=f"gateway.destination.{name}.type",
+                hint="use lines, images or columnar",
+            )

@@ -1,0 +1,264 @@
+"""The folder from which a machine serves: its cluster file, keys, tokens and data (docs/cluster.md).
+
+`cluster_admin` creates the folders for several machines. A local service creates its own.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import secrets
+import shutil
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
+from pathlib import Path
+
+import msgspec
+
+from gateway.service.cluster import FILE, LOCAL_CERTIFICATE, LOOPBACK, Cluster, Ports, load, parse, read_text
+from gateway.service.cluster_stamp import STAMP, check_stamp, write_stamp
+from gateway.service.cluster_text import render, with_value
+from kv.service.connection import SecureStore
+from kv.service.hosting import hosted
+from kv.service.service import claim, is_served
+from underlay.errors import InputError, unknown
+from underlay.plan import NodePlan
+from underlay.security.credentials import Credentials
+from underlay.security.tls import Identity
+from underlay.support.files import replacing, sync_path
+
+DATA, TOKENS, CA, CA_KEY = "data", "tokens", "ca.pem", "ca.key"
+DISCARD = "discard"
+"""This file in a host's data asks the supervisor to restart the host with an empty store."""
+
+_UNFINISHED = "unfinished-cluster"
+_MOUNT_POINT_ENTRY = "lost+found"
+
+
+class Machine(msgspec.Struct, frozen=True):
+    """This machine's part of a cluster."""
+
+    folder: Path
+    cluster: Cluster
+    hosts: tuple[str, ...]
+    """The hosts that run here."""
+    identity: Identity
+
+    @property
+    def data(self) -> Path:
+        return self.folder / DATA
+
+    @property
+    def tokens(self) -> Path:
+        return self.folder / TOKENS
+
+    def store_nodes(self, host: str) -> tuple[NodePlan, ...]:
+        """The host's Redis router and replicas."""
+        tier, ports, folder = self.cluster.tier, self.cluster.node_ports, self.data / host
+        return tuple(
+            msgspec.structs.replace(node, make=partial(hosted, node.make, folder, 0), port=ports[node.name])
+            for node in (tier.router(), *tier.nodes()[host])
+        )
+
+    @contextmanager
+    def claim(self) -> Iterator[None]:
+        """Lock the data and mark it as this machine's. Raises InputError if it is in use."""
+        with ExitStack() as claims:
+            with changing(self.folder):
+                check_stamp(self.data, self.cluster, self.hosts)
+                self.data.mkdir(mode=0o700, exist_ok=True)
+                self._restrict_access()
+                write_stamp(self.data, self.cluster, self.hosts)
+                for host in self.hosts:
+                    claims.enter_context(claim(self.data, host))
+                    (self.data / host / DISCARD).unlink(missing_ok=True)  # its majority check is outdated
+            yield
+
+    def discard_requests(self) -> list[str]:
+        """The hosts that the supervisor must stop, `discard` and start."""
+        return [host for host in self.hosts if (self.data / host / DISCARD).exists()]
+
+    def discard(self, host: str) -> None:
+        """Delete a stopped host's store. It is renamed first, so that no host starts with a part of it."""
+        folder = self.data / host
+        shutil.rmtree(folder / "discarded", ignore_errors=True)
+        with suppress(FileNotFoundError):
+            (folder / "store").rename(folder / "discarded")
+        sync_path(folder)
+        shutil.rmtree(folder / "discarded", ignore_errors=True)
+        (folder / DISCARD).unlink(missing_ok=True)
+
+    def _restrict_access(self) -> None:
+        """Copying a folder to its machine may have widened the modes."""
+        for path in (self.data, self.identity.key, self.tokens, *self.tokens.glob("*.token")):
+            if (mode := path.stat().st_mode) & 0o077:
+                path.chmod(mode & 0o700)
+
+
+def open_machine(folder: Path, host: str = "") -> Machine:
+    """Check that this host can be served from the folder. Writes nothing. Raises InputError."""
+    cluster = load(folder)
+    machine = Machine(folder, cluster, _own_hosts(folder, cluster, host), identity_in(folder))
+    check_identity(machine.identity, cluster.certificate_names[machine.hosts[0]])
+    Credentials.load(machine.tokens)
+    check_stamp(machine.data, cluster, machine.hosts)
+    if not (machine.data / STAMP).exists() and any(machine.data.glob("*/store")):
+        raise InputError(f"holds data of unknown origin: no {STAMP}", file=machine.data, hint="move it away")
+    return machine
+
+
+def store_of(folder: Path) -> SecureStore:
+    """How to reach the store with the keys in a machine's or the administrator's folder."""
+    cluster, identity = load(folder), identity_in(folder)
+    check_identity(identity)
+    return SecureStore(
+        cluster.tier,
+        cluster.addresses,
+        cluster.node_ports,
+        identity,
+        cluster.certificate_names,
+        folder / DATA,
+    )
+
+
+def ensure_local(folder: Path, **ports: int | None) -> None:
+    """Create a local service, or save the ports that are not None in an existing one. Raises InputError."""
+    given = {name: port for name, port in ports.items() if port is not None}
+    if os.path.exists(folder / FILE):
+        _update_local(folder, given)
+        return
+    tables = {
+        "id": new_id(),
+        "local": True,
+        "ports": msgspec.structs.asdict(Ports()),
+        "hosts": {f"store{n}": {"address": f"127.0.1.{n}", "gateway": n == 1} for n in (1, 2, 3)},
+    }
+    text = _with_ports(render(tables), {"http": Ports().http, **given})
+    with creating(folder, text):
+        issue_local(folder)
+
+
+def identity_in(folder: Path) -> Identity:
+    return Identity(folder / CA, folder / "host.pem", folder / "host.key")
+
+
+def check_identity(identity: Identity, name: str | None = None) -> None:
+    """Raises InputError unless the certificate is valid now, and has this name if one is given."""
+    from underlay.security.certificates import check
+
+    check(identity, name)
+
+
+def issue(folder: Path, target: Path, name: str, addresses: tuple[str, ...] = ()) -> None:
+    """Write a new key and certificate to `target`, signed by the authority in `folder`."""
+    from underlay.security.certificates import Authority
+
+    Authority(folder / CA, folder / CA_KEY).issue(identity_in(target), name, addresses)
+
+
+def issue_local(folder: Path) -> None:
+    issue(folder, folder, LOCAL_CERTIFICATE, (LOOPBACK, "localhost"))
+
+
+def new_id() -> str:
+    return secrets.token_hex(8)
+
+
+def save_text(folder: Path, text: str) -> None:
+    """Replace the cluster file atomically."""
+    with replacing(folder / FILE) as fresh:
+        fresh.write_text(text, encoding="utf-8")
+
+
+@contextmanager
+def changing(folder: Path) -> Iterator[None]:
+    """Lock the folder against other changes, and report an OSError as InputError."""
+    try:
+        descriptor = os.open(folder, os.O_RDONLY)
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX)
+            yield
+        finally:
+            os.close(descriptor)
+    except OSError as error:
+        raise InputError(f"cannot be used: {error.strerror}", file=error.filename or folder) from error
+
+
+@contextmanager
+def creating(folder: Path, text: str) -> Iterator[None]:
+    """Fill a new or empty folder with an authority, tokens, the block's files, and last the cluster file.
+
+    A failure removes them all. After a crash, a marker lets the next call write them again.
+    """
+    from underlay.security.certificates import Authority
+
+    fresh = not os.path.exists(folder)
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+    except OSError as error:
+        raise InputError(f"cannot be created: {error.strerror}", file=folder) from error
+    with changing(folder):
+        before = [path.name for path in folder.iterdir()]
+        if FILE in before or (before not in ([], [_MOUNT_POINT_ENTRY]) and _UNFINISHED not in before):
+            raise InputError("is not empty", file=folder, hint="choose a new or empty folder")
+        try:
+            folder.chmod(0o700)
+            (folder / _UNFINISHED).touch()
+            Authority(folder / CA, folder / CA_KEY).create()
+            Credentials.create(folder / TOKENS)
+            yield
+            save_text(folder, text)
+        except BaseException:
+            _remove([folder] if fresh else [path for path in folder.iterdir() if path.name not in before])
+            raise
+        (folder / _UNFINISHED).unlink()
+
+
+def _remove(paths: list[Path]) -> None:
+    for path in paths:
+        if path.is_dir():
+            shutil.rmtree(path)
+        else:
+            path.unlink()
+
+
+def _own_hosts(folder: Path, cluster: Cluster, host: str) -> tuple[str, ...]:
+    if cluster.local and host:
+        raise InputError("this service runs all its hosts on one machine", file=folder, hint="omit --host")
+    if cluster.local:
+        return tuple(sorted(cluster.hosts))
+    if (folder / CA_KEY).exists():
+        hint = f"copy {folder / (host or 'NAME')} to its machine, and serve the copy with --host"
+        raise InputError("is the administrator's folder", file=folder, hint=hint)
+    if not host:
+        hint = f"add --host with one of {', '.join(cluster.hosts)}"
+        raise InputError("belongs to a cluster of several machines", file=folder, hint=hint)
+    if host not in cluster.hosts:
+        raise unknown("host", host, cluster.hosts, "--host", file=folder / FILE)
+    return (host,)
+
+
+def _update_local(folder: Path, ports: dict[str, int]) -> None:
+    with changing(folder):
+        cluster = load(folder)
+        check_stamp(folder / DATA, cluster, _own_hosts(folder, cluster, ""))
+        if changed := {name: port for name, port in ports.items() if getattr(cluster.ports, name) != port}:
+            if is_served(folder / DATA):
+                raise InputError("is already served", file=folder, hint="stop it before changing its ports")
+            save_text(folder, _with_ports(read_text(folder), changed))
+        try:
+            check_identity(identity_in(folder), LOCAL_CERTIFICATE)
+        except InputError:
+            issue_local(folder)
+
+
+def _with_ports(text: str, ports: dict[str, int]) -> str:
+    """Set a local service's ports. Its addresses encode the HTTP port, so that services do not collide."""
+    for name, port in ports.items():
+        text = with_value(text, "ports", name, port)
+    cluster = parse(text)
+    high, low = divmod(cluster.ports.http, 256)
+    for number, host in enumerate(sorted(cluster.hosts), 1):
+        text = with_value(text, f"hosts.{host}", "address", f"127.{high}.{low}.{number}")
+    return text

@@ -1,0 +1,79 @@
+"""Records which cluster, host and layout a folder was made for, so that it is never used with another."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from gateway.service.cluster import FILE, Cluster
+from underlay.errors import InputError
+from underlay.support.files import replacing
+
+STAMP = "stamp.json"
+
+
+class Stamp(msgspec.Struct, frozen=True):
+    """The settings on which stored data depends."""
+
+    cluster: str
+    hosts: tuple[str, ...]
+    """The hosts whose data is in the folder."""
+    generations: dict[str, int]
+    groups: int
+    replicas: int
+
+
+def write_stamp(folder: Path, cluster: Cluster, hosts: tuple[str, ...] = ()) -> None:
+    """Write the stamp if it has changed; a host must be able to restart on a full disk."""
+    generations = {name: host.generation for name, host in cluster.hosts.items()}
+    stamp = Stamp(cluster.id, hosts, generations, cluster.storage.groups, cluster.storage.replicas)
+    if stamp != _read(folder):
+        with replacing(folder / STAMP) as fresh:
+            fresh.write_bytes(msgspec.json.encode(stamp))
+
+
+def check_stamp(folder: Path, cluster: Cluster, hosts: tuple[str, ...] = ()) -> None:
+    """Raises InputError if the folder has a stamp that does not fit."""
+    stamp = _read(folder)
+    if stamp is None:
+        return
+    hint = f"use the {FILE} and keys that it was created with, or another folder"
+    if stamp.cluster != cluster.id:
+        raise InputError(f"belongs to cluster {stamp.cluster}, not to {cluster.id}", file=folder, hint=hint)
+    _check_layout(folder, stamp, cluster)
+    if stamp.hosts != hosts:
+        problem = f"holds the data of {', '.join(stamp.hosts)}, not of {', '.join(hosts)}"
+        raise InputError(problem, file=folder, hint=hint)
+    for name, host in cluster.hosts.items():
+        if host.generation < stamp.generations[name]:
+            problem = f"{FILE} is from before the replacement of {name}"
+            hint = f"use the one with hosts.{name}.generation = {stamp.generations[name]}"
+            raise InputError(problem, file=folder, hint=hint)
+        if name in hosts and host.generation > stamp.generations[name]:
+            problem = f"holds data from before the replacement of {name}"
+            raise InputError(problem, file=folder, hint="move it away; a replacement starts empty")
+
+
+def _check_layout(folder: Path, stamp: Stamp, cluster: Cluster) -> None:
+    fixed = {
+        "hosts": (", ".join(sorted(stamp.generations)), ", ".join(sorted(cluster.hosts))),
+        "storage.groups": (stamp.groups, cluster.storage.groups),
+        "storage.replicas": (stamp.replicas, cluster.storage.replicas),
+    }
+    for key, (before, now) in fixed.items():
+        if before != now:
+            raise InputError(
+                f"was created with {key} = {before}, but {FILE} has {now}",
+                file=folder,
+                hint="undo the change; to resize a cluster, restore its backup into a new one",
+            )
+
+
+def _read(folder: Path) -> Stamp | None:
+    try:
+        return msgspec.json.decode((folder / STAMP).read_bytes(), type=Stamp)
+    except FileNotFoundError:
+        return None
+    except (OSError, ValueError, msgspec.DecodeError) as error:
+        raise InputError(f"cannot be read: {error}", file=folder / STAMP) from error
