@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kv.service.diagnosis import outages
-from kv.service.serving import _follows
+from kv.service.serving import has_rejoined
 from kv.service.status import GroupStatus, ReplicaStatus, StoreStatus
 
 BACK = ReplicaStatus("store1", "g1", "follower", lag=0)
@@ -26,7 +26,7 @@ def test_a_restarted_host_is_back_once_it_has_rejoined_its_earlier_groups(
     own: ReplicaStatus, follows: bool
 ) -> None:
     now = StoreStatus((BACK, own), ())
-    assert _follows(now, "store1", ("g1", "g2")) is follows
+    assert has_rejoined(now, "store1", ("g1", "g2")) is follows
 
 
 @pytest.mark.parametrize(

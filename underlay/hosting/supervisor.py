@@ -1,0 +1,237 @@
+"""Keeps a service's processes running, for `birdhouse serve` and `birdhouse kv serve`.
+
+The supervisor restarts processes that exit, bounds their logs, and follows changes of the configuration. It
+restarts changed processes one at a time, so that groups of replicas keep their majorities. A subclass says
+which processes should run.
+"""
+
+from __future__ import annotations
+
+import signal
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from time import monotonic
+from typing import Generic, TypeVar
+
+from underlay.errors import InputError, RunFailed
+from underlay.hosting.disks.log_file import free_bytes
+from underlay.hosting.logs import trim
+from underlay.hosting.loopback import Ended, LocalDevices, Site
+from underlay.kernel.system import allocate
+
+Say = Callable[[str], None]
+Config = TypeVar("Config")
+"""What a process reads only when it starts."""
+
+POLL_S = 0.25
+"""Polling interval for the configuration."""
+PAUSE_S, PAUSE_S_MAX = 1.0, 30.0
+"""Delay before a respawn. It doubles each time."""
+STEADY_S = 60.0
+"""Uptime after which the respawn delay is reset."""
+LOG_BYTES_MAX = 4 << 20
+"""Size at which a process's `log` replaces its `log.1`."""
+
+BALLAST_BYTES = 4 << 20
+RELEASE_BYTES = 512 << 10
+"""The ballast is deleted below this much free space."""
+SPARE_BYTES = 4 * BALLAST_BYTES
+"""It is created above this much."""
+
+
+class Supervisor(ABC, Generic[Config]):
+    """Starts, watches and stops the processes of one site. `say` receives progress messages."""
+
+    def __init__(self, site: Site, say: Say) -> None:
+        self.processes = LocalDevices(site)
+        self.say = say
+        self._configs: dict[str, Config] = {}
+        """The configuration with which each process last started, including those that have exited."""
+        self._began_s: dict[str, float] = {}
+        self._pause_s: dict[str, float] = {}
+        self._due_s: dict[str, float] = {}
+        """Scheduled respawn times."""
+
+    @property
+    def site(self) -> Site:
+        return self.processes.site
+
+    def run(self) -> None:
+        """Supervise until interrupted, or until no process is wanted. Raises RunFailed or InputError."""
+        with self.processes:
+            try:
+                self._start_all()
+                self.on_started()
+                while self.wanted():
+                    self.step()
+            except KeyboardInterrupt:
+                self.say("stopping")
+            self.processes.stop()
+
+    def step(self) -> None:
+        """Wait up to `POLL_S` for an exit, and do what is due."""
+        for ended in self.processes.ended(POLL_S):
+            self.on_ended(ended)
+        for name in self.processes.running:
+            self._manage_space(name)
+        for name in [name for name, due_s in self._due_s.items() if due_s <= monotonic()]:
+            if self._try_to_start(name):
+                self.say(f"{name} starts again: process {self.processes.pid(name)}")
+                self.on_respawned(name)
+        if (site := self.reload()) is not None:
+            self.processes.site = site
+            self._reconcile(self.wanted())
+
+    @abstractmethod
+    def wanted(self) -> Mapping[str, Config]:
+        """The processes that should run now."""
+
+    @abstractmethod
+    def reload(self) -> Site | None:
+        """Read the configuration again and return its site, or return None if it has not changed."""
+
+    @abstractmethod
+    def check_ports(self) -> None:
+        """Raise InputError if a port is taken. Called while no process runs."""
+
+    def outdated(self, had: Config, now: Config) -> bool:
+        """Whether this change needs a restart."""
+        return had != now
+
+    def acquire(self, name: str) -> None:
+        """Called before a start. May raise RunFailed, or InputError if another supervisor runs it."""
+
+    def release(self, name: str) -> None:
+        """Called when a process has ended or has failed to start."""
+
+    def on_started(self) -> None:
+        """Called once, after the first start of all processes."""
+
+    def on_ended(self, ended: Ended) -> None:
+        headline = f"{ended.device} has ended: {_exit_reason(ended.status)}"
+        self._on_failed(ended.device, headline, *(f"  {line}" for line in ended.last_lines))
+
+    def on_down(self, name: str) -> None:
+        """Schedule the respawn of a process that has exited or has failed to start."""
+        steady = monotonic() - self._began_s[name] > STEADY_S
+        pause_s = PAUSE_S if steady else min(PAUSE_S_MAX, 2 * self._pause_s.get(name, PAUSE_S / 2))
+        self._pause_s[name] = pause_s
+        self._due_s[name] = monotonic() + pause_s
+
+    def on_respawned(self, name: str) -> None:
+        """Called after a respawn."""
+
+    def on_added(self, name: str) -> None:
+        self.say(f"{name} is new")
+
+    def on_removed(self, name: str) -> None:
+        self.say(f"{name} was removed")
+
+    def on_reconfigured(self, name: str, had: Config) -> None:
+        """Called after a restart with a new configuration. The next process restarts when this returns."""
+
+    def cannot_start(self, name: str, error: OSError) -> RunFailed:
+        return RunFailed(f"{name} does not start: {self.site.folder / name}: {error.strerror}")
+
+    def _start_all(self) -> None:
+        """Go on without the processes that cannot start."""
+        try:
+            self._start(*self.wanted())
+        except RunFailed:
+            if len(self.wanted()) == 1:
+                raise
+            for name in self.processes.running:  # they still wait for the common start
+                self.processes.kill(name)
+            self.check_ports()  # another service may have started at the same time
+            failures = {}
+            for name in self.wanted():
+                try:
+                    self._start(name)
+                except RunFailed as error:
+                    failures[name] = error
+            if not self.processes.running:
+                raise
+            for name, failure in failures.items():
+                self._on_failed(name, str(failure))
+
+    def _start(self, *names: str) -> None:
+        wanted = self.wanted()
+        for name in names:
+            self._began_s[name] = monotonic()
+            self._due_s.pop(name, None)
+            self.acquire(name)
+            self._manage_space(name)
+            self._configs[name] = wanted[name]
+        try:
+            self.processes.start(*names)
+        except OSError as error:
+            failed = next((name for name in names if name not in self.processes.running), names[0])
+            raise self.cannot_start(failed, error) from error
+
+    def _try_to_start(self, name: str) -> bool:
+        """Start a process, and treat a failure like an exit."""
+        try:
+            self._start(name)
+        except RunFailed as error:
+            self._on_failed(name, str(error))
+        except InputError as error:  # another supervisor runs it
+            self.say(str(error))
+        return name in self.processes.running
+
+    def _stop(self, name: str) -> None:
+        self.processes.stop(name)
+        self.release(name)
+
+    def _on_failed(self, name: str, *lines: str) -> None:
+        for line in lines:
+            self.say(line)
+        self.release(name)
+        self.on_down(name)
+
+    def _reconcile(self, wanted: Mapping[str, Config]) -> None:
+        self._due_s = {name: due_s for name, due_s in self._due_s.items() if name in wanted}
+        for name in [name for name in self._configs if name not in wanted]:
+            if name in self.processes.running:
+                self._stop(name)
+            del self._configs[name]
+            self.on_removed(name)
+        for name in wanted:
+            if name not in self._configs:
+                self.on_added(name)
+                if self._try_to_start(name):
+                    self.say(f"  process {self.processes.pid(name)}")
+        for name, config in wanted.items():
+            if name in self.processes.running and self.outdated(had := self._configs[name], config):
+                self.say(f"{name} restarts because its configuration changed")
+                self._stop(name)
+                if self._try_to_start(name):
+                    self.say(f"  process {self.processes.pid(name)}")
+                    self.on_reconfigured(name, had)
+
+    def _manage_space(self, name: str) -> None:
+        """Errors are left for the process to report."""
+        with suppress(OSError):
+            trim(self.site.log(name), LOG_BYTES_MAX)
+        with suppress(OSError):
+            _adjust_ballast(self.site.folder / name)
+
+
+def _exit_reason(status: int) -> str:
+    return f"exit status {status}" if status >= 0 else f"killed by {signal.Signals(-status).name}"
+
+
+def _adjust_ballast(folder: Path) -> None:
+    """Create or delete the ballast in a device's folder.
+
+    The ballast holds back space for the day when another program fills the disk. A host needs a little space
+    to start and to elect a leader, even if it then serves only reads.
+    """
+    path = folder / "ballast"
+    left_bytes = free_bytes(str(folder))
+    if left_bytes < RELEASE_BYTES:
+        path.unlink(missing_ok=True)
+    elif left_bytes > SPARE_BYTES and not (path.exists() and path.stat().st_size == BALLAST_BYTES):
+        with path.open("wb") as file:
+            allocate(file.fileno(), 0, BALLAST_BYTES)
