@@ -12,6 +12,7 @@ from edge.caching.node import NAME as CACHING
 from edge.caching.node import POSTED
 from edge.coap.messages import ENDPOINT as COAP
 from edge.coap.messages import PORT as COAP_PORT
+from gateway.deployment import with_binding, with_unprivileged_jobs
 from gateway.dns.plan import Served, names_plan
 from gateway.dns.server import NAME as DNS
 from gateway.dns.server import PORT as DNS_PORT
@@ -21,7 +22,6 @@ from gateway.http.server import HttpConfig, http_binding
 from gateway.http.supervisor_client import NetworkInfo
 from gateway.ingest.coap import NAME as COAP_INGEST
 from gateway.ingest.coap import RESOURCE, coap_ingest_plan
-from gateway.mapreduce.compute.scratch import scratch_binding
 from kv.redis.binding import PORT as REDIS_PORT
 from kv.redis.binding import Listener, redis_port
 from topologies.faults.timeline import timeline
@@ -30,7 +30,7 @@ from topologies.planning.gateways import sources_of
 from topologies.planning.plan import build_plan
 from topologies.spec.model import Spec
 from underlay.errors import InputError, unknown
-from underlay.plan import DOMAIN, BindingPlan, DevicePlan, Plan, merge_plans
+from underlay.plan import DOMAIN, DevicePlan, Plan, merge_plans
 
 if TYPE_CHECKING:
     from underlay.emulation.run.forwarding import PortForward, PortRequest, Transport
@@ -75,7 +75,7 @@ def live_plan(experiment: Experiment, token: str = "", file: str = "") -> Plan:
 
     topology, spec = experiment.topology, experiment.spec
     plan = build_plan(msgspec.structs.replace(experiment, unending=True))
-    plan = _with_binding(plan, scratch_binding(allow_root=False))  # Jobs arrive over HTTP.
+    plan = msgspec.structs.replace(plan, devices=with_unprivileged_jobs(plan.devices))
     added: dict[str, list[DevicePlan]] = {device: [] for device in topology.roles}
     roles = {name: str(role) for name, role in topology.roles.items()}
     sources = sources_of(spec, live=True)
@@ -160,18 +160,8 @@ def with_redis_listeners(plan: Plan, ways: list[PortForward], token: str = "") -
     """Add the external Redis listeners, which advertise the local ports and ask guests for the token."""
     advertised = {way.device: ("127.0.0.1", way.local_port) for way in ways if way.name.startswith("redis-")}
     external = Listener(port=REDIS_EXTERNAL_PORT, advertised=advertised, password=token.encode())
-    return _with_binding(plan, redis_port(tuple(advertised), (Listener(), external)))
-
-
-def _with_binding(plan: Plan, new: BindingPlan) -> Plan:
-    """Replace the binding of the same name on every device that has one."""
-    devices = {
-        name: msgspec.structs.replace(
-            device, bindings=tuple(new if each.name == new.name else each for each in device.bindings)
-        )
-        for name, device in plan.devices.items()
-    }
-    return msgspec.structs.replace(plan, devices=devices)
+    binding = redis_port(tuple(advertised), (Listener(), external))
+    return msgspec.structs.replace(plan, devices=with_binding(plan.devices, binding))
 
 
 def describe_endpoints(experiment: Experiment, ways: list[PortForward]) -> list[Endpoint]:

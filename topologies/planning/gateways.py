@@ -9,7 +9,8 @@ import msgspec
 from gateway.delivery.routing.config import Routing
 from gateway.delivery.routing.routes import STORE
 from gateway.delivery.routing.targets import Destination, Topic, UpstreamGateway
-from gateway.formats.source import READY_MADE, Source
+from gateway.deployment import live_sources
+from gateway.formats.source import Source
 from gateway.retention.sweeper import Retention
 from topologies.network.topology import Roles
 from topologies.spec.model import Spec
@@ -67,8 +68,8 @@ def forwards_to(routing: Routing) -> tuple[str, ...]:
 
 def sources_of(spec: Spec, *, live: bool) -> tuple[Source, ...]:
     """The spec's sources. A live network adds the ready-made ones, unless they would cause a loop."""
-    ready_made = [source for source in READY_MADE if live and not _reads_own_output(spec, source)]
-    return (*spec.gateway.source, *ready_made)
+    own = tuple(spec.gateway.source)
+    return live_sources(own, (spec.gateway, *spec.gateways.values())) if live else own
 
 
 def _reads_own_output(spec: Spec, source: Source) -> bool:

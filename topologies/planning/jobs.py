@@ -9,9 +9,9 @@ from pathlib import Path
 
 import msgspec
 
+from gateway.deployment import with_job_stubs
 from gateway.mapreduce.engine.coordinator import CoordinatorConfig
 from gateway.mapreduce.engine.deployment import Connect, jobs_plan
-from gateway.mapreduce.engine.rpc import stubs_plan
 from gateway.mapreduce.engine.worker import WorkerConfig
 from gateway.mapreduce.in_network import NAME as COMBINE
 from gateway.mapreduce.in_network import PORT as COMBINE_PORT
@@ -24,7 +24,7 @@ from topologies.spec.graph import hops_from
 from topologies.spec.model import JobSettings, Spec
 from underlay.errors import InputError
 from underlay.network import Network
-from underlay.plan import DevicePlan, NodePlan, merge_plans
+from underlay.plan import DevicePlan, NodePlan
 from underlay.routes import Router
 
 REPORT_BEFORE_END_S = 1.0
@@ -63,9 +63,7 @@ def engine_plan(
         config=CoordinatorConfig((), scheduled=scheduled),
         worker=WorkerConfig("", idle_until_s=idle_until_s),
     )
-    for gateway, stub in stubs_plan(topology.sink, gateways).items():
-        plans[gateway] = merge_plans(plans.get(gateway), stub)
-    return plans
+    return with_job_stubs(plans, topology.sink, gateways)
 
 
 def load_jobs(spec: Spec, folder: Path) -> tuple[tuple[float, JobSource], ...]:

@@ -1,0 +1,42 @@
+"""Planning steps that `birdhouse up` and `birdhouse serve` share."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+
+import msgspec
+
+from gateway.delivery.routing.config import Routing
+from gateway.formats.source import READY_MADE, Source
+from gateway.mapreduce.compute.scratch import scratch_binding
+from gateway.mapreduce.engine.rpc import stubs_plan
+from underlay.plan import BindingPlan, DevicePlan, merge_plans
+
+
+def live_sources(own: Sequence[Source], routings: Collection[Routing]) -> tuple[Source, ...]:
+    """The user's sources, then the ready-made ones that would not read what a gateway publishes."""
+    safe = [each for each in READY_MADE if not any(routing.publishes_to(each.filter) for routing in routings)]
+    return (*own, *safe)
+
+
+def with_job_stubs(
+    devices: Mapping[str, DevicePlan], coordinator: str, gateways: Sequence[str]
+) -> dict[str, DevicePlan]:
+    """Let the HTTP API of every gateway reach the job coordinator."""
+    stubs = stubs_plan(coordinator, gateways)
+    return {**devices, **{name: merge_plans(devices.get(name), stub) for name, stub in stubs.items()}}
+
+
+def with_unprivileged_jobs(devices: Mapping[str, DevicePlan]) -> dict[str, DevicePlan]:
+    """Never run jobs as root, because they arrive over HTTP."""
+    return with_binding(devices, scratch_binding(allow_root=False))
+
+
+def with_binding(devices: Mapping[str, DevicePlan], new: BindingPlan) -> dict[str, DevicePlan]:
+    """Replace the binding of the same name on every device that has one."""
+    return {
+        name: msgspec.structs.replace(
+            device, bindings=tuple(new if each.name == new.name else each for each in device.bindings)
+        )
+        for name, device in devices.items()
+    }
