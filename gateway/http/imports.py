@@ -1,0 +1,33 @@
+"""The endpoint of `birdhouse import`."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+from fastapi import FastAPI, Request, Response
+
+from gateway.http.body_reader import BodyReader
+from gateway.http.errors import Problem, json_response
+from gateway.http.ingest import BODY_BYTES_MAX
+from gateway.http.node_client import NodeClient
+from gateway.imported import READINGS_MAX, Imported, storage_problem
+
+_decoder = msgspec.msgpack.Decoder(Annotated[tuple[Imported, ...], msgspec.Meta(max_length=READINGS_MAX)])
+
+
+def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
+    """Register the endpoint."""
+
+    @app.post("/api/v1/imports")
+    async def import_readings(request: Request) -> Response:
+        """Write readings directly to the store. Returns 200 once all are stored; safe to repeat."""
+        async with bodies.read(request, BODY_BYTES_MAX) as body:
+            try:
+                readings = _decoder.decode(body)
+            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+                raise Problem(400, f"not a batch of readings: {error}") from error
+            for n, reading in enumerate(readings):
+                if problem := storage_problem(reading.observation):
+                    raise Problem(422, f"{problem}; nothing was stored", where=f"[{n}]")
+            return json_response(await node.store(readings))
