@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import asyncio
 import struct
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
+from functools import partial
 from random import Random, SystemRandom
 from typing import cast
 
@@ -24,10 +25,12 @@ from kv.machine import keys_of, malformed
 from kv.messages import CLIENT_MESSAGES, Status
 from kv.operations import Command, Outcome
 from kv.transactions import Transaction, split
-from underlay.errors import BirdhouseError
-from underlay.hosting.streams import Hello
+from underlay.errors import BirdhouseError, InputError
+from underlay.hosting.mutual_tls import MutualTls
+from underlay.hosting.streams import Hello, framed
 from underlay.messages import MalformedMessage, Message, Protocol
 from underlay.node import Address, Timer
+from underlay.security.tls import Identity
 
 __all__ = ["OutcomeUnknown", "Page", "Store", "StoreFailed", "value_of"]
 
@@ -57,14 +60,31 @@ class Page(msgspec.Struct, frozen=True):
 
 
 class Store:
-    """A connection to the store, for use in `async with`. At most `lanes` writes run concurrently."""
+    """A connection to the store, for use in `async with`. At most `lanes` writes run concurrently.
+
+    With an `identity` it uses mutual TLS. `hosts` then gives the name in each device's certificate, if that
+    is not the device's own. A command raises InputError if it fails because TLS lets it reach no replica.
+    """
 
     def __init__(
-        self, directory: Directory, locate: Locate, patience: RetryPolicy | None = None, *, lanes: int = LANES
+        self,
+        directory: Directory,
+        locate: Locate,
+        patience: RetryPolicy | None = None,
+        *,
+        lanes: int = LANES,
+        identity: Identity | None = None,
+        hosts: Mapping[str, str] | None = None,
     ) -> None:
         self.directory = directory
         self._client: Client[_LoopContext] = Client(directory, patience, lanes=lanes)
-        self._context = _LoopContext(self._client, locate)
+        tls = MutualTls(identity, hosts or {}) if identity else None
+        self._context = _LoopContext(self._client, locate, tls)
+
+    @property
+    def refusals(self) -> Mapping[Address, str]:
+        """Why TLS failed, for each replica that has not answered since."""
+        return self._context.refusals
 
     async def __aenter__(self) -> Store:
         return self
@@ -91,7 +111,10 @@ class Store:
         self._client.call(
             self._context, command, done, deadline_s=deadline_s, stale=stale, group=group, to=to
         )
-        return await future
+        reply = await future
+        if self.refusals and not self._context.answered:
+            raise InputError(next(iter(self.refusals.values())))
+        return reply
 
     async def get(self, key: bytes, *, stale: bool = False) -> bytes | None:
         """Return the value, or None if the key does not exist."""
@@ -203,7 +226,10 @@ def _int(value: object) -> int:
 class _LoopContext:
     """Implements `Surroundings` on the running event loop."""
 
-    def __init__(self, client: Client[_LoopContext], locate: Locate) -> None:
+    def __init__(self, client: Client[_LoopContext], locate: Locate, tls: MutualTls | None) -> None:
+        self.refusals: dict[Address, str] = {}
+        self.answered = False
+        self._tls = tls
         self.rng = Random(SystemRandom().getrandbits(64))
         self._client = client
         self._locate = locate
@@ -235,7 +261,16 @@ class _LoopContext:
         if handle is not None:
             handle.cancel()
 
+    def secured(self, connection: _Connection) -> asyncio.Protocol:
+        """Add TLS to a connection, if the store uses it."""
+        if self._tls is None:
+            return connection
+        peer = connection.peer
+        return self._tls.outgoing(connection, peer, partial(self.refusals.__setitem__, peer))
+
     def received(self, peer: Address, frame: bytes) -> None:
+        self.answered = True
+        self.refusals.pop(peer, None)
         self._client.on_message(self, peer, _PROTOCOL.decode(frame))
 
     def ended(self, connection: _Connection) -> None:
@@ -265,15 +300,14 @@ class _Connection(asyncio.Protocol):
         self._context = context
         self._transport: asyncio.Transport | None = None
         self._opening: asyncio.Task[None] | None = None
-        hello = msgspec.msgpack.encode(Hello(""))
-        self._waiting = bytearray(_LENGTH.pack(len(hello)) + hello)
+        self._waiting = bytearray(framed(msgspec.msgpack.encode(Hello(""))))
         self._received = bytearray()
 
     def open(self, where: tuple[str, int] | None) -> None:
         self._opening = asyncio.get_running_loop().create_task(self._open(where))
 
     def send(self, data: bytes) -> None:
-        frame = _LENGTH.pack(len(data)) + data
+        frame = framed(data)
         if self._transport is None:
             self._waiting += frame
         elif not self._transport.is_closing():
@@ -313,6 +347,6 @@ class _Connection(asyncio.Protocol):
         try:
             if where is None:
                 raise OSError(f"the address of {self.peer} is unknown")
-            await asyncio.get_running_loop().create_connection(lambda: self, *where)
+            await asyncio.get_running_loop().create_connection(lambda: self._context.secured(self), *where)
         except OSError:
             self._context.ended(self)

@@ -31,6 +31,8 @@ from underlay.device_usage import DeviceUsage, written_bytes
 from underlay.hosting.disks.opening import NodeStore, open_disk
 from underlay.hosting.disks.wear import Wear
 from underlay.hosting.incarnation import Incarnation
+from underlay.hosting.mutual_tls import MutualTls
+from underlay.hosting.notices import NoticeLimit
 from underlay.hosting.recording import Recorder
 from underlay.hosting.streams import Streams
 from underlay.hosting.timers import Timers
@@ -73,6 +75,10 @@ class DeviceLoop:
         self.failure: asyncio.Future[None] = loop.create_future()
         """Holds the exception of a handler; never completes otherwise."""
         self.timers = Timers(loop)
+        self.tls = MutualTls(incarnation.identity, incarnation.hosts) if incarnation.identity else None
+        self.on_notice: Callable[[str], None] | None = None
+        """Passes a message for the operator to the supervisor."""
+        self._notices = NoticeLimit()
         large = {node.name: node.large_store for node in incarnation.plan.nodes}
         self.disk = open_disk(incarnation.store, large=any(large.values()), nodes=tuple(large))
         endurance_bytes = incarnation.endurance_bytes
@@ -131,6 +137,11 @@ class DeviceLoop:
         """End the device with a fatal error, such as a bug or a full disk."""
         if not self.failure.done():
             self.failure.set_exception(error)
+
+    def notify(self, text: str) -> None:
+        """Tell the operator of a problem, unless it was reported recently."""
+        if self.on_notice is not None and self._notices.admits(text, monotonic()):
+            self.on_notice(text)
 
     # ----------------------------------------------------------------------------------------------- the turn
 
@@ -306,7 +317,8 @@ class DeviceLoop:
     def locate(self, peer: Address) -> tuple[str, int] | None:
         """Return the IP address and port of a node, or None if it is unknown."""
         device, _, node = peer.partition("/")
-        ip, port = self.incarnation.addresses.get(device), self.incarnation.ports.get(node)
+        ports = self.incarnation.ports
+        ip, port = self.incarnation.addresses.get(device), ports.get(peer, ports.get(node))
         return (ip, port) if ip is not None and port is not None else None
 
     def address_at(self, ip: str, port: int) -> Address | None:

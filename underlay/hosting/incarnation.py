@@ -10,6 +10,7 @@ import msgspec
 from underlay.clock import DeviceClock
 from underlay.message_log import Describe
 from underlay.plan import DevicePlan
+from underlay.security.tls import Identity
 
 
 class Incarnation(msgspec.Struct, frozen=True):
@@ -23,7 +24,7 @@ class Incarnation(msgspec.Struct, frozen=True):
     addresses: Mapping[str, str]
     """IPv4 address of every device."""
     ports: Mapping[str, int]
-    """Port by node name."""
+    """Port by node name. An entry for `device/name` takes precedence."""
     hops: Mapping[str, int]
     """Hop count to every reachable device."""
     clock: DeviceClock
@@ -44,3 +45,7 @@ class Incarnation(msgspec.Struct, frozen=True):
     """That of the device's `Drive`."""
     messages: tuple[Path, Describe] | None = None
     """Where and how to record messages. None: they are not recorded."""
+    identity: Identity | None = None
+    """None: node traffic is plain TCP and UDP."""
+    hosts: Mapping[str, str] = {}
+    """With an identity, the name in the certificate of each device that is a member."""

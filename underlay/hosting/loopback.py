@@ -1,7 +1,8 @@
 """Runs devices as ordinary processes, without root, namespaces or emulated links.
 
-Each device has its own address in 127.0.0.0/8, so nodes keep their ports. This mode is for services, which
-are not replayed: clocks show Unix time, and each incarnation has a new random seed.
+Each device has its own address in 127.0.0.0/8, so nodes keep their ports. With TLS, certificates identify the
+devices, which may then have any address. This mode is for services, which are not replayed: clocks show Unix
+time, and each incarnation has a new random seed.
 """
 
 from __future__ import annotations
@@ -15,7 +16,6 @@ from ipaddress import IPv4Address
 from math import inf
 from pathlib import Path
 from random import SystemRandom
-from socket import socket
 from time import monotonic, time
 
 import msgspec
@@ -24,11 +24,13 @@ from underlay.clock import DeviceClock
 from underlay.errors import RunFailed, unknown
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.logs import last_lines
+from underlay.hosting.notices import NoticeLimit
 from underlay.hosting.preload import preload
 from underlay.hosting.process import (
     DiskState,
     Failed,
     Go,
+    Notice,
     Ready,
     Stop,
     fork_device,
@@ -38,6 +40,7 @@ from underlay.hosting.process import (
 from underlay.kernel.processes import wait_for_exit
 from underlay.kernel.sockets import require_loopback
 from underlay.plan import DevicePlan
+from underlay.security.tls import Identity
 from underlay.support.files import replacing
 
 READY_TIMEOUT_S = 30.0
@@ -55,7 +58,11 @@ class Site(msgspec.Struct, frozen=True):
     trace_bytes_max: int | None = None
     """Size at which a device's trace is rotated. None disables traces."""
     ports: Mapping[str, int] = {}
-    """Ports of nodes that may be added later."""
+    """Ports of nodes that run on other machines or may be added later, by name or as `device/name`."""
+    identity: Identity | None = None
+    """With it, all node traffic uses mutual TLS, and devices may share an address or be remote."""
+    hosts: Mapping[str, str] = {}
+    """The name in the certificate of each member's device. By default, every device has its own name."""
 
     def store(self, device: str) -> Path:
         """Return the path of the device's store."""
@@ -90,6 +97,8 @@ class Site(msgspec.Struct, frozen=True):
             trace_bytes_max=self.trace_bytes_max,
             log=self.log(device),
             on_loopback=True,
+            identity=self.identity,
+            hosts=self.hosts or {name: name for name in self.addresses},
         )
 
 
@@ -122,6 +131,7 @@ class LocalDevices:
         self.site = site
         self._running: dict[str, _Process] = {}
         self._warm = False
+        self._notices = NoticeLimit()
 
     def __enter__(self) -> LocalDevices:
         return self
@@ -187,9 +197,15 @@ class LocalDevices:
         for fd in _readable(by_fd, monotonic() + wait_s):
             device = by_fd[fd]
             process = self._running.pop(device)
-            lines = (*last_lines(self.site.log(device)), *_reported_error(process.channel))
+            process.read_reports()
+            lines = (*last_lines(self.site.log(device)), *process.errors)
             found.append(Ended(device, process.collect(), tuple(dict.fromkeys(lines))))
         return found
+
+    def notices(self) -> list[str]:
+        """New messages for the operator, such as why a peer was refused. Repetitions are left out."""
+        texts = [text for process in self._running.values() for text in process.read_reports()]
+        return [text for text in texts if self._notices.admits(text, monotonic())]
 
     def _await_ready(self, device: str, deadline_s: float) -> None:
         process = self._running[device]
@@ -213,6 +229,18 @@ class _Process:
         os.close(held)
         self.zero_s = monotonic() - (time() - incarnation.clock.read(0.0))
         """The monotonic time of the device's t = 0. Using its ready time would skew the clocks."""
+        self.errors: list[str] = []
+
+    def read_reports(self) -> list[str]:
+        """Return the notices that have arrived, and keep a fatal error in `errors`."""
+        notices = []
+        with suppress(BlockingIOError):
+            while (message := receive_message(self.channel)) is not None:
+                if isinstance(message, Notice):
+                    notices.append(message.text)
+                elif isinstance(message, Failed):
+                    self.errors.append(message.problem)
+        return notices
 
     def collect(self) -> int:
         """Wait for the exit, and return the status or the negated signal number."""
@@ -220,14 +248,6 @@ class _Process:
         os.close(self.exit_fd)
         self.channel.close()
         return status
-
-
-def _reported_error(channel: socket) -> tuple[str, ...]:
-    """Return the error that an exited process has reported, if any."""
-    while (message := receive_message(channel)) is not None:
-        if isinstance(message, Failed):
-            return (message.problem,)
-    return ()
 
 
 def _readable(fds: Iterable[int], deadline_s: float) -> list[int]:

@@ -9,6 +9,7 @@ from underlay.hosting.datagrams import Datagrams
 from underlay.hosting.device_loop import DeviceLoop
 from underlay.hosting.network_switch import NetworkSwitch
 from underlay.hosting.streams import Hello, Streams
+from underlay.hosting.tls_datagrams import TlsDatagrams
 from underlay.hosting.work import Workers
 from underlay.kernel.dilation import unix_s
 from underlay.messages import MalformedMessage, Message
@@ -50,7 +51,20 @@ class NodeContext:
             on_down=lambda peer: device_loop.call(plan.name, self.node.on_peer_down, self, peer),
             on_malformed=lambda sender, reason: device_loop.trace(Malformed(sender, reason), plan.name),
             busy=device_loop.busy,
+            tls=device_loop.tls,
+            on_refused=device_loop.notify,
+            on_datagram=self._datagram_from,
         )
+        self._tls_datagrams: TlsDatagrams | None = None
+        if device_loop.tls is not None:
+            self._tls_datagrams = TlsDatagrams(
+                device_loop.loop,
+                incarnation.addresses[incarnation.device],
+                self._streams.hello,
+                locate=device_loop.locate,
+                tls=device_loop.tls,
+                on_refused=device_loop.notify,
+            )
         self._workers = Workers(device_loop.loop, lambda message: self.deliver("@run", message))
         device_loop.listeners.append(self._streams.resume_callers)
         device_loop.call(plan.name, self.node.on_start, self)  # Queued before any message.
@@ -131,9 +145,10 @@ class NodeContext:
     async def open(self) -> None:
         """Bind what the node's protocol needs."""
         transports = {message.transport for message in self.node.protocol.types}
-        if "datagram" in transports:
+        secure = self._tls_datagrams is not None
+        if "datagram" in transports and not secure:
             self._socket()
-        if "stream" in transports:
+        if "stream" in transports or ("datagram" in transports and secure):
             await self._streams.listen(self.plan.port)
 
     async def close(self) -> None:
@@ -142,6 +157,8 @@ class NodeContext:
         await self._streams.close()
         if self._datagrams is not None:
             self._datagrams.close()
+        if self._tls_datagrams is not None:
+            self._tls_datagrams.close()
 
     def deliver(self, sender: Address, message: Message) -> None:
         """Queue a message for the node."""
@@ -161,6 +178,8 @@ class NodeContext:
         if message.transport == "stream":
             self._streams.send(peer, data)
             device_loop.flush_later(self._streams)
+        elif self._tls_datagrams is not None:
+            self._tls_datagrams.send(peer, data)
         elif (port := device_loop.incarnation.ports.get(name)) is not None:
             if device == "*":
                 copies, hops = self._socket().broadcast(port, data), 1
@@ -184,12 +203,15 @@ class NodeContext:
         return self._datagrams
 
     def _datagram(self, ip: str, port: int, data: memoryview) -> None:
-        if self._device_loop.busy(2):
-            self._device_loop.dropped += 1
-            return  # Drop it, as a full receive buffer would.
         sender = self._device_loop.address_at(ip, port)
         if sender is None:
             self._device_loop.trace(Malformed(f"{ip}:{port}", "unknown source address"), self.plan.name)
+        else:
+            self._datagram_from(sender, data)
+
+    def _datagram_from(self, sender: Address, data: memoryview) -> None:
+        if self._device_loop.busy(2):
+            self._device_loop.dropped += 1  # Drop it, as a full receive buffer would.
         else:
             self._arrived(sender, data)
 

@@ -7,6 +7,9 @@ or a TCP timeout reports the peer as down.
 A *caller* is an external client. It sends an empty address and gets a handle for the life of its connection.
 Callers are untrusted, so their number, their time to send a hello and their buffers are bounded.
 
+Without TLS, a hello must come from the IP address of the node that it names. With TLS, it must come with the
+certificate of that node's host, and callers need a certificate too.
+
 Source: tcp(7), RFC 5482 (TCP_USER_TIMEOUT), RFC 9293 §3.8.4 (keepalives).
 """
 
@@ -22,6 +25,7 @@ from typing import cast
 import msgspec
 
 from underlay.hosting import descriptors
+from underlay.hosting.mutual_tls import PEER_NAME, MutualTls, OnRefused
 from underlay.kernel.dilation import real_s
 from underlay.kernel.sockets import detect_dead_peer
 from underlay.messages import FRAME_BYTES_MAX
@@ -50,6 +54,8 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     address: Address
     """The node's address, or empty for a caller."""
     incarnation: int = 1
+    datagrams: bool = False
+    """Whether the connection carries the sender's datagrams (`tls_datagrams`) instead of a stream."""
 
 
 class Streams:
@@ -61,6 +67,9 @@ class Streams:
         on_down: called when the stream to a peer ends.
         on_malformed: called when a connection is reset for invalid data.
         busy: whether to stop reading from callers until `resume_callers`.
+        tls: secures all connections.
+        on_refused: called when either side refuses a TLS connection.
+        on_datagram: replaces `on_frame` for datagram messages.
     """
 
     def __init__(
@@ -74,12 +83,18 @@ class Streams:
         on_down: Callable[[Address], None],
         on_malformed: Callable[[str, str], None],
         busy: Callable[[], bool] = lambda: False,
+        tls: MutualTls | None = None,
+        on_refused: OnRefused = lambda _: None,
+        on_datagram: Callable[[Address, memoryview], None] | None = None,
     ) -> None:
         self.hello = hello
         self.busy = busy
         self.locate = locate
         self.on_frame = on_frame
         self.on_malformed = on_malformed
+        self.on_datagram = on_datagram or on_frame
+        self._tls = tls
+        self._on_refused = on_refused
         self._loop = loop
         self._ip = ip
         self._on_down = on_down
@@ -99,7 +114,7 @@ class Streams:
         """Accept connections on `port`."""
         listener = bound_socket(self._ip, port)
         listener.listen(128)
-        self._server = await self._loop.create_server(lambda: _Connection(self), sock=listener)
+        self._server = await self._loop.create_server(self._incoming, sock=listener)
 
     def send(self, peer: Address, data: bytes) -> None:
         """Queue a message for `flush`, connecting if needed. Messages to a closed caller are dropped."""
@@ -166,16 +181,17 @@ class Streams:
             self._callers += 1
             self._live[connection.become_caller(self._callers)] = connection
             return None
-        located = self.locate(hello.address)
-        if located is None or located[0] != ip:
-            return f"a hello from {ip} names {hello.address!r}, which is not at that address"
+        if problem := self._check_sender(connection, ip, hello.address):
+            return problem
         if hello.incarnation > self._incarnations.get(hello.address, 1):
             self._incarnations[hello.address] = hello.incarnation
             for older in [c for c in self._all if c.peer == hello.address]:
                 older.reset()
         del self._untrusted[connection]
         connection.peer = hello.address
-        self._live.setdefault(hello.address, connection)
+        connection.datagrams = hello.datagrams
+        if not hello.datagrams:
+            self._live.setdefault(hello.address, connection)
         return None
 
     def ended(self, connection: _Connection) -> None:
@@ -184,10 +200,26 @@ class Streams:
         self._untrusted.pop(connection, None)
         self._paused_callers.pop(connection, None)
         peer, connection.peer = connection.peer, None
-        if peer is not None:
+        if peer is not None and not connection.datagrams:
             if self._live.get(peer) is connection:
                 del self._live[peer]
             self._on_down(peer)
+
+    def _incoming(self) -> asyncio.Protocol:
+        connection = _Connection(self)
+        return connection if self._tls is None else self._tls.incoming(connection, self._on_refused)
+
+    def _check_sender(self, connection: _Connection, ip: str, claimed: Address) -> str | None:
+        """Return why the connection cannot come from the node `claimed`, or None if it can."""
+        if self._tls is None:
+            located = self.locate(claimed)
+            if located is None or located[0] != ip:
+                return f"a hello from {ip} names {claimed!r}, which is not at that address"
+        elif connection.certified_name != self._tls.host_of(claimed):
+            problem = f"{ip} has the certificate of {connection.certified_name!r} but acts as another host"
+            self._on_refused(problem)
+            return problem
+        return None
 
     def _end_if_silent(self, connection: _Connection) -> None:
         if connection in self._untrusted and connection.peer is None:
@@ -198,15 +230,10 @@ class Streams:
         if where is None:
             self.ended(connection)
             return
-        opened = bound_socket(self._ip, 0)
+        protocol = connection if self._tls is None else self._tls.outgoing(connection, peer, self._on_refused)
         try:
-            await self._loop.sock_connect(opened, where)
-            await self._loop.create_connection(lambda: connection, sock=opened)
-            if not isinstance(self._loop, asyncio.BaseEventLoop):
-                # uvloop's transport closes the descriptor. Detach it to prevent a double close.
-                opened.detach()
+            await connect(bound_socket(self._ip, 0), where, protocol)
         except (OSError, asyncio.CancelledError):
-            opened.close()
             self.ended(connection)
 
 
@@ -215,6 +242,7 @@ class _Connection(asyncio.Protocol):
 
     def __init__(self, streams: Streams, peer: Address | None = None) -> None:
         self.peer = peer
+        self.datagrams = False
         self._streams = streams
         self._transport: asyncio.Transport | None = None
         self._outgoing = peer is not None
@@ -231,6 +259,12 @@ class _Connection(asyncio.Protocol):
     def descriptor(self) -> int:
         assert self._transport is not None
         return int(self._transport.get_extra_info("socket").fileno())
+
+    @property
+    def certified_name(self) -> str:
+        """The name in the peer's certificate."""
+        assert self._transport is not None
+        return str(self._transport.get_extra_info(PEER_NAME))
 
     def send(self, data: bytes) -> bool:
         """Queue a frame; whether it is the first since the last `flush`."""
@@ -268,8 +302,7 @@ class _Connection(asyncio.Protocol):
         if self._failed:
             self.reset()
         elif self._outgoing:
-            hello = msgspec.msgpack.encode(self._streams.hello)
-            self._transport.write(_LENGTH.pack(len(hello)) + hello)
+            self._transport.write(framed(msgspec.msgpack.encode(self._streams.hello)))
             self.flush()
         else:
             self._streams.accepted(self)
@@ -331,7 +364,8 @@ class _Connection(asyncio.Protocol):
 
     def _take(self, frame: memoryview) -> None:
         if self.peer is not None:
-            self._streams.on_frame(self.peer, frame)
+            handle = self._streams.on_datagram if self.datagrams else self._streams.on_frame
+            handle(self.peer, frame)
             return
         try:
             hello = msgspec.msgpack.decode(frame, type=Hello)
@@ -352,7 +386,24 @@ class _Connection(asyncio.Protocol):
         return str(name[0]) if name else "?"
 
 
-def bound_socket(ip: str, port: int) -> socket.socket:
+def framed(data: bytes) -> bytes:
+    return _LENGTH.pack(len(data)) + data
+
+
+async def connect(tcp: socket.socket, where: tuple[str, int], protocol: asyncio.Protocol) -> None:
+    """Connect the socket and hand it to `protocol`. Close it if that fails."""
+    loop = asyncio.get_running_loop()
+    try:
+        await loop.sock_connect(tcp, where)
+        await loop.create_connection(lambda: protocol, sock=tcp)
+    except (OSError, asyncio.CancelledError):
+        tcp.close()
+        raise
+    if not isinstance(loop, asyncio.BaseEventLoop):
+        tcp.detach()  # uvloop's transport closes the descriptor. This prevents a double close.
+
+
+def bound_socket(ip: str, port: int, *, unacknowledged_ms: float | None = None) -> socket.socket:
     """Return a bound, non-blocking TCP socket. Accepted sockets inherit its options."""
     made = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
     made.setblocking(False)
@@ -362,7 +413,7 @@ def bound_socket(ip: str, port: int) -> socket.socket:
         made,
         idle_s=round(real_s(KEEPALIVE_IDLE_S)),
         pause_s=round(real_s(KEEPALIVE_PAUSE_S)),
-        unacknowledged_ms=round(real_s(USER_TIMEOUT_MS)),
+        unacknowledged_ms=round(real_s(unacknowledged_ms or USER_TIMEOUT_MS)),
     )
     made.bind((ip, port))
     return made

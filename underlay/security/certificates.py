@@ -1,0 +1,176 @@
+"""Creates a cluster's certificate authority, and issues and checks the certificates of its hosts.
+
+Import this module inside the function that needs it: `cryptography` is not installed on every platform.
+
+Source: RFC 5280 §4.2 (extensions).
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+from collections.abc import Iterable
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
+from pathlib import Path
+
+import msgspec
+from cryptography import x509
+from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from underlay.errors import InputError
+from underlay.security.tls import Identity
+from underlay.support.files import replacing
+
+HOST_DAYS = 3650
+AUTHORITY_DAYS = 3 * HOST_DAYS
+_BACKDATED = timedelta(days=1)
+"""A machine whose clock is behind must accept a new certificate."""
+_PEM = serialization.Encoding.PEM
+_COPY_AGAIN = "copy this host's files again from the administrator's folder"
+
+
+class Authority(msgspec.Struct, frozen=True):
+    """Paths of a certificate authority's PEM files."""
+
+    certificate: Path
+    key: Path
+
+    def create(self) -> None:
+        """Write a new key and a self-signed certificate."""
+        key = ec.generate_private_key(ec.SECP256R1())
+        # With a unique name, TLS reports another cluster's certificate as such, not as a bad signature.
+        name = _name(f"Birdhouse cluster {secrets.token_hex(8)}")
+        builder = _builder(name, key, AUTHORITY_DAYS, authority=True).issuer_name(name)
+        _write_key(self.key, key)
+        _write(self.certificate, builder.sign(key, hashes.SHA256()).public_bytes(_PEM))
+
+    def issue(
+        self, identity: Identity, name: str, addresses: Iterable[str] = (), *, days: float = HOST_DAYS
+    ) -> None:
+        """Write the three files of `identity`. Raises InputError if the authority's files are unusable.
+
+        Args:
+            name: the host's name, which peers check, or `tls.ADMIN`.
+            addresses: the IP addresses and DNS names under which clients reach the host.
+            days: time until the certificate expires.
+        """
+        issuer = _read_certificate(self.certificate)
+        signer = _read_key(self.key, issuer)
+        key = ec.generate_private_key(ec.SECP256R1())
+        purposes = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+        builder = (
+            _builder(_name(name), key, days, authority=False)
+            .issuer_name(issuer.subject)
+            .add_extension(x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key()), False)
+            .add_extension(x509.ExtendedKeyUsage(purposes), False)
+        )
+        if names := [_alternative_name(address) for address in dict.fromkeys(addresses)]:
+            builder = builder.add_extension(x509.SubjectAlternativeName(names), False)
+        _write(identity.ca, issuer.public_bytes(_PEM))
+        _write_key(identity.key, key)
+        _write(identity.certificate, builder.sign(signer, hashes.SHA256()).public_bytes(_PEM))
+
+
+def check(identity: Identity, name: str | None = None) -> None:
+    """Raises InputError unless peers would accept this identity now, and as `name` if that is given."""
+    ca, certificate = _read_certificate(identity.ca), _read_certificate(identity.certificate)
+    try:
+        certificate.verify_directly_issued_by(ca)
+    except (ValueError, TypeError, InvalidSignature):
+        problem = f"the certificate belongs to another cluster than {identity.ca}"
+        raise InputError(problem, file=identity.certificate, hint=_COPY_AGAIN) from None
+    _check_dates(ca, identity.ca)
+    _check_dates(certificate, identity.certificate)
+    _read_key(identity.key, certificate)
+    if name is not None and certificate.subject != _name(name):
+        holder = certificate.subject.rfc4514_string().removeprefix("CN=")
+        problem = f"the certificate belongs to {holder!r}, not to {name!r}"
+        raise InputError(problem, file=identity.certificate, hint=_COPY_AGAIN)
+
+
+def _check_dates(certificate: x509.Certificate, path: Path) -> None:
+    now, start, end = datetime.now(UTC), certificate.not_valid_before_utc, certificate.not_valid_after_utc
+    if now > end:
+        problem = f"the certificate expired on {end:%Y-%m-%d %H:%M} UTC"
+        raise InputError(problem, file=path, hint="renew it, or correct this machine's clock")
+    if now < start:
+        problem = f"the certificate is not valid before {start:%Y-%m-%d %H:%M} UTC"
+        raise InputError(problem, file=path, hint="correct this machine's clock")
+
+
+def _builder(
+    subject: x509.Name, key: ec.EllipticCurvePrivateKey, days: float, *, authority: bool
+) -> x509.CertificateBuilder:
+    now = datetime.now(UTC)
+    end = now + timedelta(days=days)
+    usage = x509.KeyUsage(
+        digital_signature=True,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        key_cert_sign=authority,
+        crl_sign=authority,
+        encipher_only=False,
+        decipher_only=False,
+    )
+    return (
+        x509.CertificateBuilder()
+        .subject_name(subject)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(min(now, end) - _BACKDATED)
+        .not_valid_after(end)
+        .add_extension(x509.BasicConstraints(authority, 0 if authority else None), critical=True)
+        .add_extension(usage, critical=True)
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+    )
+
+
+def _name(common_name: str) -> x509.Name:
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
+
+
+def _alternative_name(address: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ip_address(address))
+    except ValueError:
+        return x509.DNSName(address)
+
+
+def _read_certificate(path: Path) -> x509.Certificate:
+    try:
+        return x509.load_pem_x509_certificate(path.read_bytes())
+    except OSError as error:
+        raise InputError(f"cannot read the certificate: {error.strerror}", file=path) from None
+    except (ValueError, x509.InvalidVersion):
+        raise InputError("not a certificate in PEM format", file=path) from None
+
+
+def _read_key(path: Path, certificate: x509.Certificate) -> ec.EllipticCurvePrivateKey:
+    try:
+        key = serialization.load_pem_private_key(path.read_bytes(), password=None)
+    except OSError as error:
+        raise InputError(f"cannot read the key: {error.strerror}", file=path) from None
+    except (ValueError, TypeError, UnsupportedAlgorithm):
+        raise InputError("not an unencrypted private key in PEM format", file=path) from None
+    if not isinstance(key, ec.EllipticCurvePrivateKey) or key.public_key() != certificate.public_key():
+        raise InputError("the key does not match its certificate", file=path)
+    return key
+
+
+def _write_key(path: Path, key: ec.EllipticCurvePrivateKey) -> None:
+    _write(path, key.private_bytes(_PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()))
+
+
+def _write(path: Path, content: bytes) -> None:
+    """Write a file that is private from its creation on."""
+    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+    with replacing(path) as fresh:
+        fresh.unlink(missing_ok=True)
+        with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "wb") as file:
+            file.write(content)
