@@ -77,6 +77,7 @@ def serve(
     """Serve a store until Ctrl-C, with one process per host. The data stays in --dir."""
     from kv import service
 
+    _refuse_cluster(folder, f"use `birdhouse serve --dir {folder}`")
     with owned_by_caller(folder):
         service.serve(
             folder,
@@ -240,7 +241,10 @@ def replace(
     from kv import service
 
     with owned_by_caller(folder):
-        print(service.replace(folder, old, new, deadline_s=deadline_s))
+        if _is_cluster(folder):
+            print(_replace_in_cluster(folder, old, new, deadline_s))
+        else:
+            print(service.replace(folder, old, new, deadline_s=deadline_s))
 
 
 @app.command()
@@ -266,26 +270,40 @@ def backup(
 def restore(
     file: Annotated[Path, typer.Argument(metavar="FILE", help="A file from `birdhouse kv backup`.")],
     folder: Annotated[
-        Path, typer.Option("--dir", metavar="DIR", help="A new or empty folder.")
+        Path,
+        typer.Option("--dir", metavar="DIR", help="A new or empty folder, or that of `birdhouse serve`."),
     ] = DEFAULT_FOLDER,
     kind: Annotated[KindName | None, typer.Option(help="Kind of the new store.")] = None,
     hosts: Annotated[int | None, typer.Option(metavar="N", min=1, help="Number of hosts.")] = None,
     groups: Annotated[int | None, typer.Option(metavar="N", min=1, help="Groups in a sharded store.")] = None,
     replicas: Annotated[int | None, typer.Option(metavar="N", min=1, help="Replicas per group.")] = None,
     check: Annotated[bool, typer.Option("--check", help="Only verify the file.")] = False,
+    merge: Annotated[
+        bool, typer.Option("--merge", help="Add to the keys that `birdhouse serve` already has.")
+    ] = False,
 ) -> None:
-    """Create a store from a backup, by default of the same kind and size as the original."""
+    """Create a store from a backup, by default of the same kind and size as the original.
+
+    With a folder of `birdhouse serve` or `birdhouse cluster init`, write the keys to that running store.
+    """
     from kv import service
 
     if check:
         print(f"{file} is intact: {_contents(service.verify_backup(file))}")
         return
+    if _is_cluster(folder):
+        if kind or hosts or groups or replicas:
+            hint = "omit --kind, --hosts, --groups and --replicas"
+            raise InputError("cluster.toml sets the size of this store", file=folder, hint=hint)
+        _print_restored(service.restore_online(file, _where(folder, None), merge=merge))
+        return
+    if merge:
+        raise InputError("needs the folder of a running `birdhouse serve`", key="--merge", hint="set --dir")
     with owned_by_caller(folder):
         restored = service.restore(
             file, folder, kind=kind.value if kind else None, hosts=hosts, groups=groups, replicas=replicas
         )
-    expired = f"; {restored.expired:,} of them had expired and are left out" * bool(restored.expired)
-    print(f"restored {_contents(restored)}{expired}")
+    _print_restored(restored)
     log(f"birdhouse kv serve --dir {folder} starts the store")
 
 
@@ -309,6 +327,7 @@ def refound(
         print("\n".join(plan.describe()), flush=True)
         return yes
 
+    _refuse_cluster(folder, "restore a backup into a new cluster")
     with owned_by_caller(folder):
         service.refound(folder, group, source=source, confirm=confirm)
     if not yes:
@@ -317,14 +336,45 @@ def refound(
     log(f"{group} is rebuilt; birdhouse kv serve --dir {folder} starts the store")
 
 
+def _print_restored(restored: Backup) -> None:
+    expired = f"; {restored.expired:,} of them had expired and are left out" if restored.expired else ""
+    print(f"restored {_contents(restored)}{expired}")
+
+
 def _contents(backup: Backup) -> str:
     from kv.service.diagnosis import utc
 
     return f"{counted(backup.keys, 'key')} as of {utc(backup.header.unix_s)}, {backup.size_bytes:,} bytes"
 
 
+def _is_cluster(folder: Path) -> bool:
+    """Whether the folder belongs to `birdhouse serve`."""
+    return os.path.exists(folder / "cluster.toml") and not os.path.exists(folder / "service.json")
+
+
+def _refuse_cluster(folder: Path, hint: str) -> None:
+    if _is_cluster(folder):
+        raise InputError("this command needs a folder of `birdhouse kv serve`", file=folder, hint=hint)
+
+
+def _replace_in_cluster(folder: Path, old: str, new: str | None, deadline_s: float) -> str:
+    from gateway.service.cluster import load
+    from gateway.service.cluster_replacement import replace_local
+
+    if not load(folder).local:
+        _refuse_cluster(folder, f"use `birdhouse cluster replace {old} --dir {folder}`")
+    if new not in (None, old):
+        raise InputError("a host of `birdhouse serve` keeps its name", hint=f"omit {new}")
+    replace_local(folder, old, deadline_s)
+    return old
+
+
 def _where(folder: Path, at: list[str] | None) -> Where:
     """The folder, or the addresses of `--at`: each is `store1=10.0.0.7` or a resolvable name."""
+    if not at and _is_cluster(folder):
+        from gateway.service.cluster_folder import store_of
+
+        return store_of(folder)
     if not at:
         return folder
     hosts = {}

@@ -13,7 +13,7 @@ from rich.text import Text
 
 from birdhouse.cli.tables import console, fitted, print_json
 from kv.service import GroupStatus, ReplicaStatus, StoreStatus, Where, status
-from kv.service.diagnosis import disk_reports, outages
+from kv.service.diagnosis import disk_reports, outages, refusals
 from kv.slots import SLOTS
 from underlay.wording import abridged_list
 
@@ -54,7 +54,7 @@ def watch_lines(where: Where, every_s: float) -> None:
 
 
 def picture(now: StoreStatus) -> RenderableType:
-    notes = [Text(note) for note in (*disk_reports(now.replicas), *outages(now))]
+    notes = [Text(note) for note in (*refusals(now.replicas), *disk_reports(now.replicas), *outages(now))]
     return Group(_groups(now), _replicas(now), *notes)
 
 

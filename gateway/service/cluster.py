@@ -26,6 +26,7 @@ from kv.tiers import CONTROLLER, Tier, tier
 from underlay.errors import InputError, unknown
 from underlay.support.text import decode
 
+TOKENS, CA = "tokens", "ca.pem"
 FILE = "cluster.toml"
 DEFAULT_FOLDER = Path("birdhouse-data")
 LOOPBACK = "127.0.0.1"

@@ -9,26 +9,38 @@ import fcntl
 import os
 import secrets
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
 import msgspec
 
-from gateway.service.cluster import FILE, LOCAL_CERTIFICATE, LOOPBACK, Cluster, Ports, load, parse, read_text
+from gateway.service.cluster import (
+    CA,
+    FILE,
+    LOCAL_CERTIFICATE,
+    LOOPBACK,
+    TOKENS,
+    Cluster,
+    Ports,
+    load,
+    parse,
+    read_text,
+)
 from gateway.service.cluster_stamp import STAMP, check_stamp, write_stamp
 from gateway.service.cluster_text import render, with_value
 from kv.service.connection import SecureStore
 from kv.service.hosting import hosted
-from kv.service.service import claim, is_served
+from kv.service.service import claim, exists, is_served
 from underlay.errors import InputError, unknown
+from underlay.hosting.disks.opening import lose
 from underlay.plan import NodePlan
 from underlay.security.credentials import Credentials
 from underlay.security.tls import Identity
 from underlay.support.files import replacing, sync_path
 
-DATA, TOKENS, CA, CA_KEY = "data", "tokens", "ca.pem", "ca.key"
+DATA, CA_KEY = "data", "ca.key"
 DISCARD = "discard"
 """This file in a host's data asks the supervisor to restart the host with an empty store."""
 
@@ -85,6 +97,7 @@ class Machine(msgspec.Struct, frozen=True):
         shutil.rmtree(folder / "discarded", ignore_errors=True)
         with suppress(FileNotFoundError):
             (folder / "store").rename(folder / "discarded")
+        lose(folder / "store")  # what an interrupted repair left beside it
         sync_path(folder)
         shutil.rmtree(folder / "discarded", ignore_errors=True)
         (folder / DISCARD).unlink(missing_ok=True)
@@ -122,12 +135,20 @@ def store_of(folder: Path) -> SecureStore:
     )
 
 
-def ensure_local(folder: Path, **ports: int | None) -> None:
-    """Create a local service, or save the ports that are not None in an existing one. Raises InputError."""
+def ensure_local(
+    folder: Path, check: Callable[[Cluster], None] = lambda _: None, **ports: int | None
+) -> None:
+    """Create a local service, or save the ports that are not None in an existing one. Raises InputError.
+
+    `check` can refuse the resulting cluster before anything is written.
+    """
     given = {name: port for name, port in ports.items() if port is not None}
     if os.path.exists(folder / FILE):
-        _update_local(folder, given)
+        _update_local(folder, given, check)
         return
+    if os.access(folder, os.X_OK) and exists(folder):
+        hint = "serve a new folder, and move the data with `birdhouse kv backup` and `restore`"
+        raise InputError("holds a store of `birdhouse kv serve`", file=folder, hint=hint)
     tables = {
         "id": new_id(),
         "local": True,
@@ -135,6 +156,7 @@ def ensure_local(folder: Path, **ports: int | None) -> None:
         "hosts": {f"store{n}": {"address": f"127.0.1.{n}", "gateway": n == 1} for n in (1, 2, 3)},
     }
     text = _with_ports(render(tables), {"http": Ports().http, **given})
+    check(parse(text))
     with creating(folder, text):
         issue_local(folder)
 
@@ -239,14 +261,17 @@ def _own_hosts(folder: Path, cluster: Cluster, host: str) -> tuple[str, ...]:
     return (host,)
 
 
-def _update_local(folder: Path, ports: dict[str, int]) -> None:
+def _update_local(folder: Path, ports: dict[str, int], check: Callable[[Cluster], None]) -> None:
     with changing(folder):
         cluster = load(folder)
         check_stamp(folder / DATA, cluster, _own_hosts(folder, cluster, ""))
-        if changed := {name: port for name, port in ports.items() if getattr(cluster.ports, name) != port}:
-            if is_served(folder / DATA):
-                raise InputError("is already served", file=folder, hint="stop it before changing its ports")
-            save_text(folder, _with_ports(read_text(folder), changed))
+        if is_served(folder / DATA):
+            raise InputError("is already served", file=folder, hint="stop that service, or use another --dir")
+        changed = {name: port for name, port in ports.items() if getattr(cluster.ports, name) != port}
+        text = _with_ports(read_text(folder), changed) if changed else read_text(folder)
+        check(parse(text))
+        if changed:
+            save_text(folder, text)
         try:
             check_identity(identity_in(folder), LOCAL_CERTIFICATE)
         except InputError:

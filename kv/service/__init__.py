@@ -12,11 +12,12 @@ Each command of `birdhouse kv` is one function here.
 
 from kv.client.tcp_client import OutcomeUnknown, StoreFailed
 from kv.service.changes import join, leave, move, replace
-from kv.service.connection import Where
+from kv.service.connection import SecureStore, Where
 from kv.service.data import delete, get, put, range_, scan
 from kv.service.recovery.backup import backup
 from kv.service.recovery.backup_file import Backup
 from kv.service.recovery.backup_file import verify as verify_backup
+from kv.service.recovery.online_restore import restore_online
 from kv.service.recovery.refound import Refounding, refound
 from kv.service.recovery.restore import restore
 from kv.service.serving import serve
@@ -28,6 +29,7 @@ __all__ = [
     "OutcomeUnknown",
     "Refounding",
     "ReplicaStatus",
+    "SecureStore",
     "StoreFailed",
     "StoreStatus",
     "Where",
@@ -42,6 +44,7 @@ __all__ = [
     "refound",
     "replace",
     "restore",
+    "restore_online",
     "scan",
     "serve",
     "status",

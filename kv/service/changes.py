@@ -17,7 +17,7 @@ from kv.client.client import Reply
 from kv.client.tcp_client import StoreFailed, value_of
 from kv.messages import group_of
 from kv.operations import Command
-from kv.service.connection import Connection, Where, use
+from kv.service.connection import Connection, SecureStore, Where, use
 from kv.service.service import HOSTS_MAX, change_lock, host_named, load, number_of, save
 from kv.service.status import StoreStatus, fetch_status
 from kv.sharding.config import Configuration, read_ranges
@@ -50,6 +50,11 @@ def join(where: Where, group: str, hosts: Sequence[str], *, deadline_s: float = 
     replicas = [address(host, group).encode() for host in hosts]
     if isinstance(where, Path):
         _edit(where, lambda tier: _with_group(tier, group, hosts))
+    elif isinstance(where, SecureStore):
+        placed = sorted(map(device_of, where.tier.groups.get(group, ())))
+        if placed != sorted(hosts):
+            hint = "to resize a cluster, restore its backup into a new one"
+            raise InputError(f"the cluster has no group {group} on {', '.join(hosts)}", hint=hint)
 
     async def call(client: Connection) -> int:
         until_s = monotonic() + deadline_s

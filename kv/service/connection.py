@@ -48,6 +48,8 @@ Where = Path | Mapping[str, str] | SecureStore
 DEADLINE_S = 10.0
 _TRY_S = 0.5
 """Timeout of one attempt, ample for loopback or a local network."""
+_TLS_TRY_S = 1.0
+"""The first attempt includes the handshakes with all replicas."""
 
 _LEARN_S = 3.0
 
@@ -90,6 +92,7 @@ async def connect(where: Where, deadline_s: float = DEADLINE_S, lanes: int = 1) 
             yield Connection(store, present, where, layout)
     elif isinstance(where, SecureStore):
         layout, names = where.tier, where.certificate_names
+        patience = RetryPolicy(deadline_s=deadline_s, try_s=_TLS_TRY_S)
         async with Store(
             layout.directory(), where.locate, patience, lanes=lanes, identity=where.identity, hosts=names
         ) as store:

@@ -29,6 +29,11 @@ def disk_reports(replicas: Iterable[ReplicaStatus]) -> list[str]:
     return reports
 
 
+def refusals(replicas: Iterable[ReplicaStatus]) -> list[str]:
+    """One sentence for each host with which TLS failed."""
+    return list({each.host: f"{each.host}: {each.refusal}" for each in replicas if each.refusal}.values())
+
+
 def utc(unix_s: float) -> str:
     """A time for messages.
 

@@ -220,7 +220,7 @@ def _lock_patiently(file: IO[str]) -> None:
 
 def is_served(folder: Path) -> bool:
     """Whether a process has claimed one of the store's hosts. A claim that cannot be read counts."""
-    for path in sorted(folder.glob("store*/claim")):
+    for path in sorted(folder.glob("*/claim")):
         try:
             with path.open("rb") as file:
                 fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)

@@ -41,6 +41,8 @@ class ReplicaStatus(msgspec.Struct, frozen=True):
     damage_unix_s: float | None = None
     """The last time it did, if known."""
     disk_full: bool = False
+    refusal: str = ""
+    """Why the TLS connection to a silent replica failed, if that is known."""
 
 
 class GroupStatus(msgspec.Struct, frozen=True):
@@ -95,7 +97,7 @@ async def fetch_status(client: Connection) -> StoreStatus:
     order = sorted(groups, key=lambda group: (group != CONTROLLER, len(group), group))
     return StoreStatus(
         tuple(
-            _with_damage(_replica(replica, statuses[replica], statuses), client.folder)
+            _with_damage(_replica(replica, statuses, client.store.refusals.get(replica, "")), client.folder)
             for group in order
             for replica in sorted(members[group], key=_natural)
         ),
@@ -131,12 +133,11 @@ def _group(group: str, replicas: Iterable[Address], statuses: Mapping[Address, S
     )
 
 
-def _replica(
-    replica: Address, reported: Status | None, statuses: Mapping[Address, Status | None]
-) -> ReplicaStatus:
+def _replica(replica: Address, statuses: Mapping[Address, Status | None], refusal: str) -> ReplicaStatus:
     host, group = device_of(replica), group_of(replica)
+    reported = statuses[replica]
     if reported is None:
-        return ReplicaStatus(host, group, "silent")
+        return ReplicaStatus(host, group, "silent", refusal=refusal)
     leader = _leader(group, statuses)
     return ReplicaStatus(
         host,

@@ -18,7 +18,7 @@ import msgspec
 from kv.client.tcp_client import StoreFailed, value_of
 from kv.maintenance.snapshots import LENGTH_BYTES, PAUSE_S, SNAPSHOT, Extent, Item
 from kv.service.connection import Connection, Where, use
-from kv.service.diagnosis import outages
+from kv.service.diagnosis import outages, refusals
 from kv.service.recovery.backup_file import MAGIC, Backup, Header, Writer
 from kv.service.status import StoreStatus, fetch_status
 from kv.sharding.config import GROUPS_MAX, expand
@@ -88,7 +88,9 @@ async def _write(client: Connection, file: BinaryIO, deadline_s: float) -> Backu
     while True:
         now = await fetch_status(client)
         if all(replica.role == "silent" for replica in now.replicas) and until_s is not None:
-            raise RunFailed("no backup was written: no host answers (`birdhouse kv serve` starts the store)")
+            hint = "`birdhouse kv serve` starts the store, or `birdhouse serve` if that created it"
+            causes = refusals(now.replicas) or [f"no host answers ({hint})"]
+            raise RunFailed(f"no backup was written: {causes[0]}")
         try:
             return await _attempt(client, now, file)
         except StoreFailed as error:

@@ -1,0 +1,170 @@
+"""`birdhouse cluster`: creates and maintains the files of a service on several machines."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from birdhouse.cli.group import Commands
+from birdhouse.cli.options import log
+from birdhouse.cli.sudo import owned_by_caller
+from underlay.errors import InputError
+from underlay.wording import counted
+
+if TYPE_CHECKING:
+    from gateway.service.cluster import Cluster
+
+app = typer.Typer(
+    name="cluster",
+    cls=Commands,
+    help="Set up `birdhouse serve` on several machines, and replace them.",
+    no_args_is_help=True,
+)
+
+DirOption = Annotated[Path, typer.Option("--dir", metavar="DIR", help="The administrator's folder.")]
+
+
+@app.command()
+def init(
+    folder: Annotated[Path, typer.Argument(metavar="DIR", help="The administrator's folder; new or empty.")],
+    hosts: Annotated[
+        list[str],
+        typer.Argument(
+            metavar="NAME=ADDRESS", help="Such as barn=10.0.0.1 or barn=10.0.0.1,barn.example.org."
+        ),
+    ],
+    port: Annotated[
+        list[str] | None,
+        typer.Option(metavar="NAME=N", help="The port of http, redis, mqtt, coap or nodes; repeatable."),
+    ] = None,
+    groups: Annotated[int | None, typer.Option(metavar="N", min=1, help="Paxos groups. Default: 3.")] = None,
+    replicas: Annotated[
+        int | None, typer.Option(metavar="N", min=1, help="Replicas per group. Default: 3.")
+    ] = None,
+) -> None:
+    """Create a cluster file, keys and tokens, and a folder to copy to each machine."""
+    from gateway.service.cluster import Host
+    from gateway.service.cluster_admin import create
+
+    machines = {}
+    for name, text in _pairs(hosts, "barn=10.0.0.1").items():
+        address, *names = text.split(",")
+        machines[name] = Host(address, tuple(names))
+    with owned_by_caller(folder):
+        cluster = create(folder, machines, ports=_ports(port or []), groups=groups, replicas=replicas)
+    print(_summary(cluster))
+    _print_copies(folder, cluster)
+    print("Then run on each machine: birdhouse serve --host NAME")
+
+
+@app.command()
+def check(
+    folder: Annotated[Path, typer.Option("--dir", metavar="DIR", help="A folder with a cluster.toml.")],
+) -> None:
+    """Check a cluster file and list its hosts. Changes nothing."""
+    from gateway.service.cluster import load
+    from gateway.service.cluster_stamp import check_stamp
+
+    cluster = load(folder)
+    check_stamp(folder, cluster)
+    print(_summary(cluster))
+    for name, host in cluster.hosts.items():
+        print(f"  {name}: {', '.join((host.address, *host.names))}")
+
+
+@app.command()
+def update(folder: DirOption) -> None:
+    """Pass an edited cluster.toml on to the machines' folders."""
+    from gateway.service import cluster_admin
+
+    with owned_by_caller(folder):
+        _print_copies(folder, cluster_admin.update(folder))
+
+
+@app.command()
+def renew(
+    folder: DirOption,
+    tokens: Annotated[bool, typer.Option("--tokens", help="Also replace the three tokens.")] = False,
+) -> None:
+    """Issue new keys and certificates for all machines."""
+    from gateway.service import cluster_admin
+
+    with owned_by_caller(folder):
+        _print_copies(folder, cluster_admin.renew(folder, tokens=tokens))
+
+
+@app.command()
+def replace(
+    host: Annotated[str, typer.Argument(metavar="HOST", help="The lost host. The new one keeps its name.")],
+    folder: DirOption,
+    address: Annotated[
+        str | None, typer.Argument(metavar="ADDRESS", help="Of the new machine. Default: the old address.")
+    ] = None,
+    wait: Annotated[bool, typer.Option(help="Wait until the new machine votes.")] = True,
+    force: Annotated[
+        bool, typer.Option("--force", help="Start anew, even if HOST runs or is being replaced.")
+    ] = False,
+    deadline_s: Annotated[
+        float, typer.Option("--deadline", metavar="S", min=0.1, max=86400.0, help="Seconds to wait.")
+    ] = 600.0,
+) -> None:
+    """Replace a machine and shut out its certificate. Repeat the command to resume."""
+    from gateway.service.cluster import load
+    from gateway.service.cluster_replacement import begin, finish
+
+    if load(folder).local:
+        hint = f"use `birdhouse kv replace {host} --dir {folder}`"
+        raise InputError("this service has only one machine", file=folder, hint=hint)
+    with owned_by_caller(folder):
+        if not begin(folder, host, address, force=force):
+            print(f"Continuing the replacement of {host}. If its new machine is lost too, add --force.")
+    _print_copies(folder, load(folder))
+    print(f"Then run on the new machine: birdhouse serve --host {host}", flush=True)
+    if not wait:
+        print(f"Finish with: birdhouse cluster replace {host} --dir {folder}")
+        return
+    finish(folder, host, deadline_s, log)
+    print(f"{host} is replaced: the new machine votes, and the old certificate is refused.")
+    print(f"If others may have the old disk, also run: birdhouse cluster renew --tokens --dir {folder}")
+
+
+def _summary(cluster: Cluster) -> str:
+    size = cluster.storage
+    layout = f"{counted(size.groups, 'group')} of {counted(size.replicas, 'replica')}"
+    spare = (size.replicas - 1) // 2
+    loss = f"survives the loss of {counted(spare, 'host')}" if spare else "stops if a host is lost"
+    return f"{counted(len(cluster.hosts), 'host')}, {layout}: the store {loss}."
+
+
+def _print_copies(folder: Path, cluster: Cluster) -> None:
+    from shlex import quote
+
+    from gateway.service.cluster import DEFAULT_FOLDER
+
+    if cluster.local:
+        print(f"{folder} is up to date.")
+        return
+    print("Copy each folder to its machine, for example:")
+    for name, host in cluster.hosts.items():
+        print(f"  rsync -rp {quote(f'{folder / name}/')} {host.address}:{DEFAULT_FOLDER}/")
+
+
+def _ports(texts: list[str]) -> dict[str, int]:
+    try:
+        return {name: int(number) for name, number in _pairs(texts, "--port http=8443").items()}
+    except ValueError as error:
+        raise InputError("a port must be a number", key="--port", hint="for example http=8443") from error
+
+
+def _pairs(texts: list[str], example: str) -> dict[str, str]:
+    pairs: dict[str, str] = {}
+    for text in texts:
+        name, _, value = text.partition("=")
+        if not name or not value:
+            raise InputError(f"{text!r} needs a name and a value", hint=f"for example {example}")
+        if name in pairs:
+            raise InputError(f"{name} is given twice", hint="use each name once")
+        pairs[name] = value
+    return pairs

@@ -1,0 +1,118 @@
+"""Creates the administrator's folder of a cluster, and keeps the machines' folders inside it up to date.
+
+A machine's folder here never contains data. So it can be copied over the one on the machine at any time.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+
+import msgspec
+
+from gateway.service.cluster import TOKENS, Cluster, Host, Ports, Storage, from_tables, load, read_text
+from gateway.service.cluster_folder import (
+    CA_KEY,
+    changing,
+    check_identity,
+    creating,
+    identity_in,
+    issue,
+    issue_local,
+    new_id,
+    save_text,
+)
+from gateway.service.cluster_stamp import check_stamp, write_stamp
+from gateway.service.cluster_text import render
+from underlay.errors import InputError
+from underlay.security.credentials import Credentials
+from underlay.security.tls import ADMIN
+
+_HEADING = "# Edit this file in the administrator's folder, then run `birdhouse cluster update`.\n"
+
+
+def create(
+    folder: Path,
+    hosts: Mapping[str, Host],
+    *,
+    ports: Mapping[str, int] | None = None,
+    groups: int | None = None,
+    replicas: int | None = None,
+) -> Cluster:
+    """Create a cluster's files in a new or empty folder. Raises InputError, and then leaves nothing."""
+    default = Storage()
+    tables = {
+        "id": new_id(),
+        "ports": {**msgspec.structs.asdict(Ports()), **(ports or {})},
+        "storage": {
+            "groups": groups or default.groups,
+            "replicas": replicas or min(len(hosts), default.replicas),
+        },
+        "hosts": {name: msgspec.structs.asdict(host) for name, host in hosts.items()},
+    }
+    cluster, text = from_tables(tables), _HEADING + render(tables)
+    with creating(folder, text):
+        issue(folder, folder, ADMIN)
+        write_machines(folder, cluster, text)
+    return cluster
+
+
+def update(folder: Path) -> Cluster:
+    """Check the edited cluster file and pass it on to the machines' folders. Raises InputError."""
+    with changing(folder):
+        cluster = load_as_administrator(folder)
+        write_machines(folder, cluster, read_text(folder))
+    return cluster
+
+
+def renew(folder: Path, *, tokens: bool = False) -> Cluster:
+    """Issue new keys and certificates, even if the old ones have expired. Raises InputError.
+
+    The authority and the names stay, so machines with old and new certificates work together.
+    """
+    with changing(folder):
+        cluster = load_as_administrator(folder)
+        if cluster.local:
+            issue_local(folder)
+        else:
+            issue(folder, folder, ADMIN)
+        if tokens:
+            if (folder / TOKENS).exists():
+                shutil.rmtree(folder / TOKENS)
+            Credentials.create(folder / TOKENS)
+        write_machines(folder, cluster, read_text(folder), reissue=True)
+    return cluster
+
+
+def load_as_administrator(folder: Path) -> Cluster:
+    """Raises InputError in a machine's folder, or if the file changes what is fixed."""
+    cluster = load(folder)
+    if not (folder / CA_KEY).exists():
+        hint = "use the administrator's folder, which `birdhouse cluster init` created"
+        raise InputError(f"there is no {CA_KEY}", file=folder, hint=hint)
+    check_stamp(folder, cluster)
+    return cluster
+
+
+def write_machines(folder: Path, cluster: Cluster, text: str, *, reissue: bool = False) -> None:
+    """Write each machine's folder. An interrupted call can be repeated."""
+    if cluster.local:
+        return
+    credentials = Credentials.load(folder / TOKENS)
+    for name, host in cluster.hosts.items():
+        if reissue or not _has_certificate(folder, cluster, name):
+            issue(folder, folder / name, cluster.certificate_names[name], (host.address, *host.names))
+        credentials.save(folder / name / TOKENS)
+        save_text(folder / name, text)
+    write_stamp(folder, cluster)
+
+
+def _has_certificate(folder: Path, cluster: Cluster, host: str) -> bool:
+    """Whether the host's certificate is valid, and was issued for its present settings."""
+    identity = msgspec.structs.replace(identity_in(folder / host), ca=identity_in(folder).ca)
+    try:
+        check_identity(identity, cluster.certificate_names[host])
+        return load(folder / host).hosts.get(host) == cluster.hosts[host]
+    except InputError:
+        return False

@@ -1,0 +1,147 @@
+"""Replaces a host's machine with an empty one that has the same name.
+
+Paxos needs no help with this. A voter is a name together with the random id of its disk, so an empty disk is
+a stranger: it copies the state, and votes only after the majority has admitted it (`kv.paxos.joining`).
+This module checks that such a majority exists, and raises the host's generation. The generation is part of
+the name in the certificate, so every certificate that the old machine ever had is refused.
+
+`replaced/HOST` holds the new generation until the replacement is confirmed. It is written first, so that a
+repeated call continues with that generation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from time import monotonic, sleep
+
+import msgspec
+
+from gateway.service.cluster import Cluster, load, parse, read_text
+from gateway.service.cluster_admin import load_as_administrator, write_machines
+from gateway.service.cluster_folder import DATA, DISCARD, changing, identity_in, save_text, store_of
+from gateway.service.cluster_text import with_value
+from kv.service.connection import SecureStore
+from kv.service.status import ReplicaStatus, StoreStatus, status
+from underlay.errors import InputError, RunFailed, unknown
+from underlay.support.files import replacing
+
+MAJORITY_S = 5.0
+"""How long the other hosts have to show that they are a majority."""
+_PENDING = "replaced"
+_VOTERS = ("leader", "follower", "candidate")
+_POLL_S = 0.25
+
+
+def begin(folder: Path, host: str, address: str | None = None, *, force: bool = False) -> bool:
+    """Write the machines' folders for a replacement. Return False if this continues an unfinished one.
+
+    `force` starts a new replacement even if the host answers or an earlier one is unfinished. Raises
+    InputError, or RunFailed without a majority; neither changes a file.
+    """
+    with changing(folder):
+        cluster = load_as_administrator(folder)
+        _check_host(cluster, host)
+        old, pending, text = cluster.hosts[host], folder / _PENDING / host, read_text(folder)
+        unfinished = pending.exists() and pending.read_bytes() == b"%d" % old.generation
+        fresh = force or not unfinished or address not in (None, old.address)
+        if fresh:
+            text = with_value(text, f"hosts.{host}", "generation", old.generation + 1)
+            text = with_value(text, f"hosts.{host}", "address", address or old.address)
+            cluster = parse(text)
+            _check_replaceable(store_of(folder), host, even_running=force)
+            pending.parent.mkdir(exist_ok=True)
+            with replacing(pending) as file:
+                file.write_bytes(b"%d" % (old.generation + 1))
+            save_text(folder, text)
+        write_machines(folder, cluster, text)
+    return fresh
+
+
+def finish(folder: Path, host: str, deadline_s: float, say: Callable[[str], None]) -> None:
+    """Wait until the new machine votes and the others refuse the old one. Raises RunFailed."""
+    store = store_of(folder)
+    as_new = msgspec.structs.replace(store, identity=identity_in(folder / host))
+    obstacle = _wait(
+        lambda: _outdated(status(as_new), host) or _not_voting(status(store), host), deadline_s, say
+    )
+    if obstacle:
+        raise RunFailed(f"{obstacle} (`birdhouse cluster replace {host} --dir {folder}` continues to wait)")
+    with changing(folder):
+        (folder / _PENDING / host).unlink(missing_ok=True)
+
+
+def replace_local(folder: Path, host: str, deadline_s: float) -> None:
+    """Have a running local service discard a host's store, and wait until the host votes again."""
+    _check_host(load(folder), host)
+    store, request = store_of(folder), folder / DATA / host / DISCARD
+
+    def pending() -> str:
+        return f"{host} has not restarted" if request.exists() else _not_voting(status(store), host)
+
+    with changing(folder / DATA):  # two replacements at once could discard a majority
+        if other := next((each for each in (folder / DATA).glob(f"*/{DISCARD}") if each != request), None):
+            raise RunFailed(f"nothing was changed: {other.parent.name} is being replaced")
+        own = _check_replaceable(store, host, even_running=True)
+        if not any(replica.role == "joining" for replica in own):
+            request.touch()
+        try:
+            obstacle = _wait(pending, deadline_s)
+        finally:
+            request.unlink(missing_ok=True)
+    if obstacle:
+        raise RunFailed(f"{obstacle} (`birdhouse kv status --dir {folder}` shows the progress)")
+
+
+def _check_host(cluster: Cluster, host: str) -> None:
+    if host not in cluster.hosts:
+        raise unknown("host", host, cluster.hosts)
+    if cluster.storage.replicas < 3:
+        hint = "restore a backup into a new cluster"
+        raise InputError("a replacement needs at least 3 replicas", key="storage.replicas", hint=hint)
+
+
+def _check_replaceable(store: SecureStore, host: str, *, even_running: bool) -> list[ReplicaStatus]:
+    """Return the host's replicas if its groups can do without them."""
+    if obstacle := _wait(lambda: _no_majority(status(store), host), MAJORITY_S):
+        hint = "start the other hosts; if their disks are lost, restore a backup into a new cluster"
+        raise RunFailed(f"nothing was changed: {obstacle} ({hint})")
+    own = [replica for replica in status(store).replicas if replica.host == host]
+    if not even_running and any(replica.role != "silent" for replica in own):
+        raise InputError(f"{host} is running", hint="stop it first, or add --force")
+    return own
+
+
+def _no_majority(now: StoreStatus, host: str) -> str:
+    for group in (replica.group for replica in now.replicas if replica.host == host):
+        replicas = [replica for replica in now.replicas if replica.group == group]
+        voters = sum(replica.host != host and replica.role in _VOTERS for replica in replicas)
+        if 2 * voters <= len(replicas):
+            return f"without {host}, {group} has {voters} of {len(replicas)} votes"
+    return ""
+
+
+def _not_voting(now: StoreStatus, host: str) -> str:
+    for replica in (each for each in now.replicas if each.host == host):
+        if replica.role == "silent":
+            return replica.refusal or f"the new {host} does not answer"
+        if replica.lag is None or replica.role not in _VOTERS:
+            return f"{host} has not caught up with all its groups"
+    return ""
+
+
+def _outdated(seen_by_new: StoreStatus, host: str) -> str:
+    """A machine accepts one generation of a host. So one that answers the new certificate refuses the old."""
+    silent = sorted({each.host for each in seen_by_new.replicas if each.role == "silent"} - {host})
+    return f"the new files are not yet in use on {', '.join(silent)}" if silent else ""
+
+
+def _wait(check: Callable[[], str], within_s: float, say: Callable[[str], None] | None = None) -> str:
+    """Poll until `check` finds no obstacle. Return the one that remains at the deadline, if any."""
+    until_s, reported = monotonic() + within_s, ""
+    while (obstacle := check()) and monotonic() < until_s:
+        if say and obstacle != reported:
+            say(f"waiting: {obstacle}")
+        reported = obstacle
+        sleep(_POLL_S)
+    return obstacle

@@ -1,0 +1,96 @@
+"""Restores a backup into a running store, as a client.
+
+`restore` builds disks, which would have to be copied to several machines. Copying such a disk a second time
+would let it vote with a past that it has forgotten. Writing through the log has no such risk.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from time import time
+
+from msgspec.structs import replace
+
+from kv.client.tcp_client import Store, StoreFailed, value_of
+from kv.limits import INLINE_BYTES_MAX
+from kv.operations import Command
+from kv.service.connection import Connection, Where, use
+from kv.service.recovery.backup_file import Backup, Keys, read, verify
+from kv.slots import slot_of
+from underlay.errors import InputError, RunFailed
+
+_LANES = 16
+_BATCH_KEYS = 256
+_DEADLINE_S = 30.0
+
+
+def restore_online(path: Path, where: Where, *, merge: bool = False) -> Backup:
+    """Write a backup's keys to an empty store. With `merge` it may have keys, and they keep their values.
+
+    Raises InputError before any write, or RunFailed; a call with `merge` then completes the work.
+    """
+    backup = verify(path)
+    try:
+        use(where, lambda client: _check(client.store, merge=merge))
+    except StoreFailed as error:
+        hint = "start it with `birdhouse serve`"
+        raise RunFailed(f"nothing was restored: the store does not answer ({hint})") from error
+    try:
+        expired = use(where, lambda client: _fill(client, path), _DEADLINE_S, _LANES)
+    except StoreFailed as error:
+        raise RunFailed(f"the restore is incomplete: {error} (repeat it with --merge)") from error
+    return replace(backup, expired=expired)
+
+
+async def _check(store: Store, *, merge: bool) -> None:
+    if await anext(store.scan(), None) is not None and not merge:
+        hint = "--merge keeps its keys and adds the missing ones, and so completes an interrupted restore"
+        raise InputError("the store is not empty", hint=hint)
+
+
+async def _fill(client: Connection, path: Path) -> int:
+    """Write all keys, and return the number of those that had expired."""
+    expired = 0
+
+    def commands() -> Iterator[Command]:
+        nonlocal expired
+        for frame in read(path):
+            for key, value, expires_ms in frame.items if isinstance(frame, Keys) else ():
+                if not expires_ms:
+                    yield (b"SET", key, value, b"NX")
+                elif expires_ms > time() * 1000:
+                    yield (b"SET", key, value, b"NX", b"PXAT", b"%d" % expires_ms)
+                else:
+                    expired += 1
+
+    batches = _batches(commands())
+    await asyncio.gather(*(_write(client.store, batches) for _ in range(_LANES)))
+    return expired
+
+
+def _batches(commands: Iterable[Command]) -> Iterator[list[Command]]:
+    """Group consecutive commands of one slot. A large value is alone in its batch."""
+    batch: list[Command] = []
+    batch_slot = batch_bytes = 0
+    for command in commands:
+        slot, size_bytes = slot_of(command[1]), sum(map(len, command))
+        full = len(batch) == _BATCH_KEYS or batch_bytes + size_bytes > INLINE_BYTES_MAX
+        if batch and (full or slot != batch_slot):
+            yield batch
+            batch, batch_bytes = [], 0
+        batch.append(command)
+        batch_slot, batch_bytes = slot, batch_bytes + size_bytes
+    if batch:
+        yield batch
+
+
+async def _write(store: Store, batches: Iterator[list[Command]]) -> None:
+    for batch in batches:
+        if len(batch) == 1:
+            value_of(await store.do(batch[0]))
+            continue
+        for outcome in await store.transaction(*batch):
+            if outcome.failure:
+                raise StoreFailed(outcome.failure)
