@@ -54,6 +54,14 @@ class Unreadable(Message, frozen=True, array_like=True, tag=5):
     """If set, the sink replies with `Kept(id)` once the report is durable."""
 
 
+class BrokerState(Message, frozen=True, array_like=True, tag=7):
+    """Tells a gateway whether the sender is connected to its MQTT broker, for the readiness check."""
+
+    transport = "local"
+    connected: bool
+    problem: str = ""
+
+
 def report_unreadable(
     ctx: Context, sink: str, sender: str, reason: str, payload: bytes, id_: str = ""
 ) -> None:

@@ -36,6 +36,10 @@ class Undated(Observation, frozen=True, array_like=True):
     """A numbered observation whose time the endpoint filled in, so that each retry has a different one."""
 
 
+class Unidentified(Observation, frozen=True, array_like=True):
+    """A reading that came with neither a number nor a time. Each arrival counts as a new reading."""
+
+
 class Offered(Message, frozen=True, array_like=True, tag=1):
     """An endpoint submits observations, in order. The reply is `Judged`."""
 
@@ -108,7 +112,11 @@ class Fetch(Question, frozen=True, array_like=True, tag=True):
 
 
 class Readiness(Question, frozen=True, array_like=True, tag=True):
-    """No body. `Answer.problem` is set if the disk is full or the storage tier does not answer."""
+    """No body. `Answer.problem` is set if `HealthState` has problems."""
+
+
+class HealthCheck(Question, frozen=True, array_like=True, tag=True):
+    """A `HealthState`, within half a second."""
 
 
 class RouteStates(Question, frozen=True, array_like=True, tag=True):
@@ -131,7 +139,7 @@ class DeadLetters(Question, frozen=True, array_like=True, tag=True):
 
 MergedQuestion = Devices | RouteStates | DestinationStates | DeadLetters
 """Queries whose results are merged across peer gateways."""
-AnyQuestion = MergedQuestion | TimeRange | Fetch | StorageState | Readiness
+AnyQuestion = MergedQuestion | TimeRange | Fetch | StorageState | Readiness | HealthCheck
 
 
 class Ask(Message, frozen=True, array_like=True, tag=4):
@@ -270,6 +278,38 @@ class GroupState(msgspec.Struct, frozen=True):
     log_end: int
     lag: int
     """Log entries that the slowest answering replica has not applied."""
+
+
+class ReplicaHealth(msgspec.Struct, frozen=True):
+    """A replica's last report. Unless it is `up`, the other fields are unknown."""
+
+    address: str
+    up: bool
+    role: str = ""
+    lag: int | None = None
+    """Chosen log entries that it has not applied."""
+    disk_full: bool | None = None
+
+
+class GroupHealth(msgspec.Struct, frozen=True):
+    """A storage group. `problem` says why it cannot store data, and is empty if it can."""
+
+    name: str
+    leader: str
+    replicas: tuple[ReplicaHealth, ...]
+    has_quorum: bool
+    problem: str
+
+
+class HealthState(msgspec.Struct, frozen=True):
+    """What one gateway depends on. It is ready if there are no `problems`."""
+
+    problems: tuple[str, ...]
+    groups: tuple[GroupHealth, ...]
+    broker_connected: bool | None
+    """None without MQTT."""
+    disk_free_bytes: int | None
+    """On the gateway's disk, after its reserve. None if unknown."""
 
 
 class DeadLetter(msgspec.Struct, frozen=True):

@@ -2,22 +2,24 @@
 
 An observation is acknowledged once it is durable in a spool or as a dead letter, or if it is a duplicate. It
 stays in the spool until its destination confirms that it is durable there, however long that takes. A sender
-whose observation does not fit receives `busy` and a retry delay.
+whose observation does not fit receives `busy` and a retry delay. With `acknowledge_stored`, the reply also
+waits for the store; see `gateway.delivery.confirmation`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
 import msgspec
 
 from edge.events import Stored
 from edge.observation import Arrived, Observation, Observed
-from edge.sink import Busy, Kept, Unreadable
+from edge.sink import BrokerState, Busy, Kept, Unreadable
 from gateway.audit import AUDIT, Audit
 from gateway.backoff import Backoff
 from gateway.dead_letters import DeadLetterTable, truncated
+from gateway.delivery.confirmation import CHECK, Confirmations, Ingest, Respond
 from gateway.delivery.destinations.dispatch import LANES, Destinations, bounds_of, paced
 from gateway.delivery.destinations.parts import NextPart, Part, PartAssembler
 from gateway.delivery.destinations.store import Placement, StoreDestination
@@ -27,6 +29,7 @@ from gateway.delivery.routing.config import Routing
 from gateway.delivery.routing.routes import DEAD_LETTER, DROP, STORE, Counts, Route
 from gateway.delivery.routing.targets import type_of
 from gateway.delivery.spool import END, PREFIX, Bounds, Refusal, Spool
+from gateway.delivery.undated import SharedDates
 from gateway.delivery.writer import Write, Writer
 from gateway.duplicates import Duplicates
 from gateway.events import (
@@ -37,6 +40,8 @@ from gateway.events import (
     Spooled,
     SpoolFull,
 )
+from gateway.import_writer import ImportWriter
+from gateway.imported import Import
 from gateway.messages import (
     NODE,
     Ask,
@@ -54,6 +59,7 @@ from gateway.queries import QueryHandler
 from gateway.recovery import RECOVER, Recovery
 from gateway.registry import Registry
 from gateway.retention.sweeper import SWEEP, Retention, Sweeper
+from gateway.store_monitor import StoreMonitor
 from gateway.times import on_gateway_clock
 from gateway.validation import Limits, validation_error
 from kv.client import Client
@@ -79,6 +85,10 @@ class GatewayConfig(msgspec.Struct, frozen=True):
     upstream_timeout_s: float = TIMEOUT_S
     durable_registry: bool = False
     """Whether the devices and their latest values survive a restart. It costs a write per observation."""
+    acknowledge_stored: bool = False
+    """Acknowledge only what the store has, so that nothing acknowledged is lost with this gateway's disk."""
+    follow_store: bool = False
+    """Also list the devices and latest values that imports and other gateways write to the store."""
 
 
 class _Safe(Message, frozen=True, array_like=True, tag=900):
@@ -122,7 +132,11 @@ class Gateway(Node):
             self._writers[name] = self._writer(name, type_of(destination), write, spool, lanes)
         self._paces = {writer.pace: writer for writer in self._writers.values()}
         self._registry = Registry()
-        self._recovery = Recovery(self._client, self._registry)
+        self._recovery = Recovery(self._client, self._registry, follow=self._config.follow_store)
+        self._monitor = StoreMonitor(self._client, always=self._config.acknowledge_stored)
+        self._confirmations = Confirmations(
+            stored, SharedDates(self._client, self._pump), self._monitor.outage, self._config.peers
+        )
         self._duplicates = Duplicates()
         self._dead = DeadLetterTable()
         self._queries = QueryHandler(
@@ -132,6 +146,7 @@ class Gateway(Node):
             self._dead,
             self._table,
             self._counters,
+            self._monitor,
             self._config.peers,
         )
         self._parts = PartAssembler()
@@ -151,8 +166,9 @@ class Gateway(Node):
         self._audit.on_start(ctx)
         if self._config.durable_registry:
             self._registry.load(ctx.store)
-            if self._table.leading_to(STORE):
-                self._recovery.run(ctx)
+        if self._config.follow_store or (self._config.durable_registry and self._table.leading_to(STORE)):
+            self._recovery.run(ctx)
+        self._monitor.on_start(ctx)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
@@ -161,8 +177,12 @@ class Gateway(Node):
             case _Safe(to, reply):
                 ctx.send(to, reply)
             case Offered(token, endpoint, observations):
-                decisions = tuple(self._ingest(ctx, endpoint, each) for each in observations)
-                ctx.when_durable(_Safe(sender, Judged(token, decisions)))
+                self._decide(
+                    ctx,
+                    observations,
+                    lambda ctx, each: self._ingest(ctx, endpoint, each),
+                    lambda ctx, decisions: ctx.when_durable(_Safe(sender, Judged(token, decisions))),
+                )
                 self._pump(ctx)
             case HandOn() | Part():
                 self._on_handed_on(ctx, sender, message)
@@ -170,14 +190,20 @@ class Gateway(Node):
                 self._dead_letter(ctx, DeadLetter(ctx.now, endpoint, "", reason, sample, by))
                 if id_:
                     ctx.when_durable(_Safe(sender, Kept(id_)))
+            case Import():
+                ImportWriter(self._client, self._registry, self._sweeper, sender, message).run(ctx)
             case Ask():
                 self._queries.ask(ctx, sender, message)
             case Inquire():
                 self._queries.peers.on_inquire(ctx, sender, message)
             case Told():
                 self._queries.peers.on_told(ctx, sender, message)
+            case BrokerState():
+                self._queries.brokers[sender] = message
             case _:
-                if not self._destinations.on_message(ctx, sender, message):
+                if not any(
+                    part.on_message(ctx, sender, message) for part in (self._monitor, self._destinations)
+                ):
                     self._client.on_message(ctx, sender, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
@@ -187,12 +213,17 @@ class Gateway(Node):
             self._sweeper.sweep(ctx)
         elif timer == RECOVER:
             self._recovery.run(ctx)
+        elif timer == CHECK:
+            self._confirmations.check(ctx)
         elif timer in self._paces:
             self._paces[timer].pump(ctx)
-        elif not self._queries.peers.on_timer(ctx, timer) and not self._destinations.on_timer(ctx, timer):
+        elif not any(
+            part.on_timer(ctx, timer) for part in (self._queries.peers, self._destinations, self._monitor)
+        ):
             self._client.on_timer(ctx, timer)
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
+        self._monitor.on_peer_down(ctx, peer)
         self._queries.peers.on_peer_down(ctx, peer)
         if not self._destinations.on_peer_down(ctx, peer):
             self._client.on_peer_down(ctx, peer)
@@ -201,39 +232,62 @@ class Gateway(Node):
 
     def _on_observed(self, ctx: Context, sender: Address, message: Observed) -> None:
         """Reply to a dissemination with `Kept` once the observation is durable, or with `Busy`."""
-        observation = message.observation
-        device = observation.id.device
-        wait_s = self._backoff.wait_s(device, ctx.now)
-        if not wait_s:
-            endpoint = sender.rpartition("/")[2]
-            decision = self._ingest(
-                ctx, endpoint, observation, may_drop_surplus=Arrived.of(message).may_drop_surplus
-            )
-            if decision.outcome != "busy":
+        device, endpoint = message.observation.id.device, sender.rpartition("/")[2]
+        if wait_s := self._backoff.wait_s(device, ctx.now):
+            ctx.send(sender, Busy(message.receipt, wait_s))
+            return
+        refused = False
+
+        def ingest(ctx: Context, observation: Observation) -> Decision:
+            # Dropping a surplus acknowledges what the store does not have.
+            may_drop = Arrived.of(message).may_drop_surplus and not self._config.acknowledge_stored
+            return self._ingest(ctx, endpoint, observation, may_drop_surplus=may_drop)
+
+        def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            nonlocal refused
+            (decision,) = decisions
+            refused = decision.outcome == "busy"
+            if not refused:
                 self._backoff.unblock(device)
                 ctx.when_durable(_Safe(sender, Kept(message.receipt)))
-                self._pump(ctx)
                 return
-            wait_s = decision.retry_after_s
-            if self._backoff.block(device, decision.id, ctx.now + wait_s):
+            if self._backoff.block(device, decision.id, ctx.now + decision.retry_after_s):
                 ctx.emit(
                     SpoolFull(decision.id, sum(each.spool.size_bytes for each in self._writers.values()))
                 )
-        ctx.send(sender, Busy(message.receipt, wait_s))
+            ctx.send(sender, Busy(message.receipt, decision.retry_after_s))
+
+        self._decide(ctx, (message.observation,), ingest, respond)
+        if not refused:
+            self._pump(ctx)
 
     def _on_handed_on(self, ctx: Context, sender: Address, received: HandOn | Part) -> None:
         """Accept a forwarded batch up to the first refusal, which preserves its order."""
         message = self._parts.on_part(ctx, sender, received) if isinstance(received, Part) else received
         if message is None:
             return
-        decisions: list[Decision] = []
-        for observation in message.observations:
-            if decisions and decisions[-1].outcome == "busy":
-                decisions.append(msgspec.structs.replace(decisions[-1], id=str(observation.id)))
-            else:
-                decisions.append(self._ingest(ctx, NODE, observation, message.hops))
-        ctx.when_durable(_Safe(sender, HandedOn(message.token, tuple(decisions))))
+        last: Decision | None = None
+
+        def ingest(ctx: Context, observation: Observation) -> Decision:
+            nonlocal last
+            if last and last.outcome == "busy":
+                return msgspec.structs.replace(last, id=str(observation.id))
+            last = self._ingest(ctx, NODE, observation, message.hops)
+            return last
+
+        def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            ctx.when_durable(_Safe(sender, HandedOn(message.token, decisions)))
+
+        self._decide(ctx, message.observations, ingest, respond)
         self._pump(ctx)
+
+    def _decide(
+        self, ctx: Context, observations: Sequence[Observation], ingest: Ingest, respond: Respond
+    ) -> None:
+        if self._config.acknowledge_stored:
+            self._confirmations.submit(ctx, observations, ingest, respond)
+        else:
+            respond(ctx, tuple(ingest(ctx, each) for each in observations))
 
     def _ingest(
         self,
@@ -317,6 +371,7 @@ class Gateway(Node):
         for entry in spool.add(ctx.store, observation, data, ctx.now, route.name, hops, fingerprint):
             self._counters[entry.route].dropped += 1
             ctx.emit(DroppedOldest(entry.id, entry.route, route.to))
+            self._on_abandoned(ctx, route.to, entry, "dropped from a full spool by drop-oldest")
 
     def _pump(self, ctx: Context) -> None:
         for writer in self._writers.values():
@@ -351,6 +406,7 @@ class Gateway(Node):
 
         def rejected(ctx: Context, entry: Entry, data: bytes, reason: str) -> None:
             self._counters[entry.route].dead_lettered += 1
+            self._on_abandoned(ctx, name, entry, reason)
             letter = DeadLetter(ctx.now, name, entry.id, reason, data)
             if entry.route == DEAD_LETTER:  # routing it again would loop
                 self._dead.add(ctx.store, letter)
@@ -370,6 +426,13 @@ class Gateway(Node):
             self._registry.moved(Observation.decode(data), placement.key)
         self._audit.on_stored(ctx, placement.key, entry)
         ctx.emit(Stored(entry.id))
+        self._confirmations.on_finished(ctx, entry.fingerprint)
+
+    def _on_abandoned(self, ctx: Context, destination: str, entry: Entry, reason: str) -> None:
+        """An entry left its spool unwritten, so neither it nor a retry may be confirmed."""
+        if destination == STORE and self._config.acknowledge_stored:
+            self._duplicates.forget(entry.fingerprint)
+            self._confirmations.on_finished(ctx, entry.fingerprint, reason)
 
     def _adopt_orphans(self, ctx: Context) -> None:
         """Move observations spooled for a removed destination to the store's spool."""

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from itertools import accumulate
+from math import isfinite
 
 import msgspec
 
 from edge.observation import PAYLOAD_BYTES_MAX, Observation
+from edge.sink import BrokerState
 from gateway.dead_letters import DeadLetterTable
 from gateway.delivery.routing.routes import STORE, Counts, Route, Table
 from gateway.delivery.writer import Writer
@@ -22,6 +24,8 @@ from gateway.messages import (
     Devices,
     Fetch,
     GroupState,
+    HealthCheck,
+    HealthState,
     MergedQuestion,
     Page,
     Readiness,
@@ -32,6 +36,7 @@ from gateway.messages import (
 )
 from gateway.peers import Peers
 from gateway.registry import Registry
+from gateway.store_monitor import StoreMonitor
 from gateway.store_reader import DEADLINE_S, StoreReader, problem_of
 from kv.client import Client, Reply
 from kv.messages import Status
@@ -55,6 +60,7 @@ class QueryHandler:
         dead: DeadLetterTable,
         table: Table,
         counters: Mapping[str, Counts],
+        monitor: StoreMonitor,
         peers: Sequence[str] = (),
     ) -> None:
         self._client = client
@@ -64,6 +70,9 @@ class QueryHandler:
         self._dead = dead
         self._table = table
         self._counters = counters
+        self._monitor = monitor
+        self.brokers: dict[Address, BrokerState] = {}
+        """The last report of each local node that subscribes to a broker."""
         self.peers = Peers(peers, self._own)
 
     def ask(self, ctx: Context, endpoint: Address, asked: Ask) -> None:
@@ -81,7 +90,11 @@ class QueryHandler:
             case StorageState():
                 self._storage(ctx, respond)
             case Readiness():
-                self._readiness(ctx, respond)
+                self._monitor.when_current(
+                    ctx, lambda ctx: respond(ctx, None, "; ".join(self._health(ctx).problems))
+                )
+            case HealthCheck():
+                self._monitor.when_current(ctx, lambda ctx: respond(ctx, self._health(ctx)))
             case _ if asked.alone:
                 respond(ctx, self._own(ctx, question))
             case _:
@@ -123,12 +136,19 @@ class QueryHandler:
 
         self._reader.get(ctx, key, done)
 
-    def _readiness(self, ctx: Context, respond: Respond) -> None:
+    def _health(self, ctx: Context) -> HealthState:
         shortage = self._writers[STORE].spool.bounds.shortage(ctx.room_bytes)
-        if shortage:
-            respond(ctx, None, shortage)
-        else:
-            self._fetch(ctx, b"ready?", respond)
+        disconnected = [
+            ": ".join(filter(None, ("the MQTT broker is not connected", state.problem)))
+            for state in self.brokers.values()
+            if not state.connected
+        ]
+        return HealthState(
+            problems=tuple(filter(None, (shortage, *disconnected, *self._monitor.problems()))),
+            groups=self._monitor.groups(),
+            broker_connected=not disconnected if self.brokers else None,
+            disk_free_bytes=max(0, int(ctx.room_bytes)) if isfinite(ctx.room_bytes) else None,
+        )
 
     def _time_range(self, ctx: Context, wanted: TimeRange, respond: Respond) -> None:
         prefix = prefix_of(wanted.device, wanted.kind)

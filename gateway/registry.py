@@ -12,10 +12,10 @@ from math import inf
 import msgspec
 
 from edge.intervals import Intervals
-from edge.observation import Observation
+from edge.observation import Observation, ObservationId
 from gateway.messages import DeviceState, Latest
 from gateway.times import on_gateway_clock
-from gateway.validation import NAME, UNNUMBERED
+from gateway.validation import NAME, UNNUMBERED_MIN
 from underlay.store import Store, prefix_end
 
 GAPS_MAX = 1000
@@ -54,15 +54,16 @@ class Registry:
         """Restore the newest observations from a store, and keep them there from now on."""
         self._store = store
         rows = [
-            (key[len(PREFIX) :].decode().partition("/")[0], *msgspec.msgpack.decode(data, type=_Saved))
-            for key, data in store.scan(PREFIX, prefix_end(PREFIX))
+            msgspec.msgpack.decode(data, type=_Saved) for _, data in store.scan(PREFIX, prefix_end(PREFIX))
         ]
-        for device, latest, newest in sorted(rows, key=lambda row: row[1].t_kept):
-            known = self._known(device, latest.t_kept)
+        for latest, newest in sorted(rows, key=lambda row: row[0].t_kept):
+            known = self._known(ObservationId.parse(latest.id).device, latest.t_kept)
             known.newest = max(known.newest, newest)
             known.latest[latest.kind] = latest
 
-    def found(self, observation: Observation, key: bytes, now: float, unix_now: float) -> None:
+    def found(
+        self, observation: Observation, key: bytes, now: float, unix_now: float, size_bytes: int = 0
+    ) -> None:
         """Add an observation that the tier holds at `key`. Its `t_gen` stands for its unknown arrival."""
         device, made_s = observation.id.device, min(now, on_gateway_clock(observation.t_gen, now, unix_now))
         known = self._devices.get(device)
@@ -72,14 +73,14 @@ class Registry:
         known.last_heard, known.newest = max(known.last_heard, made_s), max(known.newest, made_s)
         before = known.latest.get(observation.kind)
         if before.t_event < observation.t_event if before else len(known.latest) < KINDS_MAX:
-            latest = _latest(observation, len(observation.encode()), made_s)
+            latest = _latest(observation, size_bytes or len(observation.encode()), made_s)
             self._set_latest(device, msgspec.structs.replace(latest, key=key))
 
     def kept(self, observation: Observation, size_bytes: int, now: float, made_s: float) -> bool:
         """Count a new observation, made at `made_s` on the gateway's clock. True if it reuses a number."""
         known = self._known(observation.id.device, now)
         known.kept += 1
-        reused = observation.id.sequence != UNNUMBERED and observation.id.sequence in known.numbers
+        reused = observation.id.sequence < UNNUMBERED_MIN and observation.id.sequence in known.numbers
         known.reused_numbers += reused
         known.numbers.add(observation.id.sequence)
         known.numbers.drop_lowest(GAPS_MAX)

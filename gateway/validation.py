@@ -15,6 +15,8 @@ KIND = re.compile(r"[a-z0-9][a-z0-9._-]{0,31}\Z", re.ASCII)
 _NAME_HINT = "digits, '.', '_' or '-', starting with a letter or digit"
 SEQUENCE_MAX = 10**10 - 1
 """A storage key has ten digits for the sequence number."""
+UNNUMBERED_MIN = SEQUENCE_MAX - 999
+"""The gateways of a cluster count down from `UNNUMBERED`, so that each has a number of its own."""
 UNNUMBERED = SEQUENCE_MAX
 """The sequence number of readings whose sender gave none. It is constant, so that all gateways agree."""
 EVENT_S_MAX = 9_999_999_999.0

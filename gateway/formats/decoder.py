@@ -23,6 +23,7 @@ from gateway.formats.senml import ABSOLUTE_S_MIN, SenmlRecord, parse_cbor, read_
 from gateway.formats.source import Source, is_json, parse_message
 from gateway.formats.units import stated_unit
 from gateway.formats.values import own_time, scalar, unit_field
+from gateway.messages import Unidentified
 from gateway.readings import JPEG_START
 from gateway.times import UNIX_S_MIN
 from gateway.validation import UNNUMBERED
@@ -143,10 +144,9 @@ class Decoder:
             else:
                 t_event, t_gen = reading.unix_s, reading.unix_s if reading.unix_s >= UNIX_S_MIN else now
             id_ = ObservationId(device, UNNUMBERED)
+            make = Unidentified if reading.unix_s is None else Observation
             found.append(
-                Observation(
-                    id_, kind, t_event, t_gen, reading.payload(self._varying((device, kind), reading))
-                )
+                make(id_, kind, t_event, t_gen, reading.payload(self._varying((device, kind), reading)))
             )
         return found
 

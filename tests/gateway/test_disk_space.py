@@ -42,7 +42,7 @@ def test_without_room_on_the_disk_nothing_is_taken_in_until_what_waits_has_left(
     assert scene.offer(some[0]) == ["duplicate"]
     assert scene.ask(Fetch(some[0].key()), for_s=0.5) == some[0]
     assert SAID in state_of(scene, "store").trouble
-    assert scene.answer(Readiness(), for_s=0.5).problem == SAID
+    assert scene.answer(Readiness(), for_s=0.5).problem.startswith(f"{SAID}; storage group")
     scene.feed(*some[kept:])  # a dissemination comes again by itself
     scene.run(5.0)
     assert not scene.kept

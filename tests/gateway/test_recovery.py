@@ -1,9 +1,12 @@
 """A restarted gateway knows its devices and their latest values."""
 
+from msgspec.structs import replace
+
 from gateway import registry
 from gateway.messages import Devices
 from gateway.node import GatewayConfig
-from tests.gateway.scene import HOSTS, Scene, made, seen
+from kv.client import Client
+from tests.gateway.scene import HOSTS, Execute, Scene, made, seen
 from underlay.faults import Crash, LoseDisk, Restart
 from underlay.store import OrderedMap
 
@@ -42,6 +45,38 @@ def test_a_gateway_without_a_saved_registry_finds_the_series_in_the_tier():
     scene.world.apply(Restart("sink"))
     scene.run(15.0)
     assert latest(scene) == {("cam1", "temperature"): "cam1:10", ("door", "motion"): "door:7"}
+
+
+def test_a_following_gateway_finds_what_others_store_without_reading_all_of_it(monkeypatch):
+    scene = Scene("sharded", GatewayConfig(durable_registry=True, follow_store=True))
+    commands, call = [], Client.call
+    monkeypatch.setattr(
+        Client, "call", lambda *args, **options: (commands.append(args[2][0]), call(*args, **options))
+    )
+    scene.world.apply(Crash("sink"))
+    for first in range(0, 4000, 100):
+        some = seen(*range(first, first + 100), size_bytes=1)
+        scene.world.inject("client/client", Execute((b"MSET", *(part for each in some for part in (each.key(), each.encode())))))
+    scene.do(b"SET", b"obs:{cam1}:temperature:note", b"not an observation")
+    scene.world.apply(Restart("sink"))
+    scene.run(5.0)
+    assert latest(scene) == {("cam1", "temperature"): "cam1:3999"}
+    assert commands.count(b"BH.KEYS") < 60
+    for each in (*seen(4000), made("cam1", 1, "wind"), made("north/AA:BB", 2, "m/s")):
+        scene.do(b"SET", each.key(), each.encode())
+    scene.world.apply(Crash("sink"))
+    scene.world.apply(Restart("sink"))
+    assert list(latest(scene).values()) == ["cam1:4000", "cam1:1", "north/AA:BB:2"]
+
+
+def test_a_large_observation_is_found_with_its_size():
+    scene = Scene(config=DURABLE)
+    scene.offer(*seen(1, size_bytes=70_000))
+    ((before,),) = (state.latest for state in scene.ask(Devices(), 1.0))
+    for verb in (Crash, LoseDisk, Restart):
+        scene.world.apply(verb("sink"))
+    scene.run(3.0)
+    assert scene.ask(Devices(), 1.0)[0].latest == (replace(before, t_kept=before.t_gen),)
 
 
 def test_a_forgotten_device_leaves_the_disk_too(monkeypatch):

@@ -1,0 +1,142 @@
+"""Holds back acknowledgements until the store has the observations.
+
+A gateway's spool is one copy on one machine. If that machine may be destroyed, the sender must keep its copy
+until a majority of replicas has the observation. That includes a retry of one that is only spooled.
+
+A reply that cannot wait any longer says `busy`. Its observations stay in the spool, because their write may
+already be under way. The store recognises the sender's retry by its key, whichever gateway it comes through.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+
+from msgspec.structs import replace
+
+from edge.observation import Observation, ObservationId
+from gateway.delivery.spool import RETRY_AFTER_S, Spool
+from gateway.delivery.undated import SharedDates
+from gateway.messages import Decision, Undated, Unidentified
+from gateway.validation import UNNUMBERED
+from underlay.node import Context, Timer
+
+WAIT_S_MAX = 10.0
+"""How long a reply waits for a store that has a majority. The endpoints' own timeouts are longer."""
+CHECK_S = 0.25
+CHECK: Timer = "confirmations"
+_SLOW = "the store has not confirmed the observation in time"
+
+Ingest = Callable[[Context, Observation], Decision]
+Respond = Callable[[Context, tuple[Decision, ...]], None]
+
+
+@dataclass(eq=False)
+class _Request:
+    ingest: Ingest
+    respond: Respond
+    deadline_s: float
+    unsettled: dict[int, ObservationId]
+    """By position in the request, like `decisions` and `fingerprints`."""
+    decisions: dict[int, Decision] = field(default_factory=dict)
+    fingerprints: dict[int, bytes] = field(default_factory=dict)
+
+
+class Confirmations:
+    """The requests that wait for entries to leave `spool`, the store's.
+
+    Args:
+        outage: returns why a device's observations cannot be stored now, or an empty string.
+        peers: the devices of the other gateways.
+    """
+
+    def __init__(
+        self, spool: Spool, dates: SharedDates, outage: Callable[[str], str], peers: Sequence[str]
+    ) -> None:
+        self._spool = spool
+        self._dates = dates
+        self._outage = outage
+        self._peers = peers
+        self._requests: dict[_Request, None] = {}
+        self._waiting: dict[bytes, dict[tuple[_Request, int], None]] = {}
+        """Requests and positions, by fingerprint."""
+
+    def submit(
+        self, ctx: Context, observations: Sequence[Observation], ingest: Ingest, respond: Respond
+    ) -> None:
+        """Pass the observations to `ingest`, and call `respond` once, when each is stored or refused."""
+        if not observations:
+            respond(ctx, ())
+            return
+        if not self._requests:
+            ctx.set_timer(CHECK, CHECK_S)
+        ids = {position: each.id for position, each in enumerate(observations)}
+        request = _Request(ingest, respond, ctx.now + WAIT_S_MAX, ids)
+        self._requests[request] = None
+        for position, observation in enumerate(observations):
+            if problem := self._outage(observation.id.device):
+                self._refuse(ctx, request, position, problem)
+            elif isinstance(observation, Undated):
+                self._dates.agree(ctx, observation, partial(self._ingest, request, position))
+            else:
+                self._ingest(request, position, ctx, self._distinct(ctx, observation))
+
+    def on_finished(self, ctx: Context, fingerprint: bytes, rejection: str = "") -> None:
+        """The store has the observation, or it never will for the reason `rejection`."""
+        for request, position in list(self._waiting.get(fingerprint, ())):
+            if rejection:
+                request.decisions[position] = Decision(
+                    request.decisions[position].id, "dead-letter", rejection
+                )
+            self._settle(ctx, request, position)
+
+    def check(self, ctx: Context) -> None:
+        """Refuse what is overdue or has lost its majority. Call when the timer `CHECK` fires."""
+        for request in list(self._requests):
+            overdue = _SLOW if ctx.now >= request.deadline_s else ""
+            for position, id_ in list(request.unsettled.items()):
+                if problem := self._outage(id_.device) or overdue:
+                    self._refuse(ctx, request, position, problem)
+        if self._requests:
+            ctx.set_timer(CHECK, CHECK_S)
+
+    def _distinct(self, ctx: Context, observation: Observation) -> Observation:
+        """Two gateways may stamp equal values with the same millisecond, so each uses a number of its own."""
+        if not isinstance(observation, Unidentified):
+            return observation
+        rank = sum(peer < ctx.device for peer in self._peers)
+        return replace(observation, id=ObservationId(observation.id.device, UNNUMBERED - rank))
+
+    def _ingest(
+        self, request: _Request, position: int, ctx: Context, observation: Observation | None
+    ) -> None:
+        if position not in request.unsettled:
+            return
+        if observation is None:
+            self._refuse(ctx, request, position, _SLOW)
+            return
+        decision = request.decisions[position] = request.ingest(ctx, observation)
+        if decision.outcome in ("kept", "duplicate") and self._spool.holds(
+            fingerprint := observation.fingerprint()
+        ):
+            request.fingerprints[position] = fingerprint
+            self._waiting.setdefault(fingerprint, {})[request, position] = None
+        else:
+            self._settle(ctx, request, position)
+
+    def _refuse(self, ctx: Context, request: _Request, position: int, problem: str) -> None:
+        request.decisions[position] = Decision(
+            str(request.unsettled[position]), "busy", problem, RETRY_AFTER_S
+        )
+        self._settle(ctx, request, position)
+
+    def _settle(self, ctx: Context, request: _Request, position: int) -> None:
+        del request.unsettled[position]
+        if fingerprint := request.fingerprints.pop(position, None):
+            del self._waiting[fingerprint][request, position]
+            if not self._waiting[fingerprint]:
+                del self._waiting[fingerprint]
+        if not request.unsettled:
+            del self._requests[request]
+            request.respond(ctx, tuple(request.decisions[n] for n in range(len(request.decisions))))

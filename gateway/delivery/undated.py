@@ -1,0 +1,95 @@
+"""Lets all gateways give one time, and thus one key, to an undated observation and its retries.
+
+This applies the rule of `gateway.duplicates` through the store. Before it spools the observation, a gateway
+claims `retry:{device}:kind:boot:number` for `RETRY_WINDOW_S`, with a hash of the payload and its time of
+arrival. If an earlier claim has the same hash, this is a retry, and it takes that claim's time.
+
+Another hash means that the device has restarted its numbering. The gateway then changes `boot`, which is
+at `retry:{device}:kind`, so that all earlier claims cease to apply. The new value depends only on the old one
+and the observation, so gateways that notice the same restart agree.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from hashlib import blake2b
+from itertools import islice
+from struct import Struct
+
+from edge.observation import Observation
+from gateway.duplicates import RETRY_WINDOW_S
+from gateway.store_script import Script, run_script
+from gateway.validation import KIND, NAME
+from kv.client import Client
+from kv.transactions import Transaction
+from underlay.node import Context
+
+BATCH_MAX = 64
+_CLAIM = Struct(">24sd")
+
+Dated = Callable[[Context, Observation | None], None]
+"""Takes the observation with its agreed time, or None if the store did not answer."""
+
+
+class SharedDates:
+    """Works through each series in order. `after_batch` is called when some observations got their times."""
+
+    def __init__(self, client: Client[Context], after_batch: Callable[[Context], None]) -> None:
+        self._client = client
+        self._after_batch = after_batch
+        self._queues: dict[bytes, deque[tuple[Observation, Dated]]] = {}
+
+    def agree(self, ctx: Context, observation: Observation, dated: Dated) -> None:
+        """Call `dated` once."""
+        if not NAME.match(observation.id.device) or not KIND.match(observation.kind):
+            dated(ctx, observation)  # it will become a dead letter
+            return
+        series = f"retry:{{{observation.id.device}}}:{observation.kind}".encode()
+        queue = self._queues.setdefault(series, deque())
+        queue.append((observation, dated))
+        if len(queue) == 1:
+            self._start(ctx, series)
+
+    def _start(self, ctx: Context, series: bytes) -> None:
+        batch = [observation for observation, _ in islice(self._queues[series], BATCH_MAX)]
+        run_script(ctx, self._client, _claim(series, batch), partial(self._on_claimed, series))
+
+    def _on_claimed(self, series: bytes, ctx: Context, times: list[float] | None) -> None:
+        queue = self._queues[series]
+        for t_event in times or ():
+            each, dated = queue.popleft()
+            dated(ctx, Observation(each.id, each.kind, t_event, each.t_gen, each.payload))
+        if queue and times is not None:
+            self._start(ctx, series)
+        else:
+            for _, dated in self._queues.pop(series):
+                dated(ctx, None)
+        self._after_batch(ctx)
+
+
+def _claim(series: bytes, batch: list[Observation]) -> Script[list[float]]:
+    """Return the agreed times of the observations before the first that reveals a restart."""
+    boot = (yield (b"GET", series), "") or b""
+    keys = [b"%b:%b:%d" % (series, boot, each.id.sequence) for each in batch]
+    hashes = [_hash(each.payload) for each in batch]
+    commands = tuple(
+        (b"SET", key, _CLAIM.pack(hash_, each.t_event), b"NX", b"EX", b"%d" % RETRY_WINDOW_S)
+        for key, hash_, each in zip(keys, hashes, batch, strict=True)
+    )
+    yield Transaction(commands).command(series), ""
+    claims = yield (b"MGET", *keys), ""
+    times = []
+    for key, hash_, claim in zip(keys, hashes, claims, strict=True):
+        if claim is None:  # it has just expired
+            break
+        if len(claim) != _CLAIM.size or not claim.startswith(hash_):
+            yield (b"SET", series, _hash(key + hash_)), ""
+            break
+        times.append(_CLAIM.unpack(claim)[1])
+    return times
+
+
+def _hash(data: bytes) -> bytes:
+    return blake2b(data, digest_size=12).hexdigest().encode()
