@@ -50,10 +50,10 @@ from edge.mqtt.outbox import Entry, Outbox, WhenFull
 from edge.mqtt.qos2 import Orphans
 from edge.mqtt.session import Session, SessionConfig
 from edge.observation import Observation, Observed
-from edge.sink import SAMPLE_BYTES_MAX, UNREADABLE, Busy, Kept, report_unreadable
+from edge.sink import SAMPLE_BYTES_MAX, UNREADABLE, BrokerState, Busy, Kept, report_unreadable
 from underlay.holdings import Holder, Holding
 from underlay.messages import Message, Protocol
-from underlay.node import Address, Context, Node, Timer
+from underlay.node import Address, Context, Node, Timer, address
 from underlay.trace import Malformed
 
 FILTER = "birdhouse/+/+"
@@ -120,13 +120,21 @@ class StarConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Star(Node, Holder):
-    """Dispatches messages and timers to a device's sessions, publisher and subscriber."""
+    """Dispatches messages and timers to a device's sessions, publisher and subscriber.
+
+    `report_to` names a local gateway node that gets a `BrokerState` whenever a connection changes.
+    """
 
     protocol = Protocol("star")
 
     def __init__(
-        self, config: StarConfig, decode: Decode | None = None, retained: Decode | None = None
+        self,
+        config: StarConfig,
+        decode: Decode | None = None,
+        retained: Decode | None = None,
+        report_to: str = "",
     ) -> None:
+        self._report_to = report_to
         self._sessions = {broker: Session(broker, config.session) for broker in config.brokers}
         self._publisher = (
             Publisher(config.publish, self._sessions, bool(config.subscribe)) if config.publish else None
@@ -138,6 +146,7 @@ class Star(Node, Holder):
 
     def on_start(self, ctx: Context) -> None:
         ctx.emit(self._limits)
+        self._report(ctx)
         if self._publisher:
             self._publisher.on_start(ctx)
         if self._subscriber:
@@ -152,12 +161,14 @@ class Star(Node, Holder):
                 self._publisher.on_message(ctx, message)
             case Connected():
                 self._sessions[message.broker].on_connected(ctx, message)
+                self._report(ctx)
                 if self._subscriber:
                     self._subscriber.on_connected(ctx, message)
                 if self._publisher:
                     self._publisher.on_connected(ctx, message)
             case Disconnected():
                 self._sessions[message.broker].on_disconnected(ctx, message)
+                self._report(ctx)
                 if self._publisher:
                     self._publisher.on_disconnected(ctx, message)
 
@@ -173,6 +184,11 @@ class Star(Node, Holder):
     def in_memory(self) -> Iterator[Holding]:
         if self._publisher:
             yield Holding(self._publisher.queued_ids())
+
+    def _report(self, ctx: Context) -> None:
+        if self._report_to:
+            connected = any(session.state == "connected" for session in self._sessions.values())
+            ctx.send(address(ctx.device, self._report_to), BrokerState(connected))
 
 
 def topic_of(observation: Observation) -> str:

@@ -34,6 +34,7 @@ from pathlib import Path
 import msgspec
 
 from edge.mqtt.clean_start import CLEAN_START, MQTT_5_HEADER, client_id_of, new_persistent_session
+from edge.mqtt.client_packets import packet, string
 from edge.mqtt.frames import packet_size
 from edge.mqtt.mosquitto import LOOPBACK, ProxyConfig
 from edge.mqtt.saved_sessions import restart_expiry
@@ -101,7 +102,7 @@ class _Client:
         flags, properties = (0, _NEVER_EXPIRES + _RECEIVE_ONE) if persistent else (CLEAN_START, b"")
         header = MQTT_5_HEADER + bytes((flags, 0, 0, len(properties))) + properties
         try:
-            await client._exchange(_CONNECT << 4, header + _string(client_id))
+            await client._exchange(_CONNECT << 4, header + string(client_id.encode()))
         except BaseException:
             client._writer.close()
             raise
@@ -109,7 +110,9 @@ class _Client:
 
     async def subscribe(self, filters: tuple[str, ...], qos: int) -> None:
         options = bytes((qos | _NO_LOCAL | _RETAINED_IF_NEW,))
-        await self._exchange(_SUBSCRIBE << 4 | 2, b"\0\1\0" + b"".join(_string(f) + options for f in filters))
+        await self._exchange(
+            _SUBSCRIBE << 4 | 2, b"\0\1\0" + b"".join(string(f.encode()) + options for f in filters)
+        )
 
     async def ping(self) -> None:
         await self._exchange(_PINGREQ << 4, b"")
@@ -122,19 +125,15 @@ class _Client:
 
     async def _exchange(self, first_byte: int, body: bytes) -> None:
         """Send a request, and skip packets up to its response, which has the next type number."""
-        header, rest = bytearray((first_byte,)), len(body)
-        while rest > 0x7F:
-            header.append(rest & 0x7F | 0x80)
-            rest >>= 7
-        self._writer.write(bytes((*header, rest)) + body)
+        self._writer.write(packet(first_byte, body))
         while True:
-            received, length = await _read_header(self._reader)
+            received, length = await read_header(self._reader)
             await self._reader.readexactly(length)
             if received[0] >> 4 == (first_byte >> 4) + 1:
                 return
 
 
-async def _read_header(reader: asyncio.StreamReader) -> tuple[bytes, int]:
+async def read_header(reader: asyncio.StreamReader) -> tuple[bytes, int]:
     """Return the next packet's fixed header and the length of its body."""
     header = await reader.readexactly(2)
     while (size := packet_size(header)) is None:
@@ -149,7 +148,7 @@ async def _read_connect(reader: asyncio.StreamReader, broker_port: int, reserved
 
     Raises ConnectionAbortedError if the client may be using one of the `reserved` identifiers.
     """
-    header, length = await _read_header(reader)
+    header, length = await read_header(reader)
     examined = header[0] == _CONNECT << 4 and length <= _CONNECT_BYTES_MAX
     body = await reader.readexactly(length) if examined else b""
     if reserved and client_id_of(body) in (None, *reserved):
@@ -159,11 +158,6 @@ async def _read_connect(reader: asyncio.StreamReader, broker_port: int, reserved
         await discarding.disconnect()
         body = session.body
     return header + body
-
-
-def _string(text: str) -> bytes:
-    data = text.encode()
-    return len(data).to_bytes(2, "big") + data
 
 
 class _Saver:

@@ -127,6 +127,12 @@ class Disconnected(Local, frozen=True, array_like=True, tag=8):
     reason: DisconnectReason
 
 
+class Failed(Disconnected, frozen=True, array_like=True, tag=16):
+    """`Disconnected`, with an explanation for the operator."""
+
+    problem: str
+
+
 class Published(Local, frozen=True, array_like=True, tag=9):
     """The exchange has ended (PUBACK, PUBCOMP, or a PUBREC that refuses). QoS 0: the packet was sent."""
 

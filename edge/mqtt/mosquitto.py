@@ -10,6 +10,7 @@ Source: mosquitto.conf(5), mosquitto 2.0.
 
 from __future__ import annotations
 
+import shutil
 import sys
 from collections.abc import Callable
 from functools import partial
@@ -20,7 +21,7 @@ from msgspec.structs import replace
 
 from edge.mqtt.model_broker import BrokerConfig, ModelBroker
 from edge.mqtt.packets import BROKER, PORT
-from underlay.plan import ProgramPlan
+from underlay.plan import SYSTEM_PATH, ProgramPlan
 
 CONFIGURATION_FILE = "mosquitto.conf"
 MESSAGE_BYTES_MAX = 4 * 1024 * 1024
@@ -50,6 +51,11 @@ class ProxyConfig(msgspec.Struct, frozen=True):
     port: int
     broker_port: int
     sessions: tuple[SinkSession, ...]
+
+
+def find_mosquitto() -> str | None:
+    """The broker's path, if it is installed. An ordinary user's PATH often lacks its folder."""
+    return shutil.which("mosquitto") or shutil.which("mosquitto", path=SYSTEM_PATH)
 
 
 def mosquitto(config: BrokerConfig, *, port: int = PORT) -> ProgramPlan:

@@ -76,7 +76,7 @@ class PahoBinding:
     def __init__(self, version: int = MQTT_5, port: int = PORT) -> None:
         self._version = version
         self._port = port
-        self._connections: dict[tuple[str, str], _Connection] = {}
+        self._connections: dict[tuple[str, str], Connection] = {}
         self._host: BindingHost | None = None
 
     async def start(self, host: BindingHost) -> None:
@@ -92,22 +92,27 @@ class PahoBinding:
         for connection in self._connections.values():
             await connection.close()
 
-    def _connection(self, node: str, request: Connect) -> _Connection:
+    def _connection(self, node: str, request: Connect) -> Connection:
         assert self._host is not None, "start() must be called first"
         key = (node, request.broker)
         if key not in self._connections:
-            self._connections[key] = _Connection(self._host, node, request, self._version, self._port)
+            self._connections[key] = self._new_connection(self._host, node, request)
         return self._connections[key]
 
+    def _new_connection(self, host: BindingHost, node: str, request: Connect) -> Connection:
+        return Connection(host, node, request, self._version, (host.ip_of(request.broker), self._port))
 
-class _Connection:
+
+class Connection:
     """One node's session with one broker. `_epoch` counts its TCP connections."""
 
-    def __init__(self, host: BindingHost, node: str, request: Connect, version: int, port: int) -> None:
+    def __init__(
+        self, host: BindingHost, node: str, request: Connect, version: int, address: tuple[str, int]
+    ) -> None:
         self._host = host
         self._node = node
         self._broker = request.broker
-        self._address = (host.ip_of(request.broker), port)
+        self._address = address
         self._loop = asyncio.get_running_loop()
         self._epoch = 0
         self._attempt: asyncio.Task[None] | None = None
@@ -211,17 +216,20 @@ class _Connection:
         # paho and the broker count these in real seconds.
         keepalive_s = min(ceil(real_s(request.keepalive_s)), _KEEPALIVE_S_MAX)
         if self._paho.protocol == MQTTProtocolVersion.MQTTv5:
-            properties = Properties(PacketTypes.CONNECT)  # type: ignore[no-untyped-call] # paho's
-            properties.SessionExpiryInterval = min(ceil(real_s(request.session_expiry_s)), NEVER_EXPIRES)
-            if request.receive_maximum:
-                properties.ReceiveMaximum = request.receive_maximum
             self._paho.connect_async(
-                ip, port, keepalive_s, clean_start=request.clean_start, properties=properties
+                ip, port, keepalive_s, clean_start=request.clean_start, properties=self._properties(request)
             )
         else:
             self._paho.connect_async(ip, port, keepalive_s)
         self._paho.reconnect()
         return await self._accepted
+
+    def _properties(self, request: Connect) -> Properties:
+        properties = Properties(PacketTypes.CONNECT)  # type: ignore[no-untyped-call] # paho's
+        properties.SessionExpiryInterval = min(ceil(real_s(request.session_expiry_s)), NEVER_EXPIRES)
+        if request.receive_maximum:
+            properties.ReceiveMaximum = request.receive_maximum
+        return properties
 
     def _disconnect(self) -> None:
         if self._connected:
@@ -241,7 +249,8 @@ class _Connection:
             # Reset the connection, so that the kernel stops retransmitting.
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             with suppress(OSError):
-                sock.shutdown(socket.SHUT_RDWR)  # paho sees EOF on its next read
+                # paho sees EOF on its next read. An SSLSocket's own method would also turn decryption off.
+                socket.socket.shutdown(sock, socket.SHUT_RDWR)
 
     # -- requests
 

@@ -31,7 +31,7 @@ from edge.mqtt.messages import CLIENT, Connected, Disconnected, Received
 from edge.mqtt.model_client import ModelClient
 from edge.mqtt.packets import PORT
 from edge.mqtt.session import Session, SessionConfig
-from edge.sink import Busy, Kept
+from edge.sink import BrokerState, Busy, Kept
 from edge.star import SubscribeConfig, Subscriber
 from gateway.delivery.destinations.topics import paho_client
 from gateway.formats.decoder import Decoder, subscriptions
@@ -67,6 +67,8 @@ class ShardsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The time without a heartbeat after which the next gateway takes over."""
     sources: tuple[Source, ...] = ()
     """Further topics to read. Used only without `devices`."""
+    report_broker: bool = False
+    """Whether `deliver_to` gets a `BrokerState` with every heartbeat."""
 
     @property
     def filters(self) -> tuple[tuple[str, ...], ...]:
@@ -147,6 +149,7 @@ class Shard(Node):
         if timer == _BEAT:
             ctx.set_timer(_BEAT, self._config.beat_s)
             self._decide(ctx)
+            self._report(ctx)
             if self.healthy:
                 name = ctx.address.partition("/")[2]
                 for gateway in self._config.gateways:
@@ -163,6 +166,12 @@ class Shard(Node):
     def healthy(self) -> bool:
         """False if connecting failed for every broker. Heartbeats then stop, so that a peer takes over."""
         return any(session.failures == 0 for session in self._sessions.values())
+
+    def _report(self, ctx: Context) -> None:
+        """An idle session counts as connected: a preferred gateway holds it and sends heartbeats."""
+        if self._config.report_broker:
+            connected = any(session.state in ("connected", "idle") for session in self._sessions.values())
+            ctx.send(address(ctx.device, self._config.deliver_to), BrokerState(connected))
 
     def _on_disconnected(self, ctx: Context, message: Disconnected) -> None:
         self._sessions[message.broker].on_disconnected(ctx, message)

@@ -1,0 +1,125 @@
+"""The fields of a client's packets that a proxy needs, in all MQTT versions. The broker checks the rest.
+
+The parsers raise ValueError for a malformed packet. Source: MQTT 5, sections 1.5, 2.1 and 3.1 to 3.3.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from edge.mqtt.packets import MQTT_5
+
+CONNECT, PUBLISH, PUBREL, PINGREQ = 1, 3, 6, 12
+_WILL, _PASSWORD, _USER = 0x04, 0x40, 0x80
+_BRIDGE = 0x80
+"""A mosquitto bridge sets this bit of the protocol version."""
+
+
+class Refusal(NamedTuple):
+    """The code of a CONNACK in MQTT 3 and in MQTT 5."""
+
+    return_code: int
+    reason_code: int
+
+    def encode(self, version: int) -> bytes:
+        body = (0, self.reason_code, 0) if version == MQTT_5 else (0, self.return_code)
+        return packet(0x20, bytes(body))
+
+
+UNAVAILABLE, BAD_PASSWORD, NOT_AUTHORIZED = Refusal(3, 0x88), Refusal(4, 0x86), Refusal(5, 0x87)
+
+
+@dataclass(frozen=True)
+class Login:
+    """A CONNECT. `protocol`, `settings` and `will` stay encoded."""
+
+    protocol: bytes
+    version: int
+    flags: int
+    settings: bytes
+    client_id: bytes
+    will: bytes
+    password: bytes = field(repr=False)
+
+    @classmethod
+    def parse(cls, body: bytes) -> Login:
+        fields = _Fields(body)
+        protocol = string(fields.string()) + fields.take(1)
+        version, flags = protocol[-1] & ~_BRIDGE, fields.take(1)[0]
+        settings = fields.take(2) + fields.properties(version)
+        client_id, will = fields.string(), b""
+        if flags & _WILL:
+            will = fields.properties(version) + string(fields.string()) + string(fields.string())
+        if flags & _USER:
+            fields.string()
+        password = fields.string() if flags & _PASSWORD else b""
+        return cls(protocol, version, flags, settings, client_id, will, password)
+
+    def as_user(self, user: bytes) -> bytes:
+        """The packet with this user and no password. Each user has client identifiers of its own."""
+        header = self.protocol + bytes((self.flags & ~_PASSWORD | _USER,)) + self.settings
+        client_id = user + b":" + self.client_id if self.client_id else b""
+        return packet(CONNECT << 4, header + string(client_id) + self.will + string(user))
+
+
+class Publication(NamedTuple):
+    """A PUBLISH without a topic alias. `packet_id` is 0 for QoS 0."""
+
+    topic: str
+    payload: bytes
+    qos: int
+    packet_id: int
+    duplicate: bool
+
+    @classmethod
+    def parse(cls, first_byte: int, body: bytes, version: int) -> Publication:
+        fields, qos = _Fields(body), first_byte >> 1 & 3
+        topic = fields.string().decode()
+        packet_id = int.from_bytes(fields.take(2)) if qos else 0
+        if qos > 2 or (qos and not packet_id) or not topic or any(each in topic for each in "+#\0"):
+            raise ValueError("invalid QoS, packet identifier or topic")
+        fields.properties(version)
+        return cls(topic, body[fields.at :], qos, packet_id, bool(first_byte & 0x08))
+
+
+def packet(first_byte: int, body: bytes) -> bytes:
+    header, rest = bytearray((first_byte,)), len(body)
+    while rest > 0x7F:
+        header.append(rest & 0x7F | 0x80)
+        rest >>= 7
+    return bytes((*header, rest)) + body
+
+
+def string(data: bytes) -> bytes:
+    if len(data) > 0xFFFF:
+        raise ValueError("a string is too long")
+    return len(data).to_bytes(2) + data
+
+
+class _Fields:
+    def __init__(self, body: bytes) -> None:
+        self._body = body
+        self.at = 0
+
+    def take(self, size: int) -> bytes:
+        self.at += size
+        if self.at > len(self._body):
+            raise ValueError("the packet ends within a field")
+        return self._body[self.at - size : self.at]
+
+    def string(self) -> bytes:
+        return self.take(int.from_bytes(self.take(2)))
+
+    def properties(self, version: int) -> bytes:
+        """The encoded properties with their length. MQTT 3 has none."""
+        if version != MQTT_5:
+            return b""
+        start, length = self.at, 0
+        for shift in (0, 7, 14, 21):
+            (byte,) = self.take(1)
+            length |= (byte & 0x7F) << shift
+            if byte < 0x80:
+                self.take(length)
+                return self._body[start : self.at]
+        raise ValueError("malformed Property Length")

@@ -1,0 +1,113 @@
+"""The QoS 1 messages of one connection to the user's broker, from arrival to acknowledgement.
+
+A message takes four steps, so that its readings are stored once whenever its gateway dies:
+
+1. Its stamp is written to the session's record (`mqtt_claim`).
+2. Its readings are stored. After a redelivery, the next gateway takes their times from the stamp, and
+   so writes the same keys.
+3. It is acknowledged, in the order of arrival (MQTT 5, section 4.6).
+4. Its stamp is dropped when the broker has answered a later ping, and so has seen the acknowledgement.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain
+
+from edge.mqtt.messages import CLIENT, Acknowledge, Ping
+from gateway.service.mqtt_intake import Contents, Intake, Stamp
+from underlay.node import Context
+
+_READINGS_MAX = 2000
+"""Bounds the record's size. It applies to the readings being stored, and to the acknowledged ones."""
+
+
+@dataclass(slots=True)
+class _Delivery:
+    token: int
+    stamp: Stamp
+    durable: bool = False
+
+
+class Deliveries:
+    """`inherited` are the stamps that earlier connections left in the record."""
+
+    def __init__(self, broker: str, intake: Intake, inherited: dict[int, Stamp]) -> None:
+        self._broker = broker
+        self._intake = intake
+        self._inherited = dict(inherited)
+        self._arrived: deque[tuple[int, Contents]] = deque()
+        self._recording: list[tuple[_Delivery, Contents]] = []
+        self._unacknowledged: deque[_Delivery] = deque()
+        self._unacknowledged_readings = 0
+        self._acknowledged: deque[_Delivery] = deque()
+        self._acknowledged_readings = 0
+        self._pinged: int | None = None
+        """How many of the acknowledged messages precede the open ping, if there is one."""
+        self.closed = False
+
+    @property
+    def has_unrecorded(self) -> bool:
+        return bool(self._arrived) and self._unacknowledged_readings < _READINGS_MAX
+
+    def add(self, token: int, contents: Contents, *, duplicate: bool) -> None:
+        if duplicate:
+            contents = contents.redelivered(self._inherited.get(_packet_id(token)))
+        self._arrived.append((token, contents))
+        if not duplicate:  # Redeliveries come first, so there will be no more.
+            waiting = (_packet_id(token) for token, _ in self._arrived) if self._inherited else ()
+            self._inherited = {each: self._inherited[each] for each in waiting if each in self._inherited}
+
+    def to_record(self) -> dict[int, Stamp]:
+        """The stamps to write. Call `on_recorded` when they are stored."""
+        while self.has_unrecorded:
+            token, contents = self._arrived.popleft()
+            delivery = _Delivery(token, contents.stamp())
+            self._inherited.pop(_packet_id(token), None)
+            self._recording.append((delivery, contents))
+            self._unacknowledged.append(delivery)
+            self._unacknowledged_readings += len(contents.observations)
+        own = chain(self._acknowledged, self._unacknowledged)
+        return self._inherited | {_packet_id(each.token): each.stamp for each in own if each.stamp.times_s}
+
+    def on_recorded(self, ctx: Context) -> None:
+        recorded, self._recording = self._recording, []
+        for delivery, contents in recorded:
+            self._intake.submit(ctx, contents, partial(self._on_durable, delivery))
+
+    def on_pinged(self, ctx: Context) -> None:
+        while self._pinged:
+            self._forget_oldest()
+        self._pinged = None
+        self._ping(ctx)
+
+    def _on_durable(self, delivery: _Delivery, ctx: Context) -> None:
+        if self.closed:
+            return
+        delivery.durable = True
+        while self._unacknowledged and self._unacknowledged[0].durable:
+            first = self._unacknowledged.popleft()
+            ctx.send(CLIENT, Acknowledge(self._broker, first.token))
+            self._acknowledged.append(first)
+            self._unacknowledged_readings -= len(first.stamp.times_s)
+            self._acknowledged_readings += len(first.stamp.times_s)
+        # The answer to a ping can wait behind a long backlog.
+        while self._acknowledged_readings > _READINGS_MAX:
+            self._forget_oldest()
+        self._ping(ctx)
+
+    def _forget_oldest(self) -> None:
+        self._acknowledged_readings -= len(self._acknowledged.popleft().stamp.times_s)
+        if self._pinged:
+            self._pinged -= 1
+
+    def _ping(self, ctx: Context) -> None:
+        if self._pinged is None and self._acknowledged:
+            self._pinged = len(self._acknowledged)
+            ctx.send(CLIENT, Ping(self._broker))
+
+
+def _packet_id(token: int) -> int:
+    return token & 0xFFFF
