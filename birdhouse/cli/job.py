@@ -14,11 +14,13 @@ from birdhouse.cli.data import with_table_options
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 from birdhouse.cli.options import JsonOption
-from birdhouse.cli.tokens import TokenFileOption, TokenOption, read_token
+from birdhouse.cli.tokens import AtOption, CaOption, DirOption, TokenFileOption, TokenOption, api_client
 from underlay.data.tables.options import TableOptions
+from underlay.security.credentials import Role
 
 ROOT_NOTE = (
-    "`birdhouse up` starts a gateway and needs root. Without root, run a job on files with --input, "
+    "`birdhouse serve` starts a gateway, and so does `birdhouse up`, which needs root. "
+    "Without a gateway, run a job on files with --input, "
     "or add it to a spec and simulate it with `birdhouse compare`."
 )
 
@@ -44,7 +46,6 @@ class Format(StrEnum):
     parquet = "parquet"
 
 
-AtOption = Annotated[str, typer.Option("--at", metavar="URL", help="The gateway of a running network.")]
 IdArgument = Annotated[str, typer.Argument(metavar="ID")]
 JobArgument = Annotated[
     str,
@@ -68,6 +69,10 @@ InputOption = Annotated[
         "repeatable. `birdhouse data look FILE` shows how it is parsed.",
     ),
 ]
+SinceOption = Annotated[
+    str | None, typer.Option(metavar="TIME", help="Read only from this time on, such as 2024-06-01T08:00.")
+]
+UntilOption = Annotated[str | None, typer.Option(metavar="TIME", help="Read only before this time.")]
 FormatOption = Annotated[Format, typer.Option("--format", help="Format of the result.")]
 OutOption = Annotated[Path | None, typer.Option(help="Write the result to this file.")]
 RowsOption = Annotated[int, typer.Option(metavar="N", min=1, help="Maximum number of rows in a table.")]
@@ -76,7 +81,6 @@ PlotColumnOption = Annotated[
     list[str] | None, typer.Option(metavar="NAME", help="The column to plot; repeatable. Default: the mean.")
 ]
 PlotUnitOption = Annotated[str, typer.Option(metavar="UNIT", help="The plot's unit, if the input has none.")]
-AT = "http://127.0.0.1:8080"
 
 
 @app.command(epilog=ROOT_NOTE)
@@ -90,9 +94,13 @@ def run(
         typer.Option(help="Default: birdhouse (the running network), or local with --input."),
     ] = None,
     inputs: InputOption = None,
-    at: AtOption = AT,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    directory: DirOption = None,
+    at: AtOption = "",
     token: TokenOption = "",
     token_file: TokenFileOption = None,
+    ca: CaOption = None,
     workers: Annotated[
         int, typer.Option(metavar="N", min=1, help="Number of workers in a local Dask cluster.")
     ] = 2,
@@ -117,15 +125,15 @@ def run(
     paths = table_files(inputs or [])
     job_runs.check_output(out, form.value, [*paths, Path(job)])
     job_runs.check_plot(plot, plot_column, plot_unit)
-    source = job_runs.source_of(job, _parameters(settings), table)
+    source = job_runs.source_of(job, _parameters(settings, since=since, until=until), table)
     kind = executor or (Executor.local if paths else Executor.birdhouse)
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN) if kind is Executor.birdhouse else ""
     with live_progress(quiet=not sys.stderr.isatty()) as on_progress:
         outcome = job_runs.run(
             source,
             kind.value,
             paths,
-            at=at,
-            token=read_token(token, token_file),
+            at=api,
             workers=workers,
             scheduler=scheduler,
             on_progress=on_progress,
@@ -149,15 +157,13 @@ class _SqlCommand(TyperCommand):
 def sql(
     query: Annotated[str, typer.Argument(metavar="QUERY", help="A SELECT statement in DuckDB's dialect.")],
     inputs: InputOption = None,
-    since: Annotated[
-        str | None, typer.Option(metavar="TIME", help="Load only readings from this time on.")
-    ] = None,
-    until: Annotated[
-        str | None, typer.Option(metavar="TIME", help="Load only readings before this time.")
-    ] = None,
-    at: AtOption = AT,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    directory: DirOption = None,
+    at: AtOption = "",
     token: TokenOption = "",
     token_file: TokenFileOption = None,
+    ca: CaOption = None,
     form: FormatOption = Format.table,
     out: OutOption = None,
     plot: PlotOption = None,
@@ -182,8 +188,8 @@ def sql(
     quoted = job_runs.files_of_query(query)
     job_runs.check_output(out, form.value, [*inputs, *quoted])
     job_runs.check_plot(plot, plot_column, plot_unit)
-    token = read_token(token, token_file)
-    outcome = job_runs.run_sql(query, inputs, table, since=since, until=until, at=at, token=token)
+    api = "" if inputs else api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    outcome = job_runs.run_sql(query, inputs, table, since=since, until=until, at=api)
     print_columns(inputs, table)
     output(outcome, form, out, rows)
     save_plot(outcome, plot, plot_column, plot_unit)
@@ -192,41 +198,49 @@ def sql(
 @app.command("list")
 @with_diagnostics
 def list_(
-    at: AtOption = AT,
+    directory: DirOption = None,
+    at: AtOption = "",
     token: TokenOption = "",
     token_file: TokenFileOption = None,
+    ca: CaOption = None,
     as_json: JsonOption = False,
 ) -> None:
     """List a gateway's jobs and the ready-made jobs."""
     from birdhouse.cli.job_tables import print_jobs
     from topologies.running import job_runs
 
-    print_jobs(job_runs.list_jobs(at, read_token(token, token_file)), as_json=as_json)
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    print_jobs(job_runs.list_jobs(api), as_json=as_json)
 
 
 @app.command()
 @with_diagnostics
 def status(
     id_: IdArgument,
-    at: AtOption = AT,
+    directory: DirOption = None,
+    at: AtOption = "",
     token: TokenOption = "",
     token_file: TokenFileOption = None,
+    ca: CaOption = None,
     as_json: JsonOption = False,
 ) -> None:
     """Show the state of a job and its tasks."""
     from birdhouse.cli.job_tables import print_state
     from topologies.running import job_runs
 
-    print_state(job_runs.gateway(at, read_token(token, token_file)).job(id_), as_json=as_json)
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    print_state(job_runs.gateway(api).job(id_), as_json=as_json)
 
 
 @app.command()
 @with_diagnostics
 def result(
     id_: IdArgument,
-    at: AtOption = AT,
+    directory: DirOption = None,
+    at: AtOption = "",
     token: TokenOption = "",
     token_file: TokenFileOption = None,
+    ca: CaOption = None,
     form: FormatOption = Format.table,
     out: OutOption = None,
     rows: RowsOption = 40,
@@ -236,18 +250,25 @@ def result(
     from topologies.running import job_runs
 
     job_runs.check_output(out, form.value)
-    output(job_runs.fetch_result(id_, at, read_token(token, token_file)), form, out, rows)
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    output(job_runs.fetch_result(id_, api), form, out, rows)
 
 
 @app.command()
 @with_diagnostics
 def cancel(
-    id_: IdArgument, at: AtOption = AT, token: TokenOption = "", token_file: TokenFileOption = None
+    id_: IdArgument,
+    directory: DirOption = None,
+    at: AtOption = "",
+    token: TokenOption = "",
+    token_file: TokenFileOption = None,
+    ca: CaOption = None,
 ) -> None:
     """Stop a job and discard its partial result."""
     from topologies.running import job_runs
 
-    state = job_runs.gateway(at, read_token(token, token_file)).cancel(id_)
+    api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    state = job_runs.gateway(api).cancel(id_)
     print(f"job {state.id} is {state.state}")
 
 
@@ -258,9 +279,13 @@ def explain(
     job: JobArgument,
     settings: SetOption = None,
     inputs: InputOption = None,
-    at: AtOption = AT,
+    since: SinceOption = None,
+    until: UntilOption = None,
+    directory: DirOption = None,
+    at: AtOption = "",
     token: TokenOption = "",
     token_file: TokenFileOption = None,
+    ca: CaOption = None,
     as_json: JsonOption = False,
     *,
     table: TableOptions,
@@ -270,16 +295,19 @@ def explain(
     from topologies.running import job_runs
     from underlay.data.tables.containers import table_files
 
-    source = job_runs.source_of(job, _parameters(settings), table)
-    plan = job_runs.explain_job(source, table_files(inputs or []), at, read_token(token, token_file))
+    source = job_runs.source_of(job, _parameters(settings, since=since, until=until), table)
+    api = "" if inputs else api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    plan = job_runs.explain_job(source, table_files(inputs or []), api)
     print_plan(plan, as_json=as_json)
 
 
-def _parameters(settings: list[str] | None) -> dict[str, str]:
-    found = {}
+def _parameters(settings: list[str] | None, **flags: str | None) -> dict[str, str]:
+    found = {name: value for name, value in flags.items() if value is not None}
     for setting in settings or []:
         name, equals, value = setting.partition("=")
         if not equals or not name:
             raise typer.BadParameter(f"--set expects NAME=VALUE, got {setting!r}")
+        if flags.get(name) is not None:
+            raise typer.BadParameter(f"give either --{name} or --set {name}=, not both")
         found[name] = value
     return found

@@ -1,11 +1,11 @@
-"""The options that give a live network's access token."""
+"""The options that say which gateway a command uses, and with which token."""
 
 from __future__ import annotations
 
 import re
 import stat
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -13,8 +13,38 @@ from underlay.diagnostics import report
 from underlay.errors import InputError
 from underlay.kernel.system import POSIX
 
-FILE_BYTES_MAX = 4096
+if TYPE_CHECKING:
+    from gateway.http.client import ApiClient
+    from underlay.security.credentials import Role
 
+FILE_BYTES_MAX = 4096
+DEFAULT_URL = "http://127.0.0.1:8080"
+DEFAULT_FOLDER = Path("birdhouse-data")
+
+AtOption = Annotated[
+    str,
+    typer.Option(
+        "--at",
+        metavar="URL",
+        help=f"The gateway. Default: those of --dir, or else {DEFAULT_URL}.",
+        show_default=False,
+    ),
+]
+DirOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--dir",
+        metavar="FOLDER",
+        help="The folder of a service or cluster, which has its addresses, certificate and tokens. "
+        f"Default without --at: {DEFAULT_FOLDER}, if it exists.",
+    ),
+]
+CaOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--ca", metavar="FILE", help="Verify the gateway with this CA certificate (a cluster's ca.pem)."
+    ),
+]
 TokenOption = Annotated[
     str,
     typer.Option(
@@ -32,6 +62,20 @@ TokenFileOption = Annotated[
         help="Read the token from this file, which keeps it out of the process list.",
     ),
 ]
+
+
+def api_client(
+    at: str, directory: Path | None, token: str, token_file: Path | None, ca: Path | None, role: Role
+) -> ApiClient:
+    """Return the client that the options describe. `role` selects the folder's token. Raises InputError."""
+    from gateway.http.client import ApiClient
+
+    token = read_token(token, token_file)
+    if directory is None and (at or not DEFAULT_FOLDER.is_dir()):
+        return ApiClient([at or DEFAULT_URL], token, ca)
+    from gateway.service.client import client_of
+
+    return client_of(directory or DEFAULT_FOLDER, role, at=at, token=token, ca=ca)
 
 
 def read_token(token: str, file: Path | None) -> str:

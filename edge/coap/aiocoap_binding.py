@@ -20,6 +20,7 @@ import msgspec
 from aiocoap.error import MessageError, NetworkError
 from aiocoap.numbers.constants import TransportTuning
 
+from edge.coap.access import CoapAccess, without_token
 from edge.coap.aiocoap_interface import Interface, Request, disable_deduplication
 from edge.coap.aiocoap_observer import Observer
 from edge.coap.aiocoap_window import Windows
@@ -76,7 +77,9 @@ class AiocoapBinding:
         port: int = PORT,
         resources: Mapping[str, str] | None = None,
         bounds: Bounds | None = None,
+        access: CoapAccess | None = None,
     ) -> None:
+        self._access = access
         self._server = Server(server, resources, bounds)
         self._port = port
         self._interrupted = InterruptedDownloads()
@@ -89,12 +92,13 @@ class AiocoapBinding:
 
     async def start(self, host: BindingHost) -> None:
         self._host = host
+        ip = self._access.ip if self._access else host.ip
+        address = self._address = (ip, self._port)
         self._loop = asyncio.get_running_loop()
         logging.getLogger("coap").setLevel(logging.ERROR)  # lost peers are normal in experiments
         self._context = aiocoap.Context(loop=self._loop, serversite=self)
 
         async def interface(manager: Any) -> Any:
-            address = (host.ip, self._port)
             disable_deduplication(manager)
             Windows(manager)
             self._interface = await Interface.create_server(address, manager, self._context.log, self._loop)
@@ -176,7 +180,7 @@ class AiocoapBinding:
     async def render_to_pipe(self, pipe: Any) -> None:
         """Answer a request (aiocoap's site interface). aiocoap cancels this when the client leaves."""
         request = pipe.request
-        refusal = self._refusal(request)
+        refusal = self._denial(request) or self._refusal(request)
         if refusal is not None:
             pipe.add_response(refusal, is_last=True)
             return
@@ -188,6 +192,14 @@ class AiocoapBinding:
             await self._deliver(pipe, request, asked)
         else:
             pipe.add_response(asked, is_last=True)
+
+    def _denial(self, request: Any) -> Any:
+        """Return the error response for a client without access, or None. Removes the request's token."""
+        if self._access is None:
+            return None
+        code = self._access.refusal(request.opt.uri_query, request.remote.address, self._address)
+        request.opt.uri_query = without_token(request.opt.uri_query)
+        return None if code is None else aiocoap.Message(code=aiocoap.Code(code))
 
     def _refusal(self, request: Any) -> Any:
         """Return the error response for an unsupported request, or None."""

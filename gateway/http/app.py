@@ -14,16 +14,19 @@ from gateway.http.auth import add_auth
 from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, add_error_handlers, tagged_response
 from gateway.http.health import add_health
+from gateway.http.imports import add_imports
 from gateway.http.ingest import add_ingest
 from gateway.http.job_client import JobClient
 from gateway.http.jobs import add_jobs
 from gateway.http.network import add_network
 from gateway.http.node_client import NodeClient
 from gateway.http.openapi import add_openapi_schemas
+from gateway.http.path_names import KeepEscapes
 from gateway.http.reads import add_reads
 from gateway.http.state import Feed
 from gateway.http.supervisor_client import SupervisorClient
 from gateway.validation import Limits
+from underlay.security.credentials import Credentials
 
 
 def make_app(
@@ -35,6 +38,7 @@ def make_app(
     trusted: frozenset[str] = frozenset(),
     limits: Limits | None = None,
     sources: tuple[Source, ...] = (),
+    credentials: Credentials | None = None,
 ) -> FastAPI:
     """Create the application.
 
@@ -46,16 +50,19 @@ def make_app(
         trusted: addresses other than loopback that need no token.
         limits: the gateway's limits. Larger observations are refused.
         sources: the mappings for messages that are posted under a topic.
+        credentials: a service's tokens, instead of `token` and `trusted`.
     """
     app = FastAPI(
         title="Birdhouse gateway", version="1", docs_url=None, redoc_url=None, openapi_url="/openapi.json"
     )
     feed = Feed(desk, running)
     bodies = BodyReader()
-    add_auth(app, token, trusted)
+    add_auth(app, token, trusted, credentials)
     app.add_middleware(HeadAsGet)
+    app.add_middleware(KeepEscapes)  # outermost, so that the guard and the router see the same path
     add_error_handlers(app)
     add_ingest(app, desk, bodies, limits or Limits(), sources)
+    add_imports(app, desk, bodies)
     add_reads(app, desk)
     add_network(app, running, feed, bodies)
     add_jobs(app, jobs, bodies)

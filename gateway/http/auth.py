@@ -1,21 +1,26 @@
-"""Access control: a request needs the bearer token unless it comes from the network's owner.
+"""Access control: a request needs a bearer token for its route's role, unless it comes from the owner.
 
-The owner's requests come from the gateway's own device. Those of other local users come from `GUEST_IP`.
+A service's listener identifies the owner. In an emulated network, the owner's requests come from the
+gateway's own device and those of other local users from `GUEST_IP`; its one token is the administrator's.
+
 Any website can make a local browser send requests. Cross-origin requests and public host names (DNS
 rebinding) therefore need the token too.
 """
 
 from __future__ import annotations
 
-import hmac
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 from fastapi import FastAPI, Request, Response
+from starlette.routing import Match
 
 from gateway.http.errors import json_response
+from gateway.http.roles import needed_role
 from underlay.kernel.users import GUEST_IP
+from underlay.security.credentials import Credentials, Role
 
 Handler = Callable[[Request], Awaitable[Response]]
 
@@ -23,13 +28,38 @@ _PAGES = "/dashboard"
 """Served without authentication, because the page itself prompts for the token."""
 
 
-def add_auth(app: FastAPI, token: str, trusted: frozenset[str]) -> None:
+@dataclass(frozen=True)
+class Peer:
+    """What a service's listener knows about a connection. It is `peer` in the state of each request."""
+
+    is_owner: bool
+    on_authenticated: Callable[[], None]
+
+
+def add_auth(
+    app: FastAPI, token: str, trusted: frozenset[str], credentials: Credentials | None = None
+) -> None:
     """Protect all endpoints. `make_app` describes the arguments."""
+    accepted = credentials or Credentials({Role.ADMIN: token} if token else {})
 
     @app.middleware("http")
     async def guard(request: Request, call_next: Handler) -> Response:
-        refusal = None if _is_page(request.url.path) else _refusal(request, token, trusted)
-        return await call_next(request) if refusal is None else refusal
+        if _is_page(request.scope["path"]):  # not `request.url`, which is built from the Host header
+            return await call_next(request)
+        peer: Peer | None = getattr(request.state, "peer", None)
+        is_owner = peer.is_owner if peer else credentials is None and _is_trusted(request, trusted)
+        role = _authenticate(request, accepted, is_owner)
+        if isinstance(role, Response):
+            return role
+        if peer:
+            peer.on_authenticated()
+        request.state.role = role
+        return _forbidden(app, request, role) or await call_next(request)
+
+    @app.get("/api/v1/access")
+    async def access(request: Request) -> Response:
+        """The client's role: `ingest`, `read` or `admin`."""
+        return json_response({"role": request.state.role})
 
 
 def is_private_host(host: str) -> bool:
@@ -56,21 +86,32 @@ def is_private_host(host: str) -> bool:
     return True
 
 
-def _refusal(request: Request, token: str, trusted: frozenset[str]) -> Response | None:
+def _authenticate(request: Request, accepted: Credentials, is_owner: bool) -> Role | Response:
+    """Return the client's role, or the refusal."""
     scheme, _, shown = request.headers.get("authorization", "").partition(" ")
     if scheme.lower() == "bearer" and shown:
-        matches = hmac.compare_digest(shown.encode(), token.encode())
-        return None if matches else _unauthorized("the token is wrong", token)
-    if not _is_trusted(request, trusted):
-        return _unauthorized("a token is needed", token)
+        return accepted.role_of(shown.encode()) or _unauthorized("the token is wrong", accepted)
+    if not is_owner:
+        return _unauthorized("a token is needed", accepted)
     if _is_foreign(request):
         hint = "use an IP address or localhost from the same origin, or send the bearer token"
         return json_response({"problem": f"untrusted Host or Origin: {hint}"}, 403)
-    return None
+    return Role.ADMIN
 
 
-def _unauthorized(problem: str, token: str) -> Response:
-    if not token:
+def _forbidden(app: FastAPI, request: Request, role: Role) -> Response | None:
+    """Refuse a role that the request's route does not allow. Without a route, the router refuses."""
+    if role is Role.ADMIN:
+        return None
+    route = next((each for each in app.routes if each.matches(request.scope)[0] is Match.FULL), None)
+    needed = None if route is None else needed_role(request.method, getattr(route, "path", ""))
+    if needed is None or role.allows(needed):
+        return None
+    return json_response({"problem": f"this needs the {needed} token, not the {role} token"}, 403)
+
+
+def _unauthorized(problem: str, accepted: Credentials) -> Response:
+    if not accepted.tokens:
         problem += ": this network was started without one, so only its owner has access"
     return json_response({"problem": problem}, 401, {"WWW-Authenticate": "Bearer"})
 

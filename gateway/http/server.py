@@ -20,6 +20,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from gateway.formats.source import Source
 from gateway.http.app import make_app
+from gateway.http.auth import Peer
 from gateway.http.job_client import JobClient
 from gateway.http.node_client import NodeClient
 from gateway.http.supervisor_client import NetworkInfo, SupervisorClient
@@ -29,9 +30,15 @@ from gateway.validation import Limits
 from underlay.messages import Message
 from underlay.node import Node
 from underlay.plan import BindingHost, BindingPlan
+from underlay.security.access import Access
+from underlay.security.listener import Caller, SecureListener
 
 NAME = "@http"
 PORT = 8080
+_NEEDS_TLS = (
+    b"HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\nconnection: close\r\n\r\n"
+    b'{"problem":"this port needs TLS: use https://"}'
+)
 
 
 class HttpConfig(msgspec.Struct, frozen=True):
@@ -51,6 +58,8 @@ class HttpConfig(msgspec.Struct, frozen=True):
     limits: Limits = Limits()
     """The same as the gateway's: larger observations are refused with 413."""
     sources: tuple[Source, ...] = ()
+    access: Access | None = None
+    """TLS, roles and the owner rule, instead of `token`."""
 
 
 class HttpBinding:
@@ -60,6 +69,7 @@ class HttpBinding:
         self._config = config or HttpConfig()
         self._place = place or NetworkInfo()
         self._server: _Server | None = None
+        self._secure: SecureListener | None = None
 
     async def start(self, host: BindingHost) -> None:
         config = self._config
@@ -74,6 +84,7 @@ class HttpBinding:
             trusted=frozenset([host.ip]),
             limits=config.limits,
             sources=config.sources,
+            credentials=config.access.credentials if config.access else None,
         )
         listener = socket.create_server((config.ip or host.ip, config.port), backlog=128)
         self.address: tuple[str, int] = listener.getsockname()
@@ -96,7 +107,13 @@ class HttpBinding:
                 proxy_headers=False,  # access depends on the client's address, so no header may change it
             )
         )
-        self._task = asyncio.get_running_loop().create_task(self._server.serve([listener]))
+        if config.access is not None:
+            accepted = partial(protocol, self._server.config, self._server.server_state, {})
+            self._secure = SecureListener(
+                listener, config.access, lambda caller: accepted(caller=caller), _NEEDS_TLS
+            )
+        plain = [] if self._secure else [listener]
+        self._task = asyncio.get_running_loop().create_task(self._server.serve(plain))
         self._keeping_up = asyncio.get_running_loop().create_task(supervisor.keep_up())
 
     def send(self, node: str, message: Message) -> None:
@@ -104,6 +121,9 @@ class HttpBinding:
         self._jobs.on_message(message)
 
     async def close(self) -> None:
+        if self._secure is not None:
+            self._secure.close()
+            await self._secure.wait_closed()
         if self._server is not None:
             self._keeping_up.cancel()
             self._server.should_exit = True
@@ -152,8 +172,18 @@ class _ConnectionLimiter:
 class _TimeoutProtocol(H11Protocol):
     """Closes a connection that is too slow to send its request or to read its response."""
 
-    def __init__(self, limiter: _ConnectionLimiter, timeout_s: float, *args: Any, **kwargs: Any) -> None:
+    def __init__(
+        self,
+        limiter: _ConnectionLimiter,
+        timeout_s: float,
+        *args: Any,
+        caller: Caller | None = None,
+        **kwargs: Any,
+    ) -> None:
         super().__init__(*args, **kwargs)
+        self._caller = caller
+        if caller is not None:
+            self.app_state = {"peer": Peer(caller.is_owner, self._on_authenticated)}
         self._limiter = limiter
         self._timeout_s = timeout_s
         self._deadline: asyncio.TimerHandle | None = None
@@ -170,6 +200,8 @@ class _TimeoutProtocol(H11Protocol):
         self._begin()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        if self._caller is not None:
+            self._caller.release()
         self._limiter.leave(self)
         self._end()
         self.resume_writing()
@@ -209,7 +241,13 @@ class _TimeoutProtocol(H11Protocol):
     def _begin(self) -> None:
         self._end()
         self._deadline = self.loop.call_later(self._timeout_s, self._on_deadline)
-        self._limiter.enter(self)
+        if self._caller is None or not self._caller.is_stranger:  # A stranger must not evict a client.
+            self._limiter.enter(self)
+
+    def _on_authenticated(self) -> None:
+        if self._caller is not None and self._caller.is_stranger:
+            self._caller.release()
+            self._limiter.enter(self)
 
     def _end(self) -> None:
         if self._deadline is not None:

@@ -21,6 +21,7 @@ from math import ceil
 
 import msgspec
 
+from edge.coap.access import CoapAccess
 from edge.coap.messages import (
     BAD_REQUEST,
     CHANGED,
@@ -79,25 +80,29 @@ def coap_ingest_plan(
     port: int = PORT,
     sources: Sequence[Source] = (),
     posted: Sequence[str] = (),
+    access: CoapAccess | None = None,
 ) -> DevicePlan:
     """Return the ingest node and its CoAP endpoint for a gateway's device.
 
     `server` is the node that serves all other paths, such as `caching`. This endpoint then replaces the
     device's own, and passes POSTs to the resources in `posted` to that node.
-    `limits`, `tuning` and `sources` are passed to `CoapIngest`.
+    `limits`, `tuning` and `sources` are passed to `CoapIngest`. Without `access`, everybody may send.
     """
     resources = {RESOURCE: NAME, TOPICS: NAME} | dict.fromkeys(posted, server)
     node = NodePlan(NAME, partial(CoapIngest, limits, tuning, sources), NODE_PORT)
     endpoint = BindingPlan(
-        ENDPOINT, partial(ModelEndpoint, server, resources), partial(_aiocoap, server, port, resources), port
+        ENDPOINT,
+        partial(ModelEndpoint, server, resources),
+        partial(_aiocoap, server, port, resources, access),
+        port,
     )
     return DevicePlan((node,), (endpoint,))
 
 
-def _aiocoap(server: str, port: int, resources: dict[str, str]) -> Binding:
+def _aiocoap(server: str, port: int, resources: dict[str, str], access: CoapAccess | None) -> Binding:
     from edge.coap.aiocoap_binding import AiocoapBinding  # only the emulation needs aiocoap
 
-    return AiocoapBinding(server, port, resources)
+    return AiocoapBinding(server, port, resources, access=access)
 
 
 class CoapIngest(Node):

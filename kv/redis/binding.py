@@ -20,18 +20,22 @@ import msgspec
 from kv.operations import Command
 from kv.redis import resp
 from kv.redis.batches import BYTES_MAX, OPERATIONS_MAX
-from kv.redis.messages import Advertised, Asked, Closed, Drained, LongReply, Opened, Replied
+from kv.redis.messages import Advertised, Asked, Authenticated, Closed, Drained, LongReply, Opened, Replied
 from kv.redis.resp import Limits, RequestParser
 from underlay.hosting import descriptors
 from underlay.kernel.users import GUEST_IP
 from underlay.messages import Message
 from underlay.node import Node
 from underlay.plan import BindingHost, BindingPlan
+from underlay.security.access import Access
+from underlay.security.listener import Caller, SecureListener
 
 PORT = 6379
 NAME = "@redis"
 ROUTER = "redis"
 _UNKNOWN_ADDRESS = "?"
+_BACKLOG = 512
+_NEEDS_TLS = resp.error("ERR this port needs TLS")
 
 READ_BYTES = 64 * 1024
 """Size of one socket read."""
@@ -53,6 +57,8 @@ class Listener(msgspec.Struct, frozen=True):
     """Host and port of every storage device. Defaults to each device's address with this port."""
     password: bytes | None = None
     """What AUTH accepts, and guests (`GUEST_IP`) must send. Empty: nothing. None: no access control."""
+    access: Access | None = None
+    """TLS, roles and the owner rule, instead of `password`."""
 
 
 class Bounds(msgspec.Struct, frozen=True):
@@ -76,6 +82,8 @@ class Bounds(msgspec.Struct, frozen=True):
     limits: Limits = Limits(tolerance=4)
     unsent_bytes_in_all: int = 192 * 1024 * 1024
     """Above this total of long replies, connections that do not keep up are closed, oldest reply first."""
+    stranger_bytes: int = 16 * 1024
+    """With `Listener.access`, a connection that holds this much before AUTH is no longer read."""
 
 
 class RedisBinding:
@@ -94,7 +102,7 @@ class RedisBinding:
         """Total size of queued and incomplete requests."""
         self._devices = tuple(devices)
         self._listeners = tuple(listeners)
-        self._servers: list[asyncio.Server] = []
+        self._servers: list[asyncio.Server | SecureListener] = []
         self._connections: dict[int, Connection] = {}
         self._opened = 0
         self._ready: dict[Connection, None] = {}
@@ -110,18 +118,26 @@ class RedisBinding:
             advertised = listener.advertised or {
                 device: (host.ip_of(device), listener.port) for device in self._devices
             }
-            self._servers.append(
-                await self._loop.create_server(
-                    partial(Connection, self, advertised, self._buffer, listener.password),
-                    listener.ip or host.ip,
-                    listener.port,
-                    backlog=512,
-                )
-            )
+            self._servers.append(await self._listen(listener, advertised))
         self._sweep = self._loop.call_later(self.bounds.stuck_s / 4, self._check_timeouts)
 
+    async def _listen(self, listener: Listener, advertised: Advertised) -> asyncio.Server | SecureListener:
+        factory = partial(Connection, self, advertised, self._buffer, listener)
+        ip = listener.ip or self._host.ip
+        if listener.access is None:
+            return await self._loop.create_server(factory, ip, listener.port, backlog=_BACKLOG)
+        listening = socket.create_server((ip, listener.port), backlog=_BACKLOG)
+        return SecureListener(listening, listener.access, factory, _NEEDS_TLS)
+
     def send(self, node: str, message: Message) -> None:
-        assert isinstance(message, Replied)
+        if isinstance(message, Replied):
+            self._on_replied(message)
+            return
+        assert isinstance(message, Authenticated)
+        if connection := self._connections.get(message.connection):
+            connection.release()
+
+    def _on_replied(self, message: Replied) -> None:
         for number, replies in message.batches:
             connection = self._connections.get(number)
             if connection is not None:
@@ -155,9 +171,15 @@ class RedisBinding:
             return 0
         self._opened += 1
         self._connections[self._opened] = connection
-        password = connection.password
-        trusted = password is None or peer.partition(":")[0] not in (GUEST_IP, _UNKNOWN_ADDRESS)
-        opened = Opened(self._opened, peer, here, advertised, self.bounds.idle_s, password, trusted)
+        password, access = connection.listener.password, connection.listener.access
+        if access is None:
+            trusted = password is None or peer.partition(":")[0] not in (GUEST_IP, _UNKNOWN_ADDRESS)
+        else:
+            trusted = not connection.is_stranger
+        credentials = access.credentials if access else None
+        opened = Opened(
+            self._opened, peer, here, advertised, self.bounds.idle_s, password, trusted, credentials
+        )
         self._host.deliver(ROUTER, opened)
         return self._opened
 
@@ -224,10 +246,17 @@ class Connection(asyncio.BufferedProtocol):
     """One client."""
 
     def __init__(
-        self, binding: RedisBinding, advertised: Advertised, buffer: memoryview, password: bytes | None = None
+        self,
+        binding: RedisBinding,
+        advertised: Advertised,
+        buffer: memoryview,
+        listener: Listener,
+        caller: Caller | None = None,
     ) -> None:
         self.number = 0
-        self.password = password
+        self.listener = listener
+        self.is_stranger = caller is not None and caller.is_stranger
+        self._caller = caller
         self._binding = binding
         self._bounds = binding.bounds
         self._advertised = advertised
@@ -276,8 +305,9 @@ class Connection(asyncio.BufferedProtocol):
         self.update_reading()
 
     def eof_received(self) -> bool:
+        half_closes = self._transport is not None and self._transport.can_write_eof()  # TLS does not
         self.end()
-        return True
+        return half_closes
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._ended = True
@@ -286,6 +316,14 @@ class Connection(asyncio.BufferedProtocol):
         self._unsent = None
         self._hold(-self._held_bytes)
         self._binding.closed(self)
+        self.release()
+
+    def release(self) -> None:
+        """Lift the bounds on a client that has not authenticated."""
+        if self._caller is not None:
+            self.is_stranger = False
+            self._caller.release()
+            self.update_reading()
 
     def pause_writing(self) -> None:
         self.writable = False
@@ -350,6 +388,8 @@ class Connection(asyncio.BufferedProtocol):
         bounds = self._bounds
         enough = len(self._waiting) >= bounds.waiting_commands or self._held_bytes >= bounds.waiting_bytes
         read = not (self._waiting and (enough or self._binding.is_overloaded(self)))
+        if self.is_stranger and self._held_bytes > bounds.stranger_bytes:
+            read = False  # until a pipelined AUTH succeeds, or the stranger's time is over
         if read != self._reading:
             self._reading = read
             if read:
@@ -405,7 +445,8 @@ class Connection(asyncio.BufferedProtocol):
             # the error. Discard its input until it closes, or until `stuck_s` is over.
             self.update_reading()
             self._ended = True
-            self._transport.write_eof()
+            if self._transport.can_write_eof():
+                self._transport.write_eof()
 
     def _hold(self, more_bytes: int) -> None:
         """Account for buffered bytes and enforce `held_bytes_in_all`."""

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import hmac
+
 from kv.redis.messages import Advertised, Opened
 from kv.redis.transactions import PendingTransaction
+from underlay.security.credentials import Role
 
 
 class Client:
@@ -15,7 +18,12 @@ class Client:
         self.here = opened.here
         self.advertised: Advertised = opened.advertised
         self.idle_s = opened.idle_s
-        self.password = opened.password
+        self._password = opened.password
+        self._credentials = opened.credentials
+        self.is_open = opened.password is None and opened.credentials is None
+        """The port has no access control."""
+        self.is_stranger = opened.credentials is not None and not opened.trusted
+        """The binding waits for `Authenticated`."""
         self._trusted = opened.trusted
         self.opened_s = now_s
         self.library = self.library_version = b""
@@ -23,9 +31,21 @@ class Client:
         """Close the connection after the pending replies."""
         self.reset()
 
+    def authenticate(self, user: bytes, token: bytes) -> bool:
+        """Take the role that a token proves. A wrong token locks out the owner too."""
+        if self.is_open:
+            return user == b"default"
+        if self._credentials is not None:
+            role = self._credentials.role_of(token)
+            self.role = role if role and user in (b"default", role.encode()) else None
+        else:
+            matches = self._password and hmac.compare_digest(token, self._password)
+            self.role = Role.ADMIN if matches and user == b"default" else None
+        return self.role is not None
+
     def reset(self) -> None:
         """Restore the options of a new connection."""
-        self.authenticated = self._trusted
+        self.role = Role.ADMIN if self._trusted else None
         self.version = 2
         self.name = b""
         self.readonly = False

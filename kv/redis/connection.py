@@ -6,7 +6,6 @@ may take long is a generator (`kv.steps`).
 
 from __future__ import annotations
 
-import hmac
 import re
 from collections.abc import Callable, Mapping
 from math import ceil
@@ -22,16 +21,17 @@ from kv.operations import Command
 from kv.redis.client import Client
 from kv.redis.commands import COMMAND_INFO, FAST, ON_ALL_SHARDS, CommandInfo
 from kv.redis.resp import Encoded, Verbatim, encode, error
+from kv.redis.roles import denial
 from kv.redis.scripts import Scripts
 from kv.redis.topology import node_id
 from kv.redis.transactions import PendingTransaction
 from kv.steps import Steps
+from underlay.security.credentials import Role
 
 REDIS_VERSION = "7.0.0"
 """The reported version, from which clients infer the available features."""
 
 NAME_BYTES_MAX = 1024
-NO_AUTH = "NOAUTH Authentication required."
 
 
 class Host(msgspec.Struct):
@@ -138,16 +138,12 @@ def select(_host: Host, _client: Client, command: Command) -> Any:
 def auth(_host: Host, client: Client, command: Command) -> Any:
     if len(command) > 3:
         raise Refused("ERR syntax error")
-    if len(command) == 2 and client.password is None:
+    if len(command) == 2 and client.is_open:
         raise Refused(
             "ERR AUTH <password> called without any password configured for the default user. "
             "Are you sure your configuration is correct?"
         )
-    user, password = command[1] if len(command) == 3 else b"default", client.password
-    matches = password is None or (password != b"" and hmac.compare_digest(command[-1], password))
-    accepted = user == b"default" and matches
-    client.authenticated = accepted or password is None  # A wrong token locks out the owner too.
-    if not accepted:
+    if not client.authenticate(command[1] if len(command) == 3 else b"default", command[-1]):
         raise Refused("WRONGPASS invalid username-password pair or user is disabled.")
     return "OK"
 
@@ -170,8 +166,8 @@ def hello(host: Host, client: Client, command: Command) -> Any:
             auth(host, client, (b"AUTH", options.pop(0), options.pop(0)))
         else:
             raise Refused(f"ERR Syntax error in HELLO option '{_shown(option)}'")
-    if not client.authenticated:
-        raise Refused(NO_AUTH)
+    if client.role is None:
+        raise Refused(denial(None, command[0]))
     client.version = version
     if name is not None:
         client.name = name
@@ -240,6 +236,8 @@ def client_(host: Host, client: Client, command: Command) -> Any:
         case (b"INFO",):
             return Verbatim(_described(host, client) + "\n")
         case (b"LIST",):
+            if client.role is not Role.ADMIN:
+                raise Refused(denial(client.role, b"client|list"))
             return Verbatim("".join(_described(host, one) + "\n" for one in host.clients.values()))
         case (b"NO-EVICT" | b"NO-TOUCH", b"ON" | b"OFF" | b"on" | b"off"):
             return "OK"

@@ -11,6 +11,7 @@ import msgspec
 
 from kv.operations import Command
 from underlay.messages import Message
+from underlay.security.credentials import Credentials
 
 Advertised = Mapping[str, tuple[str, int]]
 """Redirect targets: the host and port of each storage device, as the client can reach it."""
@@ -32,6 +33,8 @@ class Opened(Message, frozen=True, array_like=True, tag=100):
     """As in `Listener`."""
     trusted: bool = True
     """Whether the client is served without AUTH."""
+    credentials: Credentials | None = None
+    """The tokens that AUTH accepts instead of `password`."""
 
 
 class Closed(Message, frozen=True, array_like=True, tag=101):
@@ -66,6 +69,13 @@ class Replied(Message, frozen=True, array_like=True, tag=103):
     """Connections to close after these replies."""
     partial: bool = False
     """The batches are not finished. The router goes on with each after `Drained`."""
+
+
+class Authenticated(Message, frozen=True, array_like=True, tag=105):
+    """A client has shown one of `Opened.credentials`."""
+
+    transport = "local"
+    connection: int
 
 
 class Drained(Message, frozen=True, array_like=True, tag=104):

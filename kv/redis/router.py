@@ -26,7 +26,6 @@ from kv.redis.client import Client
 from kv.redis.commands import common_slot
 from kv.redis.connection import (
     HANDLERS,
-    NO_AUTH,
     Host,
     answer_locally,
     information,
@@ -37,7 +36,8 @@ from kv.redis.connection import (
 from kv.redis.directory import Directory
 from kv.redis.dispatch import Alarm, Dispatch
 from kv.redis.groups import Groups
-from kv.redis.messages import Asked, Closed, Drained, LongReply, Opened, Replied
+from kv.redis.messages import Asked, Authenticated, Closed, Drained, LongReply, Opened, Replied
+from kv.redis.roles import denial
 from kv.redis.routes import ROUTES, UNASSIGNED, take_keyed_run
 from kv.redis.scripts import Scripts
 from kv.redis.transactions import PendingTransaction
@@ -61,7 +61,6 @@ QUEUED_BYTES_MAX = 64 * 1024 * 1024
 """Limit of all clients' queued commands. Above it, a large transaction fails instead of growing."""
 
 _NEVER_QUEUED = frozenset({b"MULTI", b"EXEC", b"DISCARD", b"WATCH", b"QUIT", b"RESET", b"POST", b"HOST:"})
-_BEFORE_AUTH = frozenset({b"AUTH", b"HELLO", b"QUIT", b"RESET", b"POST", b"HOST:"})
 _MALFORMED_EXEC = "EXECABORT Transaction discarded because of: wrong number of arguments for 'exec' command"
 _SCRIPTED = (b"EVAL", b"EVALSHA")
 
@@ -165,10 +164,11 @@ class Router(Node):
                 self._limit_queued(client)
             batch = Batch(client, commands, size_bytes)
             special = client.transaction.begun or client.asking or client.ending
-            if len(commands) == 1 and client.authenticated and not special:
+            if len(commands) == 1 and not special:
                 command = commands[0]
                 route = ROUTES.get(command[0])
-                if route and route.keyed and route.one_key and route.info.accepts(len(command)):
+                simple = route and route.keyed and route.one_key and client.role in route.roles
+                if route and simple and route.info.accepts(len(command)):
                     slot = 0 if only else slot_of(command[1])
                     if group := only or directory.group_of(slot):
                         sub_batch = SubBatch(
@@ -194,6 +194,9 @@ class Router(Node):
         """Process commands until replies are outstanding, the client must read, or the batch is finished."""
         client = batch.client
         while not batch.missing:
+            if client.is_stranger and client.role is not None:
+                client.is_stranger = False
+                ctx.send(BINDING, Authenticated(client.number))
             if (batch.deferred or batch.long_bytes > UNSENT_BYTES_MAX) and not client.ending:
                 self._draining[client.number] = batch
                 ctx.send(BINDING, Replied(((client.number, batch.take_replies()),), partial=True))
@@ -213,8 +216,7 @@ class Router(Node):
 
     def _take(self, ctx: Context, batch: Batch) -> None:
         """Send the next run of commands on keys to their groups, or else process the next command alone."""
-        direct = batch.client.authenticated and not batch.client.transaction.begun
-        run = take_keyed_run(batch, self.directory) if direct else ()
+        run = () if batch.client.transaction.begun else take_keyed_run(batch, self.directory)
         for group, sub_batch in run:
             self._dispatch.send(ctx, group, sub_batch, ctx.now + self._timeout_s)
         if not run and batch.position < len(batch.commands):
@@ -227,8 +229,8 @@ class Router(Node):
         try:
             if route is None:
                 raise Refused(unknown_command(command))
-            if not batch.client.authenticated and route.name not in _BEFORE_AUTH:
-                raise Refused(NO_AUTH)
+            if batch.client.role not in route.roles:
+                raise Refused(denial(batch.client.role, route.name))
             if not route.info.accepts(len(command)):
                 if route.name == b"EXEC":
                     batch.client.transaction = PendingTransaction()

@@ -28,7 +28,9 @@ from kv.redis.batches import LOGGED_VALUES_MAX, Batch, SubBatch
 from kv.redis.commands import COMMAND_INFO, KEYED, CommandInfo, values_returned
 from kv.redis.connection import HANDLERS
 from kv.redis.directory import Directory
+from kv.redis.roles import roles_for
 from kv.slots import slot_if_common, slot_of
+from underlay.security.credentials import Role
 
 UNASSIGNED = resp.error("CLUSTERDOWN Hash slot not served")
 _CROSSSLOT = resp.error(CROSSSLOT)
@@ -44,6 +46,7 @@ class Route(msgspec.Struct, frozen=True):
     one_key: bool
     """Whether the first argument is the only key."""
     reads: bool
+    roles: tuple[Role | None, ...]
 
 
 ROUTES = {
@@ -53,6 +56,7 @@ ROUTES = {
         keyed=name in KEYED,
         one_key=info.first_key == info.last_key == 1,
         reads="readonly" in info.flags,
+        roles=roles_for(name, info),
     )
     for name, info in ({name: CommandInfo(-1) for name in HANDLERS} | COMMAND_INFO).items()
 }
@@ -69,7 +73,7 @@ def take_keyed_run(batch: Batch, directory: Directory) -> list[tuple[str, SubBat
     while batch.position < len(commands):
         command = commands[batch.position]
         route = ROUTES.get(command[0]) or ROUTES.get(command[0].upper())
-        if not (route and route.keyed and route.info.accepts(len(command))):
+        if not (route and route.keyed and client.role in route.roles and route.info.accepts(len(command))):
             break
         values, reads = values + values_returned(route.name, command), reads and route.reads
         if values > LOGGED_VALUES_MAX and not reads and sub_batches:

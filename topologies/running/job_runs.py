@@ -15,11 +15,13 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway import rules
+from gateway.http.client import ApiClient
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, Sum
 from gateway.mapreduce.engine.messages import JobState
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.model.bounds import describe_bounds
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import split_files
 from gateway.mapreduce.model.job import (
@@ -91,10 +93,8 @@ def source_of(
     return source
 
 
-def gateway(at: str, token: str = "") -> JobApiClient:
+def gateway(at: str | ApiClient, token: str = "") -> JobApiClient:
     """A client of the gateway at the URL `at`. Raises InputError if that is not an HTTP URL."""
-    if not at.startswith(("http://", "https://")):
-        raise InputError(f"{at!r} is not an HTTP URL", key="--at", hint="such as http://127.0.0.1:8080")
     return JobApiClient(at, token)
 
 
@@ -103,7 +103,7 @@ def run(
     executor: str,
     paths: Sequence[Path] = (),
     *,
-    at: str = "http://127.0.0.1:8080",
+    at: str | ApiClient = "http://127.0.0.1:8080",
     token: str = "",
     workers: int = 2,
     scheduler: str = "",
@@ -113,7 +113,7 @@ def run(
 
     Args:
         executor: "birdhouse" runs on a live network, over its store or files. "local" and "dask" read files.
-        at, token: the gateway's URL and token.
+        at, token: the gateway's URL and token, or a client that has both.
         workers, scheduler: settings for Dask.
         on_progress: called repeatedly with the job's state.
     """
@@ -151,7 +151,7 @@ def run_sql(
     *,
     since: str | None = None,
     until: str | None = None,
-    at: str = "http://127.0.0.1:8080",
+    at: str | ApiClient = "http://127.0.0.1:8080",
     token: str = "",
 ) -> Outcome:
     """Query files, or without `paths` a snapshot of the store. Raises InputError or JobFailed.
@@ -202,7 +202,7 @@ def _about_query(usage: QueryUsage, exported: Result, timezone: str) -> Iterator
         yield rules.MIXED_KINDS(problem, "Filter or group by `kind`.")
 
 
-def fetch_result(id_: str, at: str, token: str = "") -> Outcome:
+def fetch_result(id_: str, at: str | ApiClient, token: str = "") -> Outcome:
     """Fetch the result of a finished job. Raises JobFailed if there is none."""
     client = gateway(at, token)
     state = client.job(id_)
@@ -213,7 +213,7 @@ def fetch_result(id_: str, at: str, token: str = "") -> Outcome:
     return Outcome(state.name, result, state, tuple(task_diagnostics(result)))
 
 
-def list_jobs(at: str, token: str = "") -> dict[str, Any]:
+def list_jobs(at: str | ApiClient, token: str = "") -> dict[str, Any]:
     """A gateway's jobs and workers, and the built-in jobs. Only the latter if it does not answer."""
     try:
         return gateway(at, token).jobs()
@@ -331,7 +331,7 @@ class JobPlan(msgspec.Struct, frozen=True):
     splits: tuple[PlannedSplit, ...]
 
 
-def explain_job(source: JobSource, paths: Sequence[Path], at: str, token: str = "") -> JobPlan:
+def explain_job(source: JobSource, paths: Sequence[Path], at: str | ApiClient, token: str = "") -> JobPlan:
     """Describe how a job would run, without running it."""
     job = load(source)
     _check_paths(paths)
@@ -366,7 +366,8 @@ def _reads(job: Job, paths: Sequence[Path]) -> str:
     if paths:
         return ", ".join(str(path) for path in paths)
     selection = job.source
-    return f"observations of kind {selection.kind!r} of devices {selection.device!r}"
+    series = f"observations of kind {selection.kind!r} of devices {selection.device!r}"
+    return " ".join((series, *describe_bounds(selection)))
 
 
 def _network_traffic(job: Job, paths: Sequence[Path]) -> str:
@@ -387,7 +388,7 @@ def _store_splits(client: JobApiClient, job: Job) -> tuple[PlannedSplit, ...]:
             each.split, each.keys, "keys", " or ".join(map(device_of, each.readers)) or "any worker, remotely"
         )
         for first, last in job.source.slots
-        for each in client.splits(first, last)
+        for each in client.splits(first, last, job.key_ranges)
     )
 
 

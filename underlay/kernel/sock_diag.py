@@ -1,4 +1,4 @@
-"""Asks the kernel about TCP sockets: finds the user behind a connection, and destroys sockets.
+"""Asks the kernel about sockets: finds the user behind a connection, and destroys sockets.
 
 Source: sock_diag(7), `linux/inet_diag.h`. SOCK_DESTROY needs Linux 4.9 and CONFIG_INET_DIAG_DESTROY.
 """
@@ -9,6 +9,7 @@ import errno
 import socket
 import struct
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.rtnetlink import messages
@@ -26,7 +27,13 @@ _ALL_STATES = 0xFFFF_FFFF
 _ID = struct.Struct("!HH16s16sIq")
 _ANY_COOKIE = -1
 _STATE_UID_INODE = struct.Struct("=xB62xII")
-_LISTEN = 10
+_CONNECTED, _LISTEN = 1, 10
+_EPHEMERAL_MIN = 32_768
+
+
+class _Socket(NamedTuple):
+    state: int
+    uid: int
 
 
 class LocalUsers:
@@ -37,16 +44,28 @@ class LocalUsers:
 
     def uid(self, client: tuple[str, int], server: tuple[str, int]) -> int | None:
         """Return the user who has the client's end of a connection open, or None if nobody has."""
-        addresses = socket.inet_aton(client[0]), socket.inet_aton(server[0])
-        identity = _ID.pack(client[1], server[1], *addresses, 0, _ANY_COOKIE)
-        self._diag.send(_message(socket.AF_INET, _SOCK_DIAG_BY_FAMILY, _REQUEST, _ALL_STATES, identity))
+        found = self._find(socket.IPPROTO_TCP, client, server)
+        # If there is no such connection, the kernel falls back to a listener on the client's port.
+        return found.uid if found and found.state != _LISTEN else None
+
+    def sender_uid(self, client: tuple[str, int], server: tuple[str, int]) -> int | None:
+        """Return the user whose UDP socket would receive the reply to a datagram, or None.
+
+        An unconnected socket counts only on an ephemeral port. Daemons share their well-known ports
+        (SO_REUSEADDR), so anybody could have sent from those.
+        """
+        found = self._find(socket.IPPROTO_UDP, server, client)  # The kernel swaps the two for UDP.
+        return found.uid if found and (found.state == _CONNECTED or client[1] >= _EPHEMERAL_MIN) else None
+
+    def _find(self, protocol: int, source: tuple[str, int], target: tuple[str, int]) -> _Socket | None:
+        addresses = socket.inet_aton(source[0]), socket.inet_aton(target[0])
+        identity = _ID.pack(source[1], target[1], *addresses, 0, _ANY_COOKIE)
+        self._diag.send(_message(socket.AF_INET, _SOCK_DIAG_BY_FAMILY, _REQUEST, identity, protocol))
         for kind, _, _, body in messages(self._diag.recv(65_536)):
             if kind == _SOCK_DIAG_BY_FAMILY:
                 state, uid, inode = _STATE_UID_INODE.unpack_from(body)
-                # The kernel reports a closed socket as root's, without an inode. If there is no such
-                # connection, it falls back to a listener on the client's port.
-                if inode and state != _LISTEN:
-                    return int(uid)
+                if inode:  # The kernel reports a closed socket as root's, without an inode.
+                    return _Socket(state, uid)
         return None
 
     def fileno(self) -> int:
@@ -68,7 +87,7 @@ def destroy_sockets(namespace: Namespace) -> int:
         families = (socket.AF_INET, socket.AF_INET6)
         found = [(family, identity) for family in families for identity in _identities(diag, family)]
         for family, identity in found:
-            diag.send(_message(family, _SOCK_DESTROY, _REQUEST | _ACK, _ALL_STATES, identity))
+            diag.send(_message(family, _SOCK_DESTROY, _REQUEST | _ACK, identity))
             (code,) = struct.unpack_from("=i", diag.recv(65_536), _HEADER.size)
             if -code == errno.EOPNOTSUPP:
                 return -1
@@ -77,7 +96,7 @@ def destroy_sockets(namespace: Namespace) -> int:
 
 
 def _identities(diag: socket.socket, family: int) -> Iterator[bytes]:
-    diag.send(_message(family, _SOCK_DIAG_BY_FAMILY, _REQUEST | _DUMP, _ALL_STATES, bytes(_ID_BYTES)))
+    diag.send(_message(family, _SOCK_DIAG_BY_FAMILY, _REQUEST | _DUMP, bytes(_ID_BYTES)))
     while True:
         for kind, _, _, body in messages(diag.recv(65_536)):
             if kind in (_NLMSG_DONE, _NLMSG_ERROR):
@@ -85,6 +104,8 @@ def _identities(diag: socket.socket, family: int) -> Iterator[bytes]:
             yield body[_ANSWER_HEAD_BYTES : _ANSWER_HEAD_BYTES + _ID_BYTES]
 
 
-def _message(family: int, kind: int, flags: int, states: int, identity: bytes) -> bytes:
-    body = _QUERY.pack(family, socket.IPPROTO_TCP, 0, 0, states) + identity
+def _message(
+    family: int, kind: int, flags: int, identity: bytes, protocol: int = socket.IPPROTO_TCP
+) -> bytes:
+    body = _QUERY.pack(family, protocol, 0, 0, _ALL_STATES) + identity
     return _HEADER.pack(_HEADER.size + len(body), kind, flags, 1, 0) + body

@@ -3,39 +3,36 @@
 from __future__ import annotations
 
 import time
-import urllib.error
-import urllib.request
 from collections.abc import Callable, Sequence
 from http import HTTPStatus
-from http.client import HTTPException
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import urlencode
 
 import msgspec
 
+from gateway.http.client import ApiClient, ApiError
 from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 
 POLL_INTERVAL_S = 0.3
 """The longest pause between polls. A job that has just started is polled more often."""
-TIMEOUT_S = 30.0
 UNREACHABLE_MAX_S = 60.0
 """Polling stops if the gateway is unreachable for this long. The job keeps running."""
 
 
 class JobApiClient:
-    """A client for the job API at `url`, such as `http://127.0.0.1:8080`, with an optional bearer token."""
+    """A client for the job API. `url` is an `ApiClient`, or a URL with an optional bearer token.
 
-    def __init__(self, url: str, token: str = "") -> None:
-        self._root = url.rstrip("/") + "/api/v1"
-        self._headers = {"Authorization": f"Bearer {token}"} if token else {}
-        self._opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({} if _is_local(url) else None)
-        )
+    In a cluster, only the gateway that accepted a job knows it.
+    """
+
+    def __init__(self, url: str | ApiClient, token: str = "") -> None:
+        self._api = url if isinstance(url, ApiClient) else ApiClient([url], token)
+        self._gateway_of: dict[str, ApiClient] = {}
 
     def submit(self, source: JobSource, paths: Sequence[Path] = ()) -> JobState:
         """Submit a job. Raises JobFailed if the gateway rejects it."""
@@ -50,20 +47,28 @@ class JobApiClient:
 
     def job(self, id_: str) -> JobState:
         """Return a job's status."""
-        return _state(self._request("GET", f"/jobs/{id_}"))
+        return _state(self._ask_job("GET", id_))
 
     def jobs(self) -> dict[str, Any]:
-        """All jobs, newest first, the workers, and the ready-made jobs."""
-        found: dict[str, Any] = msgspec.json.decode(self._request("GET", "/jobs"))
-        return found
+        """The jobs of each gateway that answers, newest first, the workers, and the ready-made jobs."""
+        lists, errors = [], []
+        for gateway in self._api.each():
+            try:
+                lists.append(msgspec.json.decode(gateway.request("GET", "/api/v1/jobs")))
+            except ApiError as error:
+                errors.append(error)
+        if not lists:
+            raise _failure(errors[0])
+        jobs = [job for each in lists for job in each["jobs"]]
+        return {**lists[0], "jobs": jobs}
 
     def cancel(self, id_: str) -> JobState:
-        return _state(self._request("DELETE", f"/jobs/{id_}"))
+        return _state(self._ask_job("DELETE", id_))
 
     def result(self, state: JobState) -> Result:
         """Download the result of a finished job."""
-        paths = (f"/jobs/{state.id}/parts/{part}" for part in range(len(state.chunks)))
-        return state.result(self._request("GET", path) for path in paths)
+        paths = (f"/parts/{part}" for part in range(len(state.chunks)))
+        return state.result(self._ask_job("GET", state.id, path) for path in paths)
 
     def follow(self, id_: str, on_progress: Callable[[JobState], None] = lambda _: None) -> JobState:
         """Poll until the job ends. Raises JobFailed if it fails or is cancelled."""
@@ -84,25 +89,33 @@ class JobApiClient:
                 raise JobFailed(state.problem or f"job {state.name} ({state.id}) was cancelled")
             time.sleep(min(POLL_INTERVAL_S, 0.03 + (heard_s - began_s) / 30))
 
-    def splits(self, first: int, last: int) -> list[SplitPlan]:
+    def splits(self, first: int, last: int, ranges: KeyRanges | None = None) -> list[SplitPlan]:
         """Return the splits that a job over these slots would have."""
-        data = self._request("GET", f"/splits?first={first}&last={last}")
+        query: dict[str, object] = {"first": first, "last": last}
+        if ranges is not None:
+            query |= {"pattern": ranges.patterns, "low": ranges.low, "high": ranges.high}
+        data = self._request("GET", f"/splits?{urlencode(query, doseq=True)}")
         return msgspec.json.decode(data, type=list[SplitPlan])
 
     def _request(self, method: str, path: str, body: bytes | None = None) -> bytes:
-        request = urllib.request.Request(self._root + path, body, self._headers, method=method)
         try:
-            with self._opener.open(request, timeout=TIMEOUT_S) as response:
-                data: bytes = response.read()
+            return self._api.request(method, f"/api/v1{path}", body)
+        except ApiError as error:
+            raise _failure(error) from error
+
+    def _ask_job(self, method: str, id_: str, path: str = "") -> bytes:
+        """Send a request to the job's gateway, searching for it the first time."""
+        errors = []
+        for gateway in [self._gateway_of[id_]] if id_ in self._gateway_of else self._api.each():
+            try:
+                data = gateway.request(method, f"/api/v1/jobs/{id_}{path}")
+            except ApiError as error:
+                errors.append(error)
+            else:
+                self._gateway_of[id_] = gateway
                 return data
-        except urllib.error.HTTPError as error:
-            raise JobFailed(_problem(error)) from error
-        except (OSError, HTTPException, ValueError) as error:
-            reason = getattr(error, "reason", error)
-            raise JobFailed(
-                f"no gateway answers at {self._root} ({reason}). `sudo birdhouse up` starts one; "
-                "without root, use --input FILE, or a [[job]] in a spec that runs in the simulation"
-            ) from error
+        # A gateway that is down may have the job, so "no such job" is the last choice.
+        raise _failure(min(errors, key=lambda each: each.status == HTTPStatus.NOT_FOUND))
 
 
 def run_deployed(
@@ -121,28 +134,16 @@ def run_deployed(
     return state, gateway.result(state)
 
 
-def _is_local(url: str) -> bool:
-    """Whether the URL names this machine or its emulated network, which no proxy can reach."""
-    try:
-        host = (urlsplit(url).hostname or "").rstrip(".")
-        if host.rpartition(".")[2] in ("localhost", "test"):
-            return True
-        address = ip_address(host)
-    except ValueError:
-        return False
-    return address.is_loopback or address.is_unspecified
+def _failure(error: ApiError) -> JobFailed:
+    if error.status:
+        return JobFailed(str(error))
+    return JobFailed(
+        f"{error}. `birdhouse serve` or `sudo birdhouse up` starts one; "
+        "without one, use --input FILE, or a [[job]] in a spec that runs in the simulation"
+    )
 
 
 def _state(data: bytes) -> JobState:
     """JSON encodes infinity as null. Such fields are dropped, so that their defaults apply."""
     fields = msgspec.json.decode(data).items()
     return msgspec.convert({name: value for name, value in fields if value is not None}, JobState)
-
-
-def _problem(error: urllib.error.HTTPError) -> str:
-    try:
-        document = msgspec.json.decode(error.read(), type=dict[str, Any])
-        hint = " (see --token-file)" if error.code == HTTPStatus.UNAUTHORIZED else ""
-        return f"{document['problem']}{hint}"
-    except (msgspec.DecodeError, KeyError):
-        return f"the gateway answered {error.code} {error.reason}"

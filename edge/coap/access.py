@@ -1,0 +1,40 @@
+"""Who may use a service's CoAP port. CoAP is not encrypted here, so tokens are for loopback only."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from underlay.security.credentials import Credentials, Role
+from underlay.security.owner import from_owner
+
+UNAUTHORIZED = 0x81
+FORBIDDEN = 0x83
+_TOKEN = "token="
+
+
+@dataclass(frozen=True)
+class CoapAccess:
+    """By default the port is on loopback, for the owner and for requests with `?token=`."""
+
+    credentials: Credentials
+    public_ip: str = ""
+    """Listen on this address instead, and accept everybody."""
+
+    @property
+    def ip(self) -> str:
+        return self.public_ip or "127.0.0.1"
+
+    def refusal(self, query: Sequence[str], client: tuple[str, int], server: tuple[str, int]) -> int | None:
+        """The response code that refuses a request, if any."""
+        tokens = [each.removeprefix(_TOKEN) for each in query if each.startswith(_TOKEN)]
+        if not tokens:
+            return None if self.public_ip or from_owner(client, server, datagram=True) else UNAUTHORIZED
+        role = self.credentials.role_of(tokens[0].encode())
+        if role is None:
+            return UNAUTHORIZED
+        return None if role.allows(Role.INGEST) else FORBIDDEN
+
+
+def without_token(query: Sequence[str]) -> list[str]:
+    return [each for each in query if not each.startswith(_TOKEN)]

@@ -1,0 +1,35 @@
+"""The role that each HTTP route needs. A route that is not listed is for the administrator only."""
+
+from __future__ import annotations
+
+from underlay.security.credentials import Role
+
+_ANY_ROLE = ("GET /healthz", "GET /readyz", "GET /openapi.json", "GET /api/v1/access")
+_INGEST = ("POST /api/v1/observations", "POST /api/v1/topics/{topic:path}")
+_READ = (
+    "GET /metrics",
+    "GET /api/v1/network",
+    "GET /api/v1/state",
+    "GET /api/v1/events",
+    "GET /api/v1/devices",
+    "GET /api/v1/devices/{device}",
+    "GET /api/v1/devices/{device}/{kind}/latest",
+    "GET /api/v1/devices/{device}/{kind}/latest.jpg",
+    "GET /api/v1/devices/{device}/{kind}/observations",
+    "GET /api/v1/devices/{device}/{kind}/chart",
+    "GET /api/v1/objects/{key:path}",
+    "GET /api/v1/routes",
+    "GET /api/v1/destinations",
+    "GET /api/v1/dead-letters",
+    "GET /api/v1/storage",
+)
+
+
+def needed_role(method: str, path: str) -> Role | None:
+    """The role for a route, given its path as declared. None: any role."""
+    route = f"{method} {path}"
+    if route in _ANY_ROLE:
+        return None
+    if route in _INGEST:
+        return Role.INGEST
+    return Role.READ if route in _READ else Role.ADMIN

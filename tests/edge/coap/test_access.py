@@ -1,0 +1,47 @@
+"""Who may post to a service's CoAP port."""
+
+import socket
+
+import aiocoap
+import pytest
+
+from edge.coap.access import FORBIDDEN, UNAUTHORIZED, CoapAccess
+from edge.coap.aiocoap_binding import AiocoapBinding
+from edge.coap.messages import CHANGED, Representation, Respond, Tuning
+from tests.underlay.security.ports import IP, PATIENCE_S, as_guest, free_port, running
+from underlay.security.credentials import Credentials
+
+
+@pytest.mark.parametrize(
+    ("is_owner", "token", "public_ip", "code"),
+    [
+        (True, "", "", CHANGED),
+        (True, "wrong", "", UNAUTHORIZED),
+        (False, "", "", UNAUTHORIZED),
+        (False, "read", "", FORBIDDEN),
+        (False, "ingest", "", CHANGED),
+        (False, "admin", "", CHANGED),
+        (False, "", IP, CHANGED),
+    ],
+)
+def test_who_may_post(tmp_path, monkeypatch, is_owner, token, public_ip, code):
+    if not is_owner:
+        as_guest(monkeypatch)
+    credentials, port = Credentials.create(tmp_path), free_port(socket.SOCK_DGRAM)
+    binding = AiocoapBinding("n", port, {"observations": "n"}, access=CoapAccess(credentials, public_ip))
+    query = [f"token={credentials.tokens.get(token, token)}"] if token else []
+    request = aiocoap.Message(code=aiocoap.POST, uri_path=["observations"], uri_query=query)
+    request.mtype, request.mid = aiocoap.NON, 1
+
+    def accept(node, asked):
+        binding.send(node, Respond(asked.exchange, Representation(CHANGED), tuning=Tuning()))
+
+    with running(binding, accept), socket.socket(type=socket.SOCK_DGRAM) as client:
+        client.settimeout(PATIENCE_S)
+        client.sendto(request.encode(), (IP, port))
+        assert client.recv(1024)[1] == code
+
+
+def test_the_port_leaves_loopback_only_on_request():
+    assert CoapAccess(Credentials({})).ip == IP
+    assert CoapAccess(Credentials({}), "192.0.2.1").ip == "192.0.2.1"

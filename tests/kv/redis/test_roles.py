@@ -1,0 +1,101 @@
+"""A service's Redis port: the role of every command, TLS, and the bounds before AUTH."""
+
+from contextlib import contextmanager
+
+import pytest
+
+from kv.redis.binding import READ_BYTES, Listener, RedisBinding
+from kv.redis.commands import COMMAND_INFO
+from kv.redis.messages import Opened
+from tests.kv.redis.harness import ADVERTISED, Harness
+from tests.underlay.security.ports import access_in, as_guest, connect, free_port, read_to_end, running
+from underlay.messages import Message
+from underlay.security.credentials import Credentials, Role
+
+ANYBODY = "AUTH HELLO QUIT RESET"
+INGEST = f"{ANYBODY} PING ECHO SELECT CLIENT COMMAND"
+READ = f"""{INGEST} INFO TIME CLUSTER ASKING READONLY READWRITE MULTI EXEC DISCARD WATCH UNWATCH
+RANDOMKEY DBSIZE KEYS SCAN GET MGET STRLEN GETRANGE DIGEST EXISTS TOUCH TYPE TTL PTTL EXPIRETIME PEXPIRETIME
+BH.GET BH.RANGE BH.GETAT BH.VERSION BH.REVISION"""
+ADMIN = b" ".join(COMMAND_INFO).decode()
+
+
+@pytest.mark.parametrize("form", ["alone", "pipelined", "queued"])
+@pytest.mark.parametrize("role", [None, *Role])
+def test_every_command_admits_exactly_its_roles(tmp_path, role, form):
+    credentials, allowed = Credentials.create(tmp_path), set()
+    for name, info in COMMAND_INFO.items():
+        host = Harness({"g1": ["s1"]})
+        host._tell(Opened(1, "", "", ADVERTISED, trusted=False, credentials=credentials))
+        host.ask([(b"AUTH", credentials.tokens.get(role, "wrong").encode())])
+        if form == "queued":
+            host.ask([(b"MULTI",)])
+        host.replies()
+        arguments = [b"1"] * (1 if name == b"HELLO" else abs(info.arity) - 1)
+        host.ask([(name.lower(), *arguments)] * 2 if form == "pipelined" else [(name, *arguments)])
+        if any(reply.startswith(b"-NOPERM" if role else b"-NOAUTH") for _, reply in host.replies()):
+            assert not host.submits()
+        else:
+            allowed.add(name.decode())
+    assert allowed == set(
+        {None: ANYBODY, Role.INGEST: INGEST, Role.READ: READ, Role.ADMIN: ADMIN}[role].split()
+    )
+
+
+@contextmanager
+def serving(access):
+    """A real port in front of a simulated router."""
+    port, host = free_port(), Harness({"g1": ["s1"]})
+    binding = RedisBinding([], [Listener(port=port, access=access)])
+
+    def deliver(node, message):
+        host._tell(message)
+        for reply in host._taken("s1/@redis", Message):
+            binding.send(node, reply)
+
+    with running(binding, deliver):
+        yield port, binding
+
+
+def ask(connection, line):
+    connection.sendall(f"{line}\r\n".encode())
+    return connection.recv(4096).split()[0].decode()
+
+
+def test_the_owner_needs_no_token_and_others_do(tmp_path, monkeypatch):
+    access = access_in(tmp_path)
+    token = access.credentials.tokens[Role.READ]
+    with serving(access) as (port, _):
+        with connect(port) as owner:
+            assert ask(owner, "SCRIPT FLUSH") == "+OK"
+        as_guest(monkeypatch)
+        with connect(port, access) as guest:
+            for line, reply in (
+                ("PING", "-NOAUTH"),
+                ("HELLO 3", "-NOAUTH"),
+                (f"AUTH admin {token}", "-WRONGPASS"),
+                (f"HELLO 3 AUTH read {token}", "%7"),
+                ("CLIENT LIST", "-NOPERM"),
+                ("RESET", "+RESET"),
+                ("PING", "-NOAUTH"),
+                ("*x", "-ERR"),
+            ):
+                assert ask(guest, line) == reply
+
+
+def test_a_large_request_is_read_only_after_auth(tmp_path, monkeypatch):
+    as_guest(monkeypatch)
+    access = access_in(tmp_path, strangers_max=1, stranger_s=600)
+    value = b"x" * (2 * READ_BYTES)
+    echo = b"*2\r\n$4\r\nECHO\r\n$%d\r\n%s\r\nQUIT\r\n" % (len(value), value)
+    auth = f"AUTH {access.credentials.tokens[Role.READ]}"
+    with serving(access) as (port, binding), connect(port, access) as client:
+        assert ask(client, auth) == "+OK"
+        with connect(port, access) as stranger:
+            stranger.sendall(echo)
+            assert {ask(client, "PING") for _ in range(10)} == {"+PONG"}
+            assert 0 < binding.held_bytes < len(value)
+            with connect(port, access) as pipelining:
+                pipelining.sendall(f"{auth}\r\n".encode() + echo)
+                assert value in read_to_end(pipelining)
+            assert read_to_end(stranger) == b""

@@ -1,0 +1,45 @@
+"""What protects a port for clients: tokens, certificates, and bounds on unauthenticated connections."""
+
+from __future__ import annotations
+
+import ssl
+from pathlib import Path
+
+import msgspec
+
+from underlay.security.credentials import Credentials
+from underlay.security.tls import Identity
+
+
+class Access(msgspec.Struct, frozen=True):
+    """The settings of a `SecureListener`."""
+
+    credentials: Credentials
+    identity: Identity
+    own_certificate: tuple[Path, Path] | None = None
+    """The user's certificate chain and key, for clients that connect by a DNS name (SNI). Clients that
+    connect by address, as Birdhouse's commands do, still get the cluster's certificate."""
+    strangers_max: int = 128
+    """Limit of connections that have not authenticated. One with TLS holds about 300 kB."""
+    stranger_s: float = 20.0
+    """The time allowed to authenticate, including the TLS handshake."""
+
+    def check(self) -> None:
+        """Raises InputError if a certificate cannot be loaded, or the user's has expired."""
+        if self.own_certificate is not None:
+            from underlay.security.certificates import check_validity
+
+            check_validity(self.own_certificate[0])
+        self.server_context()
+
+    def server_context(self) -> ssl.SSLContext:
+        context = self.identity.server_context()
+        if self.own_certificate is not None:
+            own = Identity(self.identity.ca, *self.own_certificate).server_context()
+
+            def select(connection: ssl.SSLSocket | ssl.SSLObject, name: str | None, _: object) -> None:
+                if name:
+                    connection.context = own
+
+            context.sni_callback = select
+        return context
