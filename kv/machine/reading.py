@@ -222,8 +222,8 @@ def range_(slot: Slot, command: Command) -> Steps[Outcome]:
     """`BH.RANGE start end limit [revision]`: [revision, keys, values, whether there is more (0 or 1)]."""
     if len(command) > 5:
         raise Refused(SYNTAX)
-    start, end, limit_keys = command[1], command[2], _limit(command[3])
-    revision = _readable(slot.space, command[4]) if len(command) == 5 else slot.space.revision
+    start, end, limit_keys = command[1], command[2], page_limit(command[3])
+    revision = readable_revision(slot.space, command[4]) if len(command) == 5 else slot.space.revision
     while True:  # a reply has no cursor, so its page cannot be empty unless it is the last
         keys, values, rest = _range_page(slot.space, (slot.number, start), end, limit_keys, revision)
         if keys or rest is None:
@@ -262,7 +262,7 @@ def _range_page(
 @command("BH.GETAT", 3)
 def getat(slot: Slot, command: Command) -> Outcome:
     """`BH.GETAT key revision`: the value that the key had at that revision."""
-    revision = _readable(slot.space, command[2])
+    revision = readable_revision(slot.space, command[2])
     newest = slot.space.newest(slot.number, command[1])
     version = slot.space.as_of(slot.number, command[1], newest, revision) if newest is not None else None
     return Outcome(None if version is None else version.value)
@@ -301,12 +301,9 @@ def read(slot: Slot, command: Command) -> Steps[Outcome]:
     space = slot.space
     if len(command) > 7:
         raise Refused(SYNTAX)
-    first, last = _slot_range(command[1], command[2])
-    after, limit_keys = command[4], _limit(command[5])
-    gone = next((number for number in range(first, last + 1) if not space.serves(number)), None)
-    if gone is not None:
-        raise Refused(f"GONE slot {gone} is not served here")
-    revision = _readable(space, command[6]) if len(command) == 7 else space.revision
+    first, last = served_range(space, command[1], command[2])
+    after, limit_keys = command[4], page_limit(command[5])
+    revision = readable_revision(space, command[6]) if len(command) == 7 else space.revision
     yield (last - first) // _WORK_SLOTS
     pattern = yield from Pattern.compiled(command[3])
     after_slot = slot_of(after) if after else -1
@@ -329,6 +326,15 @@ def read(slot: Slot, command: Command) -> Steps[Outcome]:
     return Outcome([revision, keys, values, 0, reached])
 
 
+def served_range(space: Keyspace, first: bytes, last: bytes) -> tuple[int, int]:
+    """Parse an inclusive range of slots, all of which must be served here."""
+    low, high = _slot_range(first, last)
+    gone = next((number for number in range(low, high + 1) if not space.serves(number)), None)
+    if gone is not None:
+        raise Refused(f"GONE slot {gone} is not served here")
+    return low, high
+
+
 def _slot_range(first: bytes, last: bytes) -> tuple[int, int]:
     low, high = integer(first), integer(last)
     if not 0 <= low <= high < SLOTS:
@@ -336,13 +342,13 @@ def _slot_range(first: bytes, last: bytes) -> tuple[int, int]:
     return low, high
 
 
-def _limit(argument: bytes) -> int:
+def page_limit(argument: bytes) -> int:
     if (limit := integer(argument)) < 1:
         raise Refused("ERR limit must be positive")
     return limit
 
 
-def _readable(space: Keyspace, argument: bytes) -> int:
+def readable_revision(space: Keyspace, argument: bytes) -> int:
     revision = integer(argument)
     if revision < space.oldest:
         raise Refused(f"COMPACTED revision {revision}: the oldest that can be read is {space.oldest}")

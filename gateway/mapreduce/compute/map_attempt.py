@@ -31,7 +31,7 @@ from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import SLOW, Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
-from gateway.mapreduce.model.inputs import FileSplit, Selection, records_of
+from gateway.mapreduce.model.inputs import FOLLOWING, FileSplit, Selection, records_of
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Collector, Grouping, Operator, UserCodeError, combined
 from gateway.mapreduce.model.query import VALUE
@@ -118,6 +118,9 @@ class MapAttempt:
             given = self._order.given
             is_stored = not isinstance(given, FileSplit) or (given.layout and given.layout.native)
             self._take_all(mixed.watched(records) if is_stored else records, collector, counters)
+        if isinstance(given := self._order.given, str):
+            with suppress(FileNotFoundError), Counters(), self._scratch.reading(given + FOLLOWING) as file:
+                mixed.end_piece(records_of(file, self._job.source))
         self._records += sum(bad.index < 0 for bad in self._bad)
         failed = len(self._failing) + len(self._bad)
         if failed > self._job.bad_records_max:

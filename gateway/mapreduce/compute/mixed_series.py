@@ -1,7 +1,8 @@
 """Finds stored series that mix different things, such as two sensors that publish under one topic.
 
-The gateway sees one message at a time and stores it as it came. Only a job sees a whole series: all keys of a
-device are in one slot, and so in one split. What is found becomes counters, which every executor returns.
+The gateway sees one message at a time and stores it as it came. Only a job sees a series: all keys of a
+device are in one slot, and so in one split or in adjoining pieces. What is found becomes counters, which
+every executor returns.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from gateway.mapreduce.aggregates.columns import takes_numbers
 from gateway.mapreduce.model.counters import UNIT, WARNING
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
-from gateway.mapreduce.model.query import ATTRIBUTES, VALUE
+from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.readings import JPEG_START, json_value
 from gateway.validation import UNNUMBERED
@@ -87,6 +88,8 @@ class MixedSeries:
             and job.operator.where is None
             and all(isinstance(part, Field) or part in ATTRIBUTES.values() for part in parts)
         )
+        self._takes_all = isinstance(job.operator, Grouping) and job.operator.where in (None, has_reading)
+        self._is_piece = False
         self._empty = 0
         self._stated = Counter[str]()
         """Other splits may have devices with other units, so only the whole job's counters can tell."""
@@ -99,12 +102,25 @@ class MixedSeries:
             if type(record) is Record and "value" in record.__dict__:
                 self._add(record)
 
+    def end_piece(self, following: Iterable[Record]) -> None:
+        """Note that the split is a piece of a slot, and look at the next piece's first record.
+
+        A series may change its unit exactly at the cut. The record is ignored if the job might filter it out.
+        """
+        self._is_piece = True
+        for record in following if self._takes_all and self._series else ():
+            if record.value is not None:
+                stated = self._stated.copy()
+                self._add(record)
+                self._stated = stated
+                self._series_of(record).readings -= 1  # its own piece counts it
+
     def warnings(self) -> dict[str, int]:
         """The number of readings that each warning is about."""
         found = [
             (f"{WARNING}the series {device!r}, {kind!r} {problem}", series.readings)
             for (device, kind, *_), series in self._series.items()
-            for problem in _problems(kind, series)
+            for problem in _problems(kind, series, counted=not self._is_piece)
         ]
         if rest := sum(readings for _, readings in found[_NAMED_MAX:]):
             found[_NAMED_MAX:] = [(f"{WARNING}further series have such problems", rest)]
@@ -115,6 +131,10 @@ class MixedSeries:
             found.append((f"{WARNING}some records have no value", self._empty))
         return dict(found)
 
+    def _series_of(self, record: Record) -> _Series:
+        key = (record.device, record.kind, *(repr(part(record)) for part in self._key_fields))
+        return self._series.get(key) or self._series.setdefault(key, _Series())
+
     def _add(self, record: Record) -> None:
         fields, value = record.fields, record.value
         if value is None and (fields or record.payload == _NULL):
@@ -122,8 +142,7 @@ class MixedSeries:
             return
         if value is None and record.payload.startswith(JPEG_START):
             return
-        key = (record.device, record.kind, *(repr(part(record)) for part in self._key_fields))
-        series = self._series.get(key) or self._series.setdefault(key, _Series())
+        series = self._series_of(record)
         series.readings += 1
         if not fields:
             is_list = isinstance(json_value(record.payload), list)
@@ -181,12 +200,16 @@ def _follow(series: _Series, name: str, label: Any, value: Any) -> None:
         spread.low, spread.high = min(spread.low, value), max(spread.high, value)
 
 
-def _problems(kind: str, series: _Series) -> Iterator[str]:
+def _problems(kind: str, series: _Series, *, counted: bool) -> Iterator[str]:
+    def tally(count: int, unit: str = "") -> str:
+        """The pieces of a series must word a warning alike, so that their counters add up."""
+        return f" ({count:,}{unit})" if counted else ""
+
     if series.lists:
-        yield f"has lists as payloads ({series.lists:,}), which give no value; send each value alone"
+        yield f"has lists as payloads{tally(series.lists)}, which give no value; send each value alone"
     if series.opaque:
         yield (
-            f"has payloads of plain bytes ({series.opaque:,}), which count as readings but give no value; "
+            f"has payloads of plain bytes{tally(series.opaque)}, which count as readings but give no value; "
             "a payload in quotes is taken for base64"
         )
     if series.sentinel:
@@ -221,7 +244,7 @@ def _problems(kind: str, series: _Series) -> Iterator[str]:
             "or units apart, give each a topic or a device of its own"
         )
     elif series.conflicting:
-        yield f"has two values at one instant ({series.conflicting:,} times); all of them count"
+        yield f"has two values at one instant{tally(series.conflicting, ' times')}; all of them count"
 
 
 def _separates(name: str, spreads: dict[Any, _Spread]) -> bool:

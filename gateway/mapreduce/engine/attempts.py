@@ -102,9 +102,9 @@ class MapAttempt:
             else:
                 self._map(ctx, job.source, name)
 
-        replicas = self._nearest(ctx, split)
+        nearest = {part.group: self._nearest(ctx, part) for part in split.parts}
         self._reader = SplitReader(
-            resources.client, split, replicas, job.pattern, resources.scratch, name, read
+            resources.client, split, nearest, job.pattern, resources.scratch, name, read
         )
         self._reader.start(ctx)
 

@@ -1,7 +1,7 @@
 """The coordinator accepts jobs, assigns tasks to workers, and commits results.
 
 This module handles the messages. `schedule` chooses tasks, `job_state` holds a job's state machine,
-`planning` splits the input, and `job_log` makes jobs durable.
+`range_planning` splits the input, and `job_log` makes jobs durable.
 
 Jobs, splits and committed partitions survive a crash. After a restart, workers report their map outputs again
 and running attempts start over. One write to the log commits a partition, regardless of what other attempts
@@ -53,11 +53,12 @@ from gateway.mapreduce.engine.messages import (
 )
 from gateway.mapreduce.engine.planning import plan
 from gateway.mapreduce.engine.queries import QueryHandler
+from gateway.mapreduce.engine.range_planning import plan_ranges, relocated
 from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choose
 from gateway.mapreduce.engine.submission import Loaded, inspect_job, new_log_entry
 from gateway.mapreduce.engine.workers import WorkerRegistry, WorkerStatus
 from gateway.mapreduce.events import AttemptEnded, JobEnded, JobSubmitted, WorkerLost
-from gateway.mapreduce.model.inputs import StoreSplit
+from gateway.mapreduce.model.inputs import RangeSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
@@ -243,7 +244,7 @@ class Coordinator(Node):
                 self._jobs.save(ctx, job)
                 self._advance(ctx, job)
 
-        plan(ctx, self._client, len(self._workers), planned, job.log.slots)
+        plan_ranges(ctx, self._client, len(self._workers), planned, job.log.slots, job.log.ranges)
 
     def _plan_moved(self, ctx: Context, job: JobRun, task: Task) -> None:
         """Replan a split whose slots have moved to another group."""
@@ -261,11 +262,14 @@ class Coordinator(Node):
             task.state = "idle"
             if not splits:  # the slots are empty now
                 splits = [msgspec.structs.replace(split, slots=(), keys=0)]
+            if isinstance(split, RangeSplit):
+                splits = [relocated(split, splits)]
             job.add_splits(task, splits, ctx.now)
             self._jobs.save(ctx, job)
             self._tick(ctx)
 
-        plan(ctx, self._client, len(self._workers), planned, split.slots)
+        slots = [each for part in split.parts for each in part.slots]
+        plan(ctx, self._client, len(self._workers), planned, slots)
 
     # ------------------------------------------------------------------------------------------------ workers
 

@@ -27,6 +27,7 @@ from gateway.mapreduce.model.counters import sum_counters
 from gateway.mapreduce.model.errors import bad_records_problem
 from gateway.mapreduce.model.inputs import Split, StoreSplit
 from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.key_ranges import KeyRanges
 from kv.slots import SLOTS
 from underlay.node import Address, device_of
 
@@ -58,8 +59,8 @@ class JobLog(msgspec.Struct, frozen=True, array_like=True):
     deadline_s: float
     slots: tuple[tuple[int, int], ...] = ((0, SLOTS - 1),)
     """The slot ranges that may contain the job's records."""
-    pattern: bytes = b"*"
-    """A glob for the keys of the job's records."""
+    keys: bytes | KeyRanges = b"*"
+    """The keys of the job's records. With a glob instead of ranges, the job scans whole slots."""
     trace: bool = False
     splits: tuple[Split, ...] = ()
     commits: tuple[Commit, ...] = ()
@@ -67,6 +68,14 @@ class JobLog(msgspec.Struct, frozen=True, array_like=True):
     """The final statistics. Empty until the job ends."""
     timezone: str = ""
     column_types: dict[str, str] = {}
+
+    @property
+    def pattern(self) -> bytes:
+        return self.keys if isinstance(self.keys, bytes) else b""
+
+    @property
+    def ranges(self) -> KeyRanges | None:
+        return None if isinstance(self.keys, bytes) else self.keys
 
 
 class JobRun:

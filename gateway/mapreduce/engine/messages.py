@@ -18,8 +18,9 @@ from typing import Any
 import msgspec
 
 from gateway.mapreduce.compute.tasks import BadRecord
-from gateway.mapreduce.model.inputs import FileSplit, StoreSplit
+from gateway.mapreduce.model.inputs import Split
 from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 from underlay.messages import Message
 from underlay.node import Address
@@ -93,7 +94,7 @@ class JobIs(Message, frozen=True, array_like=True, tag=303):
     job: str
     source: JobSource
     pattern: bytes
-    """`Selection.pattern`, included so that the worker node need not execute the job file."""
+    """`Selection.pattern` for splits of whole slots, so that the worker node need not execute the job."""
 
 
 class DoMap(Message, frozen=True, array_like=True, tag=304):
@@ -101,7 +102,7 @@ class DoMap(Message, frozen=True, array_like=True, tag=304):
 
     transport = "stream"
     attempt: Attempt
-    split: StoreSplit | FileSplit
+    split: Split
     suspects: tuple[int, ...] = ()
     skip: tuple[int, ...] = ()
     checks: bool = False
@@ -287,6 +288,7 @@ class AskPlan(Message, frozen=True, array_like=True, tag=328):
     transport = "local"
     number: int
     slots: tuple[tuple[int, int], ...]
+    ranges: KeyRanges | None = None
 
 
 class SplitPlan(msgspec.Struct, frozen=True):

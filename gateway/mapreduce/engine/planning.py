@@ -1,4 +1,4 @@
-"""Divides the keys in the store into splits for map tasks.
+"""Divides the store into splits of whole slots. `range_planning` builds on its survey.
 
 Each group's leader reports its slots and their key counts. Unless the groups together serve each slot exactly
 once, slots are moving and planning has to be retried. A split belongs to one group and is read at the
@@ -42,6 +42,11 @@ class SlotCounts(msgspec.Struct, frozen=True):
     keys: dict[int, int]
 
 
+Survey = dict[str, list[SlotCounts]]
+"""The replies by group."""
+Surveyed = Callable[[Context, Survey, str], None]
+
+
 def plan(
     ctx: Context,
     client: Client[Context],
@@ -50,26 +55,39 @@ def plan(
     wanted: Sequence[tuple[int, int]] = ((0, SLOTS - 1),),
 ) -> None:
     """Plan splits of the inclusive slot ranges `wanted` for `workers` workers. Calls `done` once."""
+
+    def surveyed(ctx: Context, found: Survey, problem: str) -> None:
+        keys = sum(sum(part.keys.values()) for parts in found.values() for part in parts)
+        size, groups = split_size(keys, workers), client.directory.groups
+        splits = [
+            split
+            for group in sorted(found)
+            for split in cut(group, tuple(groups.get(group, ())), found[group], size)
+        ]
+        done(ctx, splits, problem)
+
+    survey(ctx, client, surveyed, wanted)
+
+
+def survey(ctx: Context, client: Client[Context], done: Surveyed, wanted: Sequence[tuple[int, int]]) -> None:
+    """Ask every group which of the `wanted` slots it serves. Calls `done` once."""
     # Any read fills the client's directory of groups.
-    client.call(ctx, (b"EXISTS", b""), _Planning(client, workers, done, wanted).start, deadline_s=DEADLINE_S)
+    client.call(ctx, (b"EXISTS", b""), _Surveying(client, done, wanted).start, deadline_s=DEADLINE_S)
 
 
-class _Planning:
-    def __init__(
-        self, client: Client[Context], workers: int, done: Done, wanted: Sequence[tuple[int, int]]
-    ) -> None:
+class _Surveying:
+    def __init__(self, client: Client[Context], done: Surveyed, wanted: Sequence[tuple[int, int]]) -> None:
         self._client = client
-        self._workers = workers
         self._done = done
         self._wanted = tuple(wanted)
         self._left = 0
-        self._counts: dict[str, list[SlotCounts]] = {}
+        self._counts: Survey = {}
         self._ended = False
 
     def start(self, ctx: Context, first_reply: Reply) -> None:
         groups = list(self._client.directory.groups)
         if first_reply.outcome is None or not groups:
-            self._end(ctx, [], f"the storage tier does not answer: {first_reply.trouble or 'no known group'}")
+            self._end(ctx, {}, f"the storage tier does not answer: {first_reply.trouble or 'no known group'}")
             return
         windows = list(_windows(self._wanted))
         self._left = len(windows) * len(groups)
@@ -83,7 +101,7 @@ class _Planning:
         self._left -= 1
         if reply.outcome is None or reply.outcome.failure:
             error = reply.trouble if reply.outcome is None else reply.outcome.failure
-            self._end(ctx, [], f"{group} did not report its slots: {error}")
+            self._end(ctx, {}, f"{group} did not report its slots: {error}")
             return
         revision, served, slots, keys = msgspec.convert(
             reply.outcome.value, tuple[int, list[int], list[int], list[int]]
@@ -97,24 +115,14 @@ class _Planning:
     def _finish(self, ctx: Context) -> None:
         served = sorted(each for counts in self._counts.values() for part in counts for each in part.served)
         if _total(served) != _total(self._wanted) or any(a[1] >= b[0] for a, b in pairwise(served)):
-            self._end(ctx, [], MOVING)
+            self._end(ctx, {}, MOVING)
             return
-        groups = self._client.directory.groups
-        keys = sum(
-            count for counts in self._counts.values() for part in counts for count in part.keys.values()
-        )
-        size = split_size(keys, self._workers)
-        splits = [
-            split
-            for group in sorted(self._counts)
-            for split in cut(group, tuple(groups.get(group, ())), self._counts[group], size)
-        ]
-        self._end(ctx, splits, "")
+        self._end(ctx, self._counts, "")
 
-    def _end(self, ctx: Context, splits: list[StoreSplit], problem: str) -> None:
+    def _end(self, ctx: Context, found: Survey, problem: str) -> None:
         if not self._ended:
             self._ended = True
-            self._done(ctx, splits, problem)
+            self._done(ctx, found, problem)
 
 
 def split_size(keys: int, workers: int) -> int:

@@ -15,11 +15,14 @@ from gateway.mapreduce.engine.messages import (
     RowsTold,
     SplitPlan,
 )
-from gateway.mapreduce.engine.planning import plan
+from gateway.mapreduce.engine.range_planning import plan_ranges
 from gateway.mapreduce.engine.workers import WorkerRegistry
 from gateway.mapreduce.model.inputs import StoreSplit
 from kv.client import Client
 from underlay.node import Address, Context
+
+_COUNT_FOR_S = 5.0
+"""A plan must be ready before its HTTP request times out."""
 
 
 class QueryHandler:
@@ -76,4 +79,4 @@ class QueryHandler:
             plans = tuple(SplitPlan(str(split), split.keys, self._workers.readers(split)) for split in splits)
             ctx.send(sender, PlanTold(ask.number, plans, problem))
 
-        plan(ctx, self._client, len(self._workers), planned, ask.slots)
+        plan_ranges(ctx, self._client, len(self._workers), planned, ask.slots, ask.ranges, _COUNT_FOR_S)

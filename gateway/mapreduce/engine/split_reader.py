@@ -7,12 +7,13 @@ read at the current revision, so it is left out if retention deletes it meanwhil
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
 
-from gateway.large_observations import Resolver, Then, try_s_of
+from gateway.large_observations import Manifest, Resolver, Then, try_s_of
 from gateway.mapreduce.compute.scratch import Scratch
-from gateway.mapreduce.model.inputs import StoreSplit
-from gateway.store_reader import page_command, parse_page
+from gateway.mapreduce.model.inputs import FOLLOWING, RangeSplit, StoreSplit
+from gateway.store_reader import PAGE_KEYS, page_command, parse_page
 from kv.client import Client, Reply
 from kv.operations import Command
 from underlay.node import Address, Context
@@ -25,7 +26,7 @@ Done = Callable[[Context, str], None]
 
 
 class SplitReader:
-    """Reads the keys of a split that match `pattern`, trying `replicas` in order.
+    """Reads a split's ranges, or else its keys that match `pattern`. Tries a group's `replicas` in order.
 
     Each value is appended to the scratch file `name` with a 4-byte length prefix.
     """
@@ -34,7 +35,7 @@ class SplitReader:
         self,
         client: Client[Context],
         split: StoreSplit,
-        replicas: Sequence[Address],
+        replicas: Mapping[str, Sequence[Address]],
         pattern: bytes,
         scratch: Scratch,
         name: str,
@@ -42,13 +43,14 @@ class SplitReader:
     ) -> None:
         self._client = client
         self._split = split
-        self._replicas = list(replicas)
+        self._replicas = {group: list(each) for group, each in replicas.items()}
         self._pattern = pattern
         self._scratch = scratch
         self._name = name
         self._done = done
-        self._range = 0
-        self._after = b""
+        self._unread = deque((part, slots) for part in split.parts for slots in part.slots)
+        self._group = split.group
+        self._cursor, self._end = (split.start, split.end) if isinstance(split, RangeSplit) else (b"", b"")
         self._as_of = True
         self._chunks_from_leader = False
         self._buffer = bytearray()
@@ -59,30 +61,38 @@ class SplitReader:
 
     def start(self, ctx: Context) -> None:
         self._scratch.append(self._name, b"")
+        if self._cursor or self._end:
+            self._scratch.append(self._name + FOLLOWING, b"")
         self._ask(ctx)
 
     def _ask(self, ctx: Context) -> None:
         if self.stopped:
             return
-        if self._range == len(self._split.slots):
+        if not self._unread:
             self._done(ctx, "")
             return
-        if not self._replicas:
-            self._done(ctx, f"no replica of {self._split.group} answers")
+        part, slots = self._unread[0]
+        self._group = part.group
+        if not self._replicas[part.group]:
+            self._done(ctx, f"no replica of {self._group} answers")
             return
-        command = page_command(self._split.slots[self._range], self._after, self._pattern)
-        if self._as_of:
-            command = (*command, b"%d" % self._split.revision)
-        self.read_from = self._replicas[0]
+        command = self._page_command(slots, part.revision if self._as_of else None)
+        self.read_from = self._replicas[part.group][0]
         self._client.call(
             ctx,
             command,
             self._on_reply,
             deadline_s=TIMEOUT_S,
             stale=True,
-            group=self._split.group,
+            group=self._group,
             to=self.read_from,
         )
+
+    def _page_command(self, slots: tuple[int, int], revision: int | None) -> Command:
+        if isinstance(self._split, RangeSplit):
+            return self._split.ranges.command(b"BH.READSERIES", slots, self._cursor, PAGE_KEYS, revision)
+        command = page_command(slots, self._cursor, self._pattern)
+        return command if revision is None else (*command, b"%d" % revision)
 
     def _on_reply(self, ctx: Context, reply: Reply) -> None:
         if self.stopped:
@@ -95,14 +105,19 @@ class SplitReader:
             self._as_of = False
             self._ask(ctx)
         elif failure or outcome is None:
-            self._replicas.pop(0)
+            self._replicas[self._group].pop(0)
             self._ask(ctx)
         else:
-            values, after = parse_page(outcome.value)
-            self._after = after or b""
-            if after is None:
-                self._range += 1
-            Resolver(self._read_chunk, list(values.values()), self._add, self._on_page_read).run(ctx)
+            self._on_page(ctx, *parse_page(outcome.value))
+
+    def _on_page(self, ctx: Context, page: dict[bytes, bytes], cursor: bytes | None) -> None:
+        beyond = [page.pop(key) for key in list(page) if key >= self._end] if self._end else []
+        if beyond and not Manifest.parse(beyond[0]):
+            self._scratch.append(self._name + FOLLOWING, _framed(beyond[0]))
+        self._cursor = cursor or b""
+        if beyond or cursor is None:
+            self._unread.popleft()
+        Resolver(self._read_chunk, list(page.values()), self._add, self._on_page_read).run(ctx)
 
     def _read_chunk(self, ctx: Context, command: Command, then: Then) -> None:
         """Ask the replica of the page. If it fails or lacks the chunk, ask the slot's leader from then on."""
@@ -115,7 +130,7 @@ class SplitReader:
             if outcome and not outcome.failure and (outcome.value or self._chunks_from_leader):
                 then(ctx, outcome.value)
             elif self._chunks_from_leader:
-                self._done(ctx, f"no replica of {self._split.group} answers")
+                self._done(ctx, f"no replica of {self._group} answers")
             else:
                 self._chunks_from_leader = True
                 self._read_chunk(ctx, command, then)
@@ -132,7 +147,7 @@ class SplitReader:
         )
 
     def _add(self, value: bytes) -> None:
-        self._buffer += len(value).to_bytes(4, "big") + value
+        self._buffer += _framed(value)
 
     def _flush(self) -> None:
         if self._buffer:
@@ -143,3 +158,7 @@ class SplitReader:
     def _on_page_read(self, ctx: Context) -> None:
         self._flush()
         self._ask(ctx)
+
+
+def _framed(value: bytes) -> bytes:
+    return len(value).to_bytes(4, "big") + value

@@ -13,6 +13,7 @@ from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import FileSplit, split_files
 from gateway.mapreduce.model.job import expected_input, load
+from gateway.mapreduce.model.key_ranges import KeyRanges
 from underlay.kernel.users import NOBODY, User
 from underlay.messages import Message
 
@@ -29,7 +30,7 @@ class Loaded(Message, frozen=True, array_like=True, tag=380):
     bad_records_max: int = 0
     deadline_s: float = 0.0
     slots: tuple[tuple[int, int], ...] = ()
-    pattern: bytes = b""
+    keys: bytes | KeyRanges = b""
     splits: tuple[FileSplit, ...] = ()
     """Empty if the job reads the store."""
     timezone: str = ""
@@ -62,7 +63,8 @@ def inspect_job(number: int, submit: Submit, split_bytes: int, user: User | None
         job.bad_records_max,
         float(job.deadline_s),
         job.source.slots,
-        job.source.pattern,
+        # An experiment's job scans whole slots, because replaying a stored run needs the same messages.
+        job.source.pattern if submit.trace else job.key_ranges,
         tuple(splits),
         job.timezone,
         dict(job.column_types),

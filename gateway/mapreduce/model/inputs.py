@@ -20,6 +20,7 @@ import msgspec
 
 from edge.observation import Observation
 from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from kv.slots import SLOTS, slot_of
 from underlay.data.tables.blocks import BLOCK_BYTES, count_lines, parts
@@ -31,6 +32,8 @@ from underlay.node import Address
 
 SPLIT_BYTES = 16 << 20
 """The default size of a file split."""
+FOLLOWING = ".following"
+"""The suffix of a scratch file beside a piece of a slot. It holds the next piece's first record, if any."""
 
 
 class Selection(msgspec.Struct, frozen=True):
@@ -61,6 +64,12 @@ class Selection(msgspec.Struct, frozen=True):
         return f"obs:{{{_redis_glob(self.device)}}}:{_redis_glob(self.kind)}:*".encode()
 
     @property
+    def unicode_pattern(self) -> bytes:
+        """Like `pattern`, but also for imported names, which may contain any character."""
+        device, kind = (_SPECIAL.sub(_for_utf8, each) for each in (self.device, self.kind))
+        return f"obs:{{{device}}}:{kind}:*".encode()
+
+    @property
     def slots(self) -> tuple[tuple[int, int], ...]:
         """The slot ranges to scan: one slot for a single device, otherwise all."""
         if any(sign in self.device for sign in "*?["):
@@ -78,7 +87,12 @@ class StoreSplit(msgspec.Struct, frozen=True, array_like=True, tag=1):
     """Inclusive ranges."""
     revision: int
     keys: int
-    """The approximate number of keys of all kinds in these slots."""
+    """The approximate number of keys that a task visits."""
+
+    @property
+    def parts(self) -> tuple[StoreSplit, ...]:
+        """What is read from each group."""
+        return (self,)
 
     @property
     def size(self) -> int:
@@ -86,8 +100,29 @@ class StoreSplit(msgspec.Struct, frozen=True, array_like=True, tag=1):
         return self.keys
 
     def __str__(self) -> str:
+        if not self.slots:
+            return f"no slots of {self.group}"
         first, last = self.slots[0][0], self.slots[-1][1]
         return f"slots {first}-{last} of {self.group}"
+
+
+class RangeSplit(StoreSplit, frozen=True, array_like=True, tag=3):
+    """The keys of these slots that lie in `ranges`."""
+
+    ranges: KeyRanges
+    start: bytes = b""
+    end: bytes = b""
+    """A piece of one slot has the keys with `start <= key < end`. An empty key is no bound."""
+    elsewhere: tuple[StoreSplit, ...] = ()
+    """Further slots of this split, which have moved to other groups."""
+
+    @property
+    def parts(self) -> tuple[StoreSplit, ...]:
+        return (self, *self.elsewhere)
+
+    def __str__(self) -> str:
+        slots = StoreSplit.__str__(self)
+        return f"{slots} from {self.start.decode(errors='replace')}" if self.start else slots
 
 
 class FileSplit(msgspec.Struct, frozen=True, array_like=True, tag=2):
@@ -117,7 +152,7 @@ class FileSplit(msgspec.Struct, frozen=True, array_like=True, tag=2):
         return f"{self.name} bytes {self.start}-{self.end}"
 
 
-Split = StoreSplit | FileSplit
+Split = StoreSplit | RangeSplit | FileSplit
 
 
 class BadFile(InputError, JobFailed):
@@ -213,6 +248,7 @@ def _matcher(pattern: str) -> Callable[[str], Any] | None:
 
 
 _CHOICE = pattern_of(r"\[(!?)(\]?[^]]*)\]")
+_SPECIAL = pattern_of(_CHOICE.pattern + r"|[?[\\]")
 _ALIKE = pattern_of(r"(?:\w-\w|\w)+", ASCII)
 """Character classes that fnmatch and Redis treat alike, except for descending ranges."""
 _RANGE = pattern_of(r"(\w)-(\w)", ASCII)
@@ -233,6 +269,14 @@ def _redis_choice(choice: Match[str]) -> str:
     if inverted or not _ALIKE.fullmatch(members):
         return "?"
     return f"[^{members}]" if negated else choice[0]
+
+
+def _for_utf8(special: Match[str]) -> str:
+    """A Redis glob matches bytes, so a wildcard for one character must allow several."""
+    if special[0] in ("[", "\\"):
+        return "\\" + special[0]
+    first_byte = _redis_glob(special[0])
+    return first_byte + "*" if first_byte.startswith(("?", "[^")) else first_byte
 
 
 def _distinct_names(paths: Sequence[Path]) -> list[str]:

@@ -18,9 +18,12 @@ from zlib import crc32
 
 import msgspec
 
+from gateway.mapreduce.model.bounds import BOUNDS, narrowed
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
+from gateway.mapreduce.model.joining import NearestJoin
+from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
 from gateway.mapreduce.model.usage import Usage, find_usage
@@ -111,6 +114,17 @@ class Job:
         assert self.reducer is not None
         return Functions(self.mapper, self.reducer, self.combiner)
 
+    @property
+    def key_ranges(self) -> KeyRanges:
+        """The stored keys that the job needs. A join needs those of both its sides."""
+        join, source = self.mapper, self.source
+        sides = (join.left.selection, join.right.selection) if isinstance(join, NearestJoin) else (source,)
+        return KeyRanges.of(
+            (side.unicode_pattern for side in sides),
+            max(source.since_s, min(side.since_s for side in sides)),
+            min(source.until_s, max(side.until_s for side in sides)),
+        )
+
     def part_of(self, key: Key, packed: bytes) -> int:
         """Return a key's partition. Raises ValueError if `partition` returns an invalid one."""
         if self.partition is None:
@@ -146,9 +160,13 @@ def load(source: JobSource) -> Job:
             table = msgspec.json.decode(str(own.pop(TABLE_PARAMETER, "{}")), type=TableOptions)
         except msgspec.DecodeError as error:
             raise JobFailed(f"job {source.name}: {TABLE_PARAMETER}: {error}") from error
-        job = _job_of(msgspec.structs.replace(source, parameters=own), _execute(source))
+        module = _execute(source)
+        bounds = {name: own.pop(name) for name in BOUNDS if name in own and not _declares(module, name)}
+        job = _job_of(msgspec.structs.replace(source, parameters=own), module)
         with as_bad_file():
             job = replace(job, table=TableOptions.updated(job.table, table))
+        if bounds:
+            job = _bounded(source, job, bounds)
         _loaded.put(digest, job)
     return job
 
@@ -169,8 +187,12 @@ def usage_of(source: JobSource) -> Usage:
 def takes_parameter(source: JobSource, name: str) -> bool:
     """Whether the file's `job` is a function with this parameter."""
     load(source)
-    make = sys.modules[module_name(source)].job
-    return callable(make) and name in inspect.signature(make).parameters
+    return _declares(sys.modules[module_name(source)], name)
+
+
+def is_added_bound(source: JobSource, name: str) -> bool:
+    """Whether `since` or `until` is given to a job that has no parameter of that name."""
+    return name in source.parameters and not takes_parameter(source, name)
 
 
 def expected_input(source: JobSource) -> ExpectedInput:
@@ -184,6 +206,8 @@ def expected_input(source: JobSource) -> ExpectedInput:
         records = False
     elif job.source != Selection() or (read | usage.strings) & _RECORD_ATTRIBUTES:
         records = True
+    if records is False and any(is_added_bound(source, name) for name in BOUNDS):
+        raise JobFailed(f"job {source.name}: since and until do not apply, because it reads lines of text")
     kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
     missed = _missed_keys(source, job)
     return ExpectedInput(job.table, kind, records, job.needs_sequence, missed, job.counts_rows)
@@ -220,6 +244,20 @@ def _execute(source: JobSource) -> ModuleType:
     except SystemExit as error:
         raise JobFailed(f"job {source.name}: {source.file} calls exit() while it is loaded") from error
     return module
+
+
+def _declares(module: ModuleType, parameter: str) -> bool:
+    make = module.__dict__.get("job")
+    return callable(make) and parameter in inspect.signature(make).parameters
+
+
+def _bounded(source: JobSource, job: Job, bounds: Mapping[str, Plain]) -> Job:
+    try:
+        selection = narrowed(job.source, bounds, job.timezone or job.table.timezone)
+    except ValueError as error:
+        raise JobFailed(f"job {source.name}: {error}") from error
+    filling = job.filling and replace(job.filling, since_s=selection.since_s, until_s=selection.until_s)
+    return replace(job, source=selection, filling=filling)
 
 
 def _job_of(source: JobSource, module: ModuleType) -> Job:

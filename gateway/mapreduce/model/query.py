@@ -28,6 +28,7 @@ from gateway.mapreduce.aggregates import (
     Variance,
 )
 from gateway.mapreduce.aggregates.windows import Windows, duration_s
+from gateway.mapreduce.model.bounds import parse_time
 from gateway.mapreduce.model.counters import MISUSE, count
 from gateway.mapreduce.model.filling import Filling, fill_method, partition_by_series
 from gateway.mapreduce.model.inputs import Selection
@@ -35,7 +36,6 @@ from gateway.mapreduce.model.job import REDUCES, Job
 from gateway.mapreduce.model.joining import DIRECTIONS, NearestJoin, Side
 from gateway.mapreduce.model.operators import Column, Combiner, Field, Grouping, Mapper, Reducer, key_getter
 from underlay.data.tables.options import TableOptions
-from underlay.data.times import parse_iso, zone_of
 
 Getter = Callable[[Any], Any]
 
@@ -230,7 +230,7 @@ def select(
     kind: str, device: str, since: float | str | None, until: float | str | None, timezone: str = ""
 ) -> Selection:
     """Build a selection from times as users write them. Raises ValueError."""
-    return Selection(kind, device, _time(since, -inf, timezone), _time(until, inf, timezone))
+    return Selection(kind, device, parse_time(since, -inf, timezone), parse_time(until, inf, timezone))
 
 
 def _getter(part: str | Getter) -> Getter:
@@ -281,16 +281,3 @@ _TYPES: dict[type, str] = {
     **dict.fromkeys((Count, Distinct), "BIGINT"),
     **dict.fromkeys((Sum, Mean, Variance, Min, Max, Quantile, First, Last), "DOUBLE"),
 }
-
-
-def _time(given: float | str | None, default: float, timezone: str) -> float:
-    """Unix seconds. Text is a date if it can be one, such as "20240601", and otherwise a number."""
-    if not isinstance(given, str):
-        return default if given is None else float(given)
-    zone = zone_of(timezone)
-    try:
-        return parse_iso(given, zone).timestamp()
-    except ValueError:
-        if given.replace(".", "", 1).isdecimal():
-            return float(given)
-        raise

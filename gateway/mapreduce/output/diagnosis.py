@@ -20,7 +20,14 @@ from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.model.errors import NO_OUTPUT, JobFailed
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, Selection
-from gateway.mapreduce.model.job import JobSource, expected_input, load, takes_parameter, usage_of
+from gateway.mapreduce.model.job import (
+    JobSource,
+    expected_input,
+    is_added_bound,
+    load,
+    takes_parameter,
+    usage_of,
+)
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE
@@ -125,6 +132,8 @@ def _about_times(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Dia
     zone = next((each.layout.timezone for each in tables if each.layout and each.layout.timezone), "")
     zones_differ = not job.timezone and table_zone(zone) is not UTC
     for name, time_s in (("since", job.source.since_s), ("until", job.source.until_s)):
+        if is_added_bound(source, name) and (job.table.timezone or not zones_differ):
+            continue  # it was checked, and read in the table's zone
         if time_s in range(1970, 2100):
             hint = f"For the year, write {time_s:.0f}-01-01."
             yield rules.TIME_BOUND(f"{name} is read as {time_s:.0f} seconds after 1970", hint)

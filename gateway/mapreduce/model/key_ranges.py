@@ -1,0 +1,42 @@
+"""The storage keys that a job needs, in the terms of `kv.machine.series`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from gateway.validation import EVENT_S_MAX
+from kv.operations import Command
+
+
+class KeyRanges(msgspec.Struct, frozen=True, array_like=True):
+    """One range of time in each series that matches a pattern.
+
+    A key holds `t_event` rounded to a millisecond (`Observation.key`). Rounding preserves order, so the
+    range includes both rounded bounds. Tasks filter the records again by their exact times.
+    """
+
+    patterns: tuple[bytes, ...]
+    low: bytes = b""
+    high: bytes = b""
+
+    @classmethod
+    def of(cls, patterns: Iterable[bytes], since_s: float, until_s: float) -> KeyRanges:
+        """The ranges that cover `since_s <= t_event < until_s`."""
+        # The key of the time -0.0 sorts before that of 0.0, so a range from 0 has no lower bound.
+        low = _in_key(min(since_s, EVENT_S_MAX + 1)) if since_s > 0 else b""
+        high = _in_key(max(0.0, until_s)) + b";" if until_s <= EVENT_S_MAX else b""
+        return cls(tuple(dict.fromkeys(patterns)), low, high)
+
+    def command(
+        self, name: bytes, slots: tuple[int, int], start: bytes, limit: int, revision: int | None
+    ) -> Command:
+        """`BH.READSERIES` or `BH.COUNTSERIES` for one page."""
+        at = b"" if revision is None else b"%d" % revision
+        page = b"%d" % slots[0], b"%d" % slots[1], start, b"%d" % limit, at
+        return name, *page, b"obs:{", self.low, self.high, *self.patterns
+
+
+def _in_key(t_event: float) -> bytes:
+    return b"%017.3f" % t_event

@@ -1,0 +1,50 @@
+"""Every job takes the parameters `since` and `until`."""
+
+import pytest
+
+from gateway.mapreduce import JobSource
+from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.jobs import names, ready_made
+from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.job import expected_input, load, with_table
+from tests.gateway.mapreduce.scene import IMPORT
+from underlay.data.tables.options import TableOptions
+
+
+@pytest.mark.parametrize("name", sorted(set(names()) - {"wordcount", "index"}))
+def test_a_ready_made_job_takes_bounds(name):
+    selection = load(ready_made(name, {"since": "1970-01-02", "until": "1970-01-02T03:00+02:00"})).source
+    assert (selection.since_s, selection.until_s) == (86_400, 90_000)
+
+
+def test_a_time_without_an_offset_is_in_the_zone_of_the_windows_or_the_table():
+    since, zone = {"since": "1970-01-02"}, {"timezone": "Europe/Berlin"}
+    assert load(ready_made("hourly", since | zone)).source.since_s == 82_800
+    assert load(with_table(ready_made("age", since), TableOptions(**zone))).source.since_s == 82_800
+
+
+def test_bounds_never_widen_a_jobs_selection():
+    text = IMPORT + "job = Observations(since=10, until=30).aggregate(n=Count())"
+    selection = load(JobSource("j", "j.py", text, {"since": 5, "until": "20"})).source
+    assert (selection.since_s, selection.until_s) == (10, 20)
+
+
+def test_windows_are_filled_between_the_bounds(tmp_path):
+    path = tmp_path / "t.csv"
+    path.write_text("device,kind,t_event,value\na,temperature,0,3\na,temperature,7200,5\n")
+    result = run_local(ready_made("hourly", {"since": 3600, "until": 14_400, "fill": "empty"}), [path])
+    assert [row["n"] for _, row in result.rows()] == [0, 1, 0]
+
+
+@pytest.mark.parametrize(
+    ("name", "bounds", "problem"),
+    [
+        ("hourly", {"since": "yesterday"}, "since: .*yesterday"),
+        ("hourly", {"until": "2024"}, "write 2024-01-01"),
+        ("hourly", {"since": "2024-02-01", "until": "2024-01-01"}, "must be before"),
+        ("wordcount", {"since": "2024-01-01"}, "lines of text"),
+    ],
+)
+def test_bad_bounds_are_refused(name, bounds, problem):
+    with pytest.raises(JobFailed, match=problem):
+        expected_input(ready_made(name, bounds))
