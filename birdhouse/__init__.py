@@ -4,6 +4,7 @@
 - Jobs: `Observations`, `Job`, and aggregates such as `Mean` (docs/jobs.md).
 - Your own architecture: `Dissemination`, `Message`, `Options` (docs/guides/own-protocol.md).
 - Any other protocol in the simulation: `Node`, `Context`, `Simulation`, faults (docs/guides/own-nodes.md).
+- Real sensors: `serve` runs the gateway and the store (docs/serve.md).
 - Storage: `kv` has the commands of `birdhouse kv` as functions; `Store` is the client (docs/storage.md).
 
 `birdhouse.cli` is the command line. This module only re-exports the names that `__init__.pyi` lists. Each

@@ -5,6 +5,9 @@ from edge.dissemination import DeviceContext as DeviceContext
 from edge.dissemination import Dissemination as Dissemination
 from edge.observation import Observation as Observation
 from edge.observation import ObservationId as ObservationId
+from gateway.importing.files import import_files as import_files
+from gateway.importing.results import ImportFailed as ImportFailed
+from gateway.importing.results import ImportResult as ImportResult
 from gateway.mapreduce import Job as Job
 from gateway.mapreduce import JobFailed as JobFailed
 from gateway.mapreduce import Line as Line
@@ -27,6 +30,7 @@ from gateway.mapreduce.aggregates import Quantile as Quantile
 from gateway.mapreduce.aggregates import Sum as Sum
 from gateway.mapreduce.aggregates import TopK as TopK
 from gateway.mapreduce.aggregates import Variance as Variance
+from gateway.service.serving import serve as serve
 from kv import service
 from kv.client import RetryPolicy as RetryPolicy
 from kv.client import Sharded as Sharded

@@ -12,8 +12,10 @@ import typer
 from birdhouse.cli import (
     calibrate,
     campaign,
+    cluster,
     data,
     doctor,
+    importing,
     job,
     kv,
     lifetime,
@@ -22,6 +24,7 @@ from birdhouse.cli import (
     replay,
     routes,
     runs,
+    serve,
     specs,
     timeline,
     why,
@@ -41,6 +44,7 @@ app = typer.Typer(
     context_settings={"help_option_names": ["-h", "--help"]},
 )
 app.add_typer(kv.app, name="kv")
+app.add_typer(cluster.app, name="cluster")
 app.add_typer(routes.app, name="routes")
 app.add_typer(job.app, name="job")
 app.add_typer(data.app, name="data")
@@ -76,10 +80,12 @@ app.command()(replay.replay)
 app.command()(campaign.campaign)
 app.command()(lifetime.lifetime)
 app.command()(calibrate.calibrate)
+app.command("import")(importing.import_)
+app.command()(serve.serve)
 app.command(
     rich_help_panel=ROOT_PANEL,
     epilog="Needs root. Without root, `birdhouse run` simulates a spec "
-    "and `birdhouse kv serve` serves a store.",
+    "and `birdhouse serve` serves real sensors.",
 )(live.up)
 app.command(
     rich_help_panel=ROOT_PANEL,

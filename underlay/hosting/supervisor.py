@@ -84,6 +84,14 @@ class Supervisor(ABC, Generic[Config]):
             self.processes.site = site
             self._reconcile(self.wanted())
 
+    def restart(self, name: str, while_stopped: Callable[[], None] = lambda: None) -> bool:
+        """Stop a process if it runs, and start it. Return whether it has started."""
+        self._stop(name)
+        while_stopped()
+        if started := self._try_to_start(name):
+            self.say(f"  process {self.processes.pid(name)}")
+        return started
+
     @abstractmethod
     def wanted(self) -> Mapping[str, Config]:
         """The processes that should run now."""
@@ -181,8 +189,9 @@ class Supervisor(ABC, Generic[Config]):
         return name in self.processes.running
 
     def _stop(self, name: str) -> None:
-        self.processes.stop(name)
-        self.release(name)
+        if name in self.processes.running:
+            self.processes.stop(name)
+            self.release(name)
 
     def _on_failed(self, name: str, *lines: str) -> None:
         for line in lines:
@@ -193,21 +202,17 @@ class Supervisor(ABC, Generic[Config]):
     def _reconcile(self, wanted: Mapping[str, Config]) -> None:
         self._due_s = {name: due_s for name, due_s in self._due_s.items() if name in wanted}
         for name in [name for name in self._configs if name not in wanted]:
-            if name in self.processes.running:
-                self._stop(name)
+            self._stop(name)
             del self._configs[name]
             self.on_removed(name)
         for name in wanted:
             if name not in self._configs:
                 self.on_added(name)
-                if self._try_to_start(name):
-                    self.say(f"  process {self.processes.pid(name)}")
+                self.restart(name)
         for name, config in wanted.items():
             if name in self.processes.running and self.outdated(had := self._configs[name], config):
                 self.say(f"{name} restarts because its configuration changed")
-                self._stop(name)
-                if self._try_to_start(name):
-                    self.say(f"  process {self.processes.pid(name)}")
+                if self.restart(name):
                     self.on_reconfigured(name, had)
 
     def _manage_space(self, name: str) -> None:

@@ -67,11 +67,12 @@ def deploy(experiment: Experiment) -> Deployment:
     clients = _Clients(experiment, options, brokers)
     sources = sources_of(experiment.spec, live=experiment.unending)
     broker = _durable_broker(experiment, clients, sources) if clients.durable else mosquitto(clients.broker)
+    gateway_client = partial(_gateway_client, sources=sources, live=experiment.unending)
     devices = {}
     for device in experiment.topology.roles:
         has_gateway = experiment.tier is not None and device in experiment.topology.sinks
         config = clients.config(device, subscriptions(sources if has_gateway else ()))
-        make = partial(_gateway_client, config, sources) if has_gateway else partial(Star, config)
+        make = partial(gateway_client, config) if has_gateway else partial(Star, config)
         takes_part = config.publish is not None or config.subscribe is not None
         if device in experiment.sleep:
             sleeper = partial(SleepingStar, config)
@@ -99,9 +100,10 @@ def _durable_broker(experiment: Experiment, clients: _Clients, sources: tuple[So
     return durable_mosquitto(clients.broker, (SinkSession(client_id, filters, experiment.options.qos),))
 
 
-def _gateway_client(config: StarConfig, sources: tuple[Source, ...]) -> Star:
+def _gateway_client(config: StarConfig, sources: tuple[Source, ...], *, live: bool) -> Star:
     decoder = Decoder(sources)
-    return Star(config, decoder.by_topic, decoder.retained)
+    gateway = config.subscribe.deliver_to if live and config.subscribe else None
+    return Star(config, decoder.by_topic, decoder.retained, report_to=gateway or "")
 
 
 class _Clients:
@@ -266,6 +268,7 @@ def _shards(
         timeout_s=share.timeout_s,
         qos=options.qos,
         sources=sources,
+        report_broker=experiment.unending,
         session=msgspec.structs.replace(
             session, receive_maximum=session.receive_maximum or _BROKER.max_in_flight
         ),

@@ -1,0 +1,41 @@
+"""The text that a machine prints when it has started."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from shlex import quote
+
+from gateway.service.cluster_folder import Machine
+from gateway.service.options import Options
+from underlay.kernel.system import LINUX
+from underlay.security.credentials import Role, token_file
+
+_LABELS = {"http": "dashboard, HTTP", "mqtt": "MQTT", "coap": "CoAP", "redis": "Redis"}
+
+
+def announcement(machine: Machine, options: Options, urls: Mapping[str, str]) -> str:
+    """The folder, the URLs, and a command that sends a reading."""
+    shown = dict(urls)
+    if "http" in urls and "mqtt" not in urls:
+        missing = "off: install mosquitto, or use --mqtt URL"
+        shown["mqtt"] = missing if options.broker is None else f"subscribing to {options.broker.url}"
+    if "coap" in urls and options.open_coap:
+        shown["coap"] += " (open to everybody)"
+    host = "" if machine.cluster.local else f" host {machine.hosts[0]}"
+    lines = [f"serving{host} from {machine.folder}"]
+    lines += [f"  {label:<17}{shown[name]}" for name, label in _LABELS.items() if name in shown]
+    if "http" in urls:
+        lines += ["  send a reading:", f"    {_example(machine, urls['http'])}"]
+    return "\n".join(lines)
+
+
+def _example(machine: Machine, url: str) -> str:
+    command = f"curl {url}/api/v1/topics/birdhouse/garden/temperature -d 21.5"
+    secure = url.startswith("https:")
+    if secure:
+        command += f" --cacert {quote(str(machine.identity.ca))}"
+    if not secure and LINUX:  # Only Linux identifies the owner.
+        return command
+    # The pipe keeps the token out of the process list.
+    token = quote(str(token_file(machine.tokens, Role.INGEST)))
+    return f"sed 's/^/Authorization: Bearer /' {token} | {command} -H @-"

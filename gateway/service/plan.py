@@ -1,0 +1,136 @@
+"""What runs on one machine of a service: the nodes and bindings of its storage and gateway processes."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+import msgspec
+
+from edge.coap.access import CoapAccess
+from gateway.delivery.destinations.dispatch import bindings as destination_bindings
+from gateway.deployment import live_sources, with_job_stubs, with_unprivileged_jobs
+from gateway.formats.source import Source
+from gateway.http.server import HttpConfig, http_binding
+from gateway.http.supervisor_client import NetworkInfo
+from gateway.ingest.coap import NAME as COAP_INGEST
+from gateway.ingest.coap import coap_ingest_plan
+from gateway.mapreduce.engine.deployment import Connect, jobs_plan
+from gateway.mapreduce.engine.messages import JOBS, WORKER
+from gateway.mapreduce.engine.rpc import STUB
+from gateway.messages import NODE
+from gateway.node import Gateway, GatewayConfig
+from gateway.service import mqtt
+from gateway.service.cluster import Cluster
+from gateway.service.cluster_folder import Machine
+from gateway.service.mqtt_intake import NAME as MQTT_INGEST
+from gateway.service.options import Options
+from gateway.service.ports import Endpoint, client_endpoints
+from kv.client import Client
+from kv.redis.binding import Listener, redis_port
+from kv.tiers import Tier
+from underlay.hosting.loopback import Site
+from underlay.node import Context
+from underlay.plan import DevicePlan, NodePlan, merge_plans
+from underlay.security.access import Access
+from underlay.security.credentials import Credentials
+
+_NODES = (WORKER, NODE, JOBS, STUB, COAP_INGEST, MQTT_INGEST)
+"""In the order of their ports. All machines must agree on it, so new nodes go last."""
+
+
+def site_of(machine: Machine, options: Options) -> Site:
+    """Plan this machine's devices. Writes nothing. Raises InputError for unusable keys or tokens."""
+    cluster = machine.cluster
+    access = Access(Credentials.load(machine.tokens), machine.identity, options.certificate)
+    access.check()
+    jobs, ports = _jobs(cluster), node_ports(cluster)
+    devices = {}
+    for device, host in cluster.devices.items():
+        if host in machine.hosts:
+            is_storage = device == host
+            own = (
+                _storage(machine, host, access) if is_storage else _gateway(machine, device, access, options)
+            )
+            devices[device] = _with_ports(merge_plans(own, jobs[device]), ports)
+    return Site(
+        machine.data,
+        devices,
+        cluster.addresses,
+        ports=ports,
+        identity=machine.identity,
+        hosts=cluster.certificate_names,
+    )
+
+
+def node_ports(cluster: Cluster) -> dict[str, int]:
+    """The port of every node."""
+    return cluster.node_ports | {node: port for port, node in enumerate(_NODES, cluster.first_free_port)}
+
+
+def all_endpoints(cluster: Cluster, hosts: tuple[str, ...], options: Options) -> list[Endpoint]:
+    """Everything on which these hosts may listen."""
+    ports = node_ports(cluster).values()
+    nodes = [Endpoint("nodes", cluster.hosts[host].address, port) for host in hosts for port in ports]
+    return [*client_endpoints(cluster, hosts, options), *nodes]
+
+
+def _jobs(cluster: Cluster) -> dict[str, DevicePlan]:
+    coordinator = cluster.gateways[0]
+    engine = jobs_plan(coordinator, cluster.tier.hosts, _connect(cluster))
+    return with_unprivileged_jobs(with_job_stubs(engine, coordinator, cluster.gateways))
+
+
+def _storage(machine: Machine, host: str, access: Access) -> DevicePlan:
+    advertised = machine.cluster.redis_endpoints
+    listener = Listener(*advertised[host], advertised=advertised, access=access)
+    return DevicePlan(machine.store_nodes(host), (redis_port(advertised, [listener]),))
+
+
+def _gateway(machine: Machine, device: str, access: Access, options: Options) -> DevicePlan:
+    cluster, routing = machine.cluster, machine.cluster.gateway
+    at = {each.name: each for each in client_endpoints(cluster, (cluster.devices[device],), options)}
+    sources = live_sources(routing.source, [routing])
+    config = GatewayConfig(
+        routing=routing,
+        peers=tuple(each for each in cluster.gateways if each != device),
+        retention=cluster.retention(device),
+        durable_registry=True,
+        acknowledge_stored=True,
+        follow_store=True,
+    )
+    node = NodePlan(NODE, partial(Gateway, _connect(cluster), config), 0)
+    title = machine.folder.name if cluster.local else cluster.devices[device]
+    http = http_binding(
+        HttpConfig(at["http"].port, at["http"].ip, sources=sources, access=access),
+        NetworkInfo(title, storage=cluster.tier.kind),
+    )
+    coap = CoapAccess(access.credentials, at["coap"].ip if options.open_coap else "")
+    return merge_plans(
+        DevicePlan((node,), (http, *destination_bindings(routing.destination))),
+        coap_ingest_plan(port=at["coap"].port, sources=sources, access=coap),
+        _mqtt(cluster, at.get("mqtt"), access, options, sources),
+    )
+
+
+def _mqtt(
+    cluster: Cluster, local: Endpoint | None, access: Access, options: Options, sources: tuple[Source, ...]
+) -> DevicePlan | None:
+    if options.broker is not None:
+        return mqtt.remote_plan(options.broker, f"birdhouse-{cluster.id}", _connect(cluster), sources, 0)
+    if local is not None:
+        return mqtt.local_plan(mqtt.Listener(local.ip, local.port, access), sources, 0)
+    return None
+
+
+def _with_ports(plan: DevicePlan, ports: Mapping[str, int]) -> DevicePlan:
+    nodes = tuple(msgspec.structs.replace(node, port=ports[node.name]) for node in plan.nodes)
+    return msgspec.structs.replace(plan, nodes=nodes)
+
+
+def _connect(cluster: Cluster) -> Connect:
+    return partial(_client, cluster.tier)
+
+
+def _client(tier: Tier, lanes: int) -> Client[Context]:
+    return Client(tier.directory(), lanes=lanes)

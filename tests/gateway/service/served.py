@@ -1,0 +1,118 @@
+"""Runs `birdhouse serve` as a real process, on free ports of the loopback interface."""
+
+from __future__ import annotations
+
+import json
+import random
+import socket
+import subprocess
+import sys
+import urllib.request
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from tests.waiting import PATIENCE_S, until
+
+BIRDHOUSE = (sys.executable, "-c", "from birdhouse.cli import main; main()")
+
+
+def free_port() -> int:
+    """The first of ten free ports, below those of `tests.kv.command_line` and the ephemeral ones."""
+    for first in random.SystemRandom().sample(range(10_000, 20_000, 10), 100):
+        with suppress(OSError):
+            for port in range(first, first + 10):
+                for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
+                    with socket.socket(type=kind) as probe:
+                        probe.bind(("", port))
+            return first
+    raise AssertionError("no ports are free")
+
+
+def descendants(pid: int) -> dict[int, str]:
+    """The names of the processes below this one, by id."""
+    found = {}
+    with suppress(OSError):
+        for child in map(int, Path(f"/proc/{pid}/task/{pid}/children").read_text().split()):
+            found[child] = Path(f"/proc/{child}/comm").read_text().strip()
+            found |= descendants(child)
+    return found
+
+
+class Served:
+    """A started `birdhouse serve`. At the end of a `with` block, SIGTERM must stop it cleanly."""
+
+    def __init__(self, folder: Path, *options: str | Path, command=BIRDHOUSE) -> None:
+        self.folder = folder
+        self._output, self._log = folder.with_suffix(".json"), folder.with_suffix(".log")
+        if not (folder / "cluster.toml").exists():
+            options = ("--port", str(free_port()), *options)
+        with self._output.open("wb") as output, self._log.open("wb") as log:
+            self.process = subprocess.Popen(
+                [*command, "serve", "--json", "--dir", folder, *options], stdout=output, stderr=log
+            )
+
+    def __enter__(self) -> Served:
+        return self
+
+    def __exit__(self, failure, *_) -> None:
+        if failure:
+            print(self.said())
+        if self.process.returncode is None:
+            self.process.terminate()
+            assert self.process.wait(PATIENCE_S) == 0, self.said()
+
+    @property
+    def endpoints(self) -> dict[str, str]:
+        """The URLs by protocol. Waits until the service is ready."""
+        self.until("ready; ")
+        return json.loads(until(self._output.read_text))
+
+    @property
+    def url(self) -> str:
+        return self.endpoints["http"]
+
+    def port(self, protocol: str) -> int:
+        return int(self.endpoints[protocol].rpartition(":")[2])
+
+    def said(self) -> str:
+        return self._log.read_text()
+
+    def until(self, words: str) -> None:
+        """Wait until its output has these words."""
+        until(lambda: words in self.said() or self.process.poll() is not None)
+        assert words in self.said(), self.said()
+
+    def pid(self, name: str) -> int:
+        """The process of a device, such as `store2` or `store1-gateway`, or of `mosquitto`."""
+        below = descendants(self.process.pid)
+        return next(pid for pid, shown in below.items() if shown in (name, f"bh-{name}"[:15]))
+
+    def request(self, path: str, body: bytes | None = None) -> bytes:
+        """GET, or POST the body, with the admin token. Raises OSError unless it succeeds."""
+        token = (self.folder / "tokens/admin.token").read_text().strip()
+        request = urllib.request.Request(self.url + path, body, {"Authorization": f"Bearer {token}"})
+        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+        try:
+            with opener.open(request, timeout=PATIENCE_S) as response:
+                return response.read()
+        except urllib.request.HTTPError as error:
+            with error:
+                raise OSError(f"{error.code} {error.read().decode()}") from None
+
+    def patiently(self, path: str, body: bytes | None = None) -> bytes:
+        """Repeat a request until it succeeds, as a client does during an election."""
+
+        def attempt():
+            with suppress(OSError):
+                return [self.request(path, body)]
+
+        return until(attempt, 0.1)[0]
+
+
+@contextmanager
+def served(folder: Path, *options: str | Path, command=BIRDHOUSE) -> Iterator[Served]:
+    """A service that is ready."""
+    with Served(folder, *options, command=command) as service:
+        service.until("ready; ")
+        yield service

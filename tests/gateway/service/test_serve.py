@@ -1,0 +1,133 @@
+"""`birdhouse serve` as real processes. The tests share one service, which an unprivileged user runs."""
+
+import json
+import os
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.gateway.service.served import BIRDHOUSE, descendants, served
+from tests.waiting import until
+from underlay.hosting.supervisor import LOG_BYTES_MAX
+from underlay.kernel.processes import Identity
+
+NOBODY = 65534
+DROP_ROOT = f"""
+import os, sys
+from underlay.kernel.privileges import User, become
+if os.geteuid() == 0:
+    become(User({NOBODY}, {NOBODY}))
+os.execvp(sys.argv[1], sys.argv[1:])
+"""
+AS_USER = (sys.executable, "-c", DROP_ROOT)
+DROP_NOISE = (
+    '\n[[gateway.route]]\nname = "quiet"\nkind = "noise"\nto = "drop"\n[[gateway.route]]\nto = "store"\n'
+)
+
+
+@pytest.fixture(scope="module")
+def service():
+    with tempfile.TemporaryDirectory() as home:
+        if os.geteuid() == 0:
+            os.chown(home, NOBODY, NOBODY)
+        with served(Path(home, "my data"), command=(*AS_USER, *BIRDHOUSE)) as running:
+            yield running
+
+
+def as_user(*command):
+    done = subprocess.run([*AS_USER, *command], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def readings(service, series):
+    return json.loads(service.patiently(f"/api/v1/devices/{series}/observations"))["observations"]
+
+
+@pytest.mark.needs("curl")
+def test_printed_command_stores_a_reading_with_its_unix_time(service):
+    (command,) = [line for line in service.said().splitlines() if "curl " in line]
+    before_s = time.time()
+    as_user("sh", "-c", f"{command} --noproxy '*' --fail --retry 20")
+    reading = readings(service, "garden/temperature")[0]
+    assert reading["value"] == 21.5
+    assert int(before_s) <= reading["t_event"] <= int(time.time()) + 1
+    assert (service.folder / "data").stat().st_uid != 0
+
+
+@pytest.mark.needs("coap-client-notls")
+def test_accepts_coap_at_the_printed_url(service):
+    url = f"{service.endpoints['coap']}/topics/birdhouse/pond/level"
+    as_user("coap-client-notls", "-m", "post", "-e", "3", url)
+    assert until(lambda: readings(service, "pond/level"))[0]["value"] == 3
+
+
+def test_runs_a_job(service):
+    service.patiently("/api/v1/topics/birdhouse/cellar/temperature", b"12")
+    assert "cellar" in as_user(*BIRDHOUSE, "job", "run", "hourly", "--dir", service.folder)
+
+
+def test_second_service_on_the_folder_is_refused(service):
+    command = [*BIRDHOUSE, "serve", "--dir", service.folder]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    (error,) = done.stderr.splitlines()
+    assert done.returncode == 2
+    assert "is already served" in error
+
+
+def test_restarts_killed_processes(service):
+    service.patiently("/api/v1/topics/birdhouse/shed/light", b"7")
+    for name in ("store2", "store1-gateway"):
+        os.kill(service.pid(name), signal.SIGKILL)
+    service.until("store2 starts again")
+    service.until("store1-gateway starts again")
+    assert readings(service, "shed/light")[0]["value"] == 7
+
+
+def test_logs_are_shown_and_bounded(service):
+    log = service.folder / "data/store3/log"
+    with log.open("ab", buffering=0) as file:
+        file.write(b"x" * (LOG_BYTES_MAX + 1))
+        until(lambda: log.stat().st_size < LOG_BYTES_MAX)
+        file.write(b"a warning\n")
+    service.until("store3: a warning")
+    assert log.with_name("log.1").stat().st_size == LOG_BYTES_MAX
+
+
+def test_ignores_an_invalid_edit_and_applies_a_valid_one(service):
+    file, storage = service.folder / "cluster.toml", service.pid("store1")
+    text = file.read_text()
+    file.write_text(f"{text}\n[oops")
+    service.until(f"the change is not applied: {file}: invalid TOML")
+    file.write_text(text + DROP_NOISE)
+    until(lambda: b"quiet" in service.patiently("/api/v1/routes"), 0.1)
+    assert service.pid("store1") == storage
+
+
+@pytest.mark.needs("mosquitto")
+def test_sigkill_leaves_no_process_and_python_serves_the_same_data(tmp_path):
+    with served(tmp_path / "data") as first:
+        first.patiently("/api/v1/topics/birdhouse/shed/light", b"7")
+        until(lambda: "mosquitto" in descendants(first.process.pid).values())
+        children = [Identity.of(pid) for pid in descendants(first.process.pid)]
+        before, port = readings(first, "shed/light"), first.port("http")
+        first.process.kill()
+        first.process.wait()
+        until(lambda: not any(child.alive for child in children))
+    script = """
+import json, sys, birdhouse
+birdhouse.serve(
+    sys.argv[-1],
+    say=lambda text: print(text, file=sys.stderr),
+    ready=lambda urls: print(json.dumps(urls), flush=True),
+)"""
+    with served(first.folder, command=(sys.executable, "-c", script)) as second:
+        assert second.port("http") == port
+        assert readings(second, "shed/light") == before != []
+    socket.create_server(("127.0.0.1", port)).close()
