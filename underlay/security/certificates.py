@@ -92,6 +92,11 @@ def check(identity: Identity, name: str | None = None) -> None:
         raise InputError(problem, file=identity.certificate, hint=_COPY_AGAIN)
 
 
+def check_validity(path: Path) -> None:
+    """Raises InputError unless the first certificate in a file is valid now, whoever issued it."""
+    _check_dates(_read_certificate(path), path)
+
+
 def _check_dates(certificate: x509.Certificate, path: Path) -> None:
     now, start, end = datetime.now(UTC), certificate.not_valid_before_utc, certificate.not_valid_after_utc
     if now > end:
