@@ -33,6 +33,7 @@ BENCHMARKS = {
     "kv_links": "the storage tier on slow links",
     "gateway": "ingest by HTTP, CoAP and MQTT into the sharded store, beside mosquitto alone",
     "gateway_broker": "what it costs that the broker of `up` saves before it acknowledges",
+    "serve": "import, a one-hour job, memory and the cost of TLS, at 200,000 and 2 million readings",
     "dashboard": "how soon the page shows a system that is up, and what showing it costs its gateway",
     "mapreduce": "jobs beside DuckDB and Dask, on thin links, with slow and lost workers",
     "mapreduce_commands": "whole job commands on nine kinds of file, beside DuckDB's whole command",

@@ -15,6 +15,8 @@ ZERO_EVENTS = Rule("zero-as-event", "warning", "A job that counts events also co
 SUSPECT_SERIES = Rule("suspect-series", "warning", "Stored readings mix sensors or units, or lack a value.")
 JOB_MISUSE = Rule("job-api-misuse", "warning", "The job's code has a likely bug, such as global state.")
 MISSING_FONT = Rule("plot-font-missing", "warning", "No installed font has some characters of a job's plot.")
+BAD_ROWS = Rule("bad-rows", "warning", "An import left out rows that it could not read or store.")
+UNNAMED_KIND = Rule("unnamed-kind", "warning", "An imported table does not say what its values measure.")
 TOKEN_READABLE = Rule("token-file-readable", "warning", "Every user of this machine can read the token file.")
 
 ESTIMATE = Rule("approximate-result", "note", "Percentiles and distinct counts are estimates.")

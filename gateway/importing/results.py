@@ -1,0 +1,54 @@
+"""What an import reports."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Literal
+
+import msgspec
+
+from underlay.errors import BirdhouseError
+
+
+class ImportFailed(BirdhouseError):
+    """An import could not finish. What it has stored stays, and repeating it adds the rest."""
+
+
+class BadRow(msgspec.Struct, frozen=True):
+    """A row that was left out."""
+
+    where: str
+    """Such as `garden.csv line 7`."""
+    reason: str
+
+    def __str__(self) -> str:
+        return f"{self.where}: {self.reason}"
+
+
+class ImportResult(msgspec.Struct, frozen=True):
+    """The outcome of `import_files`."""
+
+    readings: int
+    """In all files, without the bad rows."""
+    new: int
+    """Written by this import; 0 in a dry run."""
+    known: int
+    """Already in the store or in another of the files; 0 in a dry run."""
+    bad_row_count: int
+    bad_rows: tuple[BadRow, ...]
+    """The first 1000, each with `where` and `reason`."""
+    devices: tuple[str, ...]
+    kinds: tuple[str, ...]
+    columns: str
+    """Which columns were read as the device, the time and the value."""
+
+
+class Progress(msgspec.Struct, frozen=True):
+    """How many readings a phase has handled. The total is unknown until all files are read."""
+
+    phase: Literal["reading", "checking", "storing"]
+    done: int
+    total: int | None = None
+
+
+OnProgress = Callable[[Progress], None]

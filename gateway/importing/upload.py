@@ -1,0 +1,95 @@
+"""Sends sorted readings to a gateway, a few requests at a time."""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from http import HTTPStatus
+from threading import Event
+
+import msgspec
+
+from edge.observation import Observation
+from gateway.formats.decoder import MSGPACK
+from gateway.http.client import ApiClient, ApiError
+from gateway.imported import READINGS_MAX, ImportCounts
+from gateway.importing.results import ImportFailed, OnProgress, Progress
+from gateway.importing.sorting import Numbered
+
+REQUESTS = 3
+REQUEST_BYTES = 1 << 20
+REQUEST_DEVICES_MAX = 100
+"""Each device needs a write of its own, and a request must end in time on a slow disk too."""
+PATIENCE_S = 60.0
+"""A request is repeated for this long, which covers an election or the restart of a gateway."""
+PAUSE_S = 0.5
+
+
+def check_access(client: ApiClient) -> None:
+    """Raises ImportFailed unless the gateway accepts imports from this client."""
+    try:
+        _post(client, msgspec.msgpack.encode([]))
+    except ApiError as error:
+        hint = "" if error.status else "; `birdhouse serve` starts one"
+        raise ImportFailed(f"{error}{hint}") from error
+
+
+def upload(client: ApiClient, readings: Iterable[Numbered], total: int, on_progress: OnProgress) -> int:
+    """Return the number of new readings. Raises ImportFailed."""
+    new = done = 0
+    stopped = Event()
+    with ThreadPoolExecutor(REQUESTS) as pool:
+        try:
+            for counts in _results(pool.submit(_send, client, body, stopped) for body in _bodies(readings)):
+                new += counts.new
+                done += counts.new + counts.known
+                on_progress(Progress("storing", done, total))
+        except ApiError as error:
+            stored = f"at least {done:,} of {total:,} readings are stored"
+            raise ImportFailed(f"{error}; {stored}; repeat the import to resume") from error
+        finally:
+            stopped.set()
+    return new
+
+
+def _results(requests: Iterator[Future[ImportCounts]]) -> Iterator[ImportCounts]:
+    pending: deque[Future[ImportCounts]] = deque()
+    for request in requests:
+        pending.append(request)
+        if len(pending) == REQUESTS:
+            yield pending.popleft().result()
+    for request in pending:
+        yield request.result()
+
+
+def _bodies(readings: Iterable[Numbered]) -> Iterator[bytes]:
+    batch: list[tuple[msgspec.Raw, int]] = []
+    devices: set[str] = set()
+    size_bytes = 0
+    for data, copy in readings:
+        batch.append((msgspec.Raw(data), copy))
+        devices.add(Observation.decode(data).id.device)
+        size_bytes += len(data)
+        if len(batch) == READINGS_MAX or size_bytes > REQUEST_BYTES or len(devices) == REQUEST_DEVICES_MAX:
+            yield msgspec.msgpack.encode(batch)
+            batch, devices, size_bytes = [], set(), 0
+    if batch:
+        yield msgspec.msgpack.encode(batch)
+
+
+def _send(client: ApiClient, body: bytes, stopped: Event) -> ImportCounts:
+    deadline_s = time.monotonic() + PATIENCE_S
+    while True:
+        try:
+            return _post(client, body)
+        except ApiError as error:
+            temporary = error.status in (0, HTTPStatus.SERVICE_UNAVAILABLE)
+            if not temporary or time.monotonic() > deadline_s or stopped.wait(PAUSE_S):
+                raise
+
+
+def _post(client: ApiClient, body: bytes) -> ImportCounts:
+    answer = client.request("POST", "/api/v1/imports", body, {"Content-Type": MSGPACK}, repeatable=True)
+    return msgspec.json.decode(answer, type=ImportCounts)

@@ -1,0 +1,164 @@
+"""Imports into a running `birdhouse serve`."""
+
+import json
+import os
+import signal
+from urllib.parse import quote
+
+import msgspec
+import pytest
+from typer.testing import CliRunner
+
+from birdhouse import ImportFailed, InputError, TableOptions, import_files
+from birdhouse.cli.app import app
+from gateway.importing import upload
+from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
+from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.model.job import JobSource
+from gateway.service.client import client_of
+from tests.gateway.service.served import served
+from underlay.security.credentials import Role
+
+HEADER = "device,kind,t_event,value\n"
+EVERYTHING = """
+from gateway.mapreduce import Observations
+def mapper(r):
+    yield repr((r.device, r.kind, r.t_event, r.t_gen, r.value, r.fields)), 1
+job = Observations(device="same*").map(mapper, lambda key, ones: sum(ones))
+"""
+
+
+@pytest.fixture(scope="module")
+def service(tmp_path_factory):
+    with served(tmp_path_factory.mktemp("import") / "data") as running:
+        yield running
+
+
+def write(path, text):
+    path.write_text(text, encoding="utf-8")
+    return path
+
+
+def rows(device, numbers):
+    return "".join(f"{device},temperature,{1_700_000_000 + n},{n}\n" for n in numbers)
+
+
+def export(service, device, kind="temperature", form="ndjson"):
+    names = f"{quote(device, safe='')}/{quote(kind, safe='')}"
+    return service.patiently(f"/api/v1/devices/{names}/observations?format={form}").decode()
+
+
+def values(service, *series):
+    return [json.loads(line)["payload"] for line in export(service, *series).splitlines()]
+
+
+def test_a_job_sees_the_same_records_in_the_store_as_in_the_files(service, tmp_path):
+    tables = {
+        "long.csv": HEADER + "same Küche/50%41:[a],Wind m/s,1700000000.0001,0.30000000000000004\n"
+        "same Küche/50%41:[a],Wind m/s,1700000000.0002,0.30000000000000004\n"
+        + "same,motion,1700000000,1\n" * 2
+        + "same,count,1700000000,9007199254740993\nsame,door,1700000000,open\nsame,door,1700000001,\n",
+        "same-wide.csv": "time;temperature;humidity\n2024-03-31T03:00:00+02:00;3,125;80\n",
+        "fields.jsonl": '{"device":"same2","kind":"humidity","time":1700000000,"value":5,"battery":3.1}\n',
+        "native.jsonl": '{"device":"same3","sequence":4,"kind":"temperature","t_event":9.5,"t_gen":2.0,'
+        '"payload":{"h":391,"u":"Cel"}}\n',
+    }
+    paths = [write(tmp_path / name, text) for name, text in tables.items()]
+    assert import_files(paths, service.folder).readings == 11
+    assert import_files(paths[::-1], service.folder).new == 0
+    source = JobSource("everything", "everything.py", EVERYTHING)
+    _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
+    assert list(result.rows()) == list(run_local(source, paths).rows())
+    assert values(service, "same Küche/50%41:[a]", "Wind m/s") == [0.1 + 0.2] * 2
+    assert "same Küche/50%41:[a]" in [each["name"] for each in json.loads(service.request("/api/v1/devices"))]
+
+
+def test_overlapping_reordered_and_exported_files_add_no_duplicates(service, tmp_path, caplog):
+    first = write(tmp_path / "a.csv", HEADER + rows("overlap", range(6)))
+    second = write(tmp_path / "b.csv", HEADER + rows("overlap", range(9, 2, -1)).replace("\n", ".0\n"))
+    result = import_files([first, second], service.folder)
+    assert (result.new, result.known) == (10, 3)
+    assert "duplicate-readings" not in caplog.text
+    for form, columns in (("ndjson", ""), ("csv", "value=payload")):
+        exported = write(tmp_path / f"export.{form}", export(service, "overlap", form=form))
+        assert import_files(exported, service.folder, table=TableOptions(columns=columns)).known == 10
+    assert values(service, "overlap") == list(range(10))
+
+
+def test_the_command_counts_and_locates_bad_rows(service, tmp_path):
+    good = "".join(f"dirty,temperature,2024-01-01T00:{n:02}Z,{n}\n" for n in range(30))
+    bad = "dirty,temperature,never,1\ndirty,temperature,1969-01-01T00:00Z,1\n"
+    bad += "{x},temperature,2024-01-01T00:00Z,1\n"
+    command = ["import", str(write(tmp_path / "d.csv", HEADER + good + bad)), "--dir", str(service.folder)]
+    refused = CliRunner().invoke(app, [*command, "--bad-rows-max", "2"])
+    assert refused.exit_code == 2
+    assert "d.csv line 32" in refused.stderr
+    assert "30 readings: none stored" in CliRunner().invoke(app, [*command, "--dry-run"]).stdout
+    assert not values(service, "dirty")
+    result = json.loads(CliRunner().invoke(app, [*command, "--json"]).stdout)
+    assert (result["new"], result["bad_row_count"]) == (30, 3)
+    assert [row["where"] for row in result["bad_rows"]] == [f"d.csv line {n}" for n in (32, 33, 34)]
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "words"),
+    [
+        (
+            "b.csv",
+            HEADER + rows("refused", range(4)) + "refused,temperature,1700000004,9\n",
+            "--keep-conflicts",
+        ),
+        ("b.jsonl", '{"time":1700000000,"value":1}\n{"time":\n', "line 2"),
+        ("b.csv", "name,colour\nx,red\n", "column"),
+    ],
+    ids=["two values at one instant", "broken JSON", "no readings"],
+)
+def test_one_refused_file_keeps_all_out_of_the_store(service, tmp_path, name, text, words):
+    paths = [write(tmp_path / "a.csv", HEADER + rows("refused", range(5))), write(tmp_path / name, text)]
+    with pytest.raises(InputError, match=words):
+        import_files(paths, service.folder)
+    assert not values(service, "refused")
+
+
+def test_rows_repeated_within_one_of_several_files_get_a_warning(tmp_path, caplog):
+    paths = [write(tmp_path / f"{n}.csv", HEADER + rows("box", range(3)) * n) for n in (1, 2)]
+    import_files(paths, dry_run=True)
+    assert "3 repeated readings" in caplog.text
+
+
+def test_a_table_without_a_kind_gets_a_warning(tmp_path, caplog):
+    path = write(tmp_path / "a.csv", "time,value\n1700000000,1\n")
+    assert import_files(path, table=TableOptions(kind="level"), dry_run=True).kinds == ("level",)
+    assert "unnamed-kind" not in caplog.text
+    import_files(path, dry_run=True)
+    assert "unnamed-kind" in caplog.text
+
+
+def test_the_endpoint_refuses_bad_batches_and_the_ingest_token(service, tmp_path):
+    batch = [[[["invalid", 0], "temperature", at, 0.0, b"\x01"], 0] for at in (1.0, -1.0)]
+    for body, status in ((b"{}", "400"), (msgspec.msgpack.encode(batch), "422")):
+        with pytest.raises(OSError, match=status):
+            service.request("/api/v1/imports", body)
+    token = (service.folder / "tokens/ingest.token").read_text().strip()
+    with pytest.raises(ImportFailed, match="admin"):
+        import_files(write(tmp_path / "a.csv", HEADER + rows("invalid", [1])), service.folder, token=token)
+    assert not values(service, "invalid")
+
+
+def test_an_import_resumes_after_an_interrupt_and_outlasts_its_gateway(service, tmp_path, monkeypatch):
+    monkeypatch.setattr(upload, "READINGS_MAX", 10)
+    path = write(tmp_path / "a.csv", HEADER + rows("resumed", range(200)))
+
+    def interrupt(progress):
+        if progress.phase == "storing":
+            raise KeyboardInterrupt
+
+    def kill(progress):
+        if progress.done == 50:
+            os.kill(service.pid("store1-gateway"), signal.SIGKILL)
+
+    with pytest.raises(KeyboardInterrupt):
+        import_files(path, service.folder, on_progress=interrupt)
+    assert 10 <= len(values(service, "resumed")) < 50
+    import_files(path, service.folder, on_progress=kill)
+    assert values(service, "resumed") == list(range(200))
