@@ -20,8 +20,10 @@ it.
 from __future__ import annotations
 
 import asyncio
+import sys
 from collections import deque
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 import msgspec
@@ -76,8 +78,6 @@ class DeviceLoop:
         """Holds the exception of a handler; never completes otherwise."""
         self.timers = Timers(loop)
         self.tls = MutualTls(incarnation.identity, incarnation.hosts) if incarnation.identity else None
-        self.on_notice: Callable[[str], None] | None = None
-        """Passes a message for the operator to the supervisor."""
         self._notices = NoticeLimit()
         large = {node.name: node.large_store for node in incarnation.plan.nodes}
         self.disk = open_disk(incarnation.store, large=any(large.values()), nodes=tuple(large))
@@ -139,9 +139,10 @@ class DeviceLoop:
             self.failure.set_exception(error)
 
     def notify(self, text: str) -> None:
-        """Tell the operator of a problem, unless it was reported recently."""
-        if self.on_notice is not None and self._notices.admits(text, monotonic()):
-            self.on_notice(text)
+        """Write a problem to the device's log, unless it was written recently."""
+        if self._notices.admits(text, monotonic()):
+            with suppress(OSError):  # the disk may be full
+                sys.stderr.write(f"{text}\n")
 
     # ----------------------------------------------------------------------------------------------- the turn
 

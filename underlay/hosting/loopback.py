@@ -16,6 +16,7 @@ from ipaddress import IPv4Address
 from math import inf
 from pathlib import Path
 from random import SystemRandom
+from socket import socket
 from time import monotonic, time
 
 import msgspec
@@ -24,13 +25,11 @@ from underlay.clock import DeviceClock
 from underlay.errors import RunFailed, unknown
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.logs import last_lines
-from underlay.hosting.notices import NoticeLimit
 from underlay.hosting.preload import preload
 from underlay.hosting.process import (
     DiskState,
     Failed,
     Go,
-    Notice,
     Ready,
     Stop,
     fork_device,
@@ -131,7 +130,6 @@ class LocalDevices:
         self.site = site
         self._running: dict[str, _Process] = {}
         self._warm = False
-        self._notices = NoticeLimit()
 
     def __enter__(self) -> LocalDevices:
         return self
@@ -197,15 +195,9 @@ class LocalDevices:
         for fd in _readable(by_fd, monotonic() + wait_s):
             device = by_fd[fd]
             process = self._running.pop(device)
-            process.read_reports()
-            lines = (*last_lines(self.site.log(device)), *process.errors)
+            lines = (*last_lines(self.site.log(device)), *_reported_error(process.channel))
             found.append(Ended(device, process.collect(), tuple(dict.fromkeys(lines))))
         return found
-
-    def notices(self) -> list[str]:
-        """New messages for the operator, such as why a peer was refused. Repetitions are left out."""
-        texts = [text for process in self._running.values() for text in process.read_reports()]
-        return [text for text in texts if self._notices.admits(text, monotonic())]
 
     def _await_ready(self, device: str, deadline_s: float) -> None:
         process = self._running[device]
@@ -229,18 +221,6 @@ class _Process:
         os.close(held)
         self.zero_s = monotonic() - (time() - incarnation.clock.read(0.0))
         """The monotonic time of the device's t = 0. Using its ready time would skew the clocks."""
-        self.errors: list[str] = []
-
-    def read_reports(self) -> list[str]:
-        """Return the notices that have arrived, and keep a fatal error in `errors`."""
-        notices = []
-        with suppress(BlockingIOError):
-            while (message := receive_message(self.channel)) is not None:
-                if isinstance(message, Notice):
-                    notices.append(message.text)
-                elif isinstance(message, Failed):
-                    self.errors.append(message.problem)
-        return notices
 
     def collect(self) -> int:
         """Wait for the exit, and return the status or the negated signal number."""
@@ -248,6 +228,14 @@ class _Process:
         os.close(self.exit_fd)
         self.channel.close()
         return status
+
+
+def _reported_error(channel: socket) -> tuple[str, ...]:
+    """Return the error that an exited process has reported, if any."""
+    while (message := receive_message(channel)) is not None:
+        if isinstance(message, Failed):
+            return (message.problem,)
+    return ()
 
 
 def _readable(fds: Iterable[int], deadline_s: float) -> list[int]:

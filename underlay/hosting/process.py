@@ -7,7 +7,6 @@ import gc
 import os
 import select
 import socket
-import sys
 import traceback
 from collections.abc import Mapping, Sequence
 from contextlib import nullcontext, suppress
@@ -51,12 +50,6 @@ class Failed(msgspec.Struct, frozen=True, tag=True):
 
     problem: str
     cause: Cause = "error"
-
-
-class Notice(msgspec.Struct, frozen=True, tag=True):
-    """A problem that the operator should see. The device keeps running."""
-
-    text: str
 
 
 class Associate(msgspec.Struct, frozen=True, tag=True):
@@ -115,7 +108,7 @@ class Stop(msgspec.Struct, frozen=True, tag=True):
     """Tells the device to shut down."""
 
 
-FromDevice = Ready | Failed | Notice | Associate | SetAwake
+FromDevice = Ready | Failed | Associate | SetAwake
 Condition = DiskState | ClockState | StoppedBindings
 ToDevice = Go | Hops | Condition | Stop | NetworkUp
 
@@ -193,13 +186,6 @@ def _cause(error: Exception) -> Cause:
     return "disk-damaged" if isinstance(error, Damaged) else "error"
 
 
-def _report(channel: socket.socket, text: str) -> None:
-    with suppress(OSError):  # the disk may be full
-        sys.stderr.write(f"{text}\n")
-    with suppress(OSError):  # and so may the channel
-        send_message(channel, Notice(text))
-
-
 def _next_command(channel: socket.socket) -> ToDevice:
     data = receive_packet(channel)
     return msgspec.msgpack.decode(data, type=ToDevice) if data else Stop()
@@ -220,7 +206,6 @@ async def _serve(incarnation: Incarnation, channel: socket.socket, trace: TraceF
     shared = loaded()
     driver = await _open_driver(incarnation, trace)
     driver.associate = lambda name, silent_s: send_message(channel, Associate(name, silent_s))
-    driver.on_notice = lambda text: _report(channel, text)
     gc.freeze()  # Scanning the start-up objects would cause pauses.
     stopped = asyncio.Event()
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, redirect_stderr
+from io import StringIO
 
 import msgspec
 import pytest
@@ -27,12 +28,11 @@ HOSTS = {"a": "alder", "b": "birch", "c": "cedar"}
 class Device(Bench):
     def __init__(self, folder, name, identity):
         folder.mkdir()
-        self.node, self.notices = Scripted(), []
+        self.node, self.log = Scripted(), StringIO()
         addresses = dict.fromkeys(HOSTS, HERE)
         super().__init__(
             folder, {"n": self.node}, device=name, addresses=addresses, identity=identity, hosts=HOSTS
         )
-        self.driver.on_notice = self.notices.append
         self.run(lambda: True)
 
     def send(self, peer, *messages):
@@ -59,7 +59,8 @@ def pair(tmp_path):
 def run(*devices, until):
     def step():
         for device in devices:
-            device.loop.run_until_complete(asyncio.sleep(0.002))
+            with redirect_stderr(device.log):
+                device.loop.run_until_complete(asyncio.sleep(0.002))
         return until()
 
     waiting.until(step, pause_s=0)
@@ -129,9 +130,9 @@ def test_a_wrong_certificate_is_refused_and_reported_once(
     sender, receiver, to = (a, b, "b/n") if dials else (b, a, "a/n")
     for _ in range(2):
         sender.send(to, Word("secret"), Sentence("secret"))
-        run(a, b, until=lambda: sender.node.happened and b.notices)
+        run(a, b, until=lambda: sender.node.happened and b.log.getvalue())
         assert sender.node.happened.pop() == ("down", to)
-    (notice,) = b.notices
+    (notice,) = b.log.getvalue().splitlines()
     assert (if_it_dials if dials else if_dialled) in notice
     assert not receiver.node.happened
 
@@ -147,18 +148,19 @@ def process(tmp_path):
         yield hosts, where
 
 
-def test_the_supervisor_learns_of_callers_without_a_certificate(process, tmp_path):
+def test_the_log_names_callers_without_a_certificate(process, tmp_path):
     hosts, where = process
+    log = hosts.site.log("a")
     with socket.create_connection(where, 30) as plain:
         plain.sendall(framed(msgspec.msgpack.encode(Hello(""))))
-        assert waiting.until(hosts.notices) == [f"no secure connection with {HERE}: it does not use TLS 1.3"]
+        waiting.until(lambda: f"{HERE}: it does not use TLS 1.3" in log.read_text())
     context = client_context(tmp_path / "ca.pem")
     with (
         context.wrap_socket(socket.create_connection(where, 30), server_hostname=HERE) as anonymous,
         pytest.raises(ssl.SSLError, match="CERTIFICATE_REQUIRED"),
     ):
         anonymous.recv(1)
-    assert waiting.until(hosts.notices) == [f"no secure connection with {HERE}: it has no certificate"]
+    assert f"{HERE}: it has no certificate" in log.read_text()
 
 
 def test_the_client_of_another_cluster_gets_an_input_error(process, tmp_path):
