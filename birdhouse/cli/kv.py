@@ -292,10 +292,12 @@ def restore(
         print(f"{file} is intact: {_contents(service.verify_backup(file))}")
         return
     if _is_cluster(folder):
+        from gateway.service import cluster_admin
+
         if kind or hosts or groups or replicas:
             hint = "omit --kind, --hosts, --groups and --replicas"
             raise InputError("cluster.toml sets the size of this store", file=folder, hint=hint)
-        _print_restored(service.restore_online(file, _where(folder, None), merge=merge))
+        _print_restored(cluster_admin.restore(folder, file, merge=merge))
         return
     if merge:
         raise InputError("needs the folder of a running `birdhouse serve`", key="--merge", hint="set --dir")

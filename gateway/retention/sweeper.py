@@ -7,6 +7,7 @@ row leaves the ledger only after the tier confirmed the deletion, so a crash rep
 from __future__ import annotations
 
 from collections.abc import Callable, Container
+from itertools import takewhile
 from math import ceil, inf
 
 import msgspec
@@ -30,6 +31,11 @@ _COMPLETE = PREFIX + b"complete"
 """Present once the ledger includes what was stored before it began."""
 _KEYS_PER_DEL = 128
 
+RECOUNT_KEY = b"retention:recount"
+"""In the storage tier: the Unix time of the last restore or lost gateway. Both leave observations that are in
+no ledger. When it changes, each gateway replaces its earlier rows with an inventory of its share of slots."""
+_RECOUNTED = PREFIX + b"last-recount"
+
 
 class Retention(msgspec.Struct, frozen=True):
     """Limits on the observations in the storage tier. None means no limit."""
@@ -41,6 +47,8 @@ class Retention(msgspec.Struct, frozen=True):
     """How many gateways write to the tier. Each has an equal part of `keep_bytes`."""
     index: int = 0
     """This gateway's position among them."""
+    recounts: bool = False
+    """Whether to check `RECOUNT_KEY` before each sweep."""
 
     @property
     def enabled(self) -> bool:
@@ -91,6 +99,22 @@ class Sweeper:
     def sweep(self, ctx: Context) -> None:
         """Delete what has expired. Call when the timer `SWEEP` fires."""
         self._resting = False
+        if self._retention.recounts:
+            self._client.call(ctx, (b"GET", RECOUNT_KEY), self._on_recount_time)
+        else:
+            self._sweep(ctx)
+
+    def _on_recount_time(self, ctx: Context, reply: Reply) -> None:
+        value = reply.outcome.value if reply.outcome else None
+        if isinstance(value, bytes) and value.isdigit() and value != ctx.store.get(_RECOUNTED):
+            until_s = float(value)
+            while rows := list(takewhile(lambda row: row.stored_s < until_s, self._ledger.oldest(ctx.store))):
+                self._ledger.remove(ctx.store, rows)
+            ctx.store.delete(_COMPLETE)
+            ctx.store.put(_RECOUNTED, value)
+        self._sweep(ctx)
+
+    def _sweep(self, ctx: Context) -> None:
         if ctx.store.get(_COMPLETE) is None:
             index, count = self._retention.index, self._retention.gateways
             inventory = Inventory(self._client, self._on_inventory)

@@ -153,7 +153,9 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         if not self.gateway.table.leading_to(STORE):
             return Retention()
         limits, gateways = self.storage, self.gateways
-        return Retention(limits.keep_days, limits.keep_bytes, len(gateways), gateways.index(gateway))
+        return Retention(
+            limits.keep_days, limits.keep_bytes, len(gateways), gateways.index(gateway), recounts=True
+        )
 
     @property
     def _gateway_hosts(self) -> list[str]:
@@ -192,7 +194,11 @@ def parse(text: str, file: Path | None = None) -> Cluster:
     try:
         return from_tables(tomllib.loads(text))
     except (ValueError, RecursionError) as error:
-        raise InputError(f"invalid TOML: {error}", file=file) from error
+        place = re.search(r"at line (\d+)", str(error))
+        line = text.split("\n")[int(place[1]) - 1] if place else ""
+        raise InputError(
+            f"invalid TOML: {error}" + (f": {line[:80]!a}" if line else ""), file=file
+        ) from error
     except InputError as error:
         raise InputError(error.problem, file=file, key=error.key, hint=error.hint) from error
 

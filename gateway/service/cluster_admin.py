@@ -8,9 +8,11 @@ from __future__ import annotations
 import shutil
 from collections.abc import Mapping
 from pathlib import Path
+from time import time
 
 import msgspec
 
+from gateway.retention.sweeper import RECOUNT_KEY
 from gateway.service.cluster import TOKENS, Cluster, Host, Ports, Storage, from_tables, load, read_text
 from gateway.service.cluster_folder import (
     CA_KEY,
@@ -22,13 +24,17 @@ from gateway.service.cluster_folder import (
     issue_local,
     new_id,
     save_text,
+    store_of,
 )
 from gateway.service.cluster_stamp import check_stamp, write_stamp
 from gateway.service.cluster_text import render
+from kv.service import Backup, put, restore_online
 from underlay.errors import InputError
 from underlay.security.credentials import Credentials
 from underlay.security.tls import ADMIN
 
+_OWN_KEYS = (RECOUNT_KEY, b"mqtt:session:")
+"""Prefixes of the keys that a service may have before it has any data."""
 _HEADING = "# Edit this file in the administrator's folder, then run `birdhouse cluster update`.\n"
 
 
@@ -83,6 +89,20 @@ def renew(folder: Path, *, tokens: bool = False) -> Cluster:
             Credentials.create(folder / TOKENS)
         write_machines(folder, cluster, read_text(folder), reissue=True)
     return cluster
+
+
+def restore(folder: Path, file: Path, *, merge: bool = False) -> Backup:
+    """Write a backup to the running store, as `restore_online` does, and let retention cover it."""
+    restored = restore_online(file, store_of(folder), merge=merge, ignored=_OWN_KEYS)
+    request_recount(folder)
+    return restored
+
+
+def request_recount(folder: Path) -> None:
+    """Make the gateways' retention find the readings that none of them has recorded."""
+    cluster = load(folder)
+    if cluster.retention(cluster.gateways[0]).enabled:
+        put(store_of(folder), RECOUNT_KEY, b"%d" % time())
 
 
 def load_as_administrator(folder: Path) -> Cluster:

@@ -253,6 +253,9 @@ def _own_hosts(folder: Path, cluster: Cluster, host: str) -> tuple[str, ...]:
     if (folder / CA_KEY).exists():
         hint = f"copy {folder / (host or 'NAME')} to its machine, and serve the copy with --host"
         raise InputError("is the administrator's folder", file=folder, hint=hint)
+    if (folder.resolve().parent / CA_KEY).exists() and (folder.resolve().parent / STAMP).exists():
+        hint = "copy it elsewhere and serve the copy, so that later copies carry no data"
+        raise InputError("is part of the administrator's folder", file=folder, hint=hint)
     if not host:
         hint = f"add --host with one of {', '.join(cluster.hosts)}"
         raise InputError("belongs to a cluster of several machines", file=folder, hint=hint)

@@ -18,7 +18,7 @@ from time import monotonic, sleep
 import msgspec
 
 from gateway.service.cluster import Cluster, load, parse, read_text
-from gateway.service.cluster_admin import load_as_administrator, write_machines
+from gateway.service.cluster_admin import load_as_administrator, request_recount, write_machines
 from gateway.service.cluster_folder import DATA, DISCARD, changing, identity_in, save_text, store_of
 from gateway.service.cluster_text import with_value
 from kv.service.connection import SecureStore
@@ -67,6 +67,7 @@ def finish(folder: Path, host: str, deadline_s: float, say: Callable[[str], None
     )
     if obstacle:
         raise RunFailed(f"{obstacle} (`birdhouse cluster replace {host} --dir {folder}` continues to wait)")
+    request_recount(folder)
     with changing(folder):
         (folder / _PENDING / host).unlink(missing_ok=True)
 

@@ -26,14 +26,17 @@ _BATCH_KEYS = 256
 _DEADLINE_S = 30.0
 
 
-def restore_online(path: Path, where: Where, *, merge: bool = False) -> Backup:
+def restore_online(
+    path: Path, where: Where, *, merge: bool = False, ignored: tuple[bytes, ...] = ()
+) -> Backup:
     """Write a backup's keys to an empty store. With `merge` it may have keys, and they keep their values.
 
+    A store counts as empty if all its keys have a prefix in `ignored`.
     Raises InputError before any write, or RunFailed; a call with `merge` then completes the work.
     """
     backup = verify(path)
     try:
-        use(where, lambda client: _check(client.store, merge=merge))
+        use(where, lambda client: _check(client.store, ignored, merge=merge))
     except StoreFailed as error:
         hint = "start it with `birdhouse serve`"
         raise RunFailed(f"nothing was restored: the store does not answer ({hint})") from error
@@ -44,8 +47,9 @@ def restore_online(path: Path, where: Where, *, merge: bool = False) -> Backup:
     return replace(backup, expired=expired)
 
 
-async def _check(store: Store, *, merge: bool) -> None:
-    if await anext(store.scan(), None) is not None and not merge:
+async def _check(store: Store, ignored: tuple[bytes, ...], *, merge: bool) -> None:
+    keys = (key async for key in store.scan() if not key.startswith(ignored))
+    if await anext(keys, None) is not None and not merge:
         hint = "--merge keeps its keys and adds the missing ones, and so completes an interrupted restore"
         raise InputError("the store is not empty", hint=hint)
 

@@ -1,0 +1,104 @@
+"""Replacement, backup and restore, with real services on loopback addresses and in separate folders."""
+
+import shutil
+from contextlib import ExitStack
+
+import pytest
+from typer.testing import CliRunner
+
+from birdhouse.cli.app import app
+from gateway.service import cluster_admin, cluster_replacement
+from gateway.service.cluster import load, read_text
+from gateway.service.cluster_folder import ensure_local, save_text, store_of
+from gateway.service.cluster_replacement import begin, finish
+from gateway.service.cluster_text import with_value
+from gateway.service.ports import chosen_ports
+from kv import service
+from tests.gateway.service.served import Served, free_port, served
+from tests.waiting import PATIENCE_S, until
+from underlay.errors import InputError, RunFailed
+
+
+def birdhouse(*arguments):
+    result = CliRunner().invoke(app, list(map(str, arguments)), catch_exceptions=False)
+    assert result.exit_code == 0, result.output
+    return result.stdout
+
+
+@pytest.fixture
+def admin(tmp_path):
+    port = free_port()
+    hosts = [f"{name}=127.{port >> 8}.{port & 255}.{number}" for number, name in enumerate("abc", 1)]
+    ports = [f"--port={name}={number}" for name, number in chosen_ports(port, {"nodes": port + 6}).items()]
+    birdhouse("cluster", "init", tmp_path / "admin", *hosts, *ports, "--groups", 1)
+    return tmp_path / "admin"
+
+
+def all_vote(store):
+    return all(replica.role in ("leader", "follower") for replica in service.status(store).replicas)
+
+
+def test_replacement_needs_a_majority_of_the_others(admin, monkeypatch):
+    monkeypatch.setattr(cluster_replacement, "MAJORITY_S", 0.0)
+    with pytest.raises(RunFailed, match="without a, ctl has 0 of 3 votes"):
+        begin(admin, "a", force=True)
+    assert load(admin).hosts["a"].generation == 1
+
+
+@pytest.mark.slow
+def test_the_founder_is_replaced_at_a_new_address_while_its_old_machine_runs(admin, tmp_path):
+    def copy(host, name):
+        return shutil.copytree(admin / host, tmp_path / name, dirs_exist_ok=True)
+
+    with ExitStack() as machines:
+        for host in "abc":
+            machines.enter_context(Served(copy(host, host), "--host", host))
+        until(lambda: all_vote(store_of(admin)))
+        birdhouse("kv", "put", "key", "kept", "--dir", admin, "--deadline", PATIENCE_S)
+        with pytest.raises(InputError, match="a is running"):
+            begin(admin, "a")
+        address = load(admin).hosts["a"].address + "0"
+        assert begin(admin, "a", address, force=True)
+        machines.enter_context(Served(copy("a", "new"), "--host", "a"))
+        with pytest.raises(RunFailed, match="not yet in use on b, c"):
+            finish(admin, "a", 0.0, print)
+        until(lambda: service.status(store_of(admin)).replicas[0].role == "joining")
+
+        for host in "bc":
+            copy(host, host)
+        assert "Continuing" in birdhouse("cluster", "replace", "a", "--dir", admin, "--deadline", PATIENCE_S)
+        until(lambda: [each.keys for each in service.status(store_of(admin)).replicas[3:]] == [1, 1, 1])
+        assert birdhouse("kv", "get", "key", "--dir", tmp_path / "new") == "kept"
+        seen_by_old = service.status(store_of(tmp_path / "a")).replicas
+        assert {each.role for each in seen_by_old if each.host != "a"} == {"silent"}
+
+
+@pytest.mark.slow
+def test_a_local_service_is_repaired_backed_up_and_restored(tmp_path):
+    old, new, file = tmp_path / "old", tmp_path / "new", tmp_path / "backup"
+    values = {b"{a}1": b"", b"{a}2": b"\xff", b"{a}3": bytes(1 << 20), b"b": b"old"}
+    ensure_local(new, **chosen_ports(free_port(), {}))
+    save_text(new, with_value(read_text(new), "storage", "keep_bytes", 1))
+    with Served(new) as target, served(old) as source:
+        for key, value in values.items():
+            service.put(store_of(old), key, value, deadline_s=PATIENCE_S)
+        source.patiently("/api/v1/topics/birdhouse/d/temperature", b"1")
+        (old / "data/store2/store/mark").touch()
+        birdhouse("kv", "replace", "store2", "--dir", old)
+        assert not (old / "data/store2/store/mark").exists()
+        birdhouse("kv", "backup", file, "--dir", old)
+        assert service.scan(store_of(old), b"obs:")
+
+        target.until("ready; ")
+        birdhouse("kv", "restore", file, "--dir", new)
+        store = store_of(new)
+        assert {key: service.get(store, key) for key in values} == values
+        target.patiently("/api/v1/topics/birdhouse/e/temperature", b"1")  # wakes the retention
+        until(lambda: not service.scan(store, b"obs:"), 0.2)
+
+        service.put(store, b"b", b"new")
+        service.delete(store, b"{a}2")
+        with pytest.raises(InputError, match="not empty"):
+            cluster_admin.restore(new, file)
+        birdhouse("kv", "restore", file, "--dir", new, "--merge")
+        assert {key: service.get(store, key) for key in values} == values | {b"b": b"new"}
