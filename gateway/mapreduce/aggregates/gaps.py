@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Unsuitable, add_counts, decode, encode
+from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
 
 
 class Gaps(Aggregate["dict[int, int]", int, "dict[str, int]"]):
@@ -13,7 +14,7 @@ class Gaps(Aggregate["dict[int, int]", int, "dict[str, int]"]):
     The state holds a count per number. It is packed with run-length encoding, three integers per run.
 
     Args:
-        ignore: a number that stands for "not numbered".
+        ignore: a number that stands for "not numbered". `UNNUMBERED` includes the marks of all gateways.
     """
 
     ignore: int | None = None
@@ -28,7 +29,8 @@ class Gaps(Aggregate["dict[int, int]", int, "dict[str, int]"]):
     def add(self, state: dict[int, int], value: int) -> dict[int, int]:
         if type(value) is not int or not -(1 << 63) <= value < 1 << 63:
             raise Unsuitable(f"{value!r} is not a sequence number (a 64-bit integer)")
-        if value != self.ignore:
+        marked = self.ignore == UNNUMBERED and UNNUMBERED_MIN <= value < UNNUMBERED
+        if value != self.ignore and not marked:
             state[value] = state.get(value, 0) + 1
         return state
 

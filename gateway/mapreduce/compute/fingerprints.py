@@ -29,7 +29,7 @@ from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE, Getter
 from gateway.mapreduce.model.records import Record
-from gateway.validation import SEQUENCE_MAX
+from gateway.validation import UNNUMBERED_MIN
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.survey import SENTINELS, outliers
 from underlay.support.pool import on_threads
@@ -266,7 +266,7 @@ def _ends_of_runs(batch: Batch) -> list[tuple[str, float, int]]:
 
 def starts_again(before: tuple[str, float, int], after: tuple[str, float, int]) -> bool:
     """Whether a device's counter has wrapped or was reset. A small step back is only a late message."""
-    return before[0] == after[0] and 2 * after[2] + _LATE_MAX < before[2] < SEQUENCE_MAX
+    return before[0] == after[0] and 2 * after[2] + _LATE_MAX < before[2] < UNNUMBERED_MIN
 
 
 def _fields(getters: Iterable[Getter]) -> list[Getter]:

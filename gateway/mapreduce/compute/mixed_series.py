@@ -22,7 +22,7 @@ from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
 from gateway.mapreduce.model.records import AnyRecord, Record
 from gateway.readings import JPEG_START, json_value
-from gateway.validation import UNNUMBERED
+from gateway.validation import UNNUMBERED_MIN
 from underlay.data.meaning import (
     TIME_NAMES,
     UNIT_NAMES,
@@ -165,7 +165,7 @@ class MixedSeries:
                 for inner, label in each.items():
                     _follow(series, str(inner), label, value)
             elif isinstance(each, str) and _LOCAL_TIME.fullmatch(each) and is_one_of(str(name), TIME_NAMES):
-                if record.sequence == UNNUMBERED and not times_in({str(k): v for k, v in fields.items()}):
+                if record.sequence >= UNNUMBERED_MIN and not times_in({str(k): v for k, v in fields.items()}):
                     series.unused_time = str(name)
             elif name != value_field:
                 _follow(series, str(name), each, value)

@@ -26,7 +26,7 @@ from gateway.mapreduce.model.query import SEQUENCE, VALUE, Getter
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.usage import Usage
 from gateway.mapreduce.output.results import Result
-from gateway.validation import SEQUENCE_MAX
+from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
 from underlay.data.tables.layout import Layout
 
 _BATCH_BYTES = 1 << 20
@@ -103,7 +103,7 @@ class _Export:
         columns = {}
         for getter in filter(batch.__contains__, _COLUMNS):
             column = batch[getter].compact()
-            if getter is SEQUENCE and max(map(abs, column.values), default=0) >= min(SEQUENCE_MAX, 1 << 53):
+            if getter is SEQUENCE and max(map(abs, column.values), default=0) >= UNNUMBERED_MIN:
                 raise NotVectorizable("a sequence number is very large")
             try:
                 values = column.numbers if isinstance(column, Doubles) else column.values
@@ -132,7 +132,7 @@ class _Batches:
         value, fields = record.value, record.fields
         line = {"device": record.device, "kind": record.kind, "t_event": record.t_event}
         line["value" if type(value) in (int, float, bool) else "text"] = value
-        if record.numbered and record.sequence != SEQUENCE_MAX:  # which marks senders without numbers
+        if record.numbered and not UNNUMBERED_MIN <= record.sequence <= UNNUMBERED:
             line["sequence"] = record.sequence
         if record.t_gen != record.t_event:
             line["t_gen"] = record.t_gen

@@ -31,10 +31,11 @@ from gateway.mapreduce.engine.messages import (
 from gateway.mapreduce.engine.worker import Worker, WorkerConfig
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.output.results import Result
-from kv.client import Client
+from gateway.store_reader import problem_of
+from kv.client import Client, Reply
 from kv.messages import CLIENT_MESSAGES
 from kv.operations import Command
-from kv.tiers import Kind, tier
+from kv.tiers import CONTROLLER, Kind, tier
 from underlay.link import LinkSpec
 from underlay.messages import Message, Protocol
 from underlay.network import Device, Link, Network
@@ -119,7 +120,8 @@ class SceneClient(Node):
                 self.told[message.number] = message
             case Store(commands):
                 for command in commands:
-                    self._client.call(ctx, command, self._on_stored, deadline_s=60.0)
+                    group = CONTROLLER if command[0] == b"BH.MOVE" else ""
+                    self._client.call(ctx, command, self._on_stored, deadline_s=60.0, group=group)
             case _:
                 self._client.on_message(ctx, sender, message)
 
@@ -129,7 +131,8 @@ class SceneClient(Node):
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
         self._client.on_peer_down(ctx, peer)
 
-    def _on_stored(self, ctx: Context, reply: object) -> None:
+    def _on_stored(self, ctx: Context, reply: Reply) -> None:
+        assert not problem_of(reply)
         self.stored += 1
 
 

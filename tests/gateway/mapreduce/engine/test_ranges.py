@@ -141,6 +141,24 @@ def test_one_device_gives_several_tasks_that_notice_a_new_unit_at_their_cut() ->
     assert any("mixes the units 'm', 'cm'" in name for name in state.counters)
 
 
+@pytest.mark.usefixtures("small_splits")
+def test_a_split_whose_slots_scatter_stays_one_task(tmp_path: Path) -> None:
+    scene = Scene(worker=WorkerConfig("", record_cost_s=0.2), ship=True)
+    given = observations(1, devices=1, each=150) + observations(2, devices=40, each=5)[5:]
+    scene.store(given)
+    scene.do((b"BH.MOVE", b"0-16383", b"g1"))
+    scene.run(10.0)
+    job = scene.submit(BY_KIND)
+    planned = scene.state(job).maps
+    for group, offset in ((b"g2", 0), (b"g3", 512)):
+        slots = b",".join(b"%d-%d" % (first, first + 511) for first in range(offset, 16_384, 1024))
+        scene.do((b"BH.MOVE", slots, group))
+    state = scene.finished(job)
+    assert state.maps == planned
+    assert sum(task.kind == "map" and "of g1" not in task.split for task in state.tasks) >= planned - 2
+    assert scene.result(job).data == sequential(BY_KIND, given, tmp_path).data
+
+
 def test_a_join_reads_only_its_two_kinds(tmp_path: Path) -> None:
     scene, given, source = Scene(), observations(1, devices=2), ready_made("nearest", HOUR)
     given += [msgspec.structs.replace(each, kind="wind") for each in given]

@@ -1,0 +1,16 @@
+"""Each gateway of a cluster has its own mark for readings without a sequence number."""
+
+from gateway.validation import UNNUMBERED
+from topologies.running import job_runs
+from underlay.data.tables.options import TableOptions
+
+
+def test_no_mark_counts_as_a_sequence_number(tmp_path):
+    path = tmp_path / "t.csv"
+    rows = (f"a,temperature,{t},{n},5\n" for t, n in enumerate((1, 2, UNNUMBERED, UNNUMBERED - 2)))
+    path.write_text("device,kind,t_event,sequence,value\n" + "".join(rows))
+    ((_, gaps),) = job_runs.run(job_runs.source_of("gaps"), "local", [path]).result.rows()
+    assert (gaps["numbers"]["last"], gaps["numbers"]["missing"]) == (2, 0)
+    query = "select max(sequence) as last from readings"
+    ((_, row),) = job_runs.run_sql(query, [path], TableOptions()).result.rows()
+    assert row["last"] == 2
