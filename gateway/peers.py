@@ -71,7 +71,7 @@ class Peers:
         )
         self._rounds[self._number] = found
         for gateway, present in self._present.items():
-            if present or self._retry_s[gateway] <= ctx.now:
+            if present or self._retry_s.get(gateway, ctx.now) <= ctx.now:
                 self._retry_s[gateway] = ctx.now + RETRY_S
                 ctx.send(address(gateway, NODE), Inquire(self._number, question, 0))
         if waits_for:

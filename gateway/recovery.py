@@ -21,8 +21,8 @@ from underlay.support.bounded import BoundedMap
 RECOVER: Timer = "recover"
 RETRY_S = 1.0
 PAUSE_S_MIN, PAUSE_S_MAX = 3.0, 60.0
-PAUSE_RATIO = 4
-"""The pause after a round is this multiple of its duration, which limits the load on the store."""
+PAUSE_S_PER_SERIES = 0.02
+"""A round that visited many series is followed by a longer pause, which limits the load on the store."""
 FULL_ROUNDS = 20
 """All slots are visited this often, because deletions can hide new keys from a count."""
 PAGE_KEYS = 32
@@ -48,12 +48,12 @@ class Recovery:
         self._found: list[tuple[Observation, bytes, int]] = []
         """With their keys and sizes."""
         self._rounds = 0
-        self._began_s = 0.0
+        self._visited = 0
 
     def run(self, ctx: Context) -> None:
         """Call at the start, and when the timer `RECOVER` fires."""
         if self._follow or ctx.store.get(_COMPLETE) is None:
-            self._began_s = ctx.now
+            self._visited = 0
             self._rounds += 1
             if self._rounds % FULL_ROUNDS == 0:
                 self._counts.clear()
@@ -66,9 +66,7 @@ class Recovery:
         if slots != SLOTS:
             ctx.set_timer(RECOVER, RETRY_S)
         elif self._follow:
-            ctx.set_timer(
-                RECOVER, min(PAUSE_S_MAX, max(PAUSE_S_MIN, PAUSE_RATIO * (ctx.now - self._began_s)))
-            )
+            ctx.set_timer(RECOVER, min(PAUSE_S_MAX, max(PAUSE_S_MIN, PAUSE_S_PER_SERIES * self._visited)))
         else:
             ctx.store.put(_COMPLETE, b"1")
 
@@ -92,6 +90,7 @@ class Recovery:
         while keys := (yield from _keys(group, slot, b"obs:{", after, 1)):
             after = keys[0]
             if parts := _KEY.match(after):  # users have keys there too
+                self._visited += 1
                 prefix = parts[1]
                 known = self._newest.get(prefix, b"")
                 last = yield from _last_key(group, slot, prefix, max(after, known))

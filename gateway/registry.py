@@ -62,7 +62,7 @@ class Registry:
             known.latest[latest.kind] = latest
 
     def found(
-        self, observation: Observation, key: bytes, now: float, unix_now: float, size_bytes: int = 0
+        self, observation: Observation, key: bytes, now: float, unix_now: float, size_bytes: int
     ) -> None:
         """Add an observation that the tier holds at `key`. Its `t_gen` stands for its unknown arrival."""
         device, made_s = observation.id.device, min(now, on_gateway_clock(observation.t_gen, now, unix_now))
@@ -73,7 +73,7 @@ class Registry:
         known.last_heard, known.newest = max(known.last_heard, made_s), max(known.newest, made_s)
         before = known.latest.get(observation.kind)
         if before.t_event < observation.t_event if before else len(known.latest) < KINDS_MAX:
-            latest = _latest(observation, size_bytes or len(observation.encode()), made_s)
+            latest = _latest(observation, size_bytes, made_s)
             self._set_latest(device, msgspec.structs.replace(latest, key=key))
 
     def kept(self, observation: Observation, size_bytes: int, now: float, made_s: float) -> bool:

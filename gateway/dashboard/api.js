@@ -22,6 +22,7 @@ async function ask(address, options = {}) {
   if (token) headers.Authorization = `Bearer ${token}`;
   const answer = await fetch(address, { ...options, headers, cache: "no-store" });
   if (answer.status === 401) throw new Denied("the gateway requires a token");
+  if (answer.status === 403) throw new Denied(await why(answer));
   if (!answer.ok) throw new Error(await why(answer));
   return answer;
 }
@@ -49,6 +50,11 @@ export const inject = (fault) => post(FAULTS, fault);
 
 const jobAddress = (id) => `${JOBS}/${encodeURIComponent(id)}`;
 const brief = () => ({ signal: AbortSignal.timeout(SILENCE_MS_MAX) });
+
+export async function askChart(device, kind, since, until) {
+  const series = [device, kind].map(encodeURIComponent).join("/");
+  return (await ask(`/api/v1/devices/${series}/chart?since=${since}&until=${until}`, brief())).json();
+}
 
 // All jobs without their tasks, the workers, the ready-made jobs.
 export const askJobs = async () => (await ask(JOBS, brief())).json();

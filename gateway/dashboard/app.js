@@ -5,11 +5,13 @@ import { Cards } from "./cards.js";
 import { byId, put, set } from "./dom.js";
 import { Elections } from "./elections.js";
 import { bytes, figures, instant } from "./format.js";
+import { Health } from "./health.js";
 import { Jobs } from "./jobs.js";
 import { Log } from "./log.js";
 import { NetworkMap, standing } from "./map.js";
 import { Panel } from "./panel.js";
 import { Photographs } from "./photographs.js";
+import { Readings } from "./readings.js";
 import { Tables } from "./tables.js";
 
 const RATE_OVER_S = 5;
@@ -17,11 +19,20 @@ const RATE_OVER_S = 5;
 const log = new Log();
 const panel = new Panel((text) => log.say(log.now, text));
 const map = new NetworkMap(byId("map"), choose);
-const parts = [map, panel, new Cards(choose), new Photographs(choose), new Tables(), new Elections(), log];
+const shared = [new Photographs(choose), new Tables()];
+const views = {
+  emulated: [{ show: head }, map, panel, new Cards(choose), ...shared, new Elections(), log],
+  service: [new Health(), new Readings(), ...shared],
+};
 new Jobs(); // polls independently while visible
 let last = null;
 
 function choose(chosen) {
+  if (last.health) {
+    byId("series-filter").value = chosen.key;
+    byId("readings").scrollIntoView();
+    return;
+  }
   panel.choose(chosen);
   map.choose(chosen);
   byId("panel").scrollIntoView({ block: "nearest" });
@@ -57,7 +68,9 @@ function head(state) {
 
 function onState(state) {
   last = state;
-  for (const part of [{ show: head }, ...parts]) {
+  const view = state.health ? "service" : "emulated";
+  set(document.body, "data-view", view);
+  for (const part of views[view]) {
     try {
       part.show(state);
     } catch (error) {

@@ -19,11 +19,14 @@ export function figures(value) {
 // A count with its unit: "1 entry", "2 entries".
 export const counted = (count, one, many = `${one}s`) => `${figures(count)} ${figures(count) === "1" ? one : many}`;
 
+const YEAR_S = 365.25 * 86400;
+
 export function duration(seconds) {
   if (seconds === null || seconds === undefined || !Number.isFinite(seconds)) return "never";
   if (seconds < 9.95) return `${Math.max(0, seconds).toFixed(1)} s`;
   if (seconds < 120) return `${Math.round(seconds)} s`;
   if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
+  if (seconds > 2 * YEAR_S) return `${Math.floor(seconds / YEAR_S)} years`;
   return seconds < 172800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} d`;
 }
 
@@ -38,6 +41,10 @@ export function instant(seconds) {
   if (seconds < 1e9) return clock(Math.floor(seconds));
   return new Date(seconds * 1000).toLocaleTimeString("en-GB");
 }
+
+const CALENDAR = new Intl.DateTimeFormat("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+
+export const dateTime = (seconds) => CALENDAR.format(seconds * 1000);
 
 const UNITS = { celsius: "°C", percent: "%", seconds: "s" };
 

@@ -1,7 +1,7 @@
 // Storage groups, routes and destinations as tables.
 
 import { Keyed, byId, make, put, set } from "./dom.js";
-import { bytes, counted, duration, figures, instant } from "./format.js";
+import { bytes, counted, dateTime, duration, figures, instant } from "./format.js";
 
 // Makes a Keyed of table rows with the first column as header. `text` names the non-numeric columns.
 export function rows(id, columns, text) {
@@ -88,7 +88,7 @@ function showDestination(cells, destination) {
 }
 
 function showDeadLetter(cells, letter) {
-  put(cells.at, instant(letter.at));
+  put(cells.at, letter.at < 1e9 ? instant(letter.at) : dateTime(letter.at));
   put(cells.from, letter.id || letter.sender);
   put(cells.door, letter.door);
   put(cells.reason, letter.reason);

@@ -9,7 +9,7 @@ import msgspec
 from gateway.mapreduce.engine import messages
 from gateway.mapreduce.output.results import Table
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
-from gateway.messages import DestinationState, OutcomeName, RouteState
+from gateway.messages import DestinationState, HealthState, OutcomeName, RouteState
 from underlay.diagnostics import Diagnostic
 from underlay.faults import AnyFault
 
@@ -54,6 +54,13 @@ class ObservationPage(msgspec.Struct):
     next: str | None
 
 
+class Chart(msgspec.Struct):
+    """Pairs of `t_event` and value. If `sampled`, the range holds more readings than these."""
+
+    points: list[tuple[float, float]]
+    sampled: bool
+
+
 class LatestReading(msgspec.Struct):
     """A small payload as `value`, or the `object_key` of a large one."""
 
@@ -83,6 +90,12 @@ class Health(msgspec.Struct):
     """The check passed."""
 
     status: Literal["ok"]
+
+
+class ClientRole(msgspec.Struct):
+    """What the client may do."""
+
+    role: Literal["ingest", "read", "admin"]
 
 
 class Replica(msgspec.Struct):
@@ -242,6 +255,8 @@ class DashboardState(msgspec.Struct):
     bytes_per_s: float
     elections: list[Election]
     leaders: dict[str, str]
+    health: HealthState | None = None
+    """Only without an emulated network. `now` is then Unix time."""
 
 
 class JobList(msgspec.Struct):

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import asyncio
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 from fastapi import FastAPI, Response
 
 from gateway.http.errors import json_response
-from gateway.http.node_client import NodeClient
-from gateway.messages import DestinationStates, Devices, Readiness, RouteStates
+from gateway.http.node_client import NodeClient, NodeUnavailable
+from gateway.messages import DestinationStates, Devices, HealthCheck, HealthState, Readiness, RouteStates
+from underlay.node import device_of
+
+READY_S_MAX = 0.9
 
 
 def add_health(app: FastAPI, node: NodeClient) -> None:
@@ -22,8 +26,11 @@ def add_health(app: FastAPI, node: NodeClient) -> None:
 
     @app.get("/readyz")
     async def ready() -> Response:
-        """Check that the disk has space and the storage tier answers."""
-        await node.ask(Readiness())
+        """Check that the disk has space, the broker is connected, and each storage group can store data."""
+        try:
+            await asyncio.wait_for(node.ask(Readiness()), READY_S_MAX)
+        except TimeoutError as error:
+            raise NodeUnavailable("the gateway is overloaded") from error
         return json_response({"status": "ok"})
 
     @app.get("/metrics")
@@ -33,6 +40,7 @@ def add_health(app: FastAPI, node: NodeClient) -> None:
             *_metrics("device", _DEVICE, await node.ask(Devices(), alone=True)),
             *_metrics("route", _ROUTE, await node.ask(RouteStates(), alone=True)),
             *_metrics("destination", _DESTINATION, await node.ask(DestinationStates(), alone=True)),
+            *_health_metrics(await node.ask(HealthCheck())),
         ]
         return Response("\n".join(lines) + "\n", media_type="text/plain; version=0.0.4; charset=utf-8")
 
@@ -61,17 +69,55 @@ _DESTINATION: tuple[_Figure, ...] = (
     ("failures", "failures_total", "Failed write attempts."),
     ("waiting", "waiting", "Observations in the spool."),
     ("waiting_bytes", "waiting_bytes", "Bytes in the spool."),
+    ("oldest_s", "oldest_seconds", "Age of the oldest observation in the spool."),
+)
+_REPLICA: tuple[_Figure, ...] = (
+    ("up", "up", "Whether the replica answers this gateway."),
+    ("lag", "lag_entries", "Chosen log entries that the replica has not applied."),
+    ("disk_full", "disk_full", "Whether the replica is out of disk space."),
 )
 
 
 def _metrics(label: str, figures: tuple[_Figure, ...], items: Sequence[Any]) -> Iterator[str]:
     """Yield the samples grouped by metric, as the format requires."""
     for attribute, name, help_ in figures:
-        metric = f"birdhouse_{label}_{name}"
-        yield f"# HELP {metric} {help_}"
-        yield f"# TYPE {metric} {'counter' if name.endswith('_total') else 'gauge'}"
-        for each in items:
-            yield f'{metric}{{{label}="{_escaped(each.name)}"}} {getattr(each, attribute)}'
+        samples = (({label: each.name}, getattr(each, attribute)) for each in items)
+        yield from _family(f"{label}_{name}", help_, samples)
+
+
+def _health_metrics(health: HealthState) -> Iterator[str]:
+    for name, help_, value in (
+        ("ready", "Whether /readyz succeeds.", not health.problems),
+        ("broker_connected", "Whether the MQTT broker is connected.", health.broker_connected),
+        ("disk_free_bytes", "Free space on the gateway's disk, after its reserve.", health.disk_free_bytes),
+    ):
+        yield from _family(name, help_, [({}, value)])
+    quorums = (({"group": group.name}, group.has_quorum) for group in health.groups)
+    yield from _family("group_has_majority", "Whether enough replicas can store data.", quorums)
+    led = (({"group": group.name}, bool(group.leader)) for group in health.groups)
+    yield from _family("group_has_leader", "Whether the group has a leader with a majority.", led)
+    replicas = [
+        ({"group": group.name, "host": device_of(each.address)}, each, each.address == group.leader)
+        for group in health.groups
+        for each in group.replicas
+    ]
+    leaders = ((labels, leads) for labels, _, leads in replicas)
+    yield from _family("replica_is_leader", "Whether the replica leads its group.", leaders)
+    for attribute, name, help_ in _REPLICA:
+        samples = ((labels, getattr(each, attribute)) for labels, each, _ in replicas)
+        yield from _family(f"replica_{name}", help_, samples)
+
+
+def _family(name: str, help_: str, samples: Iterable[tuple[dict[str, str], float | None]]) -> Iterator[str]:
+    """Yield the lines of one metric. Unknown values are left out."""
+    metric = f"birdhouse_{name}"
+    yield f"# HELP {metric} {help_}"
+    yield f"# TYPE {metric} {'counter' if name.endswith('_total') else 'gauge'}"
+    for labels, value in samples:
+        if value is not None:
+            pairs = ",".join(f'{label}="{_escaped(text)}"' for label, text in labels.items())
+            series = f"{metric}{{{pairs}}}" if pairs else metric
+            yield f"{series} {int(value) if isinstance(value, bool) else value}"
 
 
 def _escaped(label: str) -> str:

@@ -19,6 +19,7 @@ from gateway.mapreduce.engine.messages import (
     Submit,
 )
 from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.model.key_ranges import KeyRanges
 from underlay.messages import Message
 
 
@@ -42,9 +43,11 @@ class JobClient(RequestTracker):
         """Cancel a job unless it has ended, and return its state."""
         return _state(await self._request(lambda number: Stop(number, id_)))
 
-    async def plan(self, slots: tuple[tuple[int, int], ...]) -> tuple[SplitPlan, ...]:
+    async def plan(
+        self, slots: tuple[tuple[int, int], ...], ranges: KeyRanges | None = None
+    ) -> tuple[SplitPlan, ...]:
         """Return the input splits for these slot ranges."""
-        reply: PlanTold = await self._request(lambda number: AskPlan(number, slots))
+        reply: PlanTold = await self._request(lambda number: AskPlan(number, slots, ranges))
         return reply.splits
 
     async def part(self, state: JobState, part: int) -> bytes:

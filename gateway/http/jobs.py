@@ -15,6 +15,7 @@ from gateway.http.node_client import NodeError
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain
+from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
 from kv.slots import SLOTS
 
@@ -69,11 +70,15 @@ def add_jobs(app: FastAPI, coordinator: JobClient, bodies: BodyReader) -> None:
     async def splits(
         first: Annotated[int, Query(ge=0, lt=SLOTS)] = 0,
         last: Annotated[int, Query(ge=0, lt=SLOTS)] = SLOTS - 1,
+        pattern: Annotated[list[str] | None, Query(max_length=2, description="A glob for keys.")] = None,
+        low: Annotated[str, Query(max_length=32, description="The first time, as keys spell it.")] = "",
+        high: Annotated[str, Query(max_length=32, description="The end, as keys spell it.")] = "",
     ) -> Response:
         """Show how a job over these slots would be split and assigned, without running it."""
         if last < first:
             raise Problem(422, "first must not be greater than last", where="first")
-        return json_response(await coordinator.plan(((first, last),)))
+        ranges = KeyRanges(tuple(map(str.encode, pattern)), low.encode(), high.encode()) if pattern else None
+        return json_response(await coordinator.plan(((first, last),), ranges))
 
     @app.get("/api/v1/jobs/{id_}")
     async def job(id_: str) -> Response:

@@ -8,6 +8,7 @@ from typing import Any
 
 from edge.observation import Observation
 from edge.sink import SAMPLE_BYTES_MAX, Unreadable
+from gateway.imported import Import, Imported
 from gateway.messages import Answer, AnyQuestion, Ask, Decision, Judged, Offered
 from underlay.messages import Message
 
@@ -70,6 +71,11 @@ class NodeClient(RequestTracker):
         offered = tuple(observations)
         reply: Judged = await self._request(lambda number: Offered(number, self._endpoint, offered))
         return reply.decisions
+
+    async def store(self, readings: tuple[Imported, ...]) -> Any:
+        """Return the `ImportCounts` once the store has all readings. Raises NodeError."""
+        answer: Answer = await self._request(lambda number: Import(number, readings))
+        return answer.body
 
     async def ask(self, question: AnyQuestion, *, alone: bool = False) -> Any:
         """Return the query's result, merged across peer gateways unless `alone`. Raises NodeError."""

@@ -17,6 +17,7 @@ from gateway.formats.senml import SenmlRecord
 from gateway.http import answers
 from gateway.http.answers import JobState
 from gateway.http.jobs import JobRequest
+from gateway.imported import ImportCounts
 from gateway.mapreduce.engine.messages import SplitPlan
 from gateway.messages import DeadLetter, DestinationState, RouteState
 from underlay.faults import KINDS
@@ -37,17 +38,20 @@ _OBSERVATIONS: Content = {
 _BODIES: dict[str, Content] = {
     "POST /observations": _OBSERVATIONS,
     "POST /topics/{topic}": {**_OBSERVATIONS, JSON: Any, "text/plain": "A value such as 21.5.", **_JPEG},
+    "POST /imports": {MSGPACK: "An array of [observation, copy]. `copy` numbers equal readings from 0."},
     "POST /faults": {JSON: FaultRequest},
     "POST /jobs": {JSON: JobRequest},
 }
 _ANSWERS: dict[str, Content] = {
     "POST /observations": {JSON: answers.Outcomes},
     "POST /topics/{topic}": {JSON: answers.Outcomes},
+    "POST /imports": {JSON: ImportCounts},
     "GET /devices": {JSON: list[answers.Device]},
     "GET /devices/{device}": {JSON: answers.Device},
     "GET /devices/{device}/{kind}/latest": {JSON: answers.StoredObservation},
     "GET /devices/{device}/{kind}/latest.jpg": _JPEG,
     "GET /devices/{device}/{kind}/observations": {JSON: answers.ObservationPage, **_ROWS},
+    "GET /devices/{device}/{kind}/chart": {JSON: answers.Chart},
     "GET /objects/{key}": {JSON: answers.StoredObservation, **_JPEG},
     "GET /routes": {JSON: list[RouteState]},
     "GET /destinations": {JSON: list[DestinationState]},
@@ -65,6 +69,7 @@ _ANSWERS: dict[str, Content] = {
     "GET /jobs/{id_}/result": {JSON: answers.JobResult, **_ROWS, **_ENCODED_ROWS},
     "GET /jobs/{id_}/parts/{part}": _ENCODED_ROWS,
     "GET /splits": {JSON: list[SplitPlan]},
+    "GET /access": {JSON: answers.ClientRole},
     "GET /healthz": {JSON: answers.Health},
     "GET /readyz": {JSON: answers.Health},
     "GET /metrics": {"text/plain": "The Prometheus text format 0.0.4."},

@@ -16,8 +16,10 @@ from fastapi.responses import StreamingResponse
 from edge.observation import Observation
 from gateway.formats.documents import to_document
 from gateway.http import state
+from gateway.http.charts import read_chart
 from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.node_client import NodeClient
+from gateway.http.path_names import DeviceName, KindName
 from gateway.messages import (
     DeadLetters,
     DestinationStates,
@@ -33,6 +35,7 @@ from gateway.queries import prefix_of
 from gateway.readings import JPEG_START
 from gateway.times import parse_time
 from gateway.validation import EVENT_S_MAX
+from underlay.kernel.dilation import unix_s
 
 EXPORT_PAGE = 500
 _SINCE_START = "since the gateway started; stored data is at /api/v1/devices/DEVICE/KIND/observations"
@@ -49,17 +52,17 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         return json_response([state.device_document(each) for each in await node.ask(Devices())])
 
     @app.get("/api/v1/devices/{device}")
-    async def one_device(device: str) -> Response:
+    async def one_device(device: DeviceName) -> Response:
         """Get a device's counters and newest readings."""
         return json_response(state.device_document(await _device(node, device)))
 
     @app.get("/api/v1/devices/{device}/{kind}/latest")
-    async def latest(device: str, kind: str) -> Response:
+    async def latest(device: DeviceName, kind: KindName) -> Response:
         """Get the newest observation of a kind, with its payload."""
         return json_response(to_document(await _latest(node, device, kind)))
 
     @app.get("/api/v1/devices/{device}/{kind}/latest.jpg")
-    async def picture(request: Request, device: str, kind: str) -> Response:
+    async def picture(request: Request, device: DeviceName, kind: KindName) -> Response:
         """Get the newest observation of a kind as a JPEG image."""
         return _image(request, await _latest(node, device, kind))
 
@@ -73,8 +76,8 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
 
     @app.get("/api/v1/devices/{device}/{kind}/observations")
     async def stretch(
-        device: str,
-        kind: str,
+        device: DeviceName,
+        kind: KindName,
         since: Annotated[str, Query(description="Unix seconds or ISO 8601; inclusive.")] = "",
         until: Annotated[str, Query(description="Unix seconds or ISO 8601; exclusive.")] = "",
         limit: Annotated[int, Query(ge=1, le=1000)] = 100,
@@ -95,6 +98,17 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         first = await node.ask(msgspec.structs.replace(wanted, limit=EXPORT_PAGE))
         write, media_type = _EXPORTS[format]
         return StreamingResponse(write(_pages_of(node, wanted, first)), media_type=media_type)
+
+    @app.get("/api/v1/devices/{device}/{kind}/chart")
+    async def chart(
+        device: DeviceName,
+        kind: KindName,
+        since: Annotated[str, Query(description="Unix seconds or ISO 8601; inclusive.")] = "",
+        until: Annotated[str, Query(description="Unix seconds or ISO 8601; exclusive. Default: now.")] = "",
+    ) -> Response:
+        """Get times and numeric values for a chart. A long range is sampled."""
+        wanted = TimeRange(device, kind, _bound(since, "since", 0.0), _bound(until, "until", unix_s()))
+        return json_response(await read_chart(node, wanted))
 
     @app.get("/api/v1/routes")
     async def routes() -> Response:

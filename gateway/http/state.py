@@ -16,11 +16,15 @@ from gateway.messages import (
     Devices,
     DeviceState,
     GroupState,
+    HealthCheck,
+    HealthState,
     Latest,
     RouteStates,
     StorageState,
 )
 from gateway.readings import decode_reading
+from kv.client.directory import CONTROLLER
+from underlay.kernel.dilation import unix_s
 from underlay.node import device_of
 
 INTERVAL_S = 0.5
@@ -53,16 +57,22 @@ class Feed:
 
     async def _make(self) -> dict[str, Any]:
         problems = []
-        try:
-            seen = await self._supervisor.snapshot()
-        except NotRunning as error:
-            seen = {"t_s": 0.0, "run": "", "devices": [], "links": []}
-            problems.append(str(error))
+        seen: dict[str, Any] = {"t_s": 0.0, "run": "", "devices": [], "links": []}
+        health: HealthState | None = None
+        if self._supervisor.emulated:
+            try:
+                seen = await self._supervisor.snapshot()
+            except NotRunning as error:
+                problems.append(str(error))
+        else:
+            health = await self._node.ask(HealthCheck())
+            seen["t_s"] = unix_s()
         heard: tuple[DeviceState, ...] = await self._node.ask(Devices())
         leaders = seen.get("leaders", {})
         if leaders != self._leaders:  # ask at once, so that the table of groups agrees with the map
             self._leaders, self._storage_s = leaders, -STORAGE_INTERVAL_S
-        await self._ask_storage(problems)
+        if health is None or any(group.name != CONTROLLER for group in health.groups):
+            await self._ask_storage(problems)  # with unknown groups, this waits for a long timeout
         # After a restart of the gateway, the traces may no longer reach back to a group's election.
         polled = {group["name"]: device_of(group["leader"]) for group in self._storage}
         routes = await self._node.ask(RouteStates())
@@ -84,10 +94,11 @@ class Feed:
             "dead_letters": [{name: getattr(each, name) for name in _LETTER_FIELDS} for each in letters],
             "faults": seen.get("faults", []),
             "events": list(self._supervisor.faults),
-            "problems": problems,
+            "problems": [*problems, *(health.problems if health else ())],
             "bytes_per_s": seen.get("bytes_per_s", 0.0),
             "elections": seen.get("elections", []),
             "leaders": polled | leaders,
+            "health": health,
         }
 
     async def _ask_storage(self, problems: list[str]) -> None:

@@ -59,6 +59,7 @@ class SupervisorClient:
 
     def __init__(self, place: NetworkInfo, run: str | None) -> None:
         self.place = place
+        self.emulated = run is not None
         self._run = run
         self._lock = asyncio.Lock()
         self._ether: Tail | None = None

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from functools import partial
+from random import Random
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -167,3 +169,10 @@ def test_queries_from_non_peers_are_ignored() -> None:
     world.inject(f"sink/{NODE}", Inquire(1, Devices(), 0), "caller:1")
     world.run_until(1.0)
     assert world.answers == {}
+
+
+def test_a_peer_may_go_down_before_it_was_ever_asked():
+    peers, ctx, answers = Peers(["other"], lambda *_: ()), Mock(now=5.0, rng=Random(1)), []
+    peers.on_peer_down(ctx, "other/gateway")
+    peers.ask(ctx, Devices(), lambda _, rows: answers.append(rows))
+    assert answers == [()]

@@ -56,10 +56,13 @@ def test_a_following_gateway_finds_what_others_store_without_reading_all_of_it(m
     scene.world.apply(Crash("sink"))
     for first in range(0, 4000, 100):
         some = seen(*range(first, first + 100), size_bytes=1)
-        scene.world.inject("client/client", Execute((b"MSET", *(part for each in some for part in (each.key(), each.encode())))))
+        scene.world.inject(
+            "client/client",
+            Execute((b"MSET", *(part for each in some for part in (each.key(), each.encode())))),
+        )
     scene.do(b"SET", b"obs:{cam1}:temperature:note", b"not an observation")
     scene.world.apply(Restart("sink"))
-    scene.run(5.0)
+    scene.run(10.0)
     assert latest(scene) == {("cam1", "temperature"): "cam1:3999"}
     assert commands.count(b"BH.KEYS") < 60
     for each in (*seen(4000), made("cam1", 1, "wind"), made("north/AA:BB", 2, "m/s")):

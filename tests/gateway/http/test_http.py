@@ -253,6 +253,16 @@ def test_metrics_storage_routes_and_the_description(client: httpx.Client) -> Non
     assert 'birdhouse_device_kept_total{device="x"} 1' in lines
     assert 'birdhouse_route_refused_total{route="unmatched"} 0' in lines
     assert 'birdhouse_destination_failures_total{destination="store"} 0' in lines
+    assert 'birdhouse_group_has_majority{group="g1"} 1' in lines
+    assert sorted(line[-1] for line in lines if line.startswith("birdhouse_replica_is_leader")) == [
+        "0",
+        "0",
+        "1",
+    ]
+    values = dict(line.rsplit(" ", 1) for line in lines)
+    assert int(values["birdhouse_disk_free_bytes"]) > 0
+    assert 'birdhouse_replica_lag_entries{group="g1",host="s2"}' in values
+    assert "birdhouse_broker_connected" not in values
     types = [line.split() for line in lines if line.startswith("# TYPE")]
     assert len(types) == len({name for _, _, name, _ in types})
     (group,) = client.get("/api/v1/storage").json()

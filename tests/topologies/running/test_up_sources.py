@@ -94,11 +94,13 @@ def test_every_answer_matches_the_openapi_document(http):
     http.post("/api/v1/topics/zigbee2mqtt/door", json={"contact": True})
     http.post("/api/v1/faults", json={"kind": "crash", "device": "cam2"})
     http.delete("/api/v1/faults")
+    http.post("/api/v1/imports", content=b"\x90", headers={"Content-Type": "application/msgpack"})
     job, door = finished_job(http), "/api/v1/devices/door"
     for path in [
         *(name.removeprefix("GET ") for name, _ in contract.unseen if "GET" in name and "{" not in name),
         *(door, f"{door}/level/latest", f"{door}/photograph/latest.jpg", job, f"{job}/parts/0"),
         *(f"{door}/level/observations?format={each}" for each in ("json", "ndjson", "csv")),
+        f"{door}/level/chart",
         *(f"{job}/result?format={each}" for each in ("ndjson", "csv", "raw")),
         *(f"/api/v1/objects/obs:{{door}}:{kind}:{0:017.3f}:{1:010}" for kind in ("level", "photograph")),
     ]:
