@@ -88,7 +88,10 @@ def serving(*, tls: bool) -> Iterator[Service]:
         site, url = site_of(machine, Options()), machine.cluster.urls[0]
         service = Service(client_of(folder, Role.ADMIN), ("--dir", str(folder)))
         if not tls:
-            site = msgspec.structs.replace(site, identity=None)
+            # Without certificates, nodes recognise each other by their addresses.
+            network = site.addresses["store1"].rpartition(".")[0]
+            addresses = {**site.addresses, machine.cluster.gateways[0]: f"{network}.4"}
+            site = msgspec.structs.replace(site, identity=None, addresses=addresses)
             service = Service(ApiClient([url]), ("--at", url))
         with machine.claim(), LocalDevices(site) as devices:
             devices.start()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import partial
+from math import isfinite
 from typing import Any
 
 import msgspec
@@ -100,8 +101,8 @@ def _of_row(
 
 
 def _payload(kind: str, fields: dict[str, Any]) -> bytes:
-    """A single number is stored as a live sensor's is. Other payloads must decode to the row's fields."""
-    if len(fields) == 1 and isinstance(value := fields.get("value"), int | float):
+    """A finite number is stored as a live sensor's is. Other payloads must decode to the row's fields."""
+    if len(fields) == 1 and isinstance(value := fields.get("value"), int | float) and isfinite(value):
         return _encode(value)
     payload = _encode(fields)
     decoded = decode_reading(kind, payload)

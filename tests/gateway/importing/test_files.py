@@ -57,14 +57,15 @@ def test_a_job_sees_the_same_records_in_the_store_as_in_the_files(service, tmp_p
         "long.csv": HEADER + "same Küche/50%41:[a],Wind m/s,1700000000.0001,0.30000000000000004\n"
         "same Küche/50%41:[a],Wind m/s,1700000000.0002,0.30000000000000004\n"
         + "same,motion,1700000000,1\n" * 2
+        + "same,count,1700000001,inf\n"
         + "same,count,1700000000,9007199254740993\nsame,door,1700000000,open\nsame,door,1700000001,\n",
-        "same-wide.csv": "time;temperature;humidity\n2024-03-31T03:00:00+02:00;3,125;80\n",
+        "same-wide.csv": "time;temperature;humidity\n2024-03-31T03:00:00+02:00;3,125;80\n2024-03-31T04:00:00+02:00;3,5;81\n",
         "fields.jsonl": '{"device":"same2","kind":"humidity","time":1700000000,"value":5,"battery":3.1}\n',
         "native.jsonl": '{"device":"same3","sequence":4,"kind":"temperature","t_event":9.5,"t_gen":2.0,'
         '"payload":{"h":391,"u":"Cel"}}\n',
     }
     paths = [write(tmp_path / name, text) for name, text in tables.items()]
-    assert import_files(paths, service.folder).readings == 11
+    assert import_files(paths, service.folder).readings == 14
     assert import_files(paths[::-1], service.folder).new == 0
     source = JobSource("everything", "everything.py", EVERYTHING)
     _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
