@@ -123,7 +123,10 @@ class ClientStub(Node):
     def _fail(self, ctx: Context, token: int) -> None:
         caller, request = self._pending.pop(token)
         ctx.cancel_timer(token)
-        problem = f"the job coordinator on {device_of(self._server)} does not answer"
+        problem = (
+            f"the job coordinator on {device_of(self._server)} does not answer; no other gateway takes over, "
+            "so jobs and their results are unavailable until it is back"
+        )
         ctx.send(caller, NotThere(request.number, problem))
 
 
