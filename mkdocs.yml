@@ -46,6 +46,11 @@ nav:
       - Run your own program: guides/own-program.md
       - Simulate any protocol: guides/own-nodes.md
       - Bring a network up: bring-up.md
+      - Serve real sensors: serve.md
+      - Receive MQTT: serve-mqtt.md
+      - Import readings: import.md
+      - Control access: access.md
+      - Serve on three machines: guides/three-machines.md
       - Connect your devices: guides/connect-devices.md
       - Route observations: routes.md
       - Use the store: storage.md
@@ -83,6 +88,7 @@ nav:
       - Networks: networks.md
       - Sensor data: sensors.md
       - HTTP API: http-api.md
+      - Clusters: cluster.md
       - Redis commands: redis.md
       - DNS: dns.md
       - Platforms: platforms.md

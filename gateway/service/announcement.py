@@ -7,6 +7,7 @@ from shlex import quote
 
 from gateway.service.cluster_folder import Machine
 from gateway.service.options import Options
+from kv.service.status import StoreStatus
 from underlay.kernel.system import LINUX
 from underlay.security.credentials import Role, token_file
 
@@ -27,6 +28,13 @@ def announcement(machine: Machine, options: Options, urls: Mapping[str, str]) ->
     if "http" in urls:
         lines += ["  send a reading:", f"    {_example(machine, urls['http'])}"]
     return "\n".join(lines)
+
+
+def waiting_for(now: StoreStatus) -> str:
+    """Why a starting store does not serve all slots yet."""
+    if silent := sorted({replica.host for replica in now.replicas if replica.role == "silent"}):
+        return f"waiting for {', '.join(silent)}; the first start needs all hosts, later ones a majority"
+    return "some slots are not served; see `birdhouse kv status`"
 
 
 def _example(machine: Machine, url: str) -> str:

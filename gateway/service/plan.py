@@ -105,7 +105,7 @@ def _gateway(machine: Machine, device: str, access: Access, options: Options) ->
         HttpConfig(at["http"].port, at["http"].ip, sources=sources, access=access),
         NetworkInfo(title, storage=cluster.tier.kind),
     )
-    coap = CoapAccess(access.credentials, at["coap"].ip if options.open_coap else "")
+    coap = CoapAccess(access.credentials, at["coap"].ip if options.open_coap else "", at["coap"].ip)
     return merge_plans(
         DevicePlan((node,), (http, *destination_bindings(routing.destination))),
         coap_ingest_plan(port=at["coap"].port, sources=sources, access=coap),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 import threading
 from collections.abc import Callable, Mapping
@@ -75,7 +76,7 @@ def serve(
     if host and chosen:
         raise InputError("all machines use the same ports", key="--port", hint=f"set [ports] in {FILE}")
     with _interrupting_on_sigterm():
-        if is_served(folder / DATA):
+        if os.path.isdir(folder / DATA) and is_served(folder / DATA):
             raise InputError("is already served", file=folder, hint="stop that service, or use another --dir")
         if not host:
             ensure_local(folder, partial(_check_local, options), **chosen)

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from gateway.delivery.routing.config import Routing
 from gateway.http.client import ApiError
-from gateway.service.announcement import announcement
+from gateway.service.announcement import announcement, waiting_for
 from gateway.service.client import client_of
 from gateway.service.cluster import FILE, Cluster
 from gateway.service.cluster_folder import Machine, changing, open_machine, store_of
@@ -24,7 +24,7 @@ from gateway.service.log_relay import LogRelay
 from gateway.service.options import Options
 from gateway.service.plan import all_endpoints, site_of
 from gateway.service.ports import Endpoint, check_free, client_endpoints
-from kv.service.diagnosis import disk_reports, outages
+from kv.service.diagnosis import disk_reports
 from kv.service.serving import FOLLOW_S, READY_S, has_rejoined, wait_for_status
 from kv.service.status import StoreStatus
 from kv.slots import SLOTS
@@ -130,10 +130,7 @@ class MachineSupervisor(Supervisor[_Config]):
         now = self._status(lambda _: True, 0.0)
         if now is None:
             return
-        if now.slots < SLOTS:
-            problem = "\n  ".join(("waiting for a majority of the store's hosts", *outages(now)))
-        else:
-            problem = self._gateway_problem()
+        problem = waiting_for(now) if now.slots < SLOTS else self._gateway_problem()
         if not problem:
             self._was_ready = True
             self.say("\n".join((*disk_reports(now.replicas), "ready; Ctrl-C stops it")))

@@ -12,6 +12,7 @@ from bench.__main__ import BENCHMARKS
 from birdhouse.cli.app import app
 from tests.docs.manual import PAGES, ROOT, Block, Command, blocks, code_spans, prose, read
 from tests.docs.terminal import Terminal
+from tests.gateway.service.served import free_port
 from tests.kv.command_line import free_ports
 from underlay.emulation.run import control
 
@@ -29,6 +30,7 @@ NOT_RUN = {
     "sudo .venv/bin/python -m tests.parity.figures": "takes minutes; tests/parity makes the same runs",
     ". .venv/bin/activate": "the test's terminal sets PATH itself",
 }
+SERVICE_PORTS = (8080, 8883, 5683, 6379, 6380, 6381)
 FORWARDED_PORTS = {
     "http": 8080,
     "mqtt": 1883,
@@ -55,6 +57,8 @@ def with_marks(page):
     marks = [] if str(page) in ("README.md", "docs/tutorial.md") else [pytest.mark.slow]
     if any(line.startswith("redis-cli") for line in shown_commands(page)):
         marks.append(pytest.mark.needs("redis-cli"))
+    if any(line.startswith("birdhouse serve") for line in shown_commands(page)):
+        marks += map(pytest.mark.needs, ("curl", "mosquitto", "mosquitto_pub", "coap-client-notls"))
     return pytest.param(page, marks=marks)
 
 
@@ -65,6 +69,9 @@ def test_page_works_without_root(page, tmp_path):
         terminal.ports = {7001 + offset: port + offset for offset in range(3)}
         terminal.options = {"birdhouse kv serve": f"--port {port}", "pytest": "-p no:cacheprovider"}
         terminal.options[r"birdhouse \w+ woodland\.toml"] = "--set duration_s=4200"  # instead of a week
+        first = free_port()
+        terminal.ports |= {shown: first + offset for offset, shown in enumerate(SERVICE_PORTS)}
+        terminal.options["birdhouse serve(?!.* --host)"] = f"--port {first}"
         for block in blocks(page):
             assert block.language in {"python", "toml", "text"} or block.commands, block
             terminal.enter(block)

@@ -56,7 +56,7 @@ def test_printed_command_stores_a_reading_with_its_unix_time(service):
     before_s = time.time()
     as_user("sh", "-c", f"{command} --noproxy '*' --fail --retry 20")
     reading = readings(service, "garden/temperature")[0]
-    assert reading["value"] == 21.5
+    assert reading["payload"] == 21.5
     assert int(before_s) <= reading["t_event"] <= int(time.time()) + 1
     assert (service.folder / "data").stat().st_uid != 0
 
@@ -65,7 +65,7 @@ def test_printed_command_stores_a_reading_with_its_unix_time(service):
 def test_accepts_coap_at_the_printed_url(service):
     url = f"{service.endpoints['coap']}/topics/birdhouse/pond/level"
     as_user("coap-client-notls", "-m", "post", "-e", "3", url)
-    assert until(lambda: readings(service, "pond/level"))[0]["value"] == 3
+    assert until(lambda: readings(service, "pond/level"))[0]["payload"] == 3
 
 
 def test_runs_a_job(service):
@@ -87,7 +87,7 @@ def test_restarts_killed_processes(service):
         os.kill(service.pid(name), signal.SIGKILL)
     service.until("store2 starts again")
     service.until("store1-gateway starts again")
-    assert readings(service, "shed/light")[0]["value"] == 7
+    assert readings(service, "shed/light")[0]["payload"] == 7
 
 
 def test_logs_are_shown_and_bounded(service):
