@@ -1,0 +1,27 @@
+"""Real MQTT clients, and what a service has stored of their messages."""
+
+import json
+import subprocess
+from urllib.parse import urlencode
+
+from tests.waiting import PATIENCE_S
+
+
+def command(program, port, topic, *options):
+    return [program, "-h", "127.0.0.1", "-p", str(port), "-t", topic, "-q", "1", *options]
+
+
+def publish(port, topic, *options, lines=None):
+    argv = command("mosquitto_pub", port, topic, *options)
+    return subprocess.run(argv, input=lines, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+
+
+def stored(service, series):
+    """The payloads of `device/kind`, by time."""
+    found, query = [], "limit=1000"
+    while True:
+        page = json.loads(service.patiently(f"/api/v1/devices/{series}/observations?{query}"))
+        found += [each["payload"] for each in page["observations"]]
+        if not page.get("next"):
+            return found
+        query = urlencode({"limit": 1000, "after": page["next"]})

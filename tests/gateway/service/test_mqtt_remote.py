@@ -1,0 +1,136 @@
+"""A real service that reads a real mosquitto, which requires TLS, a certificate and a password."""
+
+import asyncio
+import os
+import signal
+import subprocess
+from unittest.mock import Mock
+
+import pytest
+from msgspec.structs import replace
+
+from edge.mqtt.messages import Connect
+from edge.mqtt.remote import RemoteBinding
+from gateway.service.mqtt import find_mosquitto, remote_broker
+from tests.gateway.service.mqtt_clients import publish, stored
+from tests.gateway.service.served import free_port, served
+from tests.waiting import PATIENCE_S, until, until_async
+from underlay.errors import InputError
+from underlay.security.certificates import Authority
+from underlay.security.tls import Identity
+
+pytestmark = pytest.mark.needs("mosquitto")
+SECRET = "swordfish"
+
+
+@pytest.fixture
+def broker(tmp_path):
+    authority = Authority(tmp_path / "authority.pem", tmp_path / "authority.key")
+    authority.create()
+    own = Identity(tmp_path / "ca.pem", tmp_path / "own.pem", tmp_path / "own.key")
+    authority.issue(own, "broker", ["127.0.0.1"])
+    (tmp_path / "password").write_text(f"{SECRET}\n")
+    subprocess.run(["mosquitto_passwd", "-c", "-b", tmp_path / "users", "ann", SECRET], check=True)
+    port = free_port()
+    (tmp_path / "conf").write_text(
+        f"listener {port} 127.0.0.1\nuser root\npassword_file users\n"
+        "cafile ca.pem\ncertfile own.pem\nkeyfile own.key\nrequire_certificate true\n"
+    )
+    files = {
+        "password_file": tmp_path / "password",
+        "ca": own.ca,
+        "certificate": own.certificate,
+        "key": own.key,
+    }
+    found = remote_broker(f"mqtts://ann@127.0.0.1:{port}", **files)
+    with subprocess.Popen([find_mosquitto(), "-c", "conf"], cwd=tmp_path) as process:
+        try:
+            until(lambda: send(found, "ready", "-n").returncode == 0)
+            yield found
+        finally:
+            process.kill()
+
+
+def send(broker, topic, *options, lines=None):
+    login = (
+        "--cafile",
+        broker.ca,
+        "--cert",
+        broker.certificate,
+        "--key",
+        broker.key,
+        "-u",
+        "ann",
+        "-P",
+        SECRET,
+    )
+    return publish(broker.port, topic, *login, *options, lines=lines)
+
+
+def options_of(broker):
+    return (
+        *("--mqtt", f"mqtts://ann@127.0.0.1:{broker.port}", "--mqtt-password-file", broker.password_file),
+        *("--mqtt-ca", broker.ca, "--mqtt-cert", broker.certificate, "--mqtt-key", broker.key),
+    )
+
+
+def test_each_reading_is_stored_once_although_the_gateway_is_killed(broker, tmp_path):
+    send(broker, "birdhouse/stale/level", "-r", "-m", "1")
+    send(broker, "birdhouse/dated/level", "-r", "-m", '{"value": 2, "time": 1700000000}')
+    with served(tmp_path / "data", *options_of(broker)) as service:
+        service.until("subscribed")
+        send(broker, "tele/plug/SENSOR", "-q", "0", "-m", '{"ENERGY": {"Power": 40}}')
+        until(lambda: b"plug" in service.request("/api/v1/devices"))
+        gateway = service.pid("store1-gateway")
+        os.kill(gateway, signal.SIGSTOP)
+        send(broker, "birdhouse/pond/n", "-l", lines="".join(f"{n}\n" for n in range(800)))
+        os.kill(gateway, signal.SIGCONT)
+        until(lambda: stored(service, "pond/n"))
+        os.kill(gateway, signal.SIGKILL)
+        send(broker, "birdhouse/pond/n", "-m", "800")
+        until(lambda: len(set(stored(service, "pond/n"))) == 801, 0.1)
+        assert sorted(stored(service, "pond/n")) == list(range(801))
+        assert (len(stored(service, "stale/level")), len(stored(service, "dated/level"))) == (0, 1)
+        assert SECRET not in service.said()
+
+
+@pytest.mark.parametrize(
+    ("change", "words"),
+    [
+        ({"user": "bob"}, "refused the login: Not authorized"),
+        ({"ca": None}, "its certificate was rejected"),
+        ({"host": "localhost"}, "Hostname mismatch"),
+        ({"certificate": None}, "--mqtt-cert"),
+        ({"tls": False}, "mqtts://"),
+    ],
+)
+def test_a_failed_connection_is_explained(broker, change, words):
+    async def problem():
+        binding, host = RemoteBinding(replace(broker, **change)), Mock()
+        await binding.start(host)
+        binding.send("node", Connect("broker", "id", False, 60, 0, PATIENCE_S))
+        call = await until_async(lambda: host.deliver.call_args)
+        await binding.close()
+        return call.args[1].problem
+
+    assert words in asyncio.run(problem())
+
+
+@pytest.mark.parametrize(
+    ("url", "file", "words"),
+    [
+        (f"mqtt://ann:{SECRET}@host", "", "--mqtt-password-file"),
+        (f"mqtt://ann:{SECRET}/@host", "", "expected mqtt://"),
+        ("host:1883", "", "expected mqtt://"),
+        ("mqtt://a..b", "", "expected mqtt://"),
+        ("mqtt://host", "ca", "use mqtts://"),
+        ("mqtt://host", "password_file", "needs a user"),
+        ("mqtt://ann@host", "password_file", "cannot be read"),
+        ("mqtts://host", "key", "needs --mqtt-cert"),
+        ("mqtts://host", "certificate", "cannot load"),
+    ],
+)
+def test_bad_options_are_refused_without_showing_a_password(tmp_path, url, file, words):
+    with pytest.raises(InputError, match=words) as caught:
+        remote_broker(url, **({file: tmp_path / "missing"} if file else {}))
+    assert SECRET not in str(caught.value)
