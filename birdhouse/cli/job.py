@@ -14,7 +14,15 @@ from birdhouse.cli.data import with_table_options
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 from birdhouse.cli.options import JsonOption
-from birdhouse.cli.tokens import AtOption, CaOption, DirOption, TokenFileOption, TokenOption, api_client
+from birdhouse.cli.tokens import (
+    DEFAULT_URL,
+    AtOption,
+    CaOption,
+    DirOption,
+    TokenFileOption,
+    TokenOption,
+    api_client,
+)
 from underlay.data.tables.options import TableOptions
 from underlay.security.credentials import Role
 
@@ -97,7 +105,7 @@ def run(
     since: SinceOption = None,
     until: UntilOption = None,
     directory: DirOption = None,
-    at: AtOption = "",
+    at: AtOption = DEFAULT_URL,
     token: TokenOption = "",
     token_file: TokenFileOption = None,
     ca: CaOption = None,
@@ -160,7 +168,7 @@ def sql(
     since: SinceOption = None,
     until: UntilOption = None,
     directory: DirOption = None,
-    at: AtOption = "",
+    at: AtOption = DEFAULT_URL,
     token: TokenOption = "",
     token_file: TokenFileOption = None,
     ca: CaOption = None,
@@ -188,7 +196,8 @@ def sql(
     quoted = job_runs.files_of_query(query)
     job_runs.check_output(out, form.value, [*inputs, *quoted])
     job_runs.check_plot(plot, plot_column, plot_unit)
-    api = "" if inputs else api_client(at, directory, token, token_file, ca, Role.ADMIN)
+    is_local = inputs or not job_runs.needs_readings(query)
+    api = "" if is_local else api_client(at, directory, token, token_file, ca, Role.ADMIN)
     outcome = job_runs.run_sql(query, inputs, table, since=since, until=until, at=api)
     print_columns(inputs, table)
     output(outcome, form, out, rows)
@@ -199,7 +208,7 @@ def sql(
 @with_diagnostics
 def list_(
     directory: DirOption = None,
-    at: AtOption = "",
+    at: AtOption = DEFAULT_URL,
     token: TokenOption = "",
     token_file: TokenFileOption = None,
     ca: CaOption = None,
@@ -218,7 +227,7 @@ def list_(
 def status(
     id_: IdArgument,
     directory: DirOption = None,
-    at: AtOption = "",
+    at: AtOption = DEFAULT_URL,
     token: TokenOption = "",
     token_file: TokenFileOption = None,
     ca: CaOption = None,
@@ -237,7 +246,7 @@ def status(
 def result(
     id_: IdArgument,
     directory: DirOption = None,
-    at: AtOption = "",
+    at: AtOption = DEFAULT_URL,
     token: TokenOption = "",
     token_file: TokenFileOption = None,
     ca: CaOption = None,
@@ -259,7 +268,7 @@ def result(
 def cancel(
     id_: IdArgument,
     directory: DirOption = None,
-    at: AtOption = "",
+    at: AtOption = DEFAULT_URL,
     token: TokenOption = "",
     token_file: TokenFileOption = None,
     ca: CaOption = None,
@@ -282,7 +291,7 @@ def explain(
     since: SinceOption = None,
     until: UntilOption = None,
     directory: DirOption = None,
-    at: AtOption = "",
+    at: AtOption = DEFAULT_URL,
     token: TokenOption = "",
     token_file: TokenFileOption = None,
     ca: CaOption = None,

@@ -14,12 +14,19 @@ from underlay.errors import InputError
 from underlay.kernel.system import POSIX
 
 if TYPE_CHECKING:
-    from gateway.http.client import ApiClient
+    from gateway.api_client import ApiClient
     from underlay.security.credentials import Role
 
 FILE_BYTES_MAX = 4096
 DEFAULT_URL = "http://127.0.0.1:8080"
 DEFAULT_FOLDER = Path("birdhouse-data")
+
+
+def _if_given(ctx: typer.Context, value: str) -> str:
+    """Drop the default of `--at`, so that `api_client` can prefer a folder to it."""
+    source = ctx.get_parameter_source("at")
+    return "" if source is None or source.name == "DEFAULT" else value
+
 
 AtOption = Annotated[
     str,
@@ -28,6 +35,7 @@ AtOption = Annotated[
         metavar="URL",
         help=f"The gateway. Default: those of --dir, or else {DEFAULT_URL}.",
         show_default=False,
+        callback=_if_given,
     ),
 ]
 DirOption = Annotated[
@@ -68,7 +76,7 @@ def api_client(
     at: str, directory: Path | None, token: str, token_file: Path | None, ca: Path | None, role: Role
 ) -> ApiClient:
     """Return the client that the options describe. `role` selects the folder's token. Raises InputError."""
-    from gateway.http.client import ApiClient
+    from gateway.api_client import ApiClient
 
     token = read_token(token, token_file)
     if directory is None and (at or not DEFAULT_FOLDER.is_dir()):

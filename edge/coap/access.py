@@ -20,10 +20,11 @@ class CoapAccess:
     credentials: Credentials
     public_ip: str = ""
     """Listen on this address instead, and accept everybody."""
+    loopback_ip: str = "127.0.0.1"
 
     @property
     def ip(self) -> str:
-        return self.public_ip or "127.0.0.1"
+        return self.public_ip or self.loopback_ip
 
     def refusal(self, query: Sequence[str], client: tuple[str, int], server: tuple[str, int]) -> int | None:
         """The response code that refuses a request, if any."""

@@ -27,11 +27,11 @@ from gateway.http.supervisor_client import NetworkInfo, SupervisorClient
 from gateway.mapreduce.engine.messages import JOBS
 from gateway.messages import NODE
 from gateway.validation import Limits
+from underlay.hosting.secure_listener import Caller, SecureListener
 from underlay.messages import Message
 from underlay.node import Node
 from underlay.plan import BindingHost, BindingPlan
 from underlay.security.access import Access
-from underlay.security.listener import Caller, SecureListener
 
 NAME = "@http"
 PORT = 8080

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from gateway.http.client import ApiClient
+from gateway.api_client import ApiClient
 from gateway.service.cluster import CA, TOKENS, load
 from underlay.security.credentials import Role, load_token
 

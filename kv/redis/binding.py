@@ -23,12 +23,12 @@ from kv.redis.batches import BYTES_MAX, OPERATIONS_MAX
 from kv.redis.messages import Advertised, Asked, Authenticated, Closed, Drained, LongReply, Opened, Replied
 from kv.redis.resp import Limits, RequestParser
 from underlay.hosting import descriptors
+from underlay.hosting.secure_listener import Caller, SecureListener
 from underlay.kernel.users import GUEST_IP
 from underlay.messages import Message
 from underlay.node import Node
 from underlay.plan import BindingHost, BindingPlan
 from underlay.security.access import Access
-from underlay.security.listener import Caller, SecureListener
 
 PORT = 6379
 NAME = "@redis"

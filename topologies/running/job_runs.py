@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway import rules
-from gateway.http.client import ApiClient
+from gateway.api_client import ApiClient
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, Sum
 from gateway.mapreduce.engine.messages import JobState
@@ -169,7 +169,7 @@ def run_sql(
     check_query(query)
     query = without_comments(query)
     usage = QueryUsage(query)
-    if not paths and not usage.needs_table("readings"):
+    if not paths and not needs_readings(query):
         return Outcome("sql", run_query(query, Result((), 0.0, ()), table.timezone), from_files=True)
     source = with_table(
         export_source(selection), table if paths else msgspec.structs.replace(table, timezone="")
@@ -178,6 +178,13 @@ def run_sql(
     result = run_query(query, exported.result, table.timezone)
     found = (*exported.diagnostics, *_about_query(usage, exported.result, table.timezone))
     return msgspec.structs.replace(exported, result=result, diagnostics=found)
+
+
+def needs_readings(query: str) -> bool:
+    """Whether a valid query uses the table `readings`."""
+    from gateway.mapreduce.sql.usage import QueryUsage, without_comments
+
+    return QueryUsage(without_comments(query)).needs_table("readings")
 
 
 def files_of_query(query: str) -> list[Path]:

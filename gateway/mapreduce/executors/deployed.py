@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
-from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
 
 import msgspec
 
-from gateway.http.client import ApiClient, ApiError
+from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import JobSource
@@ -25,14 +24,10 @@ UNREACHABLE_MAX_S = 60.0
 
 
 class JobApiClient:
-    """A client for the job API. `url` is an `ApiClient`, or a URL with an optional bearer token.
-
-    In a cluster, only the gateway that accepted a job knows it.
-    """
+    """A client for the job API. `url` is an `ApiClient`, or a URL with an optional bearer token."""
 
     def __init__(self, url: str | ApiClient, token: str = "") -> None:
         self._api = url if isinstance(url, ApiClient) else ApiClient([url], token)
-        self._gateway_of: dict[str, ApiClient] = {}
 
     def submit(self, source: JobSource, paths: Sequence[Path] = ()) -> JobState:
         """Submit a job. Raises JobFailed if the gateway rejects it."""
@@ -47,28 +42,20 @@ class JobApiClient:
 
     def job(self, id_: str) -> JobState:
         """Return a job's status."""
-        return _state(self._ask_job("GET", id_))
+        return _state(self._request("GET", f"/jobs/{id_}"))
 
     def jobs(self) -> dict[str, Any]:
-        """The jobs of each gateway that answers, newest first, the workers, and the ready-made jobs."""
-        lists, errors = [], []
-        for gateway in self._api.each():
-            try:
-                lists.append(msgspec.json.decode(gateway.request("GET", "/api/v1/jobs")))
-            except ApiError as error:
-                errors.append(error)
-        if not lists:
-            raise _failure(errors[0])
-        jobs = [job for each in lists for job in each["jobs"]]
-        return {**lists[0], "jobs": jobs}
+        """All jobs, newest first, the workers, and the ready-made jobs."""
+        found: dict[str, Any] = msgspec.json.decode(self._request("GET", "/jobs"))
+        return found
 
     def cancel(self, id_: str) -> JobState:
-        return _state(self._ask_job("DELETE", id_))
+        return _state(self._request("DELETE", f"/jobs/{id_}"))
 
     def result(self, state: JobState) -> Result:
         """Download the result of a finished job."""
-        paths = (f"/parts/{part}" for part in range(len(state.chunks)))
-        return state.result(self._ask_job("GET", state.id, path) for path in paths)
+        paths = (f"/jobs/{state.id}/parts/{part}" for part in range(len(state.chunks)))
+        return state.result(self._request("GET", path) for path in paths)
 
     def follow(self, id_: str, on_progress: Callable[[JobState], None] = lambda _: None) -> JobState:
         """Poll until the job ends. Raises JobFailed if it fails or is cancelled."""
@@ -99,23 +86,9 @@ class JobApiClient:
 
     def _request(self, method: str, path: str, body: bytes | None = None) -> bytes:
         try:
-            return self._api.request(method, f"/api/v1{path}", body)
+            return self._api.request(method, f"/api/v1{path}", body, repeatable=method == "DELETE")
         except ApiError as error:
             raise _failure(error) from error
-
-    def _ask_job(self, method: str, id_: str, path: str = "") -> bytes:
-        """Send a request to the job's gateway, searching for it the first time."""
-        errors = []
-        for gateway in [self._gateway_of[id_]] if id_ in self._gateway_of else self._api.each():
-            try:
-                data = gateway.request(method, f"/api/v1/jobs/{id_}{path}")
-            except ApiError as error:
-                errors.append(error)
-            else:
-                self._gateway_of[id_] = gateway
-                return data
-        # A gateway that is down may have the job, so "no such job" is the last choice.
-        raise _failure(min(errors, key=lambda each: each.status == HTTPStatus.NOT_FOUND))
 
 
 def run_deployed(

@@ -10,8 +10,8 @@ import httpx
 import pytest
 from fastapi import Response
 
+from gateway.api_client import ApiClient, ApiError
 from gateway.http.app import make_app
-from gateway.http.client import ApiClient, ApiError
 from gateway.http.server import HttpBinding, HttpConfig
 from tests.underlay.security.ports import IP, access_in, as_guest, connect, read_to_end, running
 from underlay.errors import InputError
@@ -82,7 +82,7 @@ def test_only_the_owner_needs_no_token_and_only_loopback_no_tls(tmp_path, monkey
                 401,
                 401,
             )
-        monkeypatch.setattr("underlay.security.listener.is_loopback", lambda ip: False)
+        monkeypatch.setattr("underlay.hosting.secure_listener.is_loopback", lambda ip: False)
         with connect(port) as plain, connect(port, access) as secure:
             assert (status(plain, token), status(secure), status(secure, token)) == (400, 401, 200)
 

@@ -1,0 +1,28 @@
+"""Commands find a service by its folder."""
+
+import pytest
+
+from birdhouse.cli.tokens import DEFAULT_URL, api_client
+from gateway.http.server import HttpBinding, HttpConfig
+from gateway.service.cluster import DEFAULT_FOLDER
+from gateway.service.cluster_folder import ensure_local, open_machine
+from tests.underlay.security.ports import IP, free_port, running
+from underlay.errors import InputError
+from underlay.security.access import Access
+from underlay.security.credentials import Credentials, Role
+
+
+def test_a_local_service_is_found_and_verified(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    assert api_client("", None, "", None, None, Role.READ).urls == (DEFAULT_URL,)
+    with pytest.raises(InputError):
+        api_client("", DEFAULT_FOLDER, "", None, None, Role.READ)
+    port = free_port()
+    ensure_local(DEFAULT_FOLDER, lambda cluster: None, http=port)
+    machine = open_machine(DEFAULT_FOLDER)
+    client = api_client("", None, "", None, None, Role.READ)
+    assert client.urls == (f"https://{IP}:{port}",)
+    with running(
+        HttpBinding(HttpConfig(port, access=Access(Credentials.load(machine.tokens), machine.identity)))
+    ):
+        assert client.request("GET", "/api/v1/access") == b'{"role":"read"}'
