@@ -27,7 +27,7 @@ from typing import NamedTuple
 import msgspec
 import psutil
 
-from gateway.http.client import ApiClient, ApiError
+from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.jobs import ready_made
 from gateway.service.client import client_of
@@ -83,7 +83,7 @@ def json_batches(count: int) -> Iterator[bytes]:
 def serving(*, tls: bool) -> Iterator[Service]:
     with tempfile.TemporaryDirectory(prefix="birdhouse-bench-") as parent:
         folder = Path(parent, "data")
-        ensure_local(folder, **chosen_ports(free_port(), {}))
+        ensure_local(folder, lambda _: None, **chosen_ports(free_port(), {}))
         machine = open_machine(folder)
         site, url = site_of(machine, Options()), machine.cluster.urls[0]
         service = Service(client_of(folder, Role.ADMIN), ("--dir", str(folder)))
@@ -125,7 +125,7 @@ def load(service: Service, table: Path) -> None:
 
 
 def hourly(service: Service, records: int, **bounds: int) -> None:
-    _, result = run_deployed(JobApiClient(service.client), ready_made("hourly", bounds))
+    _, result = run_deployed(JobApiClient(service.client), ready_made("hourly", {**bounds}))
     assert result.records == records, result.records
 
 

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from itertools import chain
-from typing import NamedTuple
+
+import msgspec
 
 from gateway.imported import Import, ImportCounts, Imported, content_of
 from gateway.large_observations import (
@@ -32,11 +33,11 @@ from underlay.node import Address, Context
 
 LANES = 4
 """Concurrent writes of one request. The client's other lanes stay free for live readings."""
-BATCH_READINGS_MAX = 250
+BATCH_READINGS_MAX = 500
 TRY_S = 4.0
 
 
-class _Item(NamedTuple):
+class _Item(msgspec.Struct, frozen=True, gc=False):
     reading: Imported
     key: bytes
     value: bytes

@@ -10,6 +10,7 @@ Names stay as the file spells them. Unlike those of live devices, they never bec
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from hashlib import blake2b
 from math import isfinite
 from typing import Annotated
@@ -77,7 +78,12 @@ def storage_problem(observation: Observation) -> str:
         return f"t_gen must be finite, not {observation.t_gen}"
     if len(observation.payload) > PAYLOAD_BYTES_MAX:
         return f"its value has {len(observation.payload)} bytes and the limit is {PAYLOAD_BYTES_MAX}"
-    return name_problem("device", observation.id.device) or name_problem("kind", observation.kind)
+    return _series_problem(observation.id.device, observation.kind)
+
+
+@lru_cache(maxsize=64)
+def _series_problem(device: str, kind: str) -> str:
+    return name_problem("device", device) or name_problem("kind", kind)
 
 
 def name_problem(role: str, name: str) -> str:

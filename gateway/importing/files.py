@@ -11,7 +11,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from gateway import rules
-from gateway.http.client import ApiClient
+from gateway.api_client import ApiClient
 from gateway.importing.checking import InputFiles
 from gateway.importing.results import ImportFailed, ImportResult, OnProgress, Progress
 from gateway.importing.sorting import SortedReadings

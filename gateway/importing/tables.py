@@ -102,7 +102,7 @@ def _of_row(
 
 def _payload(kind: str, fields: dict[str, Any]) -> bytes:
     """A finite number is stored as a live sensor's is. Other payloads must decode to the row's fields."""
-    if len(fields) == 1 and isinstance(value := fields.get("value"), int | float) and isfinite(value):
+    if len(fields) == 1 and isinstance(value := fields.get("value"), (int, float)) and isfinite(value):
         return _encode(value)
     payload = _encode(fields)
     decoded = decode_reading(kind, payload)

@@ -12,8 +12,8 @@ from threading import Event
 import msgspec
 
 from edge.observation import Observation
+from gateway.api_client import ApiClient, ApiError
 from gateway.formats.decoder import MSGPACK
-from gateway.http.client import ApiClient, ApiError
 from gateway.imported import READINGS_MAX, ImportCounts
 from gateway.importing.results import ImportFailed, OnProgress, Progress
 from gateway.importing.sorting import Numbered
