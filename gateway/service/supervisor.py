@@ -13,8 +13,8 @@ from time import monotonic
 import msgspec
 from msgspec.structs import replace
 
+from gateway.api_client import ApiError
 from gateway.delivery.routing.config import Routing
-from gateway.http.client import ApiError
 from gateway.service.announcement import announcement, waiting_for
 from gateway.service.client import client_of
 from gateway.service.cluster import FILE, Cluster
