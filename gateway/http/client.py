@@ -1,5 +1,0 @@
-"""Moved."""
-
-from gateway.api_client import ApiClient, ApiError
-
-__all__ = ["ApiClient", "ApiError"]
