@@ -72,8 +72,14 @@ def _cause(replicas: Sequence[ReplicaStatus]) -> str:
     answering = [replica for replica in replicas if replica.role != "silent"]
     if not answering:
         return "no replica answers"
+    if all(each.role == "joining" and not (each.applied or each.damage_count) for each in answering) and (
+        silent := [replica.host for replica in replicas if replica.role == "silent"]
+    ):
+        return (
+            f"waiting for {', '.join(silent)}: the other disks are empty, and a first start needs all hosts"
+        )
     count = f"{len(answering)} of {len(replicas)} replicas {'answers' if len(answering) == 1 else 'answer'}"
-    remedy = f"if those disks are lost, see `birdhouse kv refound {replicas[0].group}`"
+    remedy = f"if those disks are lost, see `birdhouse kv refound {replicas[0].group}` or restore a backup"
     if any(replica.role in ("backup", "idle") for replica in answering):
         return (
             f"{count}, and none is primary: that needs the view service and an up-to-date replica; {remedy}"
