@@ -30,6 +30,8 @@ class SessionRecord(msgspec.Struct, frozen=True):
     """Empty while the holder is subscribed."""
     stamps: dict[int, Stamp] = {}
     """By packet identifier, for the messages that the broker may deliver again."""
+    term: int = 0
+    """Counts the claims."""
     nonce: int = 0
     """Makes each version of the record unique."""
 

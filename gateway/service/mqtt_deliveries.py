@@ -18,10 +18,14 @@ from itertools import chain
 
 from edge.mqtt.messages import CLIENT, Acknowledge, Ping
 from gateway.service.mqtt_intake import Contents, Intake, Stamp
+from gateway.validation import UNNUMBERED_MIN
 from underlay.node import Context
 
 _READINGS_MAX = 2000
 """Bounds the record's size. It applies to the readings being stored, and to the acknowledged ones."""
+_INHERITED_MAX = 3 * _READINGS_MAX
+_NUMBERS = 500
+"""Terms use these numbers in turn, since two may give the same time to different readings of equal value."""
 
 
 @dataclass(slots=True)
@@ -34,10 +38,12 @@ class _Delivery:
 class Deliveries:
     """`inherited` are the stamps that earlier connections left in the record."""
 
-    def __init__(self, broker: str, intake: Intake, inherited: dict[int, Stamp]) -> None:
+    def __init__(self, broker: str, intake: Intake, inherited: dict[int, Stamp], term: int) -> None:
+        self.term = term
         self._broker = broker
         self._intake = intake
-        self._inherited = dict(inherited)
+        self._inherited = dict(list(inherited.items())[-_INHERITED_MAX:])
+        self._received = 0
         self._arrived: deque[tuple[int, Contents]] = deque()
         self._recording: list[tuple[_Delivery, Contents]] = []
         self._unacknowledged: deque[_Delivery] = deque()
@@ -53,10 +59,12 @@ class Deliveries:
         return bool(self._arrived) and self._unacknowledged_readings < _READINGS_MAX
 
     def add(self, token: int, contents: Contents, *, duplicate: bool) -> None:
+        self._received += bool(contents.observations)
+        contents = contents._replace(number=UNNUMBERED_MIN + self.term % _NUMBERS)
         if duplicate:
             contents = contents.redelivered(self._inherited.get(_packet_id(token)))
         self._arrived.append((token, contents))
-        if not duplicate:  # Redeliveries come first, so there will be no more.
+        if not duplicate or self._received > _INHERITED_MAX:  # The stamped messages come first.
             waiting = (_packet_id(token) for token, _ in self._arrived) if self._inherited else ()
             self._inherited = {each: self._inherited[each] for each in waiting if each in self._inherited}
 

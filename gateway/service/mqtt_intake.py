@@ -8,13 +8,13 @@ from itertools import count
 from typing import NamedTuple
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
-from edge.observation import Observation
+from edge.observation import Observation, ObservationId
 from edge.sink import SAMPLE_BYTES_MAX, UNREADABLE, Kept, Unreadable
 from gateway.formats.decoder import Decoder
 from gateway.formats.source import Source
-from gateway.messages import NODE, Judged, Offered, Undated
+from gateway.messages import NODE, Judged, Offered, Undated, Unidentified
 from underlay.node import Context, Timer, address
 
 NAME = "mqtt"
@@ -27,7 +27,7 @@ Done = Callable[[Context], None]
 
 
 class Stamp(msgspec.Struct, frozen=True, array_like=True):
-    """The times that the readings of one message were given.
+    """The times and the number that the readings of one message were given.
 
     A reading without a time of its own gets that of its arrival, which is part of its key. A redelivered
     message must get the same times again, or its readings would be stored twice.
@@ -35,6 +35,7 @@ class Stamp(msgspec.Struct, frozen=True, array_like=True):
 
     digest: bytes
     times_s: tuple[float, ...]
+    number: int | None = None
 
 
 class Contents(NamedTuple):
@@ -43,16 +44,27 @@ class Contents(NamedTuple):
     digest: bytes
     observations: tuple[Observation, ...] = ()
     unreadable: Unreadable | None = None
+    number: int | None = None
+    """The sequence number for `Unidentified` readings. With None, each gateway gives them its own."""
+
+    def numbered(self) -> tuple[Observation, ...]:
+        return tuple(
+            Observation(ObservationId(each.id.device, self.number), *astuple(each)[1:])
+            if self.number is not None and isinstance(each, Unidentified)
+            else each
+            for each in self.observations
+        )
 
     def stamp(self) -> Stamp:
-        return Stamp(self.digest, tuple(each.t_event for each in self.observations))
+        return Stamp(self.digest, tuple(each.t_event for each in self.observations), self.number)
 
     def redelivered(self, first: Stamp | None) -> Contents:
         """These contents with the times of `first`, if that is the stamp of the same message."""
         if first is None or (first.digest, len(first.times_s)) != (self.digest, len(self.observations)):
             return self
         pairs = zip(self.observations, first.times_s, strict=True)
-        return self._replace(observations=tuple(replace(each, t_event=time_s) for each, time_s in pairs))
+        observations = tuple(replace(each, t_event=time_s) for each, time_s in pairs)
+        return self._replace(observations=observations, number=first.number)
 
 
 class Intake:
@@ -77,7 +89,7 @@ class Intake:
     def submit(self, ctx: Context, contents: Contents, done: Done) -> None:
         """Call `done` when the contents are durable, as readings or dead letters."""
         token = next(self._tokens)
-        self._pending[token] = contents.observations, done
+        self._pending[token] = contents.numbered(), done
         if contents.unreadable:
             ctx.send(address(ctx.device, NODE), replace(contents.unreadable, id=f"{UNREADABLE}{token}"))
         elif contents.observations:

@@ -29,11 +29,11 @@ from edge.sink import BrokerState
 from gateway.messages import NODE
 from gateway.service.mqtt_intake import NAME
 from gateway.service.mqtt_local import Completed, Durable, Submitted
+from underlay.hosting.secure_listener import Caller, SecureListener
 from underlay.messages import Message
 from underlay.plan import BindingHost
 from underlay.security.access import Access
 from underlay.security.credentials import Role
-from underlay.security.listener import Caller, SecureListener
 
 _CONNECT_BYTES_MAX = 100_000
 _CLIENT_BYTES_MAX, _TOTAL_BYTES_MAX = 500_000, 32_000_000

@@ -122,17 +122,17 @@ class RemoteIngest(Node):
             self._report(ctx, record.problem)
         elif not self._paused_polls:
             self._report(ctx, self._problem or CONNECTING)
-            claimed = SessionRecord(ctx.device, self._problem, record.stamps)
+            claimed = SessionRecord(ctx.device, self._problem, record.stamps, record.term + 1)
             self._claim.write(ctx, claimed, partial(self._on_claimed, claimed))
 
     def _on_claimed(self, record: SessionRecord, ctx: Context, written: bool) -> None:
         if written:
-            self._held = Deliveries(self._broker, self._intake, record.stamps)
+            self._held = Deliveries(self._broker, self._intake, record.stamps, record.term)
             ctx.send(CLIENT, self._login)
 
     def _record(self, ctx: Context, held: Deliveries) -> None:
         """Renew the claim with the current stamps, or give it up if the connection is closed."""
-        record = SessionRecord("" if held.closed else ctx.device, self._problem, held.to_record())
+        record = SessionRecord("" if held.closed else ctx.device, self._problem, held.to_record(), held.term)
         if held.closed:
             self._held = None
         self._claim.write(ctx, record, partial(self._on_recorded, held))
@@ -163,6 +163,7 @@ class RemoteIngest(Node):
             case Subscribed():
                 self._on_subscribed(ctx, held, message)
             case Received():
+                self._report(ctx, "")  # The SUBACKs can wait behind a long backlog.
                 contents = self._intake.read(ctx, message.topic, message.payload, retained=message.retain)
                 if message.token is None:
                     self._on_qos0(ctx, contents, len(message.payload) + _MESSAGE_OVERHEAD_BYTES)

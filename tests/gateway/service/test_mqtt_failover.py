@@ -1,4 +1,4 @@
-"""Three simulated machines read one broker. The readings have no time or number, so a copy would be stored."""
+"""Three simulated machines read one broker. The readings have neither a time nor a number."""
 
 from functools import partial
 from itertools import count
@@ -73,7 +73,7 @@ def stored_after(fault, seed):
     store = tier("paxos", HOSTS)
     connect = partial(client_of, store)
     own = {
-        "gateway": partial(Gateway, connect, GatewayConfig(acknowledge_stored=True)),
+        "gateway": partial(Gateway, connect, GatewayConfig(acknowledge_stored=True, peers=HOSTS)),
         "mqtt": partial(RemoteIngest, "hub", "cluster", connect, (), print),
         "endpoint": Endpoint,
     }

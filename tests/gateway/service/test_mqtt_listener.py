@@ -139,7 +139,7 @@ def test_mosquitto_has_no_port_and_is_restarted(service):
 
 
 def test_a_client_other_than_the_owner_needs_a_token(service, tmp_path, monkeypatch):
-    monkeypatch.setattr("underlay.security.listener.from_owner", lambda peer, own: False)
+    monkeypatch.setattr("underlay.hosting.secure_listener.from_owner", lambda peer, own: False)
     identity = Identity(*(service.folder / name for name in ("ca.pem", "host.pem", "host.key")))
     config = Listener("127.0.0.1", free_port(), Access(Credentials.load(service.folder / "tokens"), identity))
 
