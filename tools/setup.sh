@@ -31,6 +31,7 @@ needed_packages() {
     echo "bridge-utils tcpdump: to inspect networks"
     echo "mosquitto-clients libcoap3-bin redis-tools bind9-dnsutils curl: real clients for the tests"
     echo "iperf3 babeld: real flows and routing to compare with (no service is started)"
+    echo "systemd: to check the unit file in the manual (no service is started)"
     echo "xz-utils: to unpack what earlier releases stored"
     # Ubuntu's "chromium" is a shim that fetches a snap: there, the test of the report in a browser uses what it finds.
     [[ $1 == ubuntu ]] || echo "chromium: a browser for the tests of reports and the dashboard"
