@@ -90,8 +90,8 @@ def test_jobs_on_a_network_that_is_up(tmp_path: Path) -> None:
             assert _jobs(system)[0]["bad_records"] == 0
 
         # How a job would run: of the whole store, and of the one slot that a named device is in.
-        whole = _explained(system, tmp_path)
-        one = _explained(system, tmp_path, "--set", "device=cam2")
+        whole = _explained(system, tmp_path, "--set", "kind=*")
+        one = _explained(system, tmp_path, "--set", "kind=*", "--set", "device=cam2")
         assert whole["key"] == ["device", "kind", "window"]
         assert len(whole["splits"]) > len(one["splits"]) == 1
         assert sum(split["size"] for split in whole["splits"]) > one["splits"][0]["size"] > 30
