@@ -72,7 +72,7 @@ def serving(folder: Path, *options: str) -> Iterator[Serving]:
         )
     running = Serving(process, said)
     try:
-        running.until("ready")
+        running.until("ready;")
         yield running
     finally:
         process.send_signal(signal.SIGINT)
