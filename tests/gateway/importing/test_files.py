@@ -59,7 +59,8 @@ def test_a_job_sees_the_same_records_in_the_store_as_in_the_files(service, tmp_p
         + "same,motion,1700000000,1\n" * 2
         + "same,count,1700000001,inf\n"
         + "same,count,1700000000,9007199254740993\nsame,door,1700000000,open\nsame,door,1700000001,\n",
-        "same-wide.csv": "time;temperature;humidity\n2024-03-31T03:00:00+02:00;3,125;80\n2024-03-31T04:00:00+02:00;3,5;81\n",
+        "same-wide.csv": "time;temperature;humidity\n2024-03-31T03:00:00+02:00;3,125;80\n"
+        "2024-03-31T04:00:00+02:00;3,5;81\n",
         "fields.jsonl": '{"device":"same2","kind":"humidity","time":1700000000,"value":5,"battery":3.1}\n',
         "native.jsonl": '{"device":"same3","sequence":4,"kind":"temperature","t_event":9.5,"t_gen":2.0,'
         '"payload":{"h":391,"u":"Cel"}}\n',
