@@ -119,4 +119,4 @@ class Machine:
         settings = [f"PATH={path}", f"HOME={self.home}", f"TMPDIR={self.home}", f"PYTHONPATH={self.home}"]
         command = [sys.executable, "-c", _AS_USER, str(self.uid), "env", *settings, "sh", "-c", line]
         with self.namespace.inside():
-            return subprocess.Popen(command, cwd=self.home, **options)
+            return subprocess.Popen(command, cwd=self.home, start_new_session=True, **options)

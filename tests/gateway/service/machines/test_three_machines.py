@@ -71,6 +71,8 @@ def new_machine():
 @pytest.mark.needs("mosquitto_pub")
 @pytest.mark.needs("coap-client-notls")
 @pytest.mark.timeout(400 + 30 * FAULT_COUNT)
+# In the Redis clients, `ssl.wrap_socket` leaks a socket that a kill resets just before the handshake.
+@pytest.mark.filterwarnings("ignore:unclosed <ssl.SSLSocket:ResourceWarning")
 def test_three_machines_keep_what_they_acknowledge(new_machine, tmp_path):
     desk = new_machine(100)
     machines = {host: new_machine(n, desk, CLOCKS[host]) for n, host in enumerate(CLOCKS, 1)}
