@@ -55,7 +55,9 @@ def watch_lines(where: Where, every_s: float) -> None:
 
 def picture(now: StoreStatus) -> RenderableType:
     notes = [Text(note) for note in (*refusals(now.replicas), *disk_reports(now.replicas), *outages(now))]
-    return Group(_groups(now), _replicas(now), *notes)
+    silent = sorted({replica.host for replica in now.replicas if replica.role == "silent"})
+    first = [Text(f"No answer from {', '.join(silent)}", _STYLES["silent"])] if silent else []
+    return Group(*first, _groups(now), _replicas(now), *notes)
 
 
 def _groups(now: StoreStatus) -> Table:

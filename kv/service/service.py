@@ -153,7 +153,7 @@ def load(folder: Path) -> Service:
         return msgspec.json.decode((folder / _FILE).read_bytes(), type=Service)
     except FileNotFoundError as error:
         raise InputError(
-            "there is no store", file=folder, hint="create one with `birdhouse kv serve`"
+            "there is no store", file=folder, hint="check --dir, or create one with `birdhouse kv serve`"
         ) from error
     except (OSError, msgspec.DecodeError) as error:
         raise InputError(f"cannot be read: {error}", file=folder / _FILE) from error

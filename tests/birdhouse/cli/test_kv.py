@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -48,6 +49,7 @@ def test_a_sharded_store_is_served_used_broken_changed_and_found_again(tmp_path:
 
         os.kill(running.pid_of("store2"), signal.SIGKILL)
         running.until("store2 has ended")
+        assert re.match(rb"No answer from .*store2", kv("status", *at).stdout)
         done("put", "hello", "again", *at)
         assert client.get("photo") == PHOTOGRAPH
 
