@@ -20,7 +20,7 @@ from gateway.mapreduce.aggregates.coded import Coded, Indexes, Numbers, renumber
 from gateway.mapreduce.aggregates.distinct import Distinct
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.extremes import First, Last, Max, Min, MinMax
-from gateway.mapreduce.aggregates.gaps import Gaps
+from gateway.mapreduce.aggregates.gaps import Gaps, SharedGaps
 from gateway.mapreduce.aggregates.histogram import Histogram
 from gateway.mapreduce.aggregates.moments import Count, Mean, Moments, Sum, Variance
 from gateway.mapreduce.aggregates.quantile import Quantile
@@ -37,18 +37,27 @@ _SQUARABLE_MIN = 1e-130
 class Grouped:
     """A column whose rows belong to the groups 0 to `size - 1`. Rows that hold None are left out.
 
-    With `times`, the values of `First` and `Last` are (time, value) pairs.
+    With `times`, the values of `First` and `Last` are (time, value) pairs. `SharedGaps` needs `kinds`.
     """
 
-    def __init__(self, column: Coded, groups: Indexes, size: int, times: Numbers | None = None) -> None:
+    def __init__(
+        self,
+        column: Coded,
+        groups: Indexes,
+        size: int,
+        times: Numbers | None = None,
+        kinds: Coded | None = None,
+    ) -> None:
         if None in column.values:
             rows = np.flatnonzero(column.present())
             column, groups = column.take(rows).compact(), groups[rows]
             times = None if times is None else times[rows]
+            kinds = None if kinds is None else kinds.take(rows)
         self._column = column
         self._groups = groups
         self._size = size
         self._times = times
+        self._kinds = kinds
         self._packed: dict[object, list[bytes]] = {}
 
     def packed_states(self, aggregate: AnyAggregate) -> list[bytes]:
@@ -79,7 +88,11 @@ class Grouped:
         return numbers if np.abs(numbers).max() < 1 << _MANTISSA_BITS else None
 
     def _one_by_one(self, aggregate: AnyAggregate) -> list[Any]:
-        values = self._column.take(np.argsort(self._groups, kind="stable")).tolist()
+        order = np.argsort(self._groups, kind="stable")
+        values = self._column.take(order).tolist()
+        if isinstance(aggregate, SharedGaps):
+            assert self._kinds is not None
+            values = list(zip(self._kinds.take(order).tolist(), values, strict=True))
         bounds = pairwise([0, *np.cumsum(self.counts).tolist()])
         return [aggregate.add_many(aggregate.zero(), values[start:end]) for start, end in bounds]
 
@@ -216,7 +229,7 @@ def _merged_sums(a: tuple[int, int, int], b: tuple[int, int, int]) -> tuple[int,
 
 
 def takes_numbers(aggregate: AnyAggregate) -> bool:
-    return isinstance(aggregate, Sum | Mean | Variance | MinMax | Quantile | Histogram | Gaps)
+    return isinstance(aggregate, Sum | Mean | Variance | MinMax | Quantile | Histogram | Gaps | SharedGaps)
 
 
 _STATES: dict[type, Callable[[Grouped, Any], list[Any]]] = {
@@ -233,6 +246,7 @@ _STATES: dict[type, Callable[[Grouped, Any], list[Any]]] = {
     Histogram: Grouped._histogram,
     Distinct: Grouped._distinct,
     TopK: Grouped._top,
+    SharedGaps: Grouped._one_by_one,
     Gaps: Grouped._one_by_one,
 }
 _WITHOUT_OPTIONS = (Grouped._sum, Grouped._variance, Grouped._extremes)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Any
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Unsuitable, add_counts, decode, encode
@@ -66,3 +67,41 @@ class Gaps(Aggregate["dict[int, int]", int, "dict[str, int]"]):
                 raise Unsuitable(f"{data[:20]!r} is not a valid packed Gaps")
             state.update(dict.fromkeys(range(first, last + 1), count))
         return state
+
+
+_ByKind = dict[str, dict[int, int]]
+
+
+class SharedGaps(Aggregate[_ByKind, "tuple[str, int]", "dict[str, int]"]):
+    """`Gaps` of (kind, number) pairs. The kinds of one row share its number, which is no repetition."""
+
+    def __init__(self, gaps: Gaps) -> None:
+        self._gaps = gaps
+
+    def zero(self) -> _ByKind:
+        return {}
+
+    def add(self, state: _ByKind, value: tuple[str, int]) -> _ByKind:
+        kind, number = value
+        state[kind] = self._gaps.add(state.get(kind, {}), number)
+        return state
+
+    def merge(self, a: _ByKind, b: _ByKind) -> _ByKind:
+        for kind, counts in b.items():
+            a[kind] = self._gaps.merge(a.get(kind, {}), counts)
+        return a
+
+    def finish(self, state: _ByKind) -> Any:
+        highest = Counter[int]()
+        for counts in state.values():
+            highest |= Counter(counts)
+        return self._gaps.finish(highest)
+
+    def pack(self, state: _ByKind) -> bytes:
+        return encode({kind: self._gaps.pack(state[kind]) for kind in sorted(state)})
+
+    def unpack(self, data: bytes) -> _ByKind:
+        return {kind: self._gaps.unpack(each) for kind, each in decode(data, dict[str, bytes]).items()}
+
+    def __repr__(self) -> str:
+        return repr(self._gaps)

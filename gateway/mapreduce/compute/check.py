@@ -40,7 +40,7 @@ def _check_aggregates(grouping: Grouping, sample: Iterator[AnyRecord]) -> str:
     for record in sample:
         for column, seen in zip(grouping.columns, values, strict=True):
             try:
-                value = column.value(record)
+                value = column.operand(record)
                 if value is not None:
                     column.aggregate.add(column.aggregate.zero(), value)
                     seen.append(value)

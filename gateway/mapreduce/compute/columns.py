@@ -255,6 +255,7 @@ def _needed(grouping: Grouping) -> list[Getter]:
         raise NotVectorizable("a value is computed by a function")
     if not all(is_supported(column.aggregate) for column in grouping.columns):
         raise NotVectorizable("the job has an aggregate of its own")
+    values += [KIND for column in grouping.columns if column.takes_kinds]
     return list(dict.fromkeys([T_EVENT, *grouping.key_parts, *values, *[VALUE] * bool(grouping.where)]))
 
 
@@ -278,7 +279,9 @@ def _pairs_of(batch: Batch, grouping: Grouping, keys_max: int) -> Iterator[Pair]
     grouped = {}
     for getter in dict.fromkeys(map(_getter, grouping.columns)):
         times = batch.times.numbers[batch.times.codes] if getter is TIMED else None
-        grouped[getter] = Grouped(batch[VALUE if getter is TIMED else getter], groups, size, times)
+        grouped[getter] = Grouped(
+            batch[VALUE if getter is TIMED else getter], groups, size, times, batch.get(KIND)
+        )
     states = [grouped[_getter(column)].packed_states(column.aggregate) for column in grouping.columns]
     examples = np.empty(size, np.intp)
     examples[groups] = np.arange(len(groups))

@@ -21,6 +21,7 @@ import msgspec
 
 from gateway.mapreduce.aggregates import Aggregate
 from gateway.mapreduce.aggregates.columns import bulk_results, has_bulk_results
+from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import MISUSE, Counters, count
@@ -277,6 +278,16 @@ class Column:
     aggregate: Aggregate[Any, Any, Any]
     value: Callable[[Any], Any]
 
+    @property
+    def takes_kinds(self) -> bool:
+        """Whether the aggregate takes (kind, value) pairs."""
+        return isinstance(self.aggregate, SharedGaps)
+
+    @property
+    def operand(self) -> Callable[[Any], Any]:
+        """The getter of what is added to the aggregate."""
+        return (lambda record: (record.kind, self.value(record))) if self.takes_kinds else self.value
+
 
 def key_getter(parts: Sequence[Callable[[Any], Any]]) -> Callable[[Any], tuple[Key, ...]]:
     """The function that returns a record's key as a tuple."""
@@ -307,6 +318,7 @@ class Grouping:
         self.key_parts = tuple(key_parts)
         self.key = key_getter(key_parts)
         self.columns = tuple(columns)
+        self.operands = [column.operand for column in columns]
         self._unpackers = [column.aggregate.unpack for column in columns]
         self._mergers = [column.aggregate.merge for column in columns]
         self.where = where
@@ -404,7 +416,7 @@ class _States:
         if grouping.where is not None and not grouping.where(record):
             return
         key = grouping.key(record)
-        values = [column.value(record) for column in grouping.columns]
+        values = [operand(record) for operand in grouping.operands]
         if all(value is None for value in values):
             return
         if grouping.windows is None:

@@ -27,6 +27,7 @@ from gateway.mapreduce.aggregates import (
     Sum,
     Variance,
 )
+from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.windows import Windows, duration_s
 from gateway.mapreduce.model.bounds import parse_time
 from gateway.mapreduce.model.counters import MISUSE, count
@@ -124,7 +125,9 @@ class Observations:
         made = [self._column(*each) for each in columns.items()]
         types = {column.name: _TYPES.get(type(column.aggregate), "") for column in made}
         counts = tuple(column.name for column in made if isinstance(column.aggregate, Count | Distinct))
-        of_sequence = [isinstance(each.aggregate, Gaps) and each.value is SEQUENCE for each in made]
+        of_sequence = [
+            isinstance(each.aggregate, Gaps | SharedGaps) and each.value is SEQUENCE for each in made
+        ]
         by_kind = self.selection.kind != "*" or self._where or set(getters) - {ATTRIBUTES["device"]}
         return Job(
             operator=Grouping(getters, made, self._where, self._windows),
@@ -218,6 +221,8 @@ class Observations:
             raise TypeError(f"the column name {name!r} is reserved for the key; choose another")
         if isinstance(given, First | Last):
             value = TIMED if value is VALUE else _timed(value)
+        if type(given) is Gaps and value is SEQUENCE:
+            given = SharedGaps(given)
         return Column(name, given, value)
 
     def _with(self, **changes: Any) -> Observations:

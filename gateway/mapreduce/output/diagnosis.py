@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.mapreduce.aggregates import Distinct, Gaps, Quantile
+from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.model.errors import NO_OUTPUT, JobFailed
@@ -250,12 +251,13 @@ def _field_hint(name: str, tables: Sequence[FileSplit], known: Collection[str]) 
 
 
 def _sequence_problems(grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> Iterator[str]:
-    for table in tables if any(column.value is SEQUENCE for column in grouping.columns) else ():
-        if table.layout and table.layout.wide:
+    of_sequence = [column for column in grouping.columns if column.value is SEQUENCE]
+    for table in tables if of_sequence else ():
+        if table.layout and table.layout.wide and not all(column.takes_kinds for column in of_sequence):
             yield f"{table.name} has a column for each kind, so a row's sequence number counts once per value"
         if not all(record.numbered for record in islice(_sample([table]), 1)):
             yield f"{table.name} has no column 'sequence', so line numbers were used; gaps are not losses"
-    names = [column.name for column in grouping.columns if isinstance(column.aggregate, Gaps)]
+    names = [column.name for column in grouping.columns if isinstance(column.aggregate, Gaps | SharedGaps)]
     rows = result.rows() if names else ()
     keys = ["/".join(map(str, key)) for key, row in rows if any(row[name] is None for name in names)]
     if keys:

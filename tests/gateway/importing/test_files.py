@@ -14,6 +14,7 @@ from birdhouse.cli.app import app
 from gateway.importing import upload
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.job import JobSource
 from gateway.service.client import client_of
 from tests.gateway.service.served import served
@@ -44,8 +45,8 @@ def rows(device, numbers):
 
 
 def export(service, device, kind="temperature", form="ndjson"):
-    names = f"{quote(device, safe='')}/{quote(kind, safe='')}"
-    return service.patiently(f"/api/v1/devices/{names}/observations?format={form}").decode()
+    series = f"{quote(device, safe='')}/{quote(kind, safe='')}"
+    return service.patiently(f"/api/v1/devices/{series}/observations?format={form}").decode()
 
 
 def values(service, *series):
@@ -73,6 +74,17 @@ def test_a_job_sees_the_same_records_in_the_store_as_in_the_files(service, tmp_p
     assert list(result.rows()) == list(run_local(source, paths).rows())
     assert values(service, "same Küche/50%41:[a]", "Wind m/s") == [0.1 + 0.2] * 2
     assert "same Küche/50%41:[a]" in [each["name"] for each in json.loads(service.request("/api/v1/devices"))]
+
+
+@pytest.mark.parametrize("job", sorted(set(names()) - {"wordcount", "index"}))
+def test_a_ready_made_job_gives_the_same_result_over_the_store(service, tmp_path, job):
+    cells = ("1,20,50,2", "2,,51,", "4,21.5,52,3", "4,22,53,1", "5,23,,")
+    text = "".join(f"wide,2010-01-01T0{hour}:00Z,{each}\n" for hour, each in enumerate(cells))
+    path = write(tmp_path / "a.csv", "device,time,seq,temperature,humidity,motion\n" + text)
+    import_files(path, service.folder)
+    source = ready_made(job, {"since": "2010-01-01", "until": "2010-01-02"})
+    _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
+    assert list(result.rows()) == list(run_local(source, [path]).rows()) != []
 
 
 def test_overlapping_reordered_and_exported_files_add_no_duplicates(service, tmp_path, caplog):

@@ -29,6 +29,7 @@ from gateway.mapreduce.aggregates import (
     Unsuitable,
     Variance,
 )
+from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.laws import violations
 
 NUMBERS = st.one_of(
@@ -56,6 +57,7 @@ CASES: list[tuple[Aggregate[Any, Any, Any], st.SearchStrategy[Any]]] = [
     (First(), st.tuples(NUMBERS, ITEMS)),
     (Last(), st.tuples(NUMBERS, ITEMS)),
     (Gaps(), st.integers(-20, 20)),
+    (SharedGaps(Gaps(0)), st.tuples(st.sampled_from("ab"), st.integers(-5, 5))),
 ]
 IDS = [repr(aggregate) for aggregate, _ in CASES]
 
