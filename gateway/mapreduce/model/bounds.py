@@ -45,6 +45,8 @@ def parse_time(given: float | str | None, default: float, timezone: str) -> floa
     if not isinstance(given, str):
         return default if given is None else float(given)
     zone = zone_of(timezone)
+    if given.isdecimal() and len(given) > len("YYYYMMDD"):  # "1701011200000" is not in the year 1701
+        return float(given)
     try:
         return parse_iso(given, zone).timestamp()
     except ValueError:
@@ -60,4 +62,9 @@ def _bound(name: str, given: float | str | None, default: float, timezone: str) 
         raise ValueError(f"{name}: {error}") from error
     if str(given).isdecimal() and 1970 <= time_s < 2100:
         raise ValueError(f"{name}: write {given}-01-01 for the year, or {given}.0 for Unix seconds")
+    if EVENT_S_MAX < time_s < inf:
+        raise ValueError(
+            f"{name}: {given} is after the year 2286; "
+            "give a date such as 2024-06-01, or Unix seconds (divide milliseconds by 1000)"
+        )
     return time_s

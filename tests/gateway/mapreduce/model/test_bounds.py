@@ -8,7 +8,9 @@ from gateway.mapreduce.jobs import names, ready_made
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import expected_input, load, with_table
 from tests.gateway.mapreduce.scene import IMPORT
+from topologies.running.job_runs import run_sql
 from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
 
 
 @pytest.mark.parametrize("name", sorted(set(names()) - {"wordcount", "index"}))
@@ -21,6 +23,11 @@ def test_a_time_without_an_offset_is_in_the_zone_of_the_windows_or_the_table():
     since, zone = {"since": "1970-01-02"}, {"timezone": "Europe/Berlin"}
     assert load(ready_made("hourly", since | zone)).source.since_s == 82_800
     assert load(with_table(ready_made("age", since), TableOptions(**zone))).source.since_s == 82_800
+
+
+def test_sql_refuses_a_bound_in_milliseconds():
+    with pytest.raises(InputError, match="milliseconds"):
+        run_sql("select 1", [], TableOptions(), until="1688169600000")
 
 
 def test_bounds_never_widen_a_jobs_selection():
@@ -42,6 +49,9 @@ def test_windows_are_filled_between_the_bounds(tmp_path):
         ("hourly", {"since": "yesterday"}, "since: .*yesterday"),
         ("hourly", {"until": "2024"}, "write 2024-01-01"),
         ("hourly", {"since": "2024-02-01", "until": "2024-01-01"}, "must be before"),
+        ("hourly", {"until": "1688169600000"}, "until: .*milliseconds"),
+        ("hourly", {"since": "1701011200000"}, "since: .*milliseconds"),
+        ("hourly", {"since": 1688169600000}, "since: .*milliseconds"),
         ("wordcount", {"since": "2024-01-01"}, "lines of text"),
     ],
 )
