@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from base64 import b64encode
 from math import isfinite
 from typing import Any
@@ -13,6 +14,7 @@ from edge.observation import Observation
 from underlay.data.meaning import looks_like_a_time, value_fields
 
 JPEG_START = b"\xff\xd8"
+_JSON_CELL = re.compile(r'[{\["]|(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$')
 
 
 def json_value(payload: bytes) -> Any:
@@ -30,6 +32,17 @@ def json_value(payload: bytes) -> Any:
         if isinstance(value, dict | list | int | None) or (isinstance(value, float) and isfinite(value)):
             return value
     return b64encode(payload).decode()
+
+
+def to_cell(value: Any) -> str:
+    """A `json_value` as a CSV cell. Base64 has quotes only if it would be mistaken for JSON."""
+    is_plain = isinstance(value, str) and not _JSON_CELL.match(value)
+    return str(value) if is_plain else msgspec.json.encode(value).decode()
+
+
+def from_cell(cell: str) -> Any:
+    """Invert `to_cell`. Raises msgspec.DecodeError."""
+    return msgspec.json.decode(cell) if _JSON_CELL.match(cell) else cell
 
 
 def decode_reading(kind: str, payload: bytes) -> Any:

@@ -32,7 +32,7 @@ from gateway.messages import (
     TimeRange,
 )
 from gateway.queries import prefix_of
-from gateway.readings import JPEG_START
+from gateway.readings import JPEG_START, to_cell
 from gateway.times import parse_time
 from gateway.validation import EVENT_S_MAX
 from underlay.kernel.dilation import unix_s
@@ -210,8 +210,7 @@ async def _csv(pages: AsyncIterator[Page]) -> AsyncIterator[bytes]:
         rows = csv.writer(text)
         for observation in page.observations:
             *plain, payload = to_document(observation).values()
-            is_text = isinstance(payload, str)
-            rows.writerow([*plain, payload if is_text else msgspec.json.encode(payload).decode()])
+            rows.writerow([*plain, to_cell(payload)])
         yield text.getvalue().encode()
 
 

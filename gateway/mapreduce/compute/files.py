@@ -13,6 +13,7 @@ import msgspec
 from gateway.mapreduce.compute.text import lines_of
 from gateway.mapreduce.model.inputs import BadFile, ExpectedInput, FileSplit, Selection, as_bad_file
 from gateway.mapreduce.model.records import AnyRecord, Record, Row, UnnumberedRow
+from gateway.readings import from_cell
 from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, text_blocks
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import readings
@@ -82,10 +83,10 @@ def _with_payload(
 ) -> Record:
     cell = fields["payload"]
     try:
-        payload = _packed(msgspec.json.decode(cell) if cell[:1] in ("{", "[") else cell)
+        payload = _packed(from_cell(cell))
     except (ValueError, msgspec.DecodeError):
         raise ValueError(
-            "the payload is neither JSON nor base64; for a number, use --columns value=payload"
+            "the payload is neither JSON nor base64; for plain values, use --columns value=payload"
         ) from None
     record = Record(device, sequence, kind, t_event, t_gen, payload)
     record.numbered = numbered

@@ -93,10 +93,20 @@ def test_overlapping_reordered_and_exported_files_add_no_duplicates(service, tmp
     result = import_files([first, second], service.folder)
     assert (result.new, result.known) == (10, 3)
     assert "duplicate-readings" not in caplog.text
-    for form, columns in (("ndjson", ""), ("csv", "value=payload")):
+    for form in ("ndjson", "csv"):
         exported = write(tmp_path / f"export.{form}", export(service, "overlap", form=form))
-        assert import_files(exported, service.folder, table=TableOptions(columns=columns)).known == 10
+        assert import_files(exported, service.folder).known == 10
     assert values(service, "overlap") == list(range(10))
+
+
+def test_a_csv_export_keeps_every_form_of_payload(service, tmp_path):
+    payloads = [21.5, -3, 1013, 1e-9, True, None, {"value": 1}, [1, 2], "1013", "true", "/9j/"]
+    series = {"device": "forms", "kind": "temperature"}
+    lines = (series | {"sequence": n, "t_event": n, "payload": each} for n, each in enumerate(payloads))
+    import_files(write(tmp_path / "a.jsonl", "\n".join(map(json.dumps, lines))), service.folder)
+    exported = export(service, "forms", form="csv").replace("forms", "copied")
+    import_files(write(tmp_path / "b.csv", exported), service.folder)
+    assert values(service, "copied") == payloads
 
 
 def test_the_command_counts_and_locates_bad_rows(service, tmp_path):
