@@ -5,7 +5,7 @@ from __future__ import annotations
 import ssl
 import urllib.error
 import urllib.request
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from http import HTTPStatus
 from http.client import HTTPException, HTTPResponse, HTTPSConnection
@@ -78,16 +78,19 @@ class ApiClient:
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
         repeatable: bool = False,
+        on_attempt: Callable[[], object] = lambda: None,
     ) -> bytes:
         """Return the response's body. `path` begins with `/api/v1`. Raises ApiError.
 
         A request that a gateway may have received goes to the next only if it is a GET or `repeatable`.
+        `on_attempt` is called for each gateway that is tried.
         """
         repeatable = repeatable or method == "GET"
         headers = {**(headers or {}), **self._headers}
         first, refusal, failures = self._current, None, []
         for step in range(len(self.urls)):
             index = (first + step) % len(self.urls)
+            on_attempt()
             try:
                 data = self._send(
                     urllib.request.Request(self.urls[index] + path, body, headers, method=method)

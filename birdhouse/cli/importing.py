@@ -69,6 +69,8 @@ def import_(
 
 def _text(result: ImportResult, *, dry_run: bool) -> str:
     stored = "none stored (dry run)" if dry_run else f"{result.new:,} new, {result.known:,} already stored"
+    if result.resent:
+        stored += f", {result.resent:,} confirmed after a retry"
     return (
         f"columns: {result.columns}\n"
         f"devices: {abridged_list(result.devices, 8)}\n"

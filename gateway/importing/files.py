@@ -97,11 +97,11 @@ def run_import(
             if client is None:
                 return result
             with closing(readings.drain()) as ordered:
-                new = upload(client, ordered, result.readings, on_progress)
+                stored = upload(client, ordered, result.readings, on_progress)
     except OSError as error:
         problem = f"cannot sort the readings in {tempfile.gettempdir()}: {error.strerror}"
         raise ImportFailed(f"{problem} (TMPDIR selects another folder)") from error
-    return replace(result, new=new, known=result.readings - new)
+    return replace(result, new=stored.new, known=stored.known, resent=stored.resent)
 
 
 def _read(

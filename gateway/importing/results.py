@@ -41,6 +41,8 @@ class ImportResult(msgspec.Struct, frozen=True):
     kinds: tuple[str, ...]
     columns: str
     """Which columns were read as the device, the time and the value."""
+    resent: int = 0
+    """Found in the store when a failed request was repeated: stored, but either new or known."""
 
 
 class Progress(msgspec.Struct, frozen=True):

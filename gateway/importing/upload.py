@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import time
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from http import HTTPStatus
+from itertools import count
 from threading import Event
+from typing import NamedTuple
 
 import msgspec
 
@@ -27,6 +29,14 @@ PATIENCE_S = 60.0
 PAUSE_S = 0.5
 
 
+class Stored(NamedTuple):
+    """Numbers of readings, as in `ImportResult`."""
+
+    new: int = 0
+    known: int = 0
+    resent: int = 0
+
+
 def check_access(client: ApiClient) -> None:
     """Raises ImportFailed unless the gateway accepts imports from this client."""
     try:
@@ -36,26 +46,27 @@ def check_access(client: ApiClient) -> None:
         raise ImportFailed(f"{error}{hint}") from error
 
 
-def upload(client: ApiClient, readings: Iterable[Numbered], total: int, on_progress: OnProgress) -> int:
-    """Return the number of new readings. Raises ImportFailed."""
-    new = done = 0
+def upload(client: ApiClient, readings: Iterable[Numbered], total: int, on_progress: OnProgress) -> Stored:
+    """Store the readings. Raises ImportFailed."""
+    new = known = done = 0
     stopped = Event()
     with ThreadPoolExecutor(REQUESTS) as pool:
         try:
             for counts in _results(pool.submit(_send, client, body, stopped) for body in _bodies(readings)):
                 new += counts.new
-                done += counts.new + counts.known
+                known += counts.known
+                done += sum(counts)
                 on_progress(Progress("storing", done, total))
         except ApiError as error:
             stored = f"at least {done:,} of {total:,} readings are stored"
             raise ImportFailed(f"{error}; {stored}; repeat the import to resume") from error
         finally:
             stopped.set()
-    return new
+    return Stored(new, known, done - new - known)
 
 
-def _results(requests: Iterator[Future[ImportCounts]]) -> Iterator[ImportCounts]:
-    pending: deque[Future[ImportCounts]] = deque()
+def _results(requests: Iterator[Future[Stored]]) -> Iterator[Stored]:
+    pending: deque[Future[Stored]] = deque()
     for request in requests:
         pending.append(request)
         if len(pending) == REQUESTS:
@@ -79,17 +90,24 @@ def _bodies(readings: Iterable[Numbered]) -> Iterator[bytes]:
         yield msgspec.msgpack.encode(batch)
 
 
-def _send(client: ApiClient, body: bytes, stopped: Event) -> ImportCounts:
+def _send(client: ApiClient, body: bytes, stopped: Event) -> Stored:
+    attempts = count()
     deadline_s = time.monotonic() + PATIENCE_S
     while True:
         try:
-            return _post(client, body)
+            counts = _post(client, body, lambda: next(attempts))
         except ApiError as error:
             temporary = error.status in (0, HTTPStatus.SERVICE_UNAVAILABLE)
             if not temporary or time.monotonic() > deadline_s or stopped.wait(PAUSE_S):
                 raise
+        else:
+            if next(attempts) > 1:  # an earlier attempt may have written what this one found
+                return Stored(counts.new, resent=counts.known)
+            return Stored(counts.new, counts.known)
 
 
-def _post(client: ApiClient, body: bytes) -> ImportCounts:
-    answer = client.request("POST", "/api/v1/imports", body, {"Content-Type": MSGPACK}, repeatable=True)
+def _post(client: ApiClient, body: bytes, on_attempt: Callable[[], object] = lambda: None) -> ImportCounts:
+    answer = client.request(
+        "POST", "/api/v1/imports", body, {"Content-Type": MSGPACK}, repeatable=True, on_attempt=on_attempt
+    )
     return msgspec.json.decode(answer, type=ImportCounts)

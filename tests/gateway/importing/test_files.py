@@ -11,6 +11,7 @@ from typer.testing import CliRunner
 
 from birdhouse import ImportFailed, InputError, TableOptions, import_files
 from birdhouse.cli.app import app
+from gateway.api_client import ApiClient
 from gateway.importing import upload
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.executors.local import run_local
@@ -167,6 +168,24 @@ def test_the_endpoint_refuses_bad_batches_and_the_ingest_token(service, tmp_path
     with pytest.raises(ImportFailed, match="admin"):
         import_files(write(tmp_path / "a.csv", HEADER + rows("invalid", [1])), service.folder, token=token)
     assert not values(service, "invalid")
+
+
+@pytest.mark.parametrize("gateways", [1, 2])
+def test_a_lost_answer_does_not_make_readings_already_stored(service, tmp_path, monkeypatch, gateways):
+    send, lost = ApiClient._send, []
+
+    def lose_once(client, request):
+        client.urls = client.urls[:1] * gateways
+        answer = send(client, request)
+        if b"lost" in request.data and not lost:
+            lost.append(answer)
+            raise ConnectionResetError
+        return answer
+
+    monkeypatch.setattr(ApiClient, "_send", lose_once)
+    path = write(tmp_path / "a.csv", HEADER + rows(f"lost{gateways}", range(3)))
+    result = CliRunner().invoke(app, ["import", str(path), "--dir", str(service.folder)])
+    assert "0 new, 0 already stored, 3 confirmed after a retry" in result.stdout
 
 
 def test_an_import_resumes_after_an_interrupt_and_outlasts_its_gateway(service, tmp_path, monkeypatch):
