@@ -25,11 +25,11 @@ from gateway.mapreduce.model.bounds import describe_bounds, narrowed
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import Selection, split_files
 from gateway.mapreduce.model.job import (
-    TABLE_PARAMETER,
     Job,
     JobSource,
     Plain,
     expected_input,
+    has_file_options,
     load,
     with_table,
 )
@@ -79,7 +79,7 @@ def source_of(
         else:
             # A table in local time should get local days and hours.
             zone = {}
-            if table and job in ready.WINDOWED and times.table_zone(table.timezone) is not UTC:
+            if table and times.table_zone(table.timezone) is not UTC and job in ready.WINDOWED:
                 zone["timezone"] = table.timezone
             source = ready.ready_made(job, {**zone, **(parameters or {})})
         source = with_table(source, table or TableOptions())
@@ -124,11 +124,11 @@ def run(
             key="--input",
             hint="export them from the gateway: /api/v1/devices/.../observations?format=ndjson",
         )
-    if not paths and TABLE_PARAMETER in source.parameters:
+    if not paths and has_file_options(source):
         raise InputError(
             "the options for reading tables need a file",
             key="--input",
-            hint="for stored data, select with --set, and set the time zone with --set timezone=ZONE",
+            hint="for stored data, select with --set",
         )
     units = units_of(source, paths)  # also rejects an unreadable file before anything starts
     state = None
@@ -171,9 +171,7 @@ def run_sql(
     usage = QueryUsage(query)
     if not paths and not needs_readings(query):
         return Outcome("sql", run_query(query, Result((), 0.0, ()), table.timezone), from_files=True)
-    source = with_table(
-        export_source(selection), table if paths else msgspec.structs.replace(table, timezone="")
-    )
+    source = with_table(export_source(selection), table)
     exported = run(source, "local" if paths else "birdhouse", paths, at=at, token=token)
     result = run_query(query, exported.result, table.timezone)
     found = (*exported.diagnostics, *_about_query(usage, exported.result, table.timezone))

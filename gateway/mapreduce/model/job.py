@@ -179,6 +179,11 @@ def with_table(source: JobSource, table: TableOptions) -> JobSource:
     return msgspec.structs.replace(source, parameters=given)
 
 
+def has_file_options(source: JobSource) -> bool:
+    """Whether options were added that apply only to files. A time zone also applies to the bounds."""
+    return bool(msgspec.json.decode(str(source.parameters.get(TABLE_PARAMETER, "{}"))).keys() - {"timezone"})
+
+
 def usage_of(source: JobSource) -> Usage:
     """What a job reads of its records or lines."""
     return find_usage(load(source).does, source.text)

@@ -88,6 +88,19 @@ def test_a_ready_made_job_gives_the_same_result_over_the_store(service, tmp_path
     assert list(result.rows()) == list(run_local(source, [path]).rows()) != []
 
 
+@pytest.mark.parametrize(
+    ("job", "row"), [("hourly", "2005-01-02T00:00:00+01:00,1,2"), ("age", "zoned,temperature,1,")]
+)
+def test_the_time_zone_applies_to_a_job_over_the_store(service, tmp_path, job, row):
+    text = "zoned,temperature,2005-01-01T22:30Z,1\nzoned,temperature,2005-01-01T23:30Z,2\n"
+    import_files(write(tmp_path / "a.csv", HEADER + text), service.folder)
+    command = ["job", "run", job, "--dir", str(service.folder), "--format", "csv"]
+    command += ["--timezone", "Europe/Paris", "--since", "2005-01-02", "--until", "2005-01-03"]
+    _, found = CliRunner().invoke(app, command).stdout.splitlines()
+    assert row in found
+    assert "need a file" in CliRunner().invoke(app, [*command, "--decimal", ","]).stderr
+
+
 def test_overlapping_reordered_and_exported_files_add_no_duplicates(service, tmp_path, caplog):
     first = write(tmp_path / "a.csv", HEADER + rows("overlap", range(6)))
     second = write(tmp_path / "b.csv", HEADER + rows("overlap", range(9, 2, -1)).replace("\n", ".0\n"))
