@@ -21,9 +21,9 @@ from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, 
 from gateway.mapreduce.engine.messages import JobState
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.model.bounds import describe_bounds, narrowed
+from gateway.mapreduce.model.bounds import check_bound, describe_bounds
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import Selection, split_files
+from gateway.mapreduce.model.inputs import split_files
 from gateway.mapreduce.model.job import (
     Job,
     JobSource,
@@ -34,7 +34,7 @@ from gateway.mapreduce.model.job import (
     with_table,
 )
 from gateway.mapreduce.model.operators import Grouping
-from gateway.mapreduce.model.query import TIMED, VALUE
+from gateway.mapreduce.model.query import TIMED, VALUE, select
 from gateway.mapreduce.output.diagnosis import blaming_files, diagnose, units_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
@@ -163,7 +163,9 @@ def run_sql(
 
     try:
         zone_of(table.timezone)
-        selection = narrowed(Selection(), {"since": since, "until": until}, table.timezone)
+        selection = select("*", "*", since, until, table.timezone)
+        check_bound("since", since, selection.since_s)
+        check_bound("until", until, selection.until_s)
     except ValueError as error:
         raise InputError(str(error)) from error
     check_query(query)

@@ -62,9 +62,14 @@ def _bound(name: str, given: float | str | None, default: float, timezone: str) 
         raise ValueError(f"{name}: {error}") from error
     if str(given).isdecimal() and 1970 <= time_s < 2100:
         raise ValueError(f"{name}: write {given}-01-01 for the year, or {given}.0 for Unix seconds")
+    check_bound(name, given, time_s)
+    return time_s
+
+
+def check_bound(name: str, given: float | str | None, time_s: float) -> None:
+    """Raise ValueError if a bound is later than any time that a store can hold."""
     if EVENT_S_MAX < time_s < inf:
         raise ValueError(
             f"{name}: {given} is after the year 2286; "
             "give a date such as 2024-06-01, or Unix seconds (divide milliseconds by 1000)"
         )
-    return time_s
