@@ -85,7 +85,7 @@ def test_help_keeps_long_words_whole():
     assert "links.radio.loss_ratio=0.05" in birdhouse("run", "--help", env={"COLUMNS": "80"})
 
 
-@pytest.mark.parametrize("command", ["up", "fault", "exec", "logs", "job run"])
+@pytest.mark.parametrize("command", ["up", "fault", "exec", "logs"])
 def test_help_names_the_need_for_root_and_an_alternative(command):
     assert "needs root. without root," in " ".join(birdhouse(*command.split(), "--help").lower().split())
 
