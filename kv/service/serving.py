@@ -118,8 +118,10 @@ class _Supervisor(Supervisor[HostConfig]):
         written = file_version(self._folder)
         if written == self._version:
             return None
-        self._version = written
-        self._adopt(load(self._folder))
+        self._version, service = written, load(self._folder)
+        if service == self._service:  # as after this process has saved a new port
+            return None
+        self._adopt(service)
         return self._service.site(self._folder)
 
     def check_ports(self) -> None:

@@ -43,7 +43,7 @@ def test_a_store_has_every_key_and_takes_writes(stored, kind):
 @pytest.mark.slow
 def test_a_killed_store_on_rocksdb_has_its_keys_revisions_and_slots(stored, release, kind):
     folder, port = stored(f"{release}/{kind}"), free_ports(8)
-    with serving(folder, "--port", str(port)), RedisCluster("127.0.0.1", port) as kv:
+    with serving(folder, "--port", str(port)) as running, RedisCluster("127.0.0.1", port) as kv:
         check_keys(kv, LAST_TRANSACTION)
         node = kv.get_node_from_key("counter")
         version = kv.execute_command("BH.VERSION", "counter", target_nodes=node)
@@ -51,6 +51,7 @@ def test_a_killed_store_on_rocksdb_has_its_keys_revisions_and_slots(stored, rele
         assert before == b"%d" % (INCREMENTS - 1)
         # A replica that cannot read its disk copies its group's data, and a client would notice nothing.
         status = json.loads(done("status", "--json", "--dir", folder))
+        assert "restarts" not in running.said()
         assert {replica["damage_count"] for replica in status["replicas"]} == {0}
         assert not {replica["role"] for replica in status["replicas"]} & {"silent", "fenced"}
         if kind == "sharded":
