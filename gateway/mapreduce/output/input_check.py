@@ -195,7 +195,8 @@ def _candidates(one: _Place, other: _Place) -> str:
         if layout.wide
         else [layout.value]
     )
-    places = (*layout.time, layout.sequence, layout.t_gen, *(field.at for field in values if field))
+    measured = [field for field in layout.fields if field in values or is_one_of(field.name, QUANTITIES)]
+    places = (*layout.time, layout.sequence, layout.t_gen, layout.payload, *(field.at for field in measured))
     taken = {layout.names[at] for at in places if at >= 0} | set(filter(_names_nothing, layout.names))
     columns = [
         name for name, cell in other.cells.items() if name not in taken and one.cells.get(name) != cell

@@ -7,6 +7,7 @@ import duckdb
 import pytest
 from msgspec.structs import replace
 
+from gateway.importing.checking import InputFiles
 from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.compute import fingerprints
 from gateway.mapreduce.compute.examination import examine
@@ -16,6 +17,7 @@ from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
 from tests.gateway.mapreduce.scene import IMPORT, Scene, observations
 from underlay.data.tables.containers import table_files
+from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 START_S = 1_717_200_000
@@ -174,6 +176,17 @@ def test_rows_that_nothing_separates_all_count_with_a_warning(tmp_path):
     )
     assert dict(run_local(job(), [path]).rows()) == {("a",): {"m": 2}}
     assert "No column separates the rows" in warnings(job(), path)[-1].hint
+
+
+@pytest.mark.parametrize(
+    ("heading", "cells", "columns"),
+    [("payload", "{0}", {}), ("x,y", "-{0},{0}", {"rssi": "x", "snr": "y"})],
+)
+def test_a_measurement_is_not_proposed_as_part_of_a_device(heading, cells, columns, tmp_path):
+    rows = [f"a,{START_S + max(n, 1)},{cells.format(n + 0.5)}" for n in range(200)]
+    path = write(tmp_path / "a.csv", rows, f"device,t_event,{heading}\n")
+    found = InputFiles([path], TableOptions(columns=columns), keep_conflicts=False).diagnostics(len(rows))
+    assert any("No column separates the rows" in each.hint for each in found)
 
 
 @pytest.mark.parametrize("cells", [("air", "soil"), ("10", "20")])
