@@ -2,21 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from gateway.delivery.routing.config import Routing
-from gateway.formats.source import READY_MADE, Source
 from gateway.mapreduce.compute.scratch import scratch_binding
 from gateway.mapreduce.engine.rpc import stubs_plan
 from underlay.plan import BindingPlan, DevicePlan, merge_plans
-
-
-def live_sources(own: Sequence[Source], routings: Collection[Routing]) -> tuple[Source, ...]:
-    """The user's sources, then the ready-made ones that would not read what a gateway publishes."""
-    safe = [each for each in READY_MADE if not any(routing.publishes_to(each.filter) for routing in routings)]
-    return (*own, *safe)
 
 
 def with_job_stubs(

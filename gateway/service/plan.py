@@ -9,7 +9,8 @@ import msgspec
 
 from edge.coap.access import CoapAccess
 from gateway.delivery.destinations.dispatch import bindings as destination_bindings
-from gateway.deployment import live_sources, with_job_stubs, with_unprivileged_jobs
+from gateway.delivery.routing.config import live_sources
+from gateway.deployment import with_job_stubs, with_unprivileged_jobs
 from gateway.formats.source import Source
 from gateway.http.server import HttpConfig, http_binding
 from gateway.http.supervisor_client import NetworkInfo

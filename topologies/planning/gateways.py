@@ -6,10 +6,9 @@ from collections.abc import Mapping
 
 import msgspec
 
-from gateway.delivery.routing.config import Routing
+from gateway.delivery.routing.config import Routing, live_sources
 from gateway.delivery.routing.routes import STORE
 from gateway.delivery.routing.targets import Destination, Topic, UpstreamGateway
-from gateway.deployment import live_sources
 from gateway.formats.source import Source
 from gateway.retention.sweeper import Retention
 from topologies.network.topology import Roles

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Sequence
 from typing import Annotated
 
 import msgspec
@@ -10,7 +11,7 @@ import msgspec
 from gateway.delivery.routing.routes import DEAD_LETTER, DROP, STORE, TABLE, UNMATCHED, Route, Table
 from gateway.delivery.routing.targets import Destination, Topic, check_target, place_of
 from gateway.formats.filters import overlap
-from gateway.formats.source import Source
+from gateway.formats.source import READY_MADE, Source
 from underlay.errors import InputError, unknown
 
 RESERVED = (STORE, DROP, TABLE)
@@ -123,3 +124,9 @@ def _check_terms(route: Route, key: str) -> None:
             key=f"{key}.spool_max_observations",
             hint="for example 1000; above this limit, acknowledged observations are dropped",
         )
+
+
+def live_sources(own: Sequence[Source], routings: Collection[Routing]) -> tuple[Source, ...]:
+    """The user's sources, then the ready-made ones that would not read what a gateway publishes."""
+    safe = [each for each in READY_MADE if not any(routing.publishes_to(each.filter) for routing in routings)]
+    return (*own, *safe)
