@@ -36,7 +36,7 @@ BENCHMARKS = {
     "serve": "import, a one-hour job, memory and the cost of TLS, at 200,000 and 2 million readings",
     "dashboard": "how soon the page shows a system that is up, and what showing it costs its gateway",
     "mapreduce": "jobs beside DuckDB and Dask, on thin links, with slow and lost workers",
-    "mapreduce_commands": "whole job commands on nine kinds of file, beside DuckDB's whole command",
+    "mapreduce_commands": "whole job commands on 15 forms of input, beside DuckDB's whole command",
     "gossip": "messages and latency of a broadcast, crashes, ten thousand birdhouses",
     "machine": "an operation on the key-value machine",
 }

@@ -11,6 +11,7 @@ CPU time is that of all processes. Loads of the small size take turns, and the m
 from __future__ import annotations
 
 import argparse
+import os
 import subprocess
 import sys
 import tempfile
@@ -119,8 +120,11 @@ def post(service: Service, batches: list[bytes]) -> None:
 
 
 def load(service: Service, table: Path) -> None:
-    command = [*BIRDHOUSE, "import", str(table), *service.options]
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    command("import", str(table), *service.options)
+
+
+def command(*arguments: str) -> None:
+    done = subprocess.run([*BIRDHOUSE, *arguments], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
 
 
@@ -178,11 +182,23 @@ def measurements(folder: Path, small: int, large: int, rounds: int) -> Iterator[
         with serving(tls=True) as service:
             yield "import", count, measure(partial(load, service, table))
             yield "import again", count, measure(partial(load, service, table))
-            yield "job over everything", count, measure(partial(hourly, service, count))
+            yield from whole_jobs(service, table, count, rounds if count == small else 1)
             since = START_S + count // HOUR_READINGS // 2 * 3600
             one_hour = partial(hourly, service, HOUR_READINGS, since=since, until=since + 3600)
             for _ in range(5):
                 yield "one-hour job", count, measure(one_hour)
+
+
+def whole_jobs(service: Service, table: Path, count: int, rounds: int) -> Iterator[tuple[str, int, Cost]]:
+    """Run the same command over the store and over the imported file, in turns."""
+    stored, filed = table.with_name("stored.csv"), table.with_name("filed.csv")
+    job = partial(command, "job", "run", "hourly", "--out")
+    for _ in range(rounds):
+        yield "job over the store", count, measure(partial(job, str(stored), *service.options))
+        before_s = sum(os.times()[2:4])
+        cost = measure(partial(job, str(filed), "--input", str(table)))
+        yield "job over the file", count, cost._replace(cpu_s=sum(os.times()[2:4]) - before_s)  # no service
+    assert stored.read_bytes() == filed.read_bytes()
 
 
 def print_aims(costs: dict[tuple[str, int], Cost], small: int, large: int) -> None:
@@ -190,6 +206,10 @@ def print_aims(costs: dict[tuple[str, int], Cost], small: int, large: int) -> No
         ("import's rate / HTTP batches'", "at least 2", ("HTTP batches", small), ("import", small), 1),
         ("import per reading, large / small", "about 1", ("import", large), ("import", small), small / large),
         ("one-hour job, large / small", "at most 1.5", ("one-hour job", large), ("one-hour job", small), 1),
+        *(
+            (f"job, store / file, {n:,}", "at most 5", ("job over the store", n), ("job over the file", n), 1)
+            for n in (small, large)
+        ),
         *(
             (f"rate with / without TLS, {way}", "at least 0.75", (f"{way}, no TLS", small), (way, small), 1)
             for way in ("HTTP batches", "import")
