@@ -74,11 +74,37 @@ def limit_memory(memory_mb: int) -> None:
 
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     if LINUX:
-        pages = int(Path("/proc/self/statm").read_bytes().split()[0])
-        limit = pages * os.sysconf("SC_PAGE_SIZE") + (memory_mb << 20)
+        limit = _address_space_bytes() + (memory_mb << 20)
         _, hard = resource.getrlimit(resource.RLIMIT_AS)
         if hard == resource.RLIM_INFINITY or limit < hard:
             resource.setrlimit(resource.RLIMIT_AS, (limit, hard))
+
+
+@contextmanager
+def extra_memory(memory_mb: int) -> Iterator[None]:
+    """Raise the limit of `limit_memory` within the block, and afterwards by what the block left mapped."""
+    if not LINUX:
+        yield
+        return
+    import resource
+
+    def widen(size_bytes: int) -> None:
+        soft, hard = resource.getrlimit(resource.RLIMIT_AS)
+        if soft not in (resource.RLIM_INFINITY, hard):
+            limit = soft + size_bytes if hard == resource.RLIM_INFINITY else min(soft + size_bytes, hard)
+            resource.setrlimit(resource.RLIMIT_AS, (limit, hard))
+
+    before_bytes, extra_bytes = _address_space_bytes(), memory_mb << 20
+    widen(extra_bytes)
+    try:
+        yield
+    finally:
+        kept_bytes = min(max(_address_space_bytes() - before_bytes, 0), extra_bytes)
+        widen(kept_bytes - extra_bytes)
+
+
+def _address_space_bytes() -> int:
+    return int(Path("/proc/self/statm").read_bytes().split()[0]) * os.sysconf("SC_PAGE_SIZE")
 
 
 def threads_named(prefix: str) -> Iterator[int]:

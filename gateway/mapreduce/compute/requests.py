@@ -61,6 +61,8 @@ class Mapped(Message, frozen=True, array_like=True, tag=370):
     """Empty on success."""
     fatal: bool = False
     """Whether a retry would fail in the same way."""
+    bad_file: bool = False
+    """Whether the failure is that of a malformed input file."""
 
 
 class ReduceRequest(msgspec.Struct, frozen=True):

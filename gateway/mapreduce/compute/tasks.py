@@ -33,7 +33,7 @@ from gateway.mapreduce.compute.scratch import Scratch, progress_buffer
 from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import FileSplit, Selection
+from gateway.mapreduce.model.inputs import BadFile, FileSplit, Selection
 from gateway.mapreduce.model.job import Job, JobSource, load
 from gateway.mapreduce.model.operators import BadValue, Grouping, UserCodeError
 from gateway.mapreduce.model.sorted_runs import Pair, grouped, write_run
@@ -149,4 +149,5 @@ def _failed(outcome: type[Outcome], order: MapRequest | ReduceRequest, error: Ex
     if isinstance(error, UserCodeError):
         return outcome(order.output, failure=f"job {job.name}: {error.describe(job.file)}")
     failure = str(error) if isinstance(error, JobFailed) else f"job {job.name}: {error}"
-    return outcome(order.output, failure=failure, fatal=True)
+    failed = outcome(order.output, failure=failure, fatal=True)
+    return msgspec.structs.replace(failed, bad_file=True) if isinstance(error, BadFile) else failed
