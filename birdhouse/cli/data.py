@@ -40,6 +40,7 @@ _FLAGS: dict[str, tuple[Any, str, str]] = {
     "encoding": (str, "NAME", "The text encoding, such as cp1252."),
     "sheet": (str, "NAME", "The sheet of a workbook."),
     "header_line": (int, "N", "The line with the column names; 0 if there is none."),
+    "shape": (str, "SHAPE", "readings (series of values) or events (one record per row)."),
 }
 _PANEL = "Reading tables (detected unless given)"
 

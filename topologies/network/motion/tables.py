@@ -20,7 +20,7 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.roles import NoTimeColumn, heading_of
 from underlay.data.tables.rows import cells_of, fitted, readings
-from underlay.data.tables.sniffing import column_names, sniff
+from underlay.data.tables.sniffing import outline, sniff
 from underlay.data.tables.times import PER_SECOND
 from underlay.errors import InputError, unknown
 
@@ -50,7 +50,7 @@ def read_table(path: Path, columns: dict[str, str], options: TableOptions) -> Re
     expected = {name: name for name in ("x", "y", "lat", "lon", "latitude", "longitude")}
     number = next(filter(str.isdecimal, columns.values()), None)
     expected |= {"t_event": number} if number else {}  # then the table needs no header
-    names = column_names(path, replace(options, columns=expected | _with_t_event(columns)))
+    names = outline(path, replace(options, columns=expected | _with_t_event(columns))).names
     stated, axes = _roles(names, columns)
     untimed = sniff(
         path, replace(options, columns=_with_t_event(stated | {"time": stated[axes[0]]}), time_format="s")

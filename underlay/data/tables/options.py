@@ -40,6 +40,10 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
     """The name of a workbook's sheet."""
     header_line: int | None = None
     """The line with the column names, counted from 1. It is 0 if there is none."""
+    shape: Literal["", "readings", "events"] = ""
+    """`readings` have one value per series and instant. With `events`, each row is one record."""
+    schema: str = ""
+    """A file from `birdhouse data look --save-schema`, or its text. With it, nothing is detected."""
 
     def column_map(self) -> dict[str, str]:
         """`columns` as a dictionary. Raises InputError.

@@ -69,13 +69,13 @@ def sniff(path: Path, options: TableOptions, wanted_kind: str = "") -> Layout:
     return _cached(path, version, msgspec.msgpack.encode(options), wanted_kind)
 
 
-def column_names(path: Path, options: TableOptions) -> tuple[str, ...]:
-    """The headings of a table, or of a workbook's first sheet, whatever they mean. Raises InputError."""
+def outline(path: Path, options: TableOptions) -> Layout:
+    """The format and the headings of a table, or of a workbook's first sheet. Raises InputError."""
     options = _checked(options)
     layout = _container(path, options)
     if layout.container == "workbook" and not layout.sheet:
         layout = replace(layout, sheet=next(iter(containers.sheet_names(path, layout.packing)), ""))
-    return _named(path, layout, options).names
+    return _named(path, layout, options)
 
 
 @lru_cache(maxsize=256)
@@ -101,6 +101,8 @@ def _checked(options: TableOptions) -> TableOptions:
     separator = {"tab": "\t", "\\t": "\t", "space": " "}.get(options.separator, options.separator)
     if len(separator.encode()) > 1 or separator in ('"', "\n", "\r"):
         raise InputError("must be one ASCII character, or `tab`", key="--separator")
+    if options.shape not in ("", "readings", "events"):
+        raise InputError("must be readings or events", key="--shape")
     if options.decimal not in ("", ".", ","):
         raise InputError("must be . or ,", key="--decimal")
     if options.time_format not in ("", *times.FORMATS) and "%" not in options.time_format:
