@@ -1,0 +1,1 @@
+"""Runs the tasks of built-in aggregates on DuckDB."""

@@ -1,0 +1,143 @@
+"""Records as columns, and as a relation of DuckDB. Files and the store both produce them.
+
+A batch holds only what its types hold exactly: finite doubles, integers below `WHOLE_LIMIT`, valid Unicode
+and None. A record with any other value stays a `Record`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from math import nan
+from typing import Any, NamedTuple
+
+import msgspec
+import numpy as np
+from numpy.typing import NDArray
+
+Doubles = NDArray[np.float64]
+Integers = NDArray[np.signedinteger[Any]]
+Mask = NDArray[np.bool_]
+
+WHOLE_LIMIT = 1 << 53
+"""A double holds every integer of smaller magnitude."""
+
+
+class Texts(NamedTuple):
+    """A dictionary-encoded column of text."""
+
+    values: list[str]
+    """They are distinct. Some may be unused."""
+    codes: Integers
+    """Each row's index in `values`, or -1 if it has no text."""
+
+    @classmethod
+    def of(cls, cells: Iterable[Any]) -> Texts:
+        """Encode the cells that are text."""
+        found: dict[str, int] = {}
+        codes = [found.setdefault(cell, len(found)) if isinstance(cell, str) else -1 for cell in cells]
+        return cls(list(found), np.array(codes, np.int32))
+
+    @classmethod
+    def joined(cls, parts: Sequence[Texts]) -> Texts:
+        found: dict[str, int] = {}
+        codes = []
+        for part in parts:
+            renumbered = [found.setdefault(text, len(found)) for text in part.values]
+            codes.append(np.array([*renumbered, -1], np.int32)[part.codes])
+        return cls(list(found), np.concatenate(codes))
+
+    def take(self, rows: Integers | Mask) -> Texts:
+        return Texts(self.values, self.codes[rows])
+
+    def test(self, accepts: Callable[[str], bool]) -> Mask:
+        """Which rows have an accepted text."""
+        return np.array([*map(accepts, self.values), False]).take(self.codes)
+
+
+class Values(NamedTuple):
+    """A column of numbers and text. A row with neither is None."""
+
+    numbers: Doubles
+    """NaN where a row has no number."""
+    whole: Mask
+    """Where the number is an `int`."""
+    texts: Texts
+
+    @classmethod
+    def of(cls, cells: Sequence[Any]) -> Values:
+        numbers = [cell if isinstance(cell, int | float) else nan for cell in cells]
+        whole = [isinstance(cell, int) for cell in cells]
+        return cls(np.array(numbers, np.float64), np.array(whole, bool), Texts.of(cells))
+
+    @classmethod
+    def joined(cls, parts: Sequence[Values]) -> Values:
+        numbers, whole, texts = zip(*parts, strict=True)
+        return cls(np.concatenate(numbers), np.concatenate(whole), Texts.joined(texts))
+
+    def take(self, rows: Integers | Mask) -> Values:
+        return Values(self.numbers[rows], self.whole[rows], self.texts.take(rows))
+
+    def present(self) -> Mask:
+        """Which rows are not None."""
+        return ~np.isnan(self.numbers) | (self.texts.codes >= 0)
+
+
+@dataclass(frozen=True)
+class Batch:
+    """The attributes of `Record` as columns of equal length, in no particular order of rows."""
+
+    device: Texts
+    kind: Texts
+    t_event: Doubles
+    t_gen: Doubles
+    sequence: Integers
+    value: Values
+    fields: dict[str, Values]
+    """Only those that were asked for."""
+    file: Integers
+    """The index of each record's file among those of the task."""
+    line: Integers
+
+    def __len__(self) -> int:
+        return len(self.t_event)
+
+    def take(self, rows: Integers | Mask) -> Batch:
+        return Batch(
+            self.device.take(rows),
+            self.kind.take(rows),
+            self.t_event[rows],
+            self.t_gen[rows],
+            self.sequence[rows],
+            self.value.take(rows),
+            {name: each.take(rows) for name, each in self.fields.items()},
+            self.file[rows],
+            self.line[rows],
+        )
+
+    @contextmanager
+    def relation(self, database: Any, **more: NDArray[Any]) -> Iterator[str]:
+        """Show the batch and further columns to DuckDB without a copy, and yield the name of the view.
+
+        Fields are called `f0`, `f1` and so on, so that no heading becomes SQL. Like `value`, each is a DOUBLE
+        with the companions `_int`, `_text` and `_code`. Grouping by a code is faster than by its text, so
+        `device` and `kind` have one too.
+        """
+        arrays = {"t_event": self.t_event, "t_gen": self.t_gen, "sequence": self.sequence, **more}
+        texts = {"device": self.device, "kind": self.kind}
+        fields = {f"f{n}": each for n, each in enumerate(self.fields.values())}
+        for name, values in {"value": self.value, **fields}.items():
+            arrays |= {name: values.numbers, f"{name}_int": values.whole}
+            texts[f"{name}_text"] = values.texts
+        columns = ["*"]
+        for name, each in texts.items():
+            code = f"{name.removesuffix('_text')}_code"
+            arrays[code] = each.codes
+            listed = msgspec.json.encode(each.values).decode()
+            database.execute(f"set variable {name}_values = ?", [listed]).fetchall()
+            columns.append(f"""from_json(getvariable('{name}_values'), '["varchar"]')[{code} + 1] as {name}""")
+        database.register("batch_arrays", arrays)
+        database.execute(f"create or replace temp view batch as select {', '.join(columns)} from batch_arrays")
+        yield "batch"
+        database.unregister("batch_arrays")
