@@ -111,6 +111,15 @@ install_python_packages() {
     { echo "$wanted" && wanted_stamp requirements.lock; } >"$stamp"
 }
 
+# A real S3 server for the tests of s3:// inputs. Debian has none; without it, these tests are skipped.
+install_s3_server() {
+    [[ $audience == dev && ! -x .venv/seaweedfs/bin/weed ]] || return 0
+    if command -v weed >/dev/null || ! command -v micromamba >/dev/null; then return; fi
+    say "installing into .venv/seaweedfs: an S3 server for the tests (no service is started)"
+    micromamba create --quiet --yes --prefix "$PWD/.venv/seaweedfs" --channel conda-forge seaweedfs ||
+        say "SeaweedFS could not be installed, so the tests of s3:// will be skipped"
+}
+
 # Runs under sudo write no bytecode, so without this they would compile every module at each start. compileall skips
 # what is current, and ignores PYTHONDONTWRITEBYTECODE. A file that does not compile is reported when it is imported.
 compile_sources() {
@@ -123,5 +132,6 @@ command -v "$python" >/dev/null || die "$python was not found; install Python 3.
 
 install_system_packages
 install_python_packages
+install_s3_server
 compile_sources
 if [[ $system == ready ]]; then say "ready"; else say "ready for the simulation; --fabric mininet will not work here"; fi

@@ -15,9 +15,11 @@ NEEDED_FOR = {
     "mininet": "runs on Mininet and Mininet scripts",
     "python_calamine": "Excel and ODS workbooks",
     "rocksdict": "the disks of storage hosts",
+    "s3fs": "s3:// inputs",
     "scapy": "reading packet captures",
     "uvloop": "`kv serve` and runs on Mininet",
 }
+_EXTRAS = {"s3fs": "'birdhouse[s3]'"}
 _NOT_ON_WINDOWS = ("fcntl", "grp", "pty", "pwd", "resource", "termios", "tty")
 
 
@@ -34,7 +36,7 @@ def explaining_imports(feature: str = "this") -> Iterator[None]:
             raise
         package = module.replace("_", "-")
         problem = f"the package {package} is not installed; it is needed for {NEEDED_FOR[module]}"
-        raise Unavailable(problem, hint=f"pip install {package}") from error
+        raise Unavailable(problem, hint=f"pip install {_EXTRAS.get(module, package)}") from error
 
 
 def require(*modules: str) -> None:

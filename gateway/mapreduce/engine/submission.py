@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from pathlib import Path
 
 import msgspec
 
@@ -11,9 +10,11 @@ from gateway.mapreduce.compute.isolation import drop_privileges
 from gateway.mapreduce.engine.job_state import JobLog
 from gateway.mapreduce.engine.messages import Submit
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import FileSplit, split_files
+from gateway.mapreduce.model.inputs import FileGroup, FileSplit, split_files
 from gateway.mapreduce.model.job import expected_input, load
 from gateway.mapreduce.model.key_ranges import KeyRanges
+from underlay.data.tables.locations import input_path
+from underlay.data.tables.s3 import S3Path
 from underlay.kernel.users import NOBODY, User
 from underlay.messages import Message
 
@@ -31,7 +32,7 @@ class Loaded(Message, frozen=True, array_like=True, tag=380):
     deadline_s: float = 0.0
     slots: tuple[tuple[int, int], ...] = ()
     keys: bytes | KeyRanges = b""
-    splits: tuple[FileSplit, ...] = ()
+    splits: tuple[FileSplit | FileGroup, ...] = ()
     """Empty if the job reads the store."""
     timezone: str = ""
     column_types: dict[str, str] = msgspec.field(default_factory=dict)
@@ -45,12 +46,13 @@ def inspect_job(number: int, submit: Submit, split_bytes: int, user: User | None
     if not has_store and not submit.paths:
         return Loaded(number, "there is no storage tier here, so the job needs input files")
     drop_privileges(user)
-    if user == NOBODY and (unreadable := [path for path in submit.paths if not os.access(path, os.R_OK)]):
+    paths = list(map(input_path, submit.paths))
+    local = [path for path in paths if not isinstance(path, S3Path)]
+    if user == NOBODY and (unreadable := [path for path in local if not os.access(path, os.R_OK)]):
         problem = f"{unreadable[0]}: this network runs jobs as the user nobody, who cannot read the file"
         return Loaded(number, f"{problem} (let all users read it and its folders, or use --executor local)")
     try:
         job = load(submit.source)
-        paths = [Path(path) for path in submit.paths]
         splits = split_files(paths, split_bytes, expected_input(submit.source)) if paths else []
     except JobFailed as error:
         return Loaded(number, str(error))

@@ -20,8 +20,8 @@ from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.isolation import tune_memory
 from gateway.mapreduce.compute.scratch import Scratch, read_progress
 from gateway.mapreduce.compute.tasks import Mapped, MapRequest, Reduced, ReduceRequest
-from gateway.mapreduce.model.errors import JobFailed, bad_records_problem
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.model.errors import JobFailed, raise_for_bad_records
+from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import JobSource, load
 from underlay.kernel.system import DEADLINE_STATUS, cores, limit_memory, set_deadline
 from underlay.support.pool import WorkerDied, process_pool
@@ -50,25 +50,29 @@ def run_limited(
     try:
         with process_pool(processes, after_fork=partial(_prepare, scratch)) as pool:
             for outcome in pool.map(partial(_run, task, scratch), orders):
-                if outcome.failure:
-                    raise JobFailed(outcome.failure)
+                check_outcome(outcome)
                 done.append(outcome)
     except WorkerDied as died:
         raise JobFailed(_why_ended(orders[len(done)], scratch, died.status)) from None
     return done
 
 
+def check_outcome(outcome: Mapped | Reduced) -> None:
+    """Raises BadFile or JobFailed if the task failed."""
+    if outcome.failure:
+        is_bad_file = isinstance(outcome, Mapped) and outcome.bad_file
+        raise BadFile(outcome.failure) if is_bad_file else JobFailed(outcome.failure)
+
+
 def check_bad_records(source: JobSource, maps: Sequence[Mapped]) -> None:
     """Raises JobFailed where the bad records of all maps together fail the job."""
-    problem = bad_records_problem(
+    raise_for_bad_records(
         source.name,
         sum(mapped.bad_count for mapped in maps),
         load(source).bad_records_max,
         next((mapped.bad[0].error for mapped in maps if mapped.bad), ""),
         no_output=not any(any(mapped.sizes) for mapped in maps),
     )
-    if problem:
-        raise JobFailed(problem)
 
 
 def _prepare(scratch: Scratch) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Sequence
 from math import ceil, inf
 from pathlib import Path
 
@@ -20,7 +19,7 @@ from gateway.mapreduce.compute.tasks import (
     reduce_task,
 )
 from gateway.mapreduce.executors.limited import check_bad_records, run_limited
-from gateway.mapreduce.model.inputs import SPLIT_BYTES, split_files
+from gateway.mapreduce.model.inputs import SPLIT_BYTES, InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.model.job import JobSource, expected_input, load
 from gateway.mapreduce.output.results import Result
 from underlay.kernel.system import cores
@@ -32,14 +31,15 @@ LARGE_SPLIT_BYTES = 64 << 20
 
 def run_local(
     source: JobSource,
-    paths: Sequence[Path],
+    paths: Inputs,
     *,
     budget_bytes: int = BUDGET_BYTES,
     split_bytes: int | None = None,
 ) -> Result:
     """Run a job over files. Raises JobFailed."""
     job = load(source)
-    splits = split_files(paths, split_bytes or _split_bytes(source, paths), expected_input(source))
+    plan = plan_inputs(paths, expected_input(source))
+    splits = plan.splits(split_bytes or _split_bytes(source, plan))
     with tempfile.TemporaryDirectory(prefix="birdhouse-job-") as folder:
         scratch = DiskScratch(Path(folder), isolated=False)
         map_orders = [
@@ -62,11 +62,11 @@ def run_local(
     return msgspec.structs.replace(Result.of(job, parts, maps, reduces), findings=findings)
 
 
-def _split_bytes(source: JobSource, paths: Sequence[Path]) -> int:
+def _split_bytes(source: JobSource, plan: InputPlan) -> int:
     """By column, much of the work is per key and split. So each core gets few splits, and equally many."""
-    if len(paths) != 1 or not paths[0].is_file() or not is_vectorizable(load(source).does):
+    if len(plan.files) != 1 or not is_vectorizable(load(source).does):
         return SPLIT_BYTES
-    share_bytes = paths[0].stat().st_size / cores()
-    if share_bytes < SPLIT_BYTES or paths[0].suffix == ".parquet":
+    share_bytes = plan.files[0].size / cores()
+    if share_bytes < SPLIT_BYTES or plan.files[0].file.suffix == ".parquet":
         return SPLIT_BYTES
     return int(share_bytes / ceil(share_bytes / LARGE_SPLIT_BYTES))

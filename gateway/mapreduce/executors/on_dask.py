@@ -1,13 +1,13 @@
 """Runs a job on Dask (extra `[cluster]`), which handles placement, retries and lost workers.
 
 Each map task is a Dask task that returns its R runs. Each reduce task takes one run from every map task.
-Input files must exist at the same paths on all workers.
+Input files must be in S3, or at the same paths on all workers.
 """
 
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from math import inf
 from operator import getitem
 from pathlib import Path
@@ -21,9 +21,9 @@ from gateway.mapreduce.compute.tasks import (
     map_with_retries,
     reduce_task,
 )
-from gateway.mapreduce.executors.limited import check_bad_records, run_limited
+from gateway.mapreduce.executors.limited import check_bad_records, check_outcome, run_limited
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import SPLIT_BYTES, FileSplit, split_files
+from gateway.mapreduce.model.inputs import SPLIT_BYTES, BadFile, FileSplit, Inputs, plan_inputs
 from gateway.mapreduce.model.job import JobSource, expected_input, load
 from gateway.mapreduce.output.results import Result
 from underlay.errors import Unavailable
@@ -34,7 +34,7 @@ Runs = tuple[Mapped, tuple[bytes, ...]]
 
 def run_on_dask(
     source: JobSource,
-    paths: Sequence[Path],
+    paths: Inputs,
     *,
     scheduler: str = "",
     workers: int = 2,
@@ -53,13 +53,20 @@ def run_on_dask(
         raise JobFailed(str(error)) from error
 
 
-def run_with(cluster: DaskCluster, source: JobSource, paths: Sequence[Path], split_bytes: int) -> Result:
+def run_with(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes: int) -> Result:
     """Run a job on an existing cluster."""
     job = load(source)
-    splits = split_files(paths, split_bytes, expected_input(source))
+
+    def on_workers(
+        divide: Callable[[FileSplit], object], files: Sequence[FileSplit]
+    ) -> list[list[FileSplit]]:
+        return cluster.gather([cluster.start(divide, each) for each in files])
+
+    splits = plan_inputs(paths, expected_input(source)).splits(split_bytes, on_workers)
     mapped = [cluster.start(_map, source, split, number == 0) for number, split in enumerate(splits)]
     heads: list[Mapped] = cluster.gather([cluster.start(getitem, each, 0) for each in mapped])
-    _raise_first_failure(heads)
+    for head in heads:
+        check_outcome(head)
     check_bad_records(source, heads)
     watermark_s = max((head.watermark_s for head in heads), default=-inf)
     reduced = [
@@ -68,14 +75,9 @@ def run_with(cluster: DaskCluster, source: JobSource, paths: Sequence[Path], spl
     ]
     done: list[tuple[Reduced, bytes]] = cluster.gather(reduced)
     reduces = [each for each, _ in done]
-    _raise_first_failure(reduces)
+    for each in reduces:
+        check_outcome(each)
     return Result.of(job, [data for _, data in done], heads, reduces)
-
-
-def _raise_first_failure(outcomes: Sequence[Mapped | Reduced]) -> None:
-    for outcome in outcomes:
-        if outcome.failure:
-            raise JobFailed(outcome.failure)
 
 
 # --------------------------------------------------------------------------------------------- on the workers
@@ -90,7 +92,7 @@ def _map(source: JobSource, split: FileSplit, checks: bool) -> Runs:
                 map_with_retries, [MapRequest(source, split, "m", checks=checks)], scratch
             )
         except JobFailed as error:
-            return Mapped("m", failure=str(error)), ()
+            return Mapped("m", failure=str(error), bad_file=isinstance(error, BadFile)), ()
         return mapped, tuple(Path(folder, f"m.{part}").read_bytes() for part in range(len(mapped.sizes)))
 
 

@@ -6,15 +6,16 @@ Workers copy store splits to scratch space first. They read file splits in place
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from fnmatch import translate
+from functools import partial
 from itertools import pairwise
 from math import inf
 from pathlib import Path
-from re import ASCII, Match, Pattern
+from re import ASCII, Match, Pattern, escape
 from re import compile as pattern_of
-from typing import Any, BinaryIO
+from typing import IO, Any, BinaryIO
 
 import msgspec
 
@@ -24,14 +25,21 @@ from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
 from kv.slots import SLOTS, slot_of
 from underlay.data.tables.blocks import BLOCK_BYTES, count_lines, parts
+from underlay.data.tables.containers import is_empty, unpacked
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.locations import InputName, input_files, input_path
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.sniffing import SUFFIXES
-from underlay.errors import InputError
+from underlay.data.tables.views import Wanted, view
+from underlay.errors import InputError, RunFailed
 from underlay.node import Address
 
 SPLIT_BYTES = 16 << 20
 """The default size of a file split."""
+FILE_BYTES_MIN = 64 << 10
+"""Opening a file is as much work as reading this much of it."""
+PACKING_RATIO = 8
+"""A byte of a packed file, a workbook or Parquet is as much work as this many bytes of text."""
 FOLLOWING = ".following"
 """The suffix of a scratch file beside a piece of a slot. It holds the next piece's first record, if any."""
 
@@ -139,6 +147,16 @@ class FileSplit(msgspec.Struct, frozen=True, array_like=True, tag=2):
     """How to read a table. Its splits are those of `underlay.data.tables.blocks.parts`."""
 
     @property
+    def file(self) -> Path:
+        """The file, on a disk or in S3."""
+        return input_path(self.path)
+
+    @property
+    def files(self) -> tuple[FileSplit, ...]:
+        """What a task reads, in order."""
+        return (self,)
+
+    @property
     def name(self) -> str:
         """The file name that jobs and error messages show."""
         return self.label or os.path.basename(self.path)
@@ -152,7 +170,27 @@ class FileSplit(msgspec.Struct, frozen=True, array_like=True, tag=2):
         return f"{self.name} bytes {self.start}-{self.end}"
 
 
-Split = StoreSplit | RangeSplit | FileSplit
+class FileGroup(FileSplit, frozen=True, array_like=True, tag=4):
+    """Small files that share a task: all tables, or all text. The inherited fields describe the first.
+
+    It has its own tag, so that a worker of an earlier release cannot take it for that one file.
+    """
+
+    others: tuple[FileSplit, ...] = ()
+
+    @property
+    def files(self) -> tuple[FileSplit, ...]:
+        return (FileSplit(*msgspec.structs.astuple(self)[:-1]), *self.others)
+
+    @property
+    def size(self) -> int:
+        return sum(each.size for each in self.files)
+
+    def __str__(self) -> str:
+        return f"{len(self.files)} files from {self.name} to {self.others[-1].name}"
+
+
+Split = StoreSplit | RangeSplit | FileSplit | FileGroup
 
 
 class BadFile(InputError, JobFailed):
@@ -166,6 +204,8 @@ def as_bad_file() -> Iterator[None]:
         yield
     except InputError as error:
         raise BadFile(error.problem, file=error.file, key=error.key, hint=error.hint) from error
+    except RunFailed as error:
+        raise JobFailed(str(error)) from error
 
 
 class ExpectedInput(msgspec.Struct, frozen=True):
@@ -180,12 +220,16 @@ class ExpectedInput(msgspec.Struct, frozen=True):
     missed_keys: MissedKeys = "add-or-stop"
     counts_rows: bool = False
     """Whether a row is one record even if it has a column for each kind."""
+    wanted: Wanted = Wanted()
 
     def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
         """The layouts of a job's files, which agree on devices and units. Raises BadFile."""
         from underlay.data.tables.series import layouts_of  # noqa: PLC0415 (imports numpy)
 
-        tables = list(filter(self._is_table, paths))
+        # An empty file may be an export without observations, but CSV would have a header.
+        tables = [
+            path for path in filter(self.is_table, paths) if path.suffix == ".csv" or path.stat().st_size
+        ]
         with as_bad_file():
             found = dict(
                 zip(tables, layouts_of(tables, self.options, self.kind, self.missed_keys), strict=True)
@@ -197,40 +241,78 @@ class ExpectedInput(msgspec.Struct, frozen=True):
                 raise BadFile(problem, file=path, hint=hint)
             if self.counts_rows and layout.wide:
                 found[path] = msgspec.structs.replace(layout, wide=False, kind_name="row", units={})
-        return [found.get(path) for path in paths]
+        with as_bad_file():
+            return [view(found[path], self.wanted) if path in found else None for path in paths]
 
-    def _is_table(self, path: Path) -> bool:
+    def is_table(self, path: Path) -> bool:
         table = bool(SUFFIXES.search(path.name)) if self.records is None else self.records
-        if not table and path.suffix not in (".csv", ".jsonl", ".ndjson"):
-            return False
-        # An empty file may be an export without observations.
-        return path.suffix == ".csv" or not path.is_file() or path.stat().st_size > 0
+        return table or path.suffix in (".csv", ".jsonl", ".ndjson")
+
+
+class InputPlan(msgspec.Struct, frozen=True):
+    """A job's files and how to read them. A command makes it once and hands it on."""
+
+    paths: tuple[Path, ...] = ()
+    """All files, including the empty ones."""
+    files: tuple[FileSplit, ...] = ()
+    """One split for each file that is read."""
+
+    @property
+    def tables(self) -> tuple[FileSplit, ...]:
+        return tuple(each for each in self.files if each.layout)
+
+    def splits(
+        self, split_bytes: int = SPLIT_BYTES, mapping: Callable[..., Iterable[list[FileSplit]]] = map
+    ) -> list[FileSplit]:
+        """Divide large files and group small ones, keeping their order. Raises BadFile.
+
+        Dividing text takes a pass over it, for quotes and line numbers. `mapping` can run that elsewhere.
+        """
+        large = [each for each in self.files if _work_bytes(each) > split_bytes]
+        divided = iter(mapping(partial(_divided, split_bytes), large))
+        groups: list[list[FileSplit]] = []
+        room_bytes = 0
+        for whole in self.files:
+            work_bytes = _work_bytes(whole)
+            if work_bytes > split_bytes:
+                groups += [[part] for part in next(divided)]
+                room_bytes = 0
+            elif _GROUPING and work_bytes <= room_bytes and bool(whole.layout) == bool(groups[-1][0].layout):
+                groups[-1].append(whole)
+                room_bytes -= work_bytes
+            else:
+                groups.append([whole])
+                room_bytes = split_bytes - work_bytes
+        return [
+            FileGroup(**msgspec.structs.asdict(first), others=tuple(others)) if others else first
+            for first, *others in groups
+        ]
+
+
+Inputs = InputPlan | Sequence[InputName]
+_GROUPING = False
+
+
+def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputPlan:
+    """Find the files and detect their layouts, unless `inputs` is a plan already. Raises BadFile."""
+    if isinstance(inputs, InputPlan):
+        return inputs
+    expected = expected or ExpectedInput()
+    with as_bad_file():
+        paths = input_files(inputs, text=not expected.records)
+        read = [path for path in paths if not (expected.is_table(path) and is_empty(path))] or paths[:1]
+        files = (
+            FileSplit(str(path.absolute()), 0, path.stat().st_size, 1, name, layout)
+            for path, name, layout in zip(read, _distinct_names(read), expected.layouts_of(read), strict=True)
+        )
+        return InputPlan(tuple(paths), tuple(files))
 
 
 def split_files(
-    paths: Sequence[Path], split_bytes: int = SPLIT_BYTES, expected: ExpectedInput | None = None
+    paths: Inputs, split_bytes: int = SPLIT_BYTES, expected: ExpectedInput | None = None
 ) -> list[FileSplit]:
-    """Divide files into splits of similar size. Raises BadFile if a file cannot be read."""
-    splits = []
-    layouts = (expected or ExpectedInput()).layouts_of(paths)
-    for path, name, layout in zip(paths, _distinct_names(paths), layouts, strict=True):
-        try:
-            size_bytes = path.stat().st_size
-            if layout:
-                splits += [
-                    FileSplit(str(path.absolute()), *part, name, layout)
-                    for part in parts(path, layout, split_bytes)
-                ]
-                continue
-            pieces = max(1, round(size_bytes / split_bytes))
-            line = 1
-            with open(path, "rb") as file:
-                for start, end in pairwise(size_bytes * n // pieces for n in range(pieces + 1)):
-                    line += _line_ends(file, start)
-                    splits.append(FileSplit(str(path.absolute()), start, end, line, name))
-        except OSError as error:
-            raise BadFile(str(error.strerror), file=path) from error
-    return splits
+    """Plan and split in one step. Raises BadFile."""
+    return plan_inputs(paths, expected).splits(split_bytes)
 
 
 def records_of(data: BinaryIO, selection: Selection) -> Iterator[Record]:
@@ -243,7 +325,7 @@ def records_of(data: BinaryIO, selection: Selection) -> Iterator[Record]:
 
 
 def _matcher(pattern: str) -> Callable[[str], Any] | None:
-    compiled: Pattern[str] = pattern_of(translate(pattern))
+    compiled: Pattern[str] = pattern_of(rf"{translate(pattern)}|{escape(pattern)}\Z")  # "Temp [C]" is a name
     return None if pattern == "*" else compiled.match
 
 
@@ -289,7 +371,26 @@ def _distinct_names(paths: Sequence[Path]) -> list[str]:
     return [str(path.relative_to(common[path.name])) for path in whole]
 
 
-def _line_ends(file: BinaryIO, until: int) -> int:
+def _work_bytes(whole: FileSplit) -> int:
+    is_plain = whole.layout is None or whole.layout.in_place
+    return max(FILE_BYTES_MIN, whole.size if is_plain else whole.size * PACKING_RATIO)
+
+
+def _divided(split_bytes: int, whole: FileSplit) -> list[FileSplit]:
+    with as_bad_file():
+        if whole.layout:
+            extents = parts(whole.file, whole.layout, split_bytes)
+        else:
+            pieces = max(1, round(whole.size / split_bytes))
+            extents, line = [], 1
+            with unpacked(whole.file, "") as file:
+                for start, end in pairwise(whole.size * n // pieces for n in range(pieces + 1)):
+                    line += _line_ends(file, start)
+                    extents.append((start, end, line))
+    return [FileSplit(whole.path, *extent, whole.label, whole.layout) for extent in extents]
+
+
+def _line_ends(file: IO[bytes], until: int) -> int:
     """Count the line ends from the file's position up to a byte."""
     ends = 0
     while block := file.read(min(BLOCK_BYTES, until - file.tell())):

@@ -13,7 +13,7 @@ import tempfile
 import zipfile
 import zlib
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from functools import cache
 from io import BytesIO
 from itertools import takewhile
@@ -21,17 +21,20 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple
 from urllib.parse import unquote
 
-from underlay.errors import InputError, unknown
+from underlay.data.tables.s3 import S3Path
+from underlay.errors import InputError, RunFailed, unknown
 from underlay.kernel.system import before_fork
 
 PARQUET_ROWS = 491_520
 """Rows converted at a time: four row groups of the usual size."""
+_EMPTY_BYTES_MAX = 1024
+_BYTE_ORDER_MARKS = b"\xef\xbb\xbf\xff\xfe"
 _INDEX = re.compile(r"\d+|\d{4}-\d\d-\d\d.*")
 """A row's number or time."""
 _NO_DEVICE_PARTITIONS = ("kind", "date", "dt", "ds", "year", "month", "week", "day", "hour")
 _PACKINGS = {b"\x1f\x8b": "gzip", b"BZh": "bzip2", b"\xfd7zXZ": "xz", b"PK\x03\x04": "zip"}
 _UNSUPPORTED = {b"\x28\xb5\x2f\xfd": "zstd", b"7z\xbc\xaf": "7z", b"Rar!": "rar"}
-_OPENERS: dict[str, Callable[..., Any]] = {"": open, "gzip": gzip.open, "bzip2": bz2.open, "xz": lzma.open}
+_OPENERS: dict[str, Callable[..., Any]] = {"gzip": gzip.open, "bzip2": bz2.open, "xz": lzma.open}
 
 
 def packing_of(path: Path) -> str:
@@ -54,10 +57,10 @@ def unpacked(path: Path, packing: str) -> Iterator[IO[bytes]]:
     """Open a file's content. Errors while it is read become InputError."""
     try:
         if packing != "zip":
-            with _OPENERS[packing](path, "rb") as file:
+            with path.open("rb") as raw, _OPENERS.get(packing, nullcontext)(raw) as file:
                 yield file
             return
-        with zipfile.ZipFile(path) as archive:
+        with path.open("rb") as raw, zipfile.ZipFile(raw) as archive:
             members = [m for m in archive.infolist() if not m.is_dir() and "/." not in f"/{m.filename}"]
             if len(members) != 1 or members[0].flag_bits & 1:
                 problem = "has a password" if len(members) == 1 else f"holds {len(members)} files"
@@ -66,6 +69,20 @@ def unpacked(path: Path, packing: str) -> Iterator[IO[bytes]]:
                 yield file
     except (OSError, EOFError, NotImplementedError, zlib.error, lzma.LZMAError, zipfile.BadZipFile) as error:
         raise InputError(f"cannot be read: {getattr(error, 'strerror', '') or error}", file=path) from error
+
+
+def is_empty(path: Path) -> bool:
+    """Whether a file holds nothing but white space or an empty JSON list. Raises InputError."""
+    if path.stat().st_size > _EMPTY_BYTES_MAX:
+        return False
+    with unpacked(path, packing_of(path)) as file:
+        head = file.read(_EMPTY_BYTES_MAX)
+        return head.lstrip(_BYTE_ORDER_MARKS).strip() in (b"", b"[]") and not file.read(1)
+
+
+def duckdb_name(connection: Any, path: Path) -> str:
+    """The name under which a connection to DuckDB reads exactly this file."""
+    return path.name_in(connection) if isinstance(path, S3Path) else glob.escape(str(path.absolute()))
 
 
 def json_rows(document: Any) -> list[Any]:
@@ -202,13 +219,15 @@ def parquet_names(path: Path, packing: str) -> tuple[str, ...]:
 
 
 @contextmanager
-def parquet_rows(path: Path, packing: str, start: int = 0, end: int | None = None) -> Iterator[ParquetRows]:
+def parquet_rows(
+    path: Path, packing: str, start: int = 0, end: int | None = None, database: Any = None
+) -> Iterator[ParquetRows]:
     """Open a Parquet file. A range of bytes stands for the same share of the rows."""
-    with _parquet(path, packing) as (database, table, folder):
+    with _parquet(path, packing, database) as (connection, table, folder):
         size_bytes = path.stat().st_size
         ((rows,),) = table.aggregate("count(*)").fetchall()
         edges = (start, size_bytes if end is None else min(end, size_bytes))
-        yield ParquetRows(database, table, range(*(rows * edge // size_bytes for edge in edges)), folder)
+        yield ParquetRows(connection, table, range(*(rows * edge // size_bytes for edge in edges)), folder)
 
 
 def parquet_text(rows: ParquetRows) -> Iterator[tuple[int, IO[bytes]]]:
@@ -267,47 +286,55 @@ def _workbook(path: Path, packing: str) -> Iterator[Any]:
 
 @contextmanager
 def parquet_errors(path: Path) -> Iterator[None]:
-    """Convert DuckDB's errors to InputError."""
+    """Raise InputError if the file is at fault, and otherwise MemoryError or RunFailed."""
     import duckdb
 
     try:
         yield
     except duckdb.Error as error:
         _database.cache_clear()  # some errors make it unusable
-        raise InputError(f"is not readable Parquet: {str(error).splitlines()[0]}", file=path) from error
+        reason = str(error).splitlines()[0]
+        if isinstance(error, duckdb.OutOfMemoryException) or "MemoryError" in reason:
+            raise MemoryError(reason) from error
+        # The decoders raise the base class. So does a failed request to S3, with our own error as its text.
+        about_data = (duckdb.InvalidInputException, duckdb.DataError, duckdb.NotSupportedError)
+        is_damaged = type(error) is duckdb.Error or isinstance(error, about_data)
+        if is_damaged and InputError.__name__ not in reason:
+            raise InputError(f"is not readable Parquet: {reason}", file=path) from error
+        raise RunFailed(f"DuckDB failed while it read {path}: {reason}") from error
 
 
 @cache
 def _database() -> Any:
-    """It stays open, because starting it takes longer than reading a small file."""
+    """It stays open, because starting it takes longer than reading a small file.
+
+    Like those of `underlay.data.database`, it has no threads.
+    """
     import duckdb
 
     unwanted = dict.fromkeys(("autoinstall_known_extensions", "enable_external_file_cache"), False)
-    return duckdb.connect(config={"threads": 1, **unwanted})
+    return duckdb.connect(config={"threads": 1, "async_threads": 0, **unwanted})
 
 
 before_fork(_database.cache_clear)  # a child that closed its parent's database would hang
 
 
 @contextmanager
-def _parquet(path: Path, packing: str) -> Iterator[tuple[Any, Any, Path]]:
-    import duckdb
-
+def _parquet(path: Path, packing: str, given: Any) -> Iterator[tuple[Any, Any, Path]]:
     with tempfile.TemporaryDirectory(prefix="birdhouse-table-") as folder:
-        plain = Path(folder, "whole.parquet") if packing else path.absolute()
+        plain = Path(folder, "whole.parquet") if packing else path
         if packing:
             with unpacked(path, packing) as file, open(plain, "wb") as copy:
                 shutil.copyfileobj(file, copy)
-        with parquet_errors(path), _database().cursor() as database:
-            pattern = glob.escape(str(plain))
+        with parquet_errors(path), nullcontext(given) if given else _database().cursor() as database:
+            pattern = duckdb_name(database, plain)
             table = database.read_parquet(pattern, file_row_number=True, hive_partitioning=False)
             own = {name.lower() for name in table.columns}
             added = [
-                duckdb.ConstantExpression(cell).alias(name)
+                "'{}' as \"{}\"".format(cell.replace("'", "''"), name.replace('"', '""'))
                 for name, cell in partitions_of(path).items()
                 if name.lower() not in own
             ]
-            if added:
-                columns = duckdb.StarExpression(exclude=["file_row_number"])
-                table = table.select(columns, *added, duckdb.ColumnExpression("file_row_number"))
+            if added:  # as SQL, because DuckDB imports pandas to convert a Python value
+                table = table.project(f"* exclude (file_row_number), {', '.join(added)}, file_row_number")
             yield database, table, Path(folder)

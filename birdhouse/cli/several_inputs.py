@@ -1,0 +1,36 @@
+"""Lets one `--input` take several names, which is what a shell makes of `--input logs/*.csv`."""
+
+from __future__ import annotations
+
+import os
+from typing import Any
+
+from typer.core import TyperCommand
+
+
+class SeveralInputs(TyperCommand):
+    """A command with one argument, which may come before or after its inputs."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        options = [each for each in self.get_params(ctx) if each.param_type_name == "option"]
+        valued = {name for each in options if not getattr(each, "is_flag", False) for name in each.opts}
+        words: dict[int, str] = {}  # by position, with the option that they follow
+        option = ""
+        remaining = enumerate(args)
+        for at, word in remaining:
+            if not word.startswith("-"):
+                words[at] = option
+                continue
+            option = word.partition("=")[0]
+            if word in valued:
+                next(remaining, None)
+        inputs = [at for at, option in words.items() if option == "--input"]
+        if inputs and len(inputs) == len(words):
+            # The argument is among them, unless the user has forgotten it.
+            last = args[inputs[-1]]
+            if len(inputs) == 1 or last.endswith(".py") or not os.path.isfile(last):
+                inputs.pop()
+        args = list(args)
+        for at in inputs:
+            args[at] = f"--input={args[at]}"
+        return super().parse_args(ctx, args)
