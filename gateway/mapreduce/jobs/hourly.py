@@ -1,7 +1,7 @@
 """How warm or humid was it at each birdhouse, window by window?"""
 
 from gateway.mapreduce import Count, Job, Max, Mean, Min, Observations
-from gateway.mapreduce.model.query import reading
+from gateway.mapreduce.model.query import reading, series
 
 
 def job(
@@ -10,6 +10,10 @@ def job(
     window: str = "1h",
     timezone: str = "",
     fill: str | None = None,
+    by: str = "device",
+    value: str = "",
 ) -> Job:
-    readings = Observations(kind, device).key("device", "kind").window(window, timezone=timezone, fill=fill)
-    return readings.aggregate(n=(reading, Count()), mean=Mean(), min=Min(), max=Max())
+    if value and kind == "temperature":  # the default kind does not restrict a column that is named
+        kind = "*"
+    readings = series(Observations(kind, device), by, value).window(window, timezone=timezone, fill=fill)
+    return readings.aggregate(n=(value or reading, Count()), mean=Mean(), min=Min(), max=Max())

@@ -26,7 +26,7 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
-from gateway.mapreduce.model.usage import Usage, find_usage
+from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap
@@ -205,7 +205,7 @@ def expected_input(source: JobSource) -> ExpectedInput:
     job, usage = load(source), usage_of(source)
     read = usage.declared | usage.attributes
     records = None
-    if job.table != TableOptions() or usage.declared & _RECORD_ATTRIBUTES:
+    if job.table != TableOptions() or job.counts_rows or usage.declared & _RECORD_ATTRIBUTES:
         records = True
     elif read & _LINE_ATTRIBUTES:
         records = False
@@ -214,8 +214,11 @@ def expected_input(source: JobSource) -> ExpectedInput:
     if records is False and any(is_added_bound(source, name) for name in BOUNDS):
         raise JobFailed(f"job {source.name}: since and until do not apply, because it reads lines of text")
     kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
-    missed = _missed_keys(source, job)
-    return ExpectedInput(job.table, kind, records, job.needs_sequence, missed, job.counts_rows)
+    wanted = find_wanted(job.does, job.source, source.text, source.parameters.values())
+    if job.counts_rows:
+        wanted = msgspec.structs.replace(wanted, rows=True, counts=not job.needs_sequence)
+    missed = "leave" if wanted.rows and wanted.counts else _missed_keys(source, job)
+    return ExpectedInput(job.table, kind, records, job.needs_sequence, missed, wanted=wanted)
 
 
 def _missed_keys(source: JobSource, job: Job) -> MissedKeys:

@@ -7,6 +7,7 @@
 
 from __future__ import annotations
 
+import csv
 from collections.abc import Callable
 from dataclasses import replace
 from math import inf
@@ -70,7 +71,7 @@ class Observations:
         self._filling: Filling | None = None
 
     def key(self, *parts: str | Getter, **named: str | Getter) -> Observations:
-        """Group by attribute names, field names, or functions of a record."""
+        """Group by attribute names, field names, a table's headings, or functions of a record."""
         unnamed = [(part if isinstance(part, str) else part.__name__, part) for part in parts]
         found = [(name, _getter(part)) for name, part in (*unnamed, *named.items())]
         return self._with(_keys=(*self._keys, *found))
@@ -236,6 +237,20 @@ def select(
 ) -> Selection:
     """Build a selection from times as users write them. Raises ValueError."""
     return Selection(kind, device, parse_time(since, -inf, timezone), parse_time(until, inf, timezone))
+
+
+def column_list(names: str) -> list[str]:
+    """Split a job's parameter into headings. One that contains a comma is quoted, as in CSV.
+
+    >>> column_list('Common name, "Temp, °C"')
+    ['Common name', 'Temp, °C']
+    """
+    return [name.strip() for name in next(csv.reader([str(names)], skipinitialspace=True)) if name.strip()]
+
+
+def series(query: Observations, by: str, value: str) -> Observations:
+    """Apply the parameters `by` and `value` of a ready-made job. Kinds always stay apart."""
+    return query.key(*dict.fromkeys([*column_list(by), "kind"])).value(value or "value")
 
 
 def _getter(part: str | Getter) -> Getter:

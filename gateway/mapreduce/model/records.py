@@ -70,6 +70,16 @@ class Record:
             count(GUESSED)
         return value
 
+    def _column(self, heading: str) -> Any:
+        if heading not in self.fields:
+            raise AttributeError(f"{type(self).__name__!r} object has no attribute {heading!r}")
+        return self.fields[heading]
+
+    # In `.key("file")`, these names mean an attribute of a line, but a column of a table.
+    text = property(lambda self: self._column("text"))
+    file = property(lambda self: self._column("file"))
+    offset = property(lambda self: self._column("offset"))
+
     def __str__(self) -> str:
         return f"{self.device}:{self.sequence}"
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import ast
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import lru_cache
@@ -18,7 +18,26 @@ from string import Formatter
 from types import FunctionType
 from typing import Protocol, runtime_checkable
 
-from gateway.mapreduce.model.operators import Field, Grouping, Operator
+from gateway.mapreduce.aggregates import (
+    Count,
+    Distinct,
+    Histogram,
+    Max,
+    Mean,
+    Min,
+    Quantile,
+    Sum,
+    TopK,
+    Variance,
+)
+from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.model.joining import NearestJoin, Side
+from gateway.mapreduce.model.operators import Field, Functions, Grouping, Operator
+from underlay.data.tables.views import Wanted
+
+_BUILDERS = (f"{__package__}.query", f"{__package__}.operators")
+_COUNTING = (Count, Distinct, TopK)
+_NUMERIC = (Histogram, Max, Mean, Min, Quantile, Sum, Variance)
 
 
 @dataclass(frozen=True)
@@ -35,6 +54,8 @@ class Usage:
     """The names in `record.fields.get(name)`."""
     strings: frozenset[str] = frozenset()
     """The string constants of the job's own code."""
+    computes_field_names: bool = False
+    """Whether it may look up other fields too, as in `record.fields[column]` or `row = record.fields`."""
 
 
 @runtime_checkable
@@ -50,12 +71,45 @@ def find_usage(operator: Operator, text: str) -> Usage:
         return operator.usage
     if not isinstance(operator, Grouping):
         return _usage_of_code(text)
-    getters = [*operator.key_parts, *(column.value for column in operator.columns), operator.where]
-    declared = {name for each in getters if isinstance(each, attrgetter) for name in each.__reduce__()[1]}
+    getters = _getters(operator)
+    declared = _attributes(getters)
     if any(isinstance(each, Field) for each in getters):
         declared.add("fields")
     own = Usage() if all(map(_is_built_in, getters)) else _usage_of_code(text)
     return replace(own, declared=frozenset(declared))
+
+
+def find_wanted(operator: Operator, selection: Selection, text: str, parameters: Iterable[object]) -> Wanted:
+    """The kinds and columns that a job needs of a table."""
+    if isinstance(operator, DeclaresUsage):
+        return Wanted()
+    usage, getters = find_usage(operator, text), _getters(operator)
+    given = [each for each in parameters if isinstance(each, str) and each]
+    read = usage.attributes | _attributes(getters)
+    columns = {each.name for each in getters if isinstance(each, Field)}
+    columns |= {*usage.required_fields, *usage.optional_fields, *(read & {"text", "file", "offset"})}
+    words = {*usage.strings, *given} if usage.computes_field_names else set()
+    if "value" in columns | words:
+        read |= {"value"}
+    if selection.device != "*":
+        read |= {"device"}
+    kinds = [selection.kind, *(side.selection.kind for side in _sides(operator))]
+    if "kind" in usage.attributes:  # its code may compare kinds with its parameters
+        kinds += given
+    aggregated = operator.columns if isinstance(operator, Grouping) else ()
+    operands = (column.value for column in aggregated if isinstance(column.aggregate, _NUMERIC))
+    return Wanted(
+        kinds=tuple(kind for kind in kinds if kind != "*"),
+        columns=tuple(sorted(columns - {"value"})),
+        numbers=tuple(each.name for each in operands if isinstance(each, Field)),
+        words=tuple(sorted(words - {"value", ""})),
+        attributes=tuple(name for name in Wanted().attributes if name in read),
+        counts=bool(columns and aggregated)
+        and all(isinstance(each.aggregate, _COUNTING) for each in aggregated),
+        aggregates_field=any(
+            isinstance(each, Field) for column in aggregated for each in _unwrapped(column.value)
+        ),
+    )
 
 
 def is_same_code(one: str, other: str) -> bool:
@@ -63,10 +117,36 @@ def is_same_code(one: str, other: str) -> bool:
     return ast.dump(_parse(one)) == ast.dump(_parse(other))
 
 
+def _sides(operator: Operator) -> tuple[Side, ...]:
+    join = operator.mapper if isinstance(operator, Functions) else None
+    return (join.left, join.right) if isinstance(join, NearestJoin) else ()
+
+
+def _getters(operator: Operator) -> list[object]:
+    """The getters and filters of a job that the query builder made."""
+    found: list[object] = [getter for side in _sides(operator) for getter in (side.key, side.value)]
+    if isinstance(operator, Grouping):
+        found = [*operator.key_parts, *(column.value for column in operator.columns), operator.where]
+    return [inner for each in found for inner in _unwrapped(each)]
+
+
+def _attributes(getters: Iterable[object]) -> set[str]:
+    return {name for each in getters if isinstance(each, attrgetter) for name in each.__reduce__()[1]}
+
+
+def _unwrapped(getter: object) -> Iterator[object]:
+    """A getter and what it calls. The query builder wraps getters and user functions in closures."""
+    yield getter
+    if isinstance(getter, FunctionType) and getter.__module__ in _BUILDERS:
+        for cell in getter.__closure__ or ():
+            for inner in cell.cell_contents if isinstance(cell.cell_contents, list) else [cell.cell_contents]:
+                yield from _unwrapped(inner)
+
+
 def _is_built_in(getter: object) -> bool:
-    """Whether a getter or filter runs no user code. The query builder wraps user functions in closures."""
-    if isinstance(getter, FunctionType) and getter.__module__ == f"{__package__}.query":
-        return all(_is_built_in(cell.cell_contents) for cell in getter.__closure__ or ())
+    """Whether a getter or filter is not user code."""
+    if isinstance(getter, FunctionType):
+        return getter.__module__ in _BUILDERS
     return getter is None or type(getter) in (Field, attrgetter)
 
 
@@ -77,6 +157,7 @@ def _usage_of_code(text: str) -> Usage:
     methods = {node.func for node in nodes if isinstance(node, ast.Call)}
     attributes: set[str] = set()
     strings, required, optional = set(), set(), set()
+    understood = 0  # uses of `.fields`
     for node in nodes:
         match node:
             case ast.Attribute(value=ast.Name(id=owner)) if owner not in variables:
@@ -87,11 +168,15 @@ def _usage_of_code(text: str) -> Usage:
                 attributes.add(name)
             case ast.Subscript(value=ast.Attribute(attr="fields"), slice=ast.Constant(value=str(name))):
                 required.add(name)
+                understood += 1
             case ast.Call(
                 func=ast.Attribute(value=ast.Attribute(attr="fields"), attr="get"),
                 args=[ast.Constant(value=str(name)), *_],
             ):
                 optional.add(name)
+                understood += 1
+            case ast.Attribute(value=ast.Attribute(attr="fields"), attr="items" | "keys" | "values"):
+                understood += 1
             case ast.Constant(value=str(string)):
                 strings.add(string)
     return Usage(
@@ -99,6 +184,8 @@ def _usage_of_code(text: str) -> Usage:
         required_fields=tuple(sorted(required)),
         optional_fields=tuple(sorted(optional)),
         strings=frozenset(strings),
+        computes_field_names=sum(isinstance(node, ast.Attribute) and node.attr == "fields" for node in nodes)
+        > understood,
     )
 
 

@@ -1,7 +1,7 @@
 """Plots a job's result as lines over time or as bars by key. `job_layout` decides what is shown.
 
 A single line gets a band from `min` to `max`. Lines break where data is missing, and are dotted where
-windows were filled.
+windows were filled. Counts of more keys than there are colours become a heat map, with a row for each key.
 """
 
 from __future__ import annotations
@@ -33,8 +33,11 @@ if TYPE_CHECKING:
 LINES_MAX = len(SERIES_COLOURS)
 """Further lines are drawn in grey."""
 BARS_MAX = 30
+COUNTED_MAX = 80
+"""The bars or rows of a chart of counts, which should hold a site's list of species."""
 PANELS_MAX = 6
 _NAME_LENGTH_MAX = 40
+_VECTOR_CELLS_MAX = 5000
 _DAY_S = 86_400
 _READING_COLUMNS = {
     "hourly": ("mean", "min", "max"),
@@ -113,18 +116,35 @@ def figure_of(job: JobResult) -> Figure | None:
 def _empty_figure(layout: Layout, panels: int) -> Figure:
     from matplotlib.figure import Figure
 
-    bars = min(BARS_MAX, max(map(len, layout.rows.values())))
-    panel_inches = max(1.5, 0.15 * bars) if layout.time is None else 2.0
+    panel_inches = 2.0
+    if layout.time is None:
+        panel_inches = max(1.5, 0.15 * min(_keys_max(layout), max(map(len, layout.rows.values()))))
+    elif rows := _heat_map_rows(layout):
+        panel_inches = 0.8 + 0.15 * rows
     figure = Figure(figsize=(8, max(4.5, 0.8 + panel_inches * panels)), dpi=120, layout="constrained")
     figure.subplots(panels, sharex=layout.time is not None)
     return figure
 
 
+def _keys_max(layout: Layout) -> int:
+    return COUNTED_MAX if layout.has_counts else BARS_MAX
+
+
+def _heat_map_rows(layout: Layout) -> int:
+    """0 if the result is drawn as lines."""
+    if not (layout.has_counts and layout.window_s):
+        return 0
+    keys = len({_name(row, layout.varying) for row in layout.table.rows})
+    return min(keys, COUNTED_MAX) if keys > LINES_MAX else 0
+
+
 def _panel(axes: Axes, layout: Layout, kind: str, column: int, quantity: str) -> list[str]:
     """Draw one column for one kind of data. Returns notes for the title."""
     if layout.time is None:
-        notes = _bars(axes, layout.rows[kind], layout.varying or layout.labels, column)
+        notes = _bars(axes, layout.rows[kind], layout.varying or layout.labels, column, _keys_max(layout))
         axes.set_xlabel(quantity, color=MUTED, fontsize=9)
+    elif _heat_map_rows(layout):
+        notes = _heat_map(axes, _series(layout, kind, layout.time), column, layout.window_s, quantity)
     else:
         notes = _lines(
             axes, _series(layout, kind, layout.time), layout.table.columns, column, layout.window_s
@@ -259,17 +279,58 @@ def _label(axes: Axes, ends: list[tuple[float, str, str]]) -> None:
         )
 
 
-def _bars(axes: Axes, rows: list[Row], labels: Sequence[int], column: int) -> list[str]:
+def _heat_map(
+    axes: Axes, series: Mapping[str, list[Point]], column: int, window_s: float, quantity: str
+) -> list[str]:
+    """Draw a row per key, the largest total first. Returns a note if some keys are omitted."""
+    from matplotlib.collections import PolyCollection
+    from matplotlib.colors import LogNorm, Normalize
+    from matplotlib.ticker import LogLocator, MaxNLocator
+
+    totals = {key: sum(filter(isfinite, _numbers(points, column))) for key, points in series.items()}
+    shown = sorted(totals, key=lambda key: -totals[key])[:COUNTED_MAX]
+    cells = [(day, y, row[column]) for y, key in enumerate(shown) for day, row in series[key] if row[column]]
+    values, width = [value for _, _, value in cells], window_s / _DAY_S
+    corners = ((0, -0.42), (width, -0.42), (width, 0.42), (0, 0.42))
+    # A few species have most detections, and a linear scale would give all others one colour.
+    is_skewed = 0 < 20 * min(values, default=0) < max(values, default=0)
+    boxes = PolyCollection(
+        [[(day + right, y + down) for right, down in corners] for day, y, _ in cells],
+        array=values,
+        cmap="viridis_r",
+        norm=LogNorm() if is_skewed else Normalize(),
+        edgecolors="face",
+        linewidths=0.3,
+        rasterized=len(cells) > _VECTOR_CELLS_MAX,
+    )
+    axes.add_collection(boxes)
+    axes.margins(x=0.01)
+    axes.set_yticks(range(len(shown)), [f"{_short(key)} ({_figure(totals[key])})" for key in shown])
+    axes.set_ylim(len(shown) - 0.4, -0.6)
+    axes.grid(axis="y", color=GRID, linewidth=0.5)
+    axes.set_axisbelow(True)
+    ticks = LogLocator(subs=(1, 3)) if is_skewed else MaxNLocator(5, integer=True)
+    scale = axes.figure.colorbar(
+        boxes, cax=axes.inset_axes((1.02, 0.6, 0.025, 0.4)), ticks=ticks, format="%g"
+    )
+    scale.set_label(f"{quantity} per window", color=MUTED, fontsize=9)
+    scale.minorticks_off()
+    scale.ax.set_frame_on(False)
+    scale.ax.tick_params(colors=MUTED, labelsize=8.5, length=0)
+    return [f"the {COUNTED_MAX} largest of {len(totals)}"] if len(totals) > COUNTED_MAX else []
+
+
+def _bars(axes: Axes, rows: list[Row], labels: Sequence[int], column: int, bars_max: int) -> list[str]:
     """Draw a bar per key, the largest first. Returns a note if some keys are omitted."""
     rows = [row for row in rows if is_number(row[column])]
     rows.sort(key=lambda row: -row[column])
-    shown = rows[:BARS_MAX][::-1]
+    shown = rows[:bars_max][::-1]
     names = [_short(_name(row, labels)) for row in shown]
     values = [row[column] for row in shown]
     axes.barh(range(len(shown)), values, tick_label=names, color=SERIES_COLOURS[0], height=0.7)
     for at, value in enumerate(values):
         axes.annotate(
-            f"{value:,.0f}" if 1000 <= abs(value) < 1e15 else f"{value:.4g}",
+            _figure(value),
             (max(value, 0), at),
             xytext=(4, 0),
             textcoords="offset points",
@@ -277,9 +338,13 @@ def _bars(axes: Axes, rows: list[Row], labels: Sequence[int], column: int) -> li
             fontsize=8.5,
             va="center",
         )
-    axes.margins(x=0.1)
+    axes.margins(x=0.1, y=min(0.05, 1.5 / len(shown)))
     axes.set_xticks([])
-    return [f"the {BARS_MAX} largest of {len(rows)}"] if len(rows) > BARS_MAX else []
+    return [f"the {bars_max} largest of {len(rows)}"] if len(rows) > bars_max else []
+
+
+def _figure(value: float) -> str:
+    return f"{value:,.0f}" if 1000 <= abs(value) < 1e15 else f"{value:.4g}"
 
 
 def _natural(text: str) -> list[tuple[int, str]]:
@@ -288,7 +353,7 @@ def _natural(text: str) -> list[tuple[int, str]]:
 
 
 def _name(row: Row, labels: Sequence[int]) -> str:
-    return ", ".join(str(row[at]) for at in labels)
+    return ", ".join("(empty)" if row[at] is None else str(row[at]) for at in labels)
 
 
 def _short(name: str) -> str:

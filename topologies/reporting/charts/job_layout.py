@@ -28,6 +28,7 @@ _RANKS = {
     "numbers.missing": 1,
     "n": 3,
     "count": 3,
+    "rows": 3,
     "t_event": 4,
 }
 """The column with the lowest rank is drawn; other names have rank 2."""
@@ -70,6 +71,12 @@ class Layout:
         """Such as `mean by kind, device, window`."""
         by = ", ".join(self.table.columns[at] for at in (*self.labels, self.time) if at is not None)
         return ", ".join(self.table.columns[at] for at in self.drawn) + (f" by {by}" if by else "")
+
+    @property
+    def has_counts(self) -> bool:
+        """Whether the result has only counts and sums, so that a key's windows add up to a total."""
+        names = {name for at, name in enumerate(self.table.columns) if at not in (*self.labels, self.time)}
+        return names <= {"n", "rows", "count", "sum"}
 
     def _kind_column(self) -> int | None:
         if self.time is None and len(self.labels) == 1 and len(self.table.rows) > 1:

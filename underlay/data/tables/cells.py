@@ -73,6 +73,10 @@ def value_parser(layout: Layout, field: Field) -> Callable[[str], Value]:
             return text
         return text if number is None else None if number in numbers else number
 
+    def as_text(cell: str) -> Value:
+        text = name_of(cell)
+        return None if text.casefold() in words else text
+
     def parse(cell: str) -> Value:
         text = cell
         if "_" in cell:
@@ -94,7 +98,7 @@ def value_parser(layout: Layout, field: Field) -> Callable[[str], Value]:
             return cell.strip()  # such as a SIM's number, which neither a key nor SQL could hold
         return None if numbers and number in numbers else number
 
-    return parse
+    return as_text if field.text else parse
 
 
 def may_identify(layout: Layout, field: Field) -> bool:

@@ -9,6 +9,7 @@ import msgspec
 from underlay.diagnostics import Diagnostic, Rule
 
 Container = Literal["text", "json", "jsonl", "workbook", "parquet"]
+Shape = Literal["readings", "events"]
 
 
 class Field(msgspec.Struct, frozen=True, array_like=True):
@@ -18,6 +19,9 @@ class Field(msgspec.Struct, frozen=True, array_like=True):
     at: int
     unit: str = ""
     numeric: bool = True
+    text: bool = False
+    """Whether cells stay text even if they look like numbers. A column that is neither `numeric` nor `text`
+    is mixed, like the states `on` and `21.5` of different sensors."""
 
 
 class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -74,6 +78,13 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     time_range_s: tuple[float, float] | None = None
     """A row with a time outside this range is bad: its number has another scale than the column."""
 
+    shape: Shape = "readings"
+    """A series of readings has one value at an instant. Events form no series, and may share an instant."""
+    columns: tuple[Field, ...] = ()
+    """Every column with its type, whatever its role. The names are the headings, made distinct."""
+    named: tuple[Field, ...] = ()
+    """Further fields of every record, because a job names them. See `views`."""
+
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""
         kept = [each for each in self.diagnostics if not replacing or each.code != replacing.code]
@@ -84,7 +95,7 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
 
         A reader of plain tables must still leave short rows, and times outside `time_range_s`, to it.
         """
-        return not (self.tags or self.device_prefix or self.units or self.sections)
+        return not (self.tags or self.device_prefix or self.units or self.sections or self.named)
 
     @property
     def value(self) -> Field | None:

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from underlay.data import meaning, rules
 from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
-from underlay.data.tables.cells import QUANTITY, name_of, quantities
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.column_types import type_of
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.times import ZONE_COLUMN, is_date
@@ -36,6 +37,15 @@ _HALF_DAY = re.compile(r"[ap]\.?m\.?", re.IGNORECASE)
 _HOUR = re.compile(r"(?<![\d:])(\d\d?):\d\d(:\d\d)?\s*$")
 _OF_HANDLING = re.compile(r"receiv|insert|upload|ingest|updat|stored|export", re.IGNORECASE)
 """Such a column says when a reading was handled, not when it was taken."""
+_UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
+_SUBJECT = re.compile(
+    r"species(name|code)?|(sci(entific)?|com(mon)?|vernacular)name|taxon|(pit|rfid)(tag)?(id)?"
+)
+_OF_DETECTION = re.compile(r"confidence|(classification)?probability|observationtype")
+_POSITION = re.compile(r"(decimal)?(lat(itude)?|lon(g|gitude)?|lng)")
+_DETECTOR = re.compile(r"(deployment|logger|feeder|reader|camera|recorder|(nest)?box|site|location)(id)?")
+EVENT_KIND = "event"
+"""The kind of an event log's rows, unless a column or an option gives one."""
 
 Columns = Sequence[Sequence[str]]
 
@@ -61,6 +71,14 @@ def is_known(name: str) -> bool:
     return any(_key(name) in spellings.replace("_", "").split() for spellings in _SPELLINGS.values())
 
 
+def places_of(column: str, names: Sequence[str]) -> list[int]:
+    """The columns with a heading. If none has it exactly, case and then punctuation and units are ignored."""
+    for form in (name_of, str.casefold, _key):
+        if found := [at for at, name in enumerate(names) if form(name) == form(column)]:
+            return found
+    return []
+
+
 def platform_of(names: Sequence[str]) -> Platform | None:
     """The columns of a LoRaWAN server's uplinks, which an export may wrap in an object such as `result`."""
     for platform in (meaning.THE_THINGS_NETWORK, meaning.CHIRPSTACK):
@@ -80,17 +98,27 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
 
     Each column gets one meaning, and an earlier step wins: what the user states, then the time, then the
     usual headings of the other roles. The remaining columns become fields.
+
+    An event log with numbers is wide too, so that each of them can be selected. `views` reads it by row.
     """
     table = _Table(layout.names, sample, options, options.kind or wanted_kind)
     table.take_usual_headings()
     if not layout.native:
         table.take_plain_payload(is_json=layout.container in ("json", "jsonl"))
     roles, notes = table.roles, list(layout.diagnostics)
-    if "device" not in roles and not options.device and (column := table.possible_device()):
+    shape = options.shape or ("events" if not layout.native and table.has_events() else "readings")
+    lacks_device = "device" not in roles and not options.device
+    if lacks_device and shape == "events":
+        table.take_detector()
+    elif lacks_device and (column := table.possible_device()):
         hint = f"If {column!r} identifies devices, use --columns 'device={column}'."
         notes.append(rules.SINGLE_DEVICE(f"all rows count as one device, {stem!r}", hint))
     fields = table.wide_fields() if table.wide else table.long_fields(notes)
-    if table.wide:
+    only_text = table.wide and not fields
+    if only_text and (shape != "events" or wanted_kind not in ("", EVENT_KIND)):
+        hint = "use --columns value=NAME, or count the rows with the job `count`"
+        raise InputError(f"found no column of numbers among {_listed(layout.names)}", hint=hint)
+    if table.wide and shape == "readings":
         notes += table.other_times(fields)
     distinct = _distinct(fields)
     if table.wide and len({field.name for field in fields}) < len(fields):
@@ -98,16 +126,23 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
         listed = ", ".join(f"column {each.at + 1} is {each.name!r}" for each in same)
         hint = "Name them with --columns KIND=NUMBER."
         notes.append(rules.COLUMN_GUESSED(f"several columns have the same name, so {listed}", hint))
+    columns = table.columns(fields)
+    if only_text:  # the first free column is the value
+        distinct = tuple(
+            sorted((each for each in columns if each.name), key=lambda each: each.at not in table.free)
+        )
     return replace(
         layout,
+        shape=shape,
+        columns=columns,
         **{role: at for role, at in roles.items() if role != "value"},
         time=table.time,
         tags=table.tags,
         unit=table.unit,
         fields=distinct,
-        wide=table.wide,
+        wide=table.wide and not only_text,
         device_name="" if "device" in roles else options.device or stem,
-        kind_name=options.kind or table.common_kind(wanted_kind, notes),
+        kind_name=EVENT_KIND if only_text else options.kind or table.common_kind(wanted_kind, notes),
         diagnostics=tuple(notes),
     )
 
@@ -139,7 +174,8 @@ class _Table:
         self.tags = device[1:]
         self.kinds = {kind: self.roles.pop(kind) for kind in stated if kind not in _SPELLINGS}
         present = ([cell for cell in column if cell.strip() not in options.missing] for column in sample)
-        self._numeric, self._units = zip(*map(quantities, present), strict=True)
+        self._types = list(map(type_of, names, present))
+        self._numeric = [each.numeric for each in self._types]
         _check_kinds(self.kinds, self.roles, self._numeric)
         free = [at for at in range(len(names)) if at not in (*self.roles.values(), *self.kinds.values())]
         self.time = time or _with_half_day(_time_columns(names, sample, free), sample, free)
@@ -183,6 +219,42 @@ class _Table:
         if at >= 0 and "value" not in self.roles and (is_json or (self._numeric[at] and not exported)):
             self.roles["value"] = self.roles.pop("payload")
 
+    def has_events(self) -> bool:
+        """Whether rows are detections. `species` alone does not show that: a measured tree has one too."""
+        keys = list(map(_key, self._names))
+        measured = [keys[at] for at in self.free if keys[at] and self._types[at].has_numbers]
+        measured = [key for key in measured if not ROW_COUNTER.fullmatch(key)]
+        has_subject = any(map(_SUBJECT.fullmatch, keys))
+        if has_subject and any(map(_OF_DETECTION.fullmatch, keys)):
+            return True
+        if self.kinds or self.roles.keys() & {"kind", "value", "payload"}:
+            return False
+        if has_subject:
+            return all(_POSITION.fullmatch(key) or _DETECTOR.fullmatch(key) for key in measured)
+        return not self.wide_fields()
+
+    def take_detector(self) -> None:
+        """The device of an event is what detected it, such as a camera, and never the animal."""
+        found = {at: match for at in self.free if (match := _DETECTOR.fullmatch(_key(self._names[at])))}
+        for at in sorted(found, key=lambda at: found[at][1] in ("site", "location")):
+            if any(self._sample[at]):
+                self.roles["device"] = at
+                self.free.remove(at)
+                return
+
+    def columns(self, fields: Sequence[Field]) -> tuple[Field, ...]:
+        """Every column under its heading. Without a number in the sample, `unknown` may be a real value."""
+        labels = (self.roles.get("device"), self.roles.get("kind"), *self.tags)
+        own = {} if self.wide else {field.at: field for field in fields}
+        found = []
+        for at, (name, each) in enumerate(zip(self._names, self._types, strict=True)):
+            text = each.text or at in labels
+            field = own.get(at) or replace(
+                self._field(name, at), numeric=each.has_numbers and not text, text=text
+            )
+            found.append(replace(field, name=name))
+        return _distinct(found)
+
     def possible_device(self) -> str:
         """The name or number of the first free column of varying text, or an empty string."""
         texts = (at for at in self.free if not self._has_readings(at) and at != self.unit)
@@ -200,9 +272,6 @@ class _Table:
         places = [at for at in places if any(self._sample[at]) or not is_one_of(names[at], DEVICE_NAMES)]
         places = [at for at in places if not ROW_COUNTER.fullmatch(names[at])] or places
         found = [(self._kind_of(at), at) for at in places]
-        if not self.kinds and not found:
-            hint = "use --columns value=NAME"
-            raise InputError(f"found no column of numbers among {_listed(names)}", hint=hint)
         return [replace(self._field(kind, at), numeric=True) for kind, at in found if not self.kinds] or [
             self._field(kind, at) for kind, at in self.kinds.items()
         ]
@@ -224,7 +293,10 @@ class _Table:
         if not self.roles.keys() & {"value", "payload"} and len(fields) > 1:
             guess = f"the value is column {fields[0].at + 1}, {fields[0].name!r}"
             notes.append(rules.COLUMN_GUESSED(guess, "Change that with --columns value=NAME."))
-        return fields
+        return fields[:1] + [
+            replace(field, numeric=False, text=True) if self._types[field.at].text else field
+            for field in fields[1:]
+        ]
 
     def common_kind(self, wanted: str, notes: list[Diagnostic]) -> str:
         """The kind of all rows, if no column gives one. Adds a note if it is not the value's heading."""
@@ -253,12 +325,7 @@ class _Table:
         return "value" in self.roles
 
     def _has_readings(self, at: int) -> bool:
-        """Whether a column has numbers, even if a failing sensor mostly wrote a word such as `ERR`."""
-        if self._numeric[at]:
-            return True
-        cells = set(map(str.strip, self._sample[at])) - {""}
-        words = [cell for cell in sorted(cells) if not QUANTITY.fullmatch(cell)]
-        return len(words) <= 2 and len(words) < len(cells)
+        return self._numeric[at] or self._types[at].has_numbers
 
     def _kind_of(self, at: int) -> str:
         """A nested field loses its path if that is a platform's, or if it hides the wanted kind."""
@@ -279,7 +346,10 @@ class _Table:
 
     def _field(self, name: str, at: int) -> Field:
         heading, unit = heading_of(self._names[at])
-        return Field(name, at, self._units[at] or unit or self._unit_in_name(heading), self._numeric[at])
+        found = self._types[at]
+        shared = "kind" in self.roles and at == self.roles.get("value")  # one kind's tags, another's numbers
+        unit = found.unit or unit or self._unit_in_name(heading)
+        return Field(name, at, unit, found.numeric, text=found.identifies and not shared)
 
     def _unit_in_name(self, heading: str) -> str:
         """`temp_f` is in °F, unless `temp_b` shows that the letters name probes."""
@@ -290,6 +360,11 @@ class _Table:
 
 def _has_dates(cells: Sequence[str]) -> bool:
     return all(is_date(cell) or _TIME_OF_DAY.match(cell) for cell in map(str.strip, cells[:9]))
+
+
+def _has_unix_times(cells: Sequence[str]) -> bool:
+    """Whether the cells count seconds, or a finer unit, from 1970 and not from a logger's start."""
+    return bool(cells) and all(re.fullmatch(r"[1-3]\d{9}(\d{3}){0,3}([.,]\d*)?", cell) for cell in cells)
 
 
 def _has_units(cells: Sequence[str]) -> bool:
@@ -308,15 +383,11 @@ def _by_spelling(role: str, names: Sequence[str], free: Sequence[int]) -> int:
 
 
 def _find(column: str, names: Sequence[str]) -> int:
-    for form in (name_of, str.casefold, _key):
-        found = [at for at, name in enumerate(names) if form(name) == form(column)]
-        if len(found) == 1:
-            return found[0]
-        if found:
-            numbers = " or ".join(str(at + 1) for at in found)
-            raise InputError(
-                f"several columns are called {column!r}", key="--columns", hint=f"use its number: {numbers}"
-            )
+    if len(found := places_of(column, names)) > 1:
+        hint = "use its number: " + " or ".join(str(at + 1) for at in found)
+        raise InputError(f"several columns are called {column!r}", key="--columns", hint=hint)
+    if found:
+        return found[0]
     if column.isdecimal() and 1 <= int(column) <= len(names):
         return int(column) - 1
     hint = suggestion(column, names, f"the columns are {_listed(names)}")
@@ -355,7 +426,8 @@ def _time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) ->
     ]
     named = _by_spelling("t_event", names, [at for at in free if at not in clocks])
     dates.sort(key=lambda at: bool(_OF_HANDLING.search(names[at])))
-    at = named if named >= 0 else next(iter(dates + compact + clocks), -1)
+    unix = [at for at in free if _UNIX_TIME.search(names[at]) and _has_unix_times(cells[at])]
+    at = named if named >= 0 else next(iter(dates + compact + unix + clocks), -1)
     if at < 0:
         close = nearest("t_event", names) or nearest("time", names) or "NAME"
         hint = f"use --columns t_event={close}"
@@ -392,13 +464,13 @@ def _refines(stamps: Sequence[str], dates: Sequence[str]) -> bool:
 
 
 def _distinct(fields: Sequence[Field]) -> tuple[Field, ...]:
-    found: dict[str, Field] = {}
+    found: dict[str | int, Field] = {}
     for field in fields:
         name, number = field.name, 1
         while name in found:
             number += 1
             name = f"{field.name}_{number}"
-        found[name] = replace(field, name=name)
+        found[name or field.at] = replace(field, name=name)
     return tuple(sorted(found.values(), key=lambda field: field.at))
 
 

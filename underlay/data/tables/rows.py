@@ -5,7 +5,7 @@ from __future__ import annotations
 import csv
 import re
 from bisect import bisect_right
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from functools import lru_cache
 from itertools import islice
 from math import inf
@@ -60,6 +60,8 @@ def aligned_cells(
 ) -> Iterator[tuple[int, list[str]]]:
     """Like `cells_of`, but rows below a later header get the columns of the first."""
     found = cells_of(block, layout.separator, on_bad)
+    if layout.container in ("json", "jsonl", "parquet"):  # a line feed in a cell is no line of the file
+        found = enumerate((cells for _, cells in found), block[0])
     return _aligned(found, layout, on_bad) if layout.sections else found
 
 
@@ -68,13 +70,18 @@ def readings(
     found: Iterable[Block],
     make: Callable[[str, int, str, float, float, dict[str, Any]], T],
     on_bad: OnBadRow,
+    skipped: Container[int] = (),
 ) -> Iterator[T]:
-    """Yield `make(...)` for each reading. It takes the fields of `Reading` and may raise ValueError."""
-    width, wide, name = len(layout.names), layout.wide, _checked_name
+    """Yield `make(...)` for each reading. It takes the fields of `Reading` and may raise ValueError.
+
+    The lines in `skipped` are passed over.
+    """
+    width, wide, name = len(layout.names), layout.wide, checked_name
     device_at, kind_at, sequence_at, t_gen_at = layout.device, layout.kind, layout.sequence, layout.t_gen
     time_at, joined = layout.time[0], len(layout.time) > 1
     time_of = time_parser(layout.time_format, layout.timezone)
     parsers = [(field.name, field.at, value_parser(layout, field)) for field in layout.fields]
+    named = [(field.name, field.at, value_parser(layout, field)) for field in layout.named]
     if layout.payload >= 0:
         parsers.append(("payload", layout.payload, str))
     device, kind = layout.device_name, layout.kind_name
@@ -83,6 +90,8 @@ def readings(
     first_s, last_s = layout.time_range_s or (-inf, inf)
     for block in found:
         for line, cells in aligned_cells(block, layout, on_bad):
+            if line in skipped:
+                continue
             try:
                 if len(cells) != width:
                     cells = fitted(cells, layout)
@@ -99,26 +108,28 @@ def readings(
                     device = name(device_of(cells, layout))
                 elif device_at >= 0:
                     device = name(cells[device_at])
-                sequence = _sequence(cells[sequence_at], layout) if sequence_at >= 0 else line - 1
+                sequence = sequence_of(cells[sequence_at], layout) if sequence_at >= 0 else line - 1
                 t_gen = t_event
                 if t_gen_at >= 0 and cells[t_gen_at]:
                     t_gen = float(number_of(cells[t_gen_at], layout.decimal))
+                others = {field: parse(cells[at]) for field, at, parse in named} if named else {}
                 if wide:
                     for field, at, parse in parsers:
                         if (value := parse(cells[at])) is not None:
                             if units:
                                 value = _converted(value, field, by_place[at], cells, layout)
-                            yield make(device, sequence, field, t_event, t_gen, {"value": value})
+                            yield make(device, sequence, field, t_event, t_gen, {"value": value, **others})
                     continue
                 if kind_at >= 0:
                     kind = name(cells[kind_at])
                 fields = {}
                 for field, at, parse in parsers:
                     fields[field] = parse(cells[at])
+                fields |= others
                 if units and (main := layout.value):
                     fields[main.name] = _converted(fields[main.name], kind, main, cells, layout)
                     if layout.unit >= 0 and (unit := by_place.get(layout.unit)):
-                        fields[unit.name] = _units(kind, main, cells, layout)[1]
+                        fields[unit.name] = units_of(kind, main, cells, layout)[1]
                 yield make(device, sequence, kind, t_event, t_gen, fields)
             except ValueError as error:
                 if not _is_filler(cells, layout):
@@ -165,7 +176,7 @@ def _aligned(
             yield line, [cells[at] if at >= 0 else "" for at in places]
 
 
-def _units(kind: str, field: Field, cells: list[str], layout: Layout) -> tuple[str, str]:
+def units_of(kind: str, field: Field, cells: list[str], layout: Layout) -> tuple[str, str]:
     """A value's unit, and the unit of its series."""
     in_row = layout.unit >= 0 and not (layout.wide and len(layout.fields) > 1)
     unit = unit_name((cells[layout.unit] if in_row else "") or field.unit)
@@ -173,7 +184,7 @@ def _units(kind: str, field: Field, cells: list[str], layout: Layout) -> tuple[s
 
 
 def _converted(value: Any, kind: str, field: Field, cells: list[str], layout: Layout) -> Any:
-    return convert(value, *_units(kind, field, cells, layout)) if isinstance(value, int | float) else value
+    return convert(value, *units_of(kind, field, cells, layout)) if isinstance(value, int | float) else value
 
 
 def _quoted(
@@ -202,13 +213,15 @@ def _quoted(
 
 
 @lru_cache(maxsize=1 << 14)
-def _checked_name(cell: str) -> str:
+def checked_name(cell: str) -> str:
+    """The name of a device or kind. Raises ValueError."""
     if _UNDECODED.search(cell):
         raise ValueError("its device or kind is not in the encoding of the lines above; use --encoding")
     return name_of(cell)
 
 
-def _sequence(cell: str, layout: Layout) -> int:
+def sequence_of(cell: str, layout: Layout) -> int:
+    """Parse a sequence number. Raises ValueError."""
     if cell.isdecimal():
         return int(cell)
     try:

@@ -1,0 +1,106 @@
+"""Gives a column one type, from its heading and a sample of its cells.
+
+A cell alone does not show its type: `41000012E3` is a valid number, and also an RFID tag.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from underlay.data.meaning import QUANTITIES
+from underlay.data.tables.cells import LONG_DIGITS, MISSING_WORDS, QUANTITY, number_of, quantities
+
+_TAGS = "tag tagid pit pittag rfid transponder ring imei imsi iccid eui uid epc barcode"
+_NAMES = f"{_TAGS} id code serial mac sim zip postcode version firmware fw"
+_NUMBERS = f"{QUANTITIES} temp dir direction speed count month week day hour minute second"
+_TAG_WORDS, _NAME_WORDS, _NUMBER_WORDS = (frozenset(each.split()) for each in (_TAGS, _NAMES, _NUMBERS))
+"""Words of headings."""
+_HEX = re.compile(r"[0-9A-Fa-f]{6,}")
+_PADDED = re.compile(r"0\d+")
+_LIST = re.compile(r"\d+([,. ] ?\d+)+")
+_TRIPLES = re.compile(r"\d{3}(,\d{3}){2,}")
+_EXACT_DIGITS = 15
+"""A double holds every whole number of this length."""
+
+
+class ColumnType(NamedTuple):
+    """What a sample shows about a column."""
+
+    numeric: bool
+    """Whether at least half of its values are numbers. This is also true if it has no values."""
+    unit: str
+    has_numbers: bool
+    """Whether it has measurements, even if a failing sensor mostly wrote a word such as `ERR`."""
+    text: bool
+    """Whether its cells stay text, unless they are the table's values."""
+    identifies: bool = False
+    """Whether they stay text even then."""
+
+
+def type_of(heading: str, cells: Iterable[str]) -> ColumnType:
+    """Find the type of a column.
+
+    >>> [type_of("x", cells).text for cells in (["4100001234", "41000012E3"], ["5,5,5"], ["045"], ["45"])]
+    [True, True, True, False]
+    """
+    values = [cell for cell in map(str.strip, cells) if cell and cell.casefold() not in MISSING_WORDS]
+    distinct = list(dict.fromkeys(values))
+    if _are_names(heading, distinct):
+        return ColumnType(False, "", has_numbers=False, text=True, identifies=True)
+    numeric, unit = quantities(values)
+    words = sum(not QUANTITY.fullmatch(cell) for cell in distinct)
+    has_numbers = words < len(distinct) and (numeric or words <= 2)
+    if not values:
+        return ColumnType(numeric, unit, has_numbers, bool(_NAME_WORDS.intersection(_words(heading)[-1:])))
+    return ColumnType(numeric, unit, has_numbers, not has_numbers or _may_be_names(heading, distinct))
+
+
+def _are_names(heading: str, cells: Sequence[str]) -> bool:
+    """Whether a column cannot hold measurements."""
+    if any(re.fullmatch(r"[-+]?\d+\.\d+", cell) for cell in cells):
+        return False
+    last_word = _words(heading)[-1:]
+    codes = list(filter(_HEX.fullmatch, cells))
+    if 2 * len(codes) > len(cells):
+        has_letters = any(not code.isdecimal() and not code.isalpha() for code in codes)
+        if has_letters or _TAG_WORDS.intersection(last_word):
+            return True
+    if _NAME_WORDS.intersection(last_word) and any(
+        _PADDED.fullmatch(cell) or (cell.isdecimal() and len(cell) > _EXACT_DIGITS) for cell in cells
+    ):
+        return True
+    return 4 * sum(map(_is_list, cells)) > len(cells)
+
+
+def _may_be_names(heading: str, cells: Sequence[str]) -> bool:
+    """Whether numbers would lose something of the cells. Loggers also pad measurements, as in `045`."""
+    words = _words(heading)
+    if _NUMBER_WORDS.intersection(words):
+        return False
+    if fractions := [cell for cell in cells if re.fullmatch(r"\d+\.\d+", cell)]:  # the versions 1.1 and 1.10
+        return bool(_NAME_WORDS.intersection(words)) and len(set(map(float, fractions))) < len(fractions)
+    too_long = any(len(cell) >= LONG_DIGITS and cell.isdecimal() and float(cell) >= 1 << 63 for cell in cells)
+    return too_long or any(map(_PADDED.fullmatch, cells)) or all(map(_TRIPLES.fullmatch, cells))
+
+
+def _words(heading: str) -> list[str]:
+    """The words of `tagID` or `Ring No.`, without those that only say "number"."""
+    words = re.findall(r"[a-z]+", re.sub(r"(?<=[a-z])(?=[A-Z])", " ", heading).lower())
+    if len(words) > 1 and words[-2] in _NAME_WORDS and words[-1] in ("id", "no", "nr", "number", "code"):
+        words.pop()
+    return words
+
+
+def _is_list(cell: str) -> bool:
+    """Whether a cell has several groups of digits that are one number in no notation."""
+    if not _LIST.fullmatch(cell):
+        return False
+    for decimal in ".,":
+        try:
+            number_of(cell, decimal)
+        except ValueError:
+            continue
+        return False
+    return True
