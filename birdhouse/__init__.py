@@ -1,7 +1,8 @@
 """The public Python interface of Birdhouse.
 
 - Experiments: `compare`, `run`, `load` and the other commands as functions (docs/python.md).
-- Jobs: `Observations`, `Job`, and aggregates such as `Mean` (docs/jobs.md).
+- Jobs: `query` runs them or SQL; `Observations`, `Job`, and aggregates such as `Mean` define them
+  (docs/jobs.md).
 - Your own architecture: `Dissemination`, `Message`, `Options` (docs/guides/own-protocol.md).
 - Any other protocol in the simulation: `Node`, `Context`, `Simulation`, faults (docs/guides/own-nodes.md).
 - Real sensors: `serve` runs the gateway and the store (docs/serve.md).

@@ -62,6 +62,8 @@ from topologies.faults.export import export_timeline as export_timeline
 from topologies.metrics.verdict import RunVerdict as RunVerdict
 from topologies.replay.api import Replay as Replay
 from topologies.replay.api import replay as replay
+from topologies.running.job_api import QueryResult as QueryResult
+from topologies.running.job_api import query as query
 from topologies.spec.architectures import Options as Options
 from topologies.spec.model import Spec as Spec
 from topologies.studies.fixes.result import Fix as Fix

@@ -8,12 +8,13 @@ from pathlib import Path
 from typing import Annotated, Any
 
 import typer
-from typer.core import TyperCommand
 
 from birdhouse.cli.data import with_table_options
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 from birdhouse.cli.options import JsonOption
+from birdhouse.cli.several_inputs import SeveralInputs
+from birdhouse.cli.startup import loading
 from birdhouse.cli.tokens import (
     DEFAULT_URL,
     AtOption,
@@ -69,11 +70,11 @@ SetOption = Annotated[
     ),
 ]
 InputOption = Annotated[
-    list[Path] | None,
+    list[str] | None,
     typer.Option(
         "--input",
         metavar="FILE",
-        help="Read this file (CSV, Excel, JSON, Parquet, text) or folder of Parquet instead of the store; "
+        help="Read a file (CSV, Excel, JSON, Parquet, text), folder, glob or s3:// URL instead of the store; "
         "repeatable. `birdhouse data look FILE` shows how it is parsed.",
     ),
 ]
@@ -91,7 +92,7 @@ PlotColumnOption = Annotated[
 PlotUnitOption = Annotated[str, typer.Option(metavar="UNIT", help="The plot's unit, if the input has none.")]
 
 
-@app.command(epilog=ROOT_NOTE)
+@app.command(cls=SeveralInputs, epilog=ROOT_NOTE)
 @with_diagnostics
 @with_table_options
 def run(
@@ -126,17 +127,19 @@ def run(
 
     For example: birdhouse job run hourly --input garden.csv --plot hourly.png
     """
-    from birdhouse.cli.job_tables import live_progress, output, print_columns, save_plot
-    from topologies.running import job_runs
-    from underlay.data.tables.containers import table_files
+    with loading():
+        from birdhouse.cli.job_tables import live_progress, output, save_plot
+        from gateway.mapreduce.model.job import expected_input
+        from topologies.running import job_outputs, job_runs
+        from underlay.data.tables.locations import input_files
 
-    paths = table_files(inputs or [])
-    job_runs.check_output(out, form.value, [*paths, Path(job)])
-    job_runs.check_plot(plot, plot_column, plot_unit)
+    job_outputs.check_plot(plot, plot_column, plot_unit)
     source = job_runs.source_of(job, _parameters(settings, since=since, until=until), table)
+    paths = input_files(inputs or [], text=not expected_input(source).records)
+    job_outputs.check_output(out, form.value, [*paths, Path(job)])
     kind = executor or (Executor.local if paths else Executor.birdhouse)
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN) if kind is Executor.birdhouse else ""
-    with live_progress(quiet=not sys.stderr.isatty()) as on_progress:
+    with live_progress(quiet=not api or not sys.stderr.isatty()) as on_progress:
         outcome = job_runs.run(
             source,
             kind.value,
@@ -146,12 +149,11 @@ def run(
             scheduler=scheduler,
             on_progress=on_progress,
         )
-    print_columns(paths, source)
     output(outcome, form, out, rows)
-    save_plot(outcome, plot, plot_column, plot_unit, source)
+    save_plot(outcome, plot, plot_column, plot_unit)
 
 
-class _SqlCommand(TyperCommand):
+class _SqlCommand(SeveralInputs):
     """Accepts a query that starts with a `--` comment, which looks like an option but has several lines."""
 
     def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
@@ -183,23 +185,22 @@ def sql(
 ) -> None:
     """Query files, or a snapshot of the store, with SQL.
 
-    The table `readings` has device, kind, time, value, and a column for each field; the query
-    "describe readings" lists them. Days and hours follow --timezone.
+    The table `source` has the files' own rows and headings. `readings` has a row for each value: device,
+    kind, time, value and the fields. "describe source" lists the columns. Days and hours follow --timezone.
 
     For example: birdhouse job sql "select kind, max(value) from readings group by all" --input garden.csv
     """
-    from birdhouse.cli.job_tables import output, print_columns, save_plot
-    from topologies.running import job_runs
-    from underlay.data.tables.containers import table_files
+    with loading():
+        from birdhouse.cli.job_tables import output, save_plot
+        from topologies.running import job_outputs, job_runs
+        from underlay.data.tables.locations import input_files
 
-    inputs = table_files(inputs or [])
-    quoted = job_runs.files_of_query(query)
-    job_runs.check_output(out, form.value, [*inputs, *quoted])
-    job_runs.check_plot(plot, plot_column, plot_unit)
-    is_local = inputs or not job_runs.needs_readings(query)
+    paths = input_files(inputs or [])
+    job_outputs.check_output(out, form.value, [*paths, *job_runs.files_of_query(query)])
+    job_outputs.check_plot(plot, plot_column, plot_unit)
+    is_local = paths or not job_runs.needs_readings(query)
     api = "" if is_local else api_client(at, directory, token, token_file, ca, Role.ADMIN)
-    outcome = job_runs.run_sql(query, inputs, table, since=since, until=until, at=api)
-    print_columns(inputs, table)
+    outcome = job_runs.run_sql(query, paths, table, since=since, until=until, at=api)
     output(outcome, form, out, rows)
     save_plot(outcome, plot, plot_column, plot_unit)
 
@@ -256,9 +257,9 @@ def result(
 ) -> None:
     """Fetch the result of a finished job."""
     from birdhouse.cli.job_tables import output
-    from topologies.running import job_runs
+    from topologies.running import job_outputs, job_runs
 
-    job_runs.check_output(out, form.value)
+    job_outputs.check_output(out, form.value)
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN)
     output(job_runs.fetch_result(id_, api), form, out, rows)
 
@@ -281,7 +282,7 @@ def cancel(
     print(f"job {state.id} is {state.state}")
 
 
-@app.command()
+@app.command(cls=SeveralInputs)
 @with_diagnostics
 @with_table_options
 def explain(
@@ -301,12 +302,11 @@ def explain(
 ) -> None:
     """Show a job's plan: its splits, their readers and the data sent over the network."""
     from birdhouse.cli.job_tables import print_plan
-    from topologies.running import job_runs
-    from underlay.data.tables.containers import table_files
+    from topologies.running import job_plans, job_runs
 
     source = job_runs.source_of(job, _parameters(settings, since=since, until=until), table)
     api = "" if inputs else api_client(at, directory, token, token_file, ca, Role.ADMIN)
-    plan = job_runs.explain_job(source, table_files(inputs or []), api)
+    plan = job_plans.explain_job(source, inputs or [], api)
     print_plan(plan, as_json=as_json)
 
 

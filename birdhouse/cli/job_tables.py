@@ -14,23 +14,20 @@ from typing import TYPE_CHECKING, Any
 from birdhouse.cli.diagnostics import print_json_result
 from birdhouse.cli.sudo import owned_by_caller
 from gateway.mapreduce import jobs as ready
-from gateway.mapreduce.engine.messages import JobState, TaskState
-from gateway.mapreduce.model.inputs import ExpectedInput
-from gateway.mapreduce.model.job import JobSource, expected_input
-from gateway.mapreduce.model.sorted_runs import pairs_of
 from gateway.mapreduce.output.results import Table
-from gateway.mapreduce.output.task_diagnostics import task_diagnostics, user_counters
+from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from topologies.formats import cell_text, size
-from topologies.running import job_runs
-from topologies.running.job_runs import JobPlan, Outcome
-from underlay.data.tables.options import TableOptions
-from underlay.diagnostics import report, visible
+from topologies.running import job_outputs
+from topologies.running.job_runs import Outcome
+from underlay.diagnostics import report
 from underlay.wording import counted
 
 if TYPE_CHECKING:
     from rich.table import Table as RichTable
 
+    from gateway.mapreduce.engine.messages import JobState, TaskState
     from topologies.job_results import JobResult
+    from topologies.running.job_plans import JobPlan
 
 PREVIEW_ROWS = 12
 _TRAFFIC_COLUMNS = ("read", "from other hosts", "between workers", "result", "saved")
@@ -51,39 +48,24 @@ def live_progress(*, quiet: bool) -> Iterator[Callable[[JobState], None]]:
         yield lambda state: live.update(_progress(state))
 
 
-def print_columns(paths: list[Path], job: JobSource | TableOptions) -> None:
-    from underlay.data.tables.series import summary
-
-    if isinstance(job, TableOptions):
-        expected = ExpectedInput(job, records=True, missed_keys="add")
-    else:
-        expected = expected_input(job)
-    if line := summary(filter(None, expected.layouts_of(paths))):
-        print(f"columns: {line}", file=sys.stderr)
-
-
 def output(outcome: Outcome, form: str, out: Path | None, rows: int) -> None:
+    if outcome.columns:
+        print(f"columns: {outcome.columns}", file=sys.stderr)
     if out is None:
         _print_result(outcome, form, rows)
-    summary, diagnostics = summary_lines(outcome), visible(outcome.diagnostics)
-    summary += [each.labelled() for each in diagnostics if each.severity != "warning"]
-    warnings = [each for each in diagnostics if each.severity == "warning"]
-    print("\n".join(summary), file=sys.stderr)
-    report(warnings)
+    print("\n".join(job_outputs.summary_lines(outcome)), file=sys.stderr)
+    report(each for each in outcome.diagnostics if each.severity == "warning")
     if out is not None:
-        summary += [each.labelled() for each in warnings]
         with owned_by_caller(out):
-            written = job_runs.write(outcome.result, out, form, summary)
+            written = job_outputs.write(outcome, out, form)
         print(f"result: {written}", file=sys.stderr)
 
 
-def save_plot(
-    outcome: Outcome, plot: Path | None, columns: list[str] | None, unit: str, source: JobSource | None = None
-) -> None:
+def save_plot(outcome: Outcome, plot: Path | None, columns: list[str] | None, unit: str) -> None:
     if plot is None:
         return
     with owned_by_caller(plot):
-        job_runs.draw(outcome, plot, columns or (), unit, source)
+        job_outputs.draw(outcome, plot, columns or (), unit)
     print(f"plot: {plot}", file=sys.stderr)
 
 
@@ -104,22 +86,6 @@ def _print_preview(table: Table, rows_max: int, rest_hint: str, title: str = "")
     _print_rows([dict(zip(names, map(cell_text, row), strict=True)) for row in table.rows[:rows_max]], title)
     if len(table.rows) > rows_max:
         print(f"... and {counted(len(table.rows) - rows_max, 'more row')} ({rest_hint})")
-
-
-def summary_lines(outcome: Outcome) -> list[str]:
-    result, state = outcome.result, outcome.state
-    rows = sum(1 for part in result.parts for _ in pairs_of(part))
-    lines = [f"{counted(result.records, 'record')}, {counted(rows, 'row')}; sha256 {result.digest[:16]}"]
-    if state is not None:
-        maps, reduces = counted(state.maps, "map"), counted(state.reduces, "reduce")
-        lines.append(f"{maps} ({state.local_maps} data-local), {reduces}, {state.seconds:.1f} s")
-        lines.append(
-            f"read {size(state.read_bytes)}, of which {size(state.read_far_bytes)} from other hosts; "
-            f"{size(state.shuffled_bytes)} between workers; result {size(state.result_bytes)}"
-        )
-    if counters := user_counters(result):
-        lines.append("counters: " + ", ".join(f"{name} {total}" for name, total in counters.items()))
-    return lines
 
 
 def print_jobs(listed: dict[str, Any], *, as_json: bool) -> None:

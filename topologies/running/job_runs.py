@@ -1,4 +1,4 @@
-"""Loads, runs and explains jobs and saves their results, for `birdhouse job`.
+"""Loads and runs jobs and SQL queries, for `birdhouse job` and `birdhouse.query`.
 
 >>> source_of("hourly", {"kind": "humidity"}).parameters
 {'kind': 'humidity'}
@@ -7,7 +7,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -15,15 +15,11 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway import rules
-from gateway.api_client import ApiClient
 from gateway.mapreduce import jobs as ready
-from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, Sum
-from gateway.mapreduce.engine.messages import JobState
-from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.model.bounds import check_bound, describe_bounds
+from gateway.mapreduce.model.bounds import check_bound
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import split_files
+from gateway.mapreduce.model.inputs import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.model.job import (
     Job,
     JobSource,
@@ -33,26 +29,23 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
-from gateway.mapreduce.model.operators import Grouping
-from gateway.mapreduce.model.query import TIMED, VALUE, select
-from gateway.mapreduce.output.diagnosis import blaming_files, diagnose, units_of
+from gateway.mapreduce.model.query import select
+from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, units_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.sql.export import export_source
-from topologies.running.folders import writing
 from underlay.data.tables import times
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.series import summary
 from underlay.data.times import zone_of
-from underlay.diagnostics import Diagnostic, report
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
-from underlay.node import device_of
-from underlay.support.files import replacing
 
 if TYPE_CHECKING:
+    from gateway.api_client import ApiClient
+    from gateway.mapreduce.engine.messages import JobState
+    from gateway.mapreduce.executors.deployed import JobApiClient
     from gateway.mapreduce.sql.usage import QueryUsage
-
-PLOTS = (".svg", ".png")
-OnProgress = Callable[[JobState], None]
 
 
 class Outcome(msgspec.Struct, frozen=True):
@@ -65,24 +58,30 @@ class Outcome(msgspec.Struct, frozen=True):
     from_files: bool = False
     units: dict[str, str] = {}
     """The units in the files' headers, by kind or field."""
+    source: JobSource | None = None
+    inputs: tuple[Path, ...] = ()
+    columns: str = ""
+    """Which columns of the files were read as the device, the time and the value."""
 
 
 def source_of(
-    job: str, parameters: Mapping[str, Plain] | None = None, table: TableOptions | None = None
+    job: str | Path | Job, parameters: Mapping[str, Plain] | None = None, table: TableOptions | None = None
 ) -> JobSource:
-    """Load a job file, or the built-in job of that name. Raises InputError."""
-    path = Path(job)
+    """Load a job file, the ready-made job of that name, or a `Job` object. Raises InputError."""
+    path = Path() if isinstance(job, Job) else Path(job)
+    given, table = dict(parameters or {}), table or TableOptions()
     try:
-        if path.suffix == ".py" or path.exists():
-            text = path.read_text(encoding="utf-8-sig")
-            source = JobSource(path.stem, path.name, text, dict(parameters or {}))
+        if isinstance(job, Job):
+            from gateway.mapreduce.model.objects import object_source
+
+            source = object_source(job, given)
+        elif path.suffix == ".py" or path.is_file():
+            source = JobSource(path.stem, path.name, path.read_text(encoding="utf-8-sig"), given)
         else:
-            # A table in local time should get local days and hours.
-            zone = {}
-            if table and times.table_zone(table.timezone) is not UTC and job in ready.WINDOWED:
-                zone["timezone"] = table.timezone
-            source = ready.ready_made(job, {**zone, **(parameters or {})})
-        source = with_table(source, table or TableOptions())
+            if times.table_zone(table.timezone) is not UTC and job in ready.WINDOWED:
+                given.setdefault("timezone", table.timezone)  # local times should get local days
+            source = ready.ready_made(str(job), given)
+        source = with_table(source, table)
         load(source)
     except OSError as error:
         raise InputError(f"cannot be read: {error.strerror}", file=path) from error
@@ -93,31 +92,35 @@ def source_of(
     return source
 
 
-def gateway(at: str | ApiClient, token: str = "") -> JobApiClient:
+def gateway(at: str | ApiClient) -> JobApiClient:
     """A client of the gateway at the URL `at`. Raises InputError if that is not an HTTP URL."""
-    return JobApiClient(at, token)
+    from gateway.mapreduce.executors.deployed import JobApiClient  # jobs over files need no HTTP or TLS
+
+    if not at:
+        raise InputError("there is nothing to read", key="data", hint="give files, a DataFrame or a gateway")
+    return JobApiClient(at)
 
 
 def run(
     source: JobSource,
     executor: str,
-    paths: Sequence[Path] = (),
+    inputs: Inputs = (),
     *,
-    at: str | ApiClient = "http://127.0.0.1:8080",
-    token: str = "",
+    at: str | ApiClient = "",
     workers: int = 2,
     scheduler: str = "",
-    on_progress: OnProgress = lambda _: None,
+    on_progress: Callable[[JobState], None] = lambda _: None,
 ) -> Outcome:
     """Run a job and wait for its result. Raises InputError or JobFailed.
 
     Args:
         executor: "birdhouse" runs on a live network, over its store or files. "local" and "dask" read files.
-        at, token: the gateway's URL and token, or a client that has both.
+        at: the gateway's URL, or a client of it.
         workers, scheduler: settings for Dask.
         on_progress: called repeatedly with the job's state.
     """
-    _check_paths(paths)
+    plan = plan_inputs(inputs, expected_input(source))
+    paths = plan.paths
     if not paths and executor != "birdhouse":
         raise InputError(
             f"the {executor} executor needs input files",
@@ -130,18 +133,33 @@ def run(
             key="--input",
             hint="for stored data, select with --set",
         )
-    units = units_of(source, paths)  # also rejects an unreadable file before anything starts
     state = None
-    with blaming_files(paths, source):
+    with explaining_no_output(source, plan):
         if executor == "birdhouse":
-            state, result = run_deployed(gateway(at, token), source, paths, on_progress)
+            from gateway.mapreduce.executors.deployed import run_deployed
+
+            state, result = run_deployed(gateway(at), source, paths, on_progress)
         elif executor == "local":
-            result = run_local(source, paths)
+            result = run_local(source, plan)
         else:
             from gateway.mapreduce.executors.on_dask import run_on_dask  # Dask takes a second to import
 
-            result = run_on_dask(source, paths, scheduler=scheduler, workers=workers)
-    return Outcome(source.name, result, state, diagnose(source, paths, result), bool(paths), units)
+            result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
+    return _outcome(source, plan, result, state)
+
+
+def _outcome(source: JobSource, plan: InputPlan, result: Result, state: JobState | None = None) -> Outcome:
+    return Outcome(
+        source.name,
+        result,
+        state,
+        diagnostics=diagnose(source, plan, result),
+        from_files=bool(plan.paths),
+        units=units_of(plan),
+        source=source,
+        inputs=plan.paths,
+        columns=summary(each.layout for each in plan.files if each.layout),
+    )
 
 
 def run_sql(
@@ -151,8 +169,7 @@ def run_sql(
     *,
     since: str | None = None,
     until: str | None = None,
-    at: str | ApiClient = "http://127.0.0.1:8080",
-    token: str = "",
+    at: str | ApiClient = "",
 ) -> Outcome:
     """Query files, or without `paths` a snapshot of the store. Raises InputError or JobFailed.
 
@@ -174,7 +191,7 @@ def run_sql(
     if not paths and not needs_readings(query):
         return Outcome("sql", run_query(query, Result((), 0.0, ()), table.timezone), from_files=True)
     source = with_table(export_source(selection), table)
-    exported = run(source, "local" if paths else "birdhouse", paths, at=at, token=token)
+    exported = run(source, "local" if paths else "birdhouse", paths, at=at)
     result = run_query(query, exported.result, table.timezone)
     found = (*exported.diagnostics, *_about_query(usage, exported.result, table.timezone))
     return msgspec.structs.replace(exported, result=result, diagnostics=found)
@@ -209,9 +226,9 @@ def _about_query(usage: QueryUsage, exported: Result, timezone: str) -> Iterator
         yield rules.MIXED_KINDS(problem, "Filter or group by `kind`.")
 
 
-def fetch_result(id_: str, at: str | ApiClient, token: str = "") -> Outcome:
+def fetch_result(id_: str, at: str | ApiClient) -> Outcome:
     """Fetch the result of a finished job. Raises JobFailed if there is none."""
-    client = gateway(at, token)
+    client = gateway(at)
     state = client.job(id_)
     if state.state != "done":
         because = f": {state.problem}" if state.problem else ""
@@ -220,206 +237,9 @@ def fetch_result(id_: str, at: str | ApiClient, token: str = "") -> Outcome:
     return Outcome(state.name, result, state, tuple(task_diagnostics(result)))
 
 
-def list_jobs(at: str | ApiClient, token: str = "") -> dict[str, Any]:
+def list_jobs(at: str | ApiClient) -> dict[str, Any]:
     """A gateway's jobs and workers, and the built-in jobs. Only the latter if it does not answer."""
     try:
-        return gateway(at, token).jobs()
+        return gateway(at).jobs()
     except JobFailed as error:
         return {"jobs": [], "workers": {}, "ready_made": ready.descriptions(), "problem": str(error)}
-
-
-def check_output(path: Path | None, form: str, inputs: Sequence[Path] = ()) -> None:
-    """Check before a job runs that its result can be written. Raises InputError.
-
-    Args:
-        path: the file, or None for standard output.
-        form: "csv", "jsonl", "parquet", or "table" to choose by the file's suffix.
-        inputs: files that must not be overwritten.
-    """
-    if path is None:
-        if form == "parquet":
-            raise InputError("Parquet cannot be printed", key="--format", hint="add --out FILE")
-        return
-    _check_folder(path, "--out")
-    if path.resolve() in map(Path.resolve, inputs):
-        raise InputError(
-            "the result would overwrite this input", file=path, key="--out", hint="choose another name"
-        )
-    _form_of(path, form)
-
-
-def write(result: Result, path: Path, form: str, summary: Sequence[str] = ()) -> str:
-    """Write a result and return a description of the file. Raises InputError or JobFailed.
-
-    `path` and `form` are as in `check_output`. A Parquet file keeps the lines of `summary` as metadata.
-    """
-    form = _form_of(path, form)
-    table = result.table()
-    if form == "parquet":
-        from gateway.mapreduce.output.parquet import write_parquet
-
-        types = dict(result.column_types)
-        if result.window_s:
-            types[result.key_names[-1]] = "TIMESTAMPTZ" if result.timezone else "TIMESTAMP"
-        metadata = {"birdhouse.sha256": result.digest, "birdhouse.summary": "\n".join(summary)}
-        types = write_parquet(table, path, types, metadata)
-        return f"{path} ({', '.join(map(' '.join, types.items()))})"
-    text = table.csv() if form == "csv" else table.json_lines()
-    with writing(path), replacing(path, durable=False) as partial:
-        partial.write_bytes(text.encode())
-    return str(path)
-
-
-def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: str = "") -> None:
-    """Raise InputError if the suffix is not a plot format, or the folder or a needed path is missing."""
-    if path is None:
-        if columns or unit:
-            raise InputError("--plot-column and --plot-unit need --plot FILE")
-        return
-    if path.suffix.lower() not in PLOTS:
-        raise InputError(f"a plot's file name must end in {' or '.join(PLOTS)}", file=path)
-    _check_folder(path, "--plot")
-
-
-def draw(
-    outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = "", source: JobSource | None = None
-) -> None:
-    """Plot a result as lines over time or bars by key. `source` shows which columns have a unit."""
-    check_plot(path)
-    from edge.datasets import SENSOR_UNITS
-    from topologies.reporting.charts.job_chart import job_figure, save_figure
-
-    units = outcome.units if outcome.from_files else SENSOR_UNITS
-    job, result = load(source) if source else None, outcome.result
-    if job is not None and job.source.kind in units:
-        units = units | {"value": units[job.source.kind]}
-    reading_columns = [
-        column.name
-        for column in (job.operator.columns if job and isinstance(job.operator, Grouping) else ())
-        if column.value in (VALUE, TIMED)
-        and type(column.aggregate) in (First, Last, Max, Mean, Min, Quantile, Sum)
-    ]
-    figure = job_figure(
-        outcome.name,
-        result.table(),
-        result.window_s,
-        columns=columns,
-        units=units,
-        reading_columns=reading_columns,
-        unit=unit,
-        timezone=result.timezone,
-    )
-    if figure is None:
-        raise InputError(f"the result of {outcome.name} has no numbers to plot", file=path)
-    with writing(path):
-        if problem := save_figure(figure, path):
-            report([rules.MISSING_FONT(problem)])
-
-
-class PlannedSplit(msgspec.Struct, frozen=True):
-    """Where a part of the input would be read."""
-
-    split: str
-    size: int
-    unit: str
-    read_by: str
-
-
-class JobPlan(msgspec.Struct, frozen=True):
-    """How a job would run."""
-
-    name: str
-    does: str
-    reads: str
-    key: tuple[str, ...]
-    reduces: int
-    combines: bool
-    crosses: str
-    splits: tuple[PlannedSplit, ...]
-
-
-def explain_job(source: JobSource, paths: Sequence[Path], at: str | ApiClient, token: str = "") -> JobPlan:
-    """Describe how a job would run, without running it."""
-    job = load(source)
-    _check_paths(paths)
-    if paths:
-        splits = tuple(
-            PlannedSplit(str(each), each.size, "bytes", "any worker")
-            for each in split_files(paths, expected=expected_input(source))
-        )
-    else:
-        splits = _store_splits(gateway(at, token), job)
-    return JobPlan(
-        name=source.name,
-        does=_computation(job),
-        reads=_reads(job, paths),
-        key=job.key_names,
-        reduces=job.reduces,
-        combines=job.does.combines,
-        crosses=_network_traffic(job, paths),
-        splits=splits,
-    )
-
-
-def _computation(job: Job) -> str:
-    columns = getattr(job.operator, "columns", None)
-    if columns is None:
-        combiner = "a combiner" if job.combiner else "no combiner"
-        return f"the file's own mapper and reducer, with {combiner}"
-    return ", ".join(f"{column.name} = {column.aggregate!r}" for column in columns)
-
-
-def _reads(job: Job, paths: Sequence[Path]) -> str:
-    if paths:
-        return ", ".join(str(path) for path in paths)
-    selection = job.source
-    series = f"observations of kind {selection.kind!r} of devices {selection.device!r}"
-    return " ".join((series, *describe_bounds(selection)))
-
-
-def _network_traffic(job: Job, paths: Sequence[Path]) -> str:
-    share = "one pair per key and split" if job.does.combines else "every pair that the mapper emits"
-    if paths:
-        return f"nothing on the local executor; on the others, {share} to the {job.reduces} reducers"
-    return (
-        "no input, if a worker has a local replica; between storage hosts, "
-        f"{share} to the {job.reduces} reducers (unless reduced locally), "
-        "and the result rows to the hosts that store them"
-    )
-
-
-def _store_splits(client: JobApiClient, job: Job) -> tuple[PlannedSplit, ...]:
-    """The splits that the coordinator would make now."""
-    return tuple(
-        PlannedSplit(
-            each.split, each.keys, "keys", " or ".join(map(device_of, each.readers)) or "any worker, remotely"
-        )
-        for first, last in job.source.slots
-        for each in client.splits(first, last, job.key_ranges)
-    )
-
-
-_FORMS = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".parquet": "parquet"}
-
-
-def _form_of(path: Path, form: str) -> str:
-    found = _FORMS.get(path.suffix.lower(), "") if form == "table" else form
-    if not found:
-        raise InputError(
-            f"cannot infer the format from {path.suffix or 'a name without a suffix'}",
-            file=path,
-            key="--out",
-            hint=f"use --format, or one of the suffixes {', '.join(_FORMS)}",
-        )
-    return found
-
-
-def _check_folder(path: Path, key: str) -> None:
-    if not path.absolute().parent.is_dir():
-        raise InputError("there is no such folder", file=path.parent, key=key)
-
-
-def _check_paths(paths: Iterable[Path]) -> None:
-    for path in paths:
-        if not path.is_file():
-            raise InputError("there is no such file", file=path, key="--input")

@@ -7,12 +7,16 @@ import traceback
 from gateway.mapreduce.model.line import Line
 from underlay.errors import BirdhouseError
 
-NO_OUTPUT = "and no other gives any output)"
-"""How the error of a job ends in which only bad records were found."""
+OBJECT_FILE = "<job>"
+"""The file name of a job that was built in a script or a notebook."""
 
 
 class JobFailed(BirdhouseError):
     """A job is invalid or has failed. The message names the job and, if known, the line and the record."""
+
+
+class NoOutput(JobFailed):
+    """Some records are bad, and the others give no output."""
 
 
 def describe_error(error: BaseException, file: str, where: str = "", record: str = "") -> str:
@@ -24,10 +28,10 @@ def describe_error(error: BaseException, file: str, where: str = "", record: str
     ...     describe_error(error, "hourly.py", "mapper", "cam3:17")
     "hourly.py:1: KeyError: 'celsius', in the mapper, at the record cam3:17"
     """
-    line = 0
-    for frame in traceback.extract_tb(error.__traceback__):
-        if frame.filename == file:
-            line = frame.lineno or 0
+    line, is_object = 0, file == OBJECT_FILE
+    for frame, number in traceback.walk_tb(error.__traceback__):
+        if frame.f_code.co_filename == file or (is_object and frame.f_globals.get("__name__") == "__main__"):
+            file, line = frame.f_code.co_filename, number
     if isinstance(error, SyntaxError) and error.filename == file:
         line = error.lineno or 0
     text = str(error.msg if isinstance(error, SyntaxError) else error)
@@ -48,5 +52,11 @@ def bad_records_problem(job: str, bad: int, bad_max: int, sample: str, *, no_out
     if bad > bad_max:
         return f"job {job}: more than {bad_max} records fail: {sample}"
     if bad and no_output:
-        return f"job {job}: {sample} ({bad} records fail, {NO_OUTPUT}"
+        return f"job {job}: {sample} ({bad} records fail, and no other gives any output)"
     return ""
+
+
+def raise_for_bad_records(job: str, bad: int, bad_max: int, sample: str, *, no_output: bool) -> None:
+    """Raise JobFailed or NoOutput if there is a `bad_records_problem`."""
+    if problem := bad_records_problem(job, bad, bad_max, sample, no_output=no_output):
+        raise JobFailed(problem) if bad > bad_max else NoOutput(problem)

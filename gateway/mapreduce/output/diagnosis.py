@@ -2,25 +2,24 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime
 from fnmatch import fnmatchcase
 from itertools import chain, islice
-from pathlib import Path
+from math import ceil
 from typing import Any
 
 from msgspec.structs import replace
 
 from gateway import rules
-from gateway.mapreduce.aggregates import Distinct, Gaps, Quantile
+from gateway.mapreduce.aggregates import Distinct, Gaps
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.files import records_of_file
-from gateway.mapreduce.model.errors import NO_OUTPUT, JobFailed
-from gateway.mapreduce.model.inputs import BadFile, FileSplit, Selection
+from gateway.mapreduce.model.errors import NoOutput
+from gateway.mapreduce.model.inputs import BadFile, FileSplit, InputPlan, Inputs, Selection, plan_inputs
 from gateway.mapreduce.model.job import (
     JobSource,
     expected_input,
@@ -46,19 +45,22 @@ from underlay.wording import abridged_list
 
 SAMPLE_RECORDS = 10_000
 """Records sampled per file to find its kinds, devices and fields."""
+SAMPLE_FILES = 6
+"""Files sampled among those with the same header. `check_input` covers the rows of all."""
 _SHOWN_MAX = 8
 _FLAGS = ("true", "false", "yes", "no")
 _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
 
 
-def diagnose(source: JobSource, paths: Sequence[Path], result: Result) -> tuple[Diagnostic, ...]:
-    """Return the diagnostics of a result. `paths` is empty if the job read the store.
+def diagnose(source: JobSource, inputs: Inputs, result: Result) -> tuple[Diagnostic, ...]:
+    """Return the diagnostics of a result. `inputs` is empty if the job read the store.
 
     Raises InputError if the job groups by a field that no record has, or if its files mix two series.
     """
-    tables = _tables(source, paths)
+    plan = plan_inputs(inputs, expected_input(source))
+    tables = plan.tables
     sampled = list(_about_tables(tables))
-    checked = list(check_input(source, result.findings or examine(source, paths))) if tables else []
+    checked = list(check_input(source, result.findings or examine(source, plan))) if tables else []
     if any(each.code == SENTINEL_VALUE.code for each in sampled):
         checked = [each for each in checked if each.code != SENTINEL_VALUE.code]
     return (
@@ -73,10 +75,10 @@ def diagnose(source: JobSource, paths: Sequence[Path], result: Result) -> tuple[
     )
 
 
-def units_of(source: JobSource, paths: Sequence[Path]) -> dict[str, str]:
-    """The units on which the files agree, by kind or field. Raises BadFile."""
+def units_of(plan: InputPlan) -> dict[str, str]:
+    """The units on which the files agree, by kind or field."""
     found: dict[str, set[str]] = {}
-    for layout in filter(None, (table.layout for table in _tables(source, paths))):
+    for layout in filter(None, (table.layout for table in plan.tables)):
         for field in layout.fields:
             is_value = field is layout.value and not layout.wide
             for name in (field.name, "value", layout.kind_name) if is_value else (field.name,):
@@ -85,44 +87,29 @@ def units_of(source: JobSource, paths: Sequence[Path]) -> dict[str, str]:
 
 
 @contextmanager
-def blaming_files(paths: Sequence[Path], source: JobSource | None = None) -> Iterator[None]:
-    """Raise BadFile if a job fails because of a file. Workers report their errors only as text."""
+def explaining_no_output(source: JobSource, plan: InputPlan) -> Iterator[None]:
+    """A single bad row, such as a footer, fails a job that selects none of the good ones. Raises BadFile."""
     try:
         yield
-    except JobFailed as error:
-        if source and str(error).endswith(NO_OUTPUT) and (problem := _why_no_output(source, paths)):
-            raise BadFile(f"{error}; {problem}") from error
-        if any(re.search(rf"(^|[ /]){re.escape(path.name)}( line \d+)?: ", str(error)) for path in paths):
-            raise BadFile(str(error)) from error
+    except NoOutput as error:
+        selection, sample = load(source).source, list(_sample(plan.tables))
+        if sample and not any(map(selection.takes(), sample)):
+            raise BadFile(f"{error}; {_no_match(selection, plan.tables, _kind_parameter(source))}") from error
+        for each in _about_tables(plan.tables):
+            if each.code == NON_NUMERIC.code:
+                raise BadFile(f"{error}; {each}") from error
         raise
-
-
-def _why_no_output(source: JobSource, paths: Sequence[Path]) -> Diagnostic | None:
-    """A single bad row, such as a footer, fails a job that selects none of the good ones."""
-    tables, selection = _tables(source, paths), load(source).source
-    sample = list(_sample(tables))
-    if sample and not any(map(selection.takes(), sample)):
-        return rules.NO_MATCH(_no_match(selection, tables, _kind_parameter(source)))
-    return next((each for each in _about_tables(tables) if each.code == NON_NUMERIC.code), None)
-
-
-def _tables(source: JobSource, paths: Sequence[Path]) -> list[FileSplit]:
-    layouts = expected_input(source).layouts_of(paths)
-    return [
-        FileSplit(str(path), 0, path.stat().st_size, label=str(path), layout=layout)
-        for path, layout in zip(paths, layouts, strict=True)
-        if layout
-    ]
 
 
 def _about_tables(tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
     """The files are subjects, so that a problem of many files is shown once."""
+    sampled = {table.path for table in _sample_files(tables)}
     for table in tables:
         layout = table.layout
         assert layout is not None
         found = list(layout.diagnostics)
-        if not layout.has_payloads:
-            sample, _ = sample_blocks(Path(table.path), layout)
+        if table.path in sampled and not layout.has_payloads:
+            sample, _ = sample_blocks(table.file, layout)
             found += [*survey(layout, sample).diagnostics, *without_zone(layout, sample)]
         yield from (replace(each, subjects=(table.name,)) for each in found)
 
@@ -151,13 +138,9 @@ def _about_estimates(source: JobSource) -> Iterator[Diagnostic]:
     grouping = load(source).operator
     found: dict[str, list[str]] = {}
     for column in grouping.columns if isinstance(grouping, Grouping) else ():
-        if isinstance(each := column.aggregate, Quantile):
-            accuracy = f"within {100 * each.relative_error:g} % of the exact value"
-        elif isinstance(each, Distinct):
+        if isinstance(each := column.aggregate, Distinct):
             accuracy = f"with a standard error of {100 * each.standard_error:.1f} %"
-        else:
-            continue
-        found.setdefault(accuracy, []).append(column.name)
+            found.setdefault(accuracy, []).append(column.name)
     for accuracy, names in found.items():
         yield rules.ESTIMATE(f"{', '.join(names)}: estimated, {accuracy}")
 
@@ -234,25 +217,14 @@ def _is_something(cell: Any) -> bool:
 
 
 def _field_hint(name: str, tables: Sequence[FileSplit], known: Collection[str]) -> str:
-    """A column that has a role is no field under its heading."""
-    for layout in (table.layout for table in tables if table.layout and name in table.layout.names):
-        at = layout.names.index(name)
-        if at in layout.tags:
-            option = shlex.quote(f"device={layout.names[layout.device]}")
-            return f"it is part of `device`; to keep it separate, use --columns {option}"
-        if at in (layout.device, layout.kind):
-            return f"that column is called {'device' if at == layout.device else 'kind'!r} in a job"
-        if field := next((field for field in layout.fields if field.at == at), None):
-            selection = f", of Observations({field.name!r})" if layout.wide else ""
-            return f"that column is the {'value' if layout.wide else field.name!r}{selection}"
-        if layout.wide:
-            return "that column is not used; the others become fields with --columns value=NAME"
-    return suggestion(name, known, f"records have {_listed(known)}")
+    headings = [each for table in tables if table.layout for each in table.layout.names if each != name]
+    names = list(filter(None, (*headings, *known)))
+    return suggestion(name, names, f"records have {_listed(names)}")
 
 
 def _sequence_problems(grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> Iterator[str]:
     of_sequence = [column for column in grouping.columns if column.value is SEQUENCE]
-    for table in tables if of_sequence else ():
+    for table in _sample_files(tables) if of_sequence else ():
         if table.layout and table.layout.wide and not all(column.takes_kinds for column in of_sequence):
             yield f"{table.name} has a column for each kind, so a row's sequence number counts once per value"
         if not all(record.numbered for record in islice(_sample([table]), 1)):
@@ -277,7 +249,8 @@ def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str)
     text += " between since and until" if timed else ""
     seen = dict.fromkeys((record.kind, record.device) for record in _sample(tables))
     if not seen:
-        return text
+        can_choose = parameter and selection.kind != "*" and not tables
+        return f"{text} (choose another kind with --set {parameter}=NAME)" if can_choose else text
     kinds, devices = zip(*seen, strict=True)
     if not any(fnmatchcase(kind, selection.kind) for kind in kinds):
         close = nearest(selection.kind, kinds) or (kinds[0] if len(set(kinds)) == 1 else "")
@@ -287,8 +260,16 @@ def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str)
     return f"{text}; the input has kinds such as {_listed(kinds)} and devices such as {_listed(devices)}"
 
 
-def _sample(tables: Sequence[FileSplit]) -> Iterator[Record]:
+def _sample_files(tables: Sequence[FileSplit]) -> Iterator[FileSplit]:
+    alike: dict[object, list[FileSplit]] = {}
     for table in tables:
+        alike.setdefault(table.layout and table.layout.names, []).append(table)
+    for group in alike.values():
+        yield from group[:: ceil(len(group) / SAMPLE_FILES)]
+
+
+def _sample(tables: Sequence[FileSplit]) -> Iterator[Record]:
+    for table in _sample_files(tables):
         records = records_of_file(table, Selection())
         yield from (record for record in islice(records, SAMPLE_RECORDS) if isinstance(record, Record))
 

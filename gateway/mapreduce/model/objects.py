@@ -1,0 +1,118 @@
+"""Wraps a `Job` from a script or a notebook in a job file, which is what executors take.
+
+The job travels as a pickle in a parameter. Its functions may have no source text, so the file restates what
+their bytecode reads, in a form that `usage` understands.
+"""
+
+from __future__ import annotations
+
+import dis
+import pickle
+import sys
+import zlib
+from base64 import b64decode, b64encode
+from collections.abc import Iterator
+from functools import partial
+from io import BytesIO
+from types import CodeType, FunctionType
+from typing import Any
+
+import cloudpickle
+
+from gateway.mapreduce.model import query
+from gateway.mapreduce.model.bounds import BOUNDS
+from gateway.mapreduce.model.errors import OBJECT_FILE
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, Plain
+from underlay.errors import InputError
+
+_PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
+_OWN_MODULES = ("gateway.", "underlay.", "cloudpickle.", "copyreg")
+_NAMES_MAX = 200
+_NAME_LENGTH_MAX = 100
+_GETTERS = {**query.ATTRIBUTES, "timed": query.TIMED}
+"""Tasks recognize these by identity, so they must not be copied."""
+_GETTER_NAMES = {id(getter): name for name, getter in _GETTERS.items()}
+
+
+def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
+    """The job file that loads a copy of this job. Raises InputError."""
+    for name in parameters:
+        if name not in (*BOUNDS, SAME_INSTANT_PARAMETER):
+            raise InputError(f"a Job object has no parameter {name!r}", key="parameters")
+    data = BytesIO()
+    pickler = _Pickler(data)
+    try:
+        pickler.dump(given)
+    except (pickle.PicklingError, TypeError) as error:
+        hint = "its functions must not refer to an open file, a connection or a lock"
+        raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error
+    text = f"from {__name__} import job\nreads = lambda record: [{', '.join(sorted(pickler.reads))}]\n"
+    pickled = b64encode(zlib.compress(data.getvalue())).decode()
+    return JobSource("job", OBJECT_FILE, text, {**parameters, "pickled": pickled, "python": _PYTHON})
+
+
+def job(pickled: str, python: str) -> Any:
+    if python != _PYTHON:  # another version's bytecode would crash the interpreter
+        raise ValueError(f"the job was built with Python {python}, but this is {_PYTHON}; use a job file")
+    return _Unpickler(BytesIO(zlib.decompress(b64decode(pickled)))).load()
+
+
+class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
+    def __init__(self, file: BytesIO) -> None:
+        super().__init__(file)
+        self.reads: set[str] = set()
+
+    def persistent_id(self, value: object) -> str | None:
+        if callable(value) and not str(getattr(value, "__module__", "")).startswith(_OWN_MODULES):
+            if isinstance(value, FunctionType):
+                self.reads.update(_reads(value.__code__, value.__globals__))
+                bound = [
+                    *(value.__defaults__ or ()),
+                    *(each.cell_contents for each in value.__closure__ or ()),
+                ]
+            elif isinstance(value, partial):
+                bound = [*value.args, *value.keywords.values()]
+            else:
+                bound = [] if isinstance(value, type) else list(getattr(value, "__dict__", {}).values())
+            self.reads.update(_strings(bound))
+        return _GETTER_NAMES.get(id(value))
+
+
+class _Unpickler(pickle.Unpickler):
+    def persistent_load(self, name: str) -> object:
+        return _GETTERS[name]
+
+
+def _reads(code: CodeType, variables: dict[str, Any]) -> Iterator[str]:
+    """Expressions for the attributes, fields and strings that the code uses.
+
+    >>> list(_reads((lambda r: r.fields["tag"] * sys.maxsize + r.value).__code__, {}))
+    ["record.fields['tag']", "'tag'", 'record.value']
+    """
+    chain = ""  # attributes of a local variable, such as `record.fields.get`
+    for step in dis.get_instructions(code):
+        value = variables.get(step.argval) if step.opname == "LOAD_GLOBAL" else step.argval
+        if step.opname in ("LOAD_ATTR", "LOAD_METHOD"):
+            chain = chain and f"{chain}.{value}"
+            continue
+        is_name = step.opname == "LOAD_CONST" and isinstance(value, str)
+        if is_name and chain.endswith(".fields"):
+            yield f"{chain}[{value!r}]"
+        elif is_name and chain.endswith(".fields.get"):
+            yield f"{chain}({value!r})"
+        elif "." in chain:
+            yield chain
+        if isinstance(value, CodeType):
+            yield from _reads(value, variables)
+        elif step.opname in ("LOAD_CONST", "LOAD_GLOBAL"):
+            yield from _strings([value])
+        chain = "" if step.opname == "LOAD_GLOBAL" or step.argval == "self" else "record"
+
+
+def _strings(values: list[Any]) -> Iterator[str]:
+    """The strings that may be headings, also inside small collections."""
+    for value in values:
+        is_list = isinstance(value, tuple | list | set | frozenset | dict) and len(value) <= _NAMES_MAX
+        for each in value if is_list else [value]:
+            if isinstance(each, str) and len(each) <= _NAME_LENGTH_MAX:
+                yield repr(str(each))

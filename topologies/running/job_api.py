@@ -1,0 +1,218 @@
+"""`birdhouse.query`: jobs and SQL from a script or a notebook."""
+
+from __future__ import annotations
+
+import os
+import signal
+import tempfile
+from collections.abc import Callable, Iterable, Mapping
+from contextlib import suppress
+from datetime import date, datetime
+from functools import cached_property, partial
+from pathlib import Path
+from typing import Any
+
+from msgspec.structs import replace
+
+from gateway.api_client import ApiClient
+from gateway.mapreduce.model.job import Job, Plain
+from topologies.formats import cell_text
+from topologies.notebook_view import ROWS_MAX, Displayed, View
+from topologies.running import job_frames, job_outputs, job_runs
+from topologies.running.job_runs import Outcome
+from underlay.data.tables.options import TableOptions
+from underlay.data.times import zone_of
+from underlay.diagnostics import Diagnostic, collecting, report, visible
+from underlay.errors import BirdhouseError, InputError, unknown
+from underlay.kernel.system import POSIX
+from underlay.security.credentials import Role
+from underlay.support.packages import explaining_imports
+from underlay.support.pool import process_pool, send_note
+
+_TYPES = {"BIGINT": int, "UBIGINT": int, "DOUBLE": float, "BOOLEAN": bool, "VARCHAR": str}
+_TIMES: dict[str, type[date]] = {"DATE": date, "TIMESTAMP": datetime, "TIMESTAMPTZ": datetime}
+
+
+def query(
+    job: str | Path | Job,
+    data: Any = (),
+    *,
+    parameters: Mapping[str, Plain] | None = None,
+    since: str | float | date | None = None,
+    until: str | float | date | None = None,
+    table: TableOptions | None = None,
+    executor: str = "local",
+    workers: int = 2,
+    scheduler: str = "",
+    token: str = "",
+    ca: str | Path | None = None,
+) -> QueryResult:
+    """Run a job or an SQL query, and wait for its result. Raises InputError or JobFailed.
+
+    Args:
+        job: the name of a ready-made job, a job file, a `Job`, or a SELECT statement.
+        data: a file, folder, glob or `s3://` URL, or a list of them; a pandas or Polars DataFrame;
+            or a gateway, as its URL or the folder of `birdhouse serve`.
+        parameters: those of a ready-made job or a job file, as with `--set`.
+        since, until: read only the records with `since <= t_event < until`.
+        table: how to read files or a DataFrame, and the time zone.
+        executor: `local` or `dask`, for a job over files or a DataFrame.
+        workers, scheduler: the size of a local Dask cluster, or the address of a running one.
+        token, ca: the gateway's admin token and CA certificate, unless its folder has them.
+    """
+    if not isinstance(job, str | os.PathLike | Job):
+        hint = "give a name, a file, SQL, or the Job that .aggregate(), .join() or .map() returns"
+        raise InputError(f"cannot run an object of type {type(job).__name__}", key="job", hint=hint)
+    if executor not in ("local", "dask"):
+        raise unknown("executor", executor, ("local", "dask"), "executor")
+    table, executor = table or TableOptions(), "dask" if scheduler else executor
+    bounds = {name: str(time) for name, time in (("since", since), ("until", until)) if time is not None}
+    with explaining_imports(), tempfile.TemporaryDirectory(prefix="birdhouse-query-") as folder:
+        if job_frames.is_frame(data):
+            frame, data = data, Path(folder, "data.parquet")
+            zone = job_frames.write_frame(frame, data)
+            table = replace(table, timezone=table.timezone or zone)
+        client = _gateway(data, token, Path(ca) if ca else None)
+        names = [] if client else _file_names(data)
+        if isinstance(job, str) and _is_sql(job):
+            if parameters or executor != "local":
+                raise InputError("SQL takes no parameters, and runs on this machine", key="job")
+            run = partial(job_runs.run_sql, job, names, table, **bounds)
+        else:
+            source = job_runs.source_of(job, {**(parameters or {}), **bounds}, table)
+            where = executor if names or executor != "local" else "birdhouse"
+            run = partial(job_runs.run, source, where, names, workers=workers, scheduler=scheduler)
+        outcome = _in_new_process(run, folder) if names else run(at=client or "")
+    report(outcome.diagnostics)
+    return QueryResult(outcome)
+
+
+class QueryResult(Displayed):
+    """The result of `query`. It shows itself as a table in a notebook."""
+
+    def __init__(self, outcome: Outcome) -> None:
+        self._outcome = outcome
+        self._zone = zone_of(outcome.result.timezone)
+
+    @property
+    def columns(self) -> tuple[str, ...]:
+        """The names of the columns."""
+        return tuple(self._columns)
+
+    @cached_property
+    def rows(self) -> list[dict[str, Any]]:
+        """A dict for each row. Times are `datetime` objects, and a missing value is None."""
+        rows = zip(*(cells for _, cells in self._columns.values()), strict=True)
+        return [dict(zip(self._columns, row, strict=True)) for row in rows]
+
+    @property
+    def diagnostics(self) -> tuple[Diagnostic, ...]:
+        """The warnings, assumptions and notes."""
+        return visible(self._outcome.diagnostics)
+
+    def to_pandas(self) -> Any:
+        """The rows as a pandas DataFrame."""
+        return job_frames.pandas_frame(self._columns, self._zone)
+
+    def to_polars(self) -> Any:
+        """The rows as a Polars DataFrame."""
+        return job_frames.polars_frame(self._columns, self._zone)
+
+    def save(self, path: str | Path) -> None:
+        """Write a .csv, .jsonl or .parquet file, as `--out` does."""
+        job_outputs.check_output(Path(path), "table", self._outcome.inputs)
+        job_outputs.write(self._outcome, Path(path), "table")
+
+    def plot(self, path: str | Path, columns: str | Iterable[str] = (), unit: str = "") -> None:
+        """Draw an .svg or .png file, as `--plot`, `--plot-column` and `--plot-unit` do."""
+        job_outputs.draw(
+            self._outcome, Path(path), [columns] if isinstance(columns, str) else list(columns), unit
+        )
+
+    @cached_property
+    def _columns(self) -> job_frames.Columns:
+        table, types = self._outcome.result.table(), job_outputs.column_types(self._outcome.result)
+        found: dict[str, tuple[type, list[Any]]] = {}
+        for at, name in enumerate(table.columns if table.rows else dict.fromkeys((*table.columns, *types))):
+            column = self._typed([row[at] for row in table.rows], types.get(name, ""))
+            found[f"{name}_{at}" if name in found else name] = column
+        return found
+
+    def _typed(self, cells: list[Any], declared: str) -> tuple[type, list[Any]]:
+        """A table has times as text, and whole numbers among floats."""
+        if time := _TIMES.get(declared):
+            cells = [time.fromisoformat(cell) if isinstance(cell, str) else cell for cell in cells]
+            return time, cells
+        kinds = {type(cell) for cell in cells if cell is not None} or {_TYPES.get(declared, object)}
+        is_number = kinds == {int, float} or (kinds == {int} and declared == "DOUBLE")
+        if is_number and all(float(cell) == cell for cell in cells if type(cell) is int):
+            return float, [None if cell is None else float(cell) for cell in cells]
+        return min(kinds, key=str) if len(kinds) == 1 else object, cells
+
+    def _view(self) -> View:
+        table = self._outcome.result.table()
+        summary, *notes = job_outputs.summary_lines(self._outcome)
+        return View(
+            f"{self._outcome.name}: {summary}",
+            headings=table.columns,
+            rows=[list(map(cell_text, row)) for row in table.rows[:ROWS_MAX]],
+            rows_total=len(table.rows),
+            notes=[*filter(None, [self._outcome.columns]), *notes],
+            diagnostics=self._outcome.diagnostics,
+        )
+
+
+def _is_sql(job: str) -> bool:
+    return len(job.split()) > 1 and not job.endswith(".py") and not os.path.isfile(job)
+
+
+def _gateway(data: object, token: str, ca: Path | None) -> ApiClient | None:
+    if isinstance(data, str) and data.startswith(("http://", "https://")):
+        return ApiClient([data], token, ca)
+    if isinstance(data, str | os.PathLike) and os.path.isdir(data):
+        from gateway.service import client, cluster
+
+        if Path(data, cluster.FILE).exists():
+            return client.client_of(Path(data), Role.ADMIN, token=token, ca=ca)
+    return None
+
+
+def _file_names(data: Any) -> list[str]:
+    names = list(data) if isinstance(data, Iterable) and not isinstance(data, str | Mapping) else [data]
+    for name in names:
+        if not isinstance(name, str | os.PathLike):
+            hint = "give file names, one DataFrame, or a gateway"
+            raise InputError(f"cannot read an object of type {type(name).__name__}", key="data", hint=hint)
+    return [os.path.expanduser(name) for name in names]
+
+
+def _in_new_process(run: Callable[[], Outcome], folder: str) -> Outcome:
+    """Executors fork, which is unsafe once a library such as Polars has started threads.
+
+    A new interpreter has no such threads. It also keeps Dask's workers from importing the caller's script.
+    """
+    groups: list[int] = []
+    with process_pool(1, on_note=groups.append) as pool:
+        try:
+            (outcome,) = pool.map(partial(_run_as_group, folder), [run])
+        except BaseException:  # an interrupted notebook must not leave tasks running
+            for group in groups:
+                with suppress(OSError):
+                    os.killpg(group, signal.SIGKILL)
+            raise
+    if isinstance(outcome, BirdhouseError):
+        raise outcome
+    return outcome
+
+
+def _run_as_group(folder: str, run: Callable[[], Outcome]) -> Outcome | BirdhouseError:
+    tempfile.tempdir = folder  # the caller removes it, even if this process is killed
+    if POSIX:
+        os.setpgrp()
+        send_note(os.getpgrp())
+    try:
+        with explaining_imports(), collecting(lambda _: None) as reported:
+            outcome = run()
+        return replace(outcome, diagnostics=(*reported.diagnostics, *outcome.diagnostics))
+    except BirdhouseError as error:
+        return error  # without this process's traceback

@@ -1,0 +1,115 @@
+"""Converts between DataFrames and the inputs and results of jobs. It needs no pyarrow."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from datetime import datetime, tzinfo
+from pathlib import Path
+from typing import Any
+
+from underlay.data.times import zone_names
+from underlay.errors import InputError
+
+Columns = Mapping[str, tuple[type, list[Any]]]
+"""The type and the cells of each column. The type is `object` if the cells differ."""
+
+
+def is_frame(data: object) -> bool:
+    """Whether this is a table of pandas or Polars. Neither library is imported to find out."""
+    return _is_instance(data, "pandas", "DataFrame", "Series") or _is_instance(
+        data, "polars", "DataFrame", "LazyFrame"
+    )
+
+
+def write_frame(frame: Any, path: Path) -> str:
+    """Write a frame as Parquet, with NaN as a missing value. Returns the zone of its times, if any."""
+    if _is_instance(frame, "pandas", "DataFrame", "Series"):
+        return _write_pandas(frame, path)
+    polars = sys.modules["polars"]
+    try:
+        frame = frame.lazy().fill_nan(None).collect()
+        frame.write_parquet(path)
+    except polars.exceptions.PolarsError as error:
+        raise InputError(f"the DataFrame cannot be read: {error}", key="data") from error
+    return next(filter(None, (getattr(each, "time_zone", "") for each in frame.dtypes)), "")
+
+
+def pandas_frame(columns: Columns, zone: tzinfo) -> Any:
+    import pandas as pd
+
+    def series(kind: type, cells: list[Any]) -> Any:
+        if kind in (int, bool) and None in cells:  # NaN would turn them into floats or objects
+            return pd.Series(pd.array(cells))
+        if kind is datetime and _is_aware(cells):
+            return pd.Series(cells, dtype=pd.DatetimeTZDtype("us", zone))
+        return pd.Series(cells, dtype=kind if kind is float or (kind in (int, bool) and not cells) else None)
+
+    return pd.DataFrame({name: series(*column) for name, column in columns.items()})
+
+
+def polars_frame(columns: Columns, zone: tzinfo) -> Any:
+    import polars as pl
+
+    def series(kind: type, cells: list[Any]) -> Any:
+        if kind is datetime and _is_aware(cells):
+            microseconds = [cell and round(cell.timestamp() * 1e6) for cell in cells]
+            name = str(zone) if str(zone) in zone_names() else "UTC"  # Polars has no fixed offsets
+            return pl.Series(microseconds, dtype=pl.Int64).cast(pl.Datetime("us", name))
+        if kind is float or all(cell is None for cell in cells):
+            return pl.Series(cells, dtype=None if kind is object else kind)
+        try:
+            return pl.Series(cells, dtype=pl.Object if kind in (object, dict) else None)
+        except (TypeError, OverflowError, pl.exceptions.PolarsError):  # such as lists of text and numbers
+            return pl.Series(cells, dtype=pl.Object)
+
+    return pl.DataFrame({name: series(*column) for name, column in columns.items()})
+
+
+def _write_pandas(frame: Any, path: Path) -> str:
+    import duckdb
+    import pandas as pd
+
+    if isinstance(frame, pd.Series):
+        frame = frame.to_frame(frame.name or "value")
+    levels = [frame.index.get_level_values(at) for at in range(frame.index.nlevels)]
+    named = [
+        (level.name or ("time" if isinstance(level, pd.DatetimeIndex | pd.PeriodIndex) else "index"), level)
+        for level in levels
+        if level.name not in frame.columns and (level.name or level.dtype.kind not in "iu")
+    ]
+    columns, zone = {}, ""
+    for label, cells in (*named, *frame.items()):
+        name = " ".join(map(str, label)).strip() if isinstance(label, tuple) else str(label)
+        if name in columns:
+            raise InputError(f"the DataFrame has two columns {name!r}", key="data", hint="rename one")
+        column = pd.Series(cells).reset_index(drop=True)
+        if isinstance(column.dtype, pd.CategoricalDtype):
+            column = column.astype(object)
+        elif isinstance(column.dtype, pd.PeriodDtype):
+            column = column.dt.start_time
+        elif column.dtype.kind == "M" and column.dt.tz:
+            zone = zone or _zone_name(column.dt.tz)
+            column = column.dt.tz_convert("UTC")
+        columns[name] = column
+    try:
+        # By default, DuckDB takes the type of a column of objects from a sample.
+        with duckdb.connect(config={"pandas_analyze_sample": len(frame) + 1}) as connection:
+            connection.from_df(pd.DataFrame(columns)).write_parquet(str(path))
+    except duckdb.Error as error:
+        raise InputError(f"the DataFrame cannot be read: {error}", key="data") from error
+    return zone
+
+
+def _zone_name(zone: tzinfo) -> str:
+    """dateutil's zones show the path of their file."""
+    name = str(zone).rpartition("zoneinfo/")[2].removesuffix("')")
+    return name if name in zone_names() else f"{datetime(2000, 1, 1, tzinfo=zone):%z}"
+
+
+def _is_aware(times: list[Any]) -> bool:
+    return all(time is None or time.tzinfo for time in times)
+
+
+def _is_instance(data: object, library: str, *classes: str) -> bool:
+    return any(isinstance(data, getattr(sys.modules.get(library), name, ())) for name in classes)

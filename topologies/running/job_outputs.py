@@ -1,0 +1,153 @@
+"""Summarizes, saves and plots the result of a job."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from gateway import rules
+from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, Sum
+from gateway.mapreduce.model.job import (
+    load,
+)
+from gateway.mapreduce.model.operators import Grouping
+from gateway.mapreduce.model.query import TIMED, VALUE
+from gateway.mapreduce.model.sorted_runs import pairs_of
+from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.output.task_diagnostics import user_counters
+from topologies.formats import size
+from topologies.running.folders import writing
+from topologies.running.job_runs import Outcome
+from underlay.diagnostics import report, visible
+from underlay.errors import InputError
+from underlay.support.files import replacing
+from underlay.wording import counted
+
+PLOTS = (".svg", ".png")
+_FORMS = {".csv": "csv", ".jsonl": "jsonl", ".ndjson": "jsonl", ".parquet": "parquet"}
+
+
+def summary_lines(outcome: Outcome) -> list[str]:
+    result, state = outcome.result, outcome.state
+    rows = sum(1 for part in result.parts for _ in pairs_of(part))
+    lines = [f"{counted(result.records, 'record')}, {counted(rows, 'row')}; sha256 {result.digest[:16]}"]
+    if state is not None:
+        maps, reduces = counted(state.maps, "map"), counted(state.reduces, "reduce")
+        lines.append(f"{maps} ({state.local_maps} data-local), {reduces}, {state.seconds:.1f} s")
+        lines.append(
+            f"read {size(state.read_bytes)}, of which {size(state.read_far_bytes)} from other hosts; "
+            f"{size(state.shuffled_bytes)} between workers; result {size(state.result_bytes)}"
+        )
+    if counters := user_counters(result):
+        lines.append("counters: " + ", ".join(f"{name} {total}" for name, total in counters.items()))
+    return lines + [each.labelled() for each in visible(outcome.diagnostics) if each.severity != "warning"]
+
+
+def column_types(result: Result) -> dict[str, str]:
+    """The SQL types of the columns for which they are known."""
+    types = dict(result.column_types)
+    if result.window_s:
+        types[result.key_names[-1]] = "TIMESTAMPTZ" if result.timezone else "TIMESTAMP"
+    return types
+
+
+def check_output(path: Path | None, form: str, inputs: Sequence[Path] = ()) -> None:
+    """Check before a job runs that its result can be written. Raises InputError.
+
+    Args:
+        path: the file, or None for standard output.
+        form: "csv", "jsonl", "parquet", or "table" to choose by the file's suffix.
+        inputs: files that must not be overwritten.
+    """
+    if path is None:
+        if form == "parquet":
+            raise InputError("Parquet cannot be printed", key="--format", hint="add --out FILE")
+        return
+    _check_folder(path, "--out")
+    if path.resolve() in map(Path.resolve, inputs):
+        raise InputError(
+            "the result would overwrite this input", file=path, key="--out", hint="choose another name"
+        )
+    _form_of(path, form)
+
+
+def write(outcome: Outcome, path: Path, form: str) -> str:
+    """Write a result and return a description of the file. Raises InputError or JobFailed.
+
+    `path` and `form` are as in `check_output`. A Parquet file keeps the summary and the warnings as metadata.
+    """
+    form, result = _form_of(path, form), outcome.result
+    table = result.table()
+    if form == "parquet":
+        from gateway.mapreduce.output.parquet import write_parquet
+
+        summary = summary_lines(outcome)
+        summary += [each.labelled() for each in visible(outcome.diagnostics) if each.severity == "warning"]
+        metadata = {"birdhouse.sha256": result.digest, "birdhouse.summary": "\n".join(summary)}
+        types = write_parquet(table, path, column_types(result), metadata)
+        return f"{path} ({', '.join(map(' '.join, types.items()))})"
+    text = table.csv() if form == "csv" else table.json_lines()
+    with writing(path), replacing(path, durable=False) as partial:
+        partial.write_bytes(text.encode())
+    return str(path)
+
+
+def check_plot(path: Path | None, columns: Sequence[str] | None = None, unit: str = "") -> None:
+    """Raise InputError if the suffix is not a plot format, or the folder or a needed path is missing."""
+    if path is None:
+        if columns or unit:
+            raise InputError("--plot-column and --plot-unit need --plot FILE")
+        return
+    if path.suffix.lower() not in PLOTS:
+        raise InputError(f"a plot's file name must end in {' or '.join(PLOTS)}", file=path)
+    _check_folder(path, "--plot")
+
+
+def draw(outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = "") -> None:
+    """Plot a result as lines over time or bars by key."""
+    check_plot(path)
+    from edge.datasets import SENSOR_UNITS
+    from topologies.reporting.charts.job_chart import job_figure, save_figure
+
+    units = outcome.units if outcome.from_files else SENSOR_UNITS
+    job, result = load(outcome.source) if outcome.source else None, outcome.result
+    if job is not None and job.source.kind in units:
+        units = units | {"value": units[job.source.kind]}
+    reading_columns = [
+        column.name
+        for column in (job.operator.columns if job and isinstance(job.operator, Grouping) else ())
+        if column.value in (VALUE, TIMED)
+        and type(column.aggregate) in (First, Last, Max, Mean, Min, Quantile, Sum)
+    ]
+    figure = job_figure(
+        outcome.name,
+        result.table(),
+        result.window_s,
+        columns=columns,
+        units=units,
+        reading_columns=reading_columns,
+        unit=unit,
+        timezone=result.timezone,
+    )
+    if figure is None:
+        raise InputError(f"the result of {outcome.name} has no numbers to plot", file=path)
+    with writing(path):
+        if problem := save_figure(figure, path):
+            report([rules.MISSING_FONT(problem)])
+
+
+def _form_of(path: Path, form: str) -> str:
+    found = _FORMS.get(path.suffix.lower(), "") if form == "table" else form
+    if not found:
+        raise InputError(
+            f"cannot infer the format from {path.suffix or 'a name without a suffix'}",
+            file=path,
+            key="--out",
+            hint=f"use --format, or one of the suffixes {', '.join(_FORMS)}",
+        )
+    return found
+
+
+def _check_folder(path: Path, key: str) -> None:
+    if not path.absolute().parent.is_dir():
+        raise InputError("there is no such folder", file=path.parent, key=key)

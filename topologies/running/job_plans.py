@@ -1,0 +1,101 @@
+"""Describes how a job would run, for `birdhouse job explain`."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from gateway.api_client import ApiClient
+from gateway.mapreduce.executors.deployed import JobApiClient
+from gateway.mapreduce.model.bounds import describe_bounds
+from gateway.mapreduce.model.inputs import split_files
+from gateway.mapreduce.model.job import (
+    Job,
+    JobSource,
+    expected_input,
+    load,
+)
+from underlay.node import device_of
+
+
+class PlannedSplit(msgspec.Struct, frozen=True):
+    """Where a part of the input would be read."""
+
+    split: str
+    size: int
+    unit: str
+    read_by: str
+
+
+class JobPlan(msgspec.Struct, frozen=True):
+    """How a job would run."""
+
+    name: str
+    does: str
+    reads: str
+    key: tuple[str, ...]
+    reduces: int
+    combines: bool
+    crosses: str
+    splits: tuple[PlannedSplit, ...]
+
+
+def explain_job(source: JobSource, paths: Sequence[str], at: str | ApiClient) -> JobPlan:
+    """Describe how a job would run, without running it."""
+    job = load(source)
+    if paths:
+        splits = tuple(
+            PlannedSplit(str(each), each.size, "bytes", "any worker")
+            for each in split_files(paths, expected=expected_input(source))
+        )
+    else:
+        splits = _store_splits(JobApiClient(at), job)
+    return JobPlan(
+        name=source.name,
+        does=_computation(job),
+        reads=_reads(job, paths),
+        key=job.key_names,
+        reduces=job.reduces,
+        combines=job.does.combines,
+        crosses=_network_traffic(job, paths),
+        splits=splits,
+    )
+
+
+def _computation(job: Job) -> str:
+    columns = getattr(job.operator, "columns", None)
+    if columns is None:
+        combiner = "a combiner" if job.combiner else "no combiner"
+        return f"the file's own mapper and reducer, with {combiner}"
+    return ", ".join(f"{column.name} = {column.aggregate!r}" for column in columns)
+
+
+def _reads(job: Job, paths: Sequence[str]) -> str:
+    if paths:
+        return ", ".join(paths)
+    selection = job.source
+    series = f"observations of kind {selection.kind!r} of devices {selection.device!r}"
+    return " ".join((series, *describe_bounds(selection)))
+
+
+def _network_traffic(job: Job, paths: Sequence[str]) -> str:
+    share = "one pair per key and split" if job.does.combines else "every pair that the mapper emits"
+    if paths:
+        return f"nothing on the local executor; on the others, {share} to the {job.reduces} reducers"
+    return (
+        "no input, if a worker has a local replica; between storage hosts, "
+        f"{share} to the {job.reduces} reducers (unless reduced locally), "
+        "and the result rows to the hosts that store them"
+    )
+
+
+def _store_splits(client: JobApiClient, job: Job) -> tuple[PlannedSplit, ...]:
+    """The splits that the coordinator would make now."""
+    return tuple(
+        PlannedSplit(
+            each.split, each.keys, "keys", " or ".join(map(device_of, each.readers)) or "any worker, remotely"
+        )
+        for first, last in job.source.slots
+        for each in client.splits(first, last, job.key_ranges)
+    )
