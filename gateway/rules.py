@@ -19,6 +19,6 @@ BAD_ROWS = Rule("bad-rows", "warning", "An import left out rows that it could no
 UNNAMED_KIND = Rule("unnamed-kind", "warning", "An imported table does not say what its values measure.")
 TOKEN_READABLE = Rule("token-file-readable", "warning", "Every user of this machine can read the token file.")
 
-ESTIMATE = Rule("approximate-result", "note", "Percentiles and distinct counts are estimates.")
+ESTIMATE = Rule("approximate-result", "note", "A distinct count or a percentile is an estimate.")
 ROWS_UNUSED = Rule("rows-unused", "note", "Some rows have no value, or the job does not select them.")
 SLOW_READ = Rule("slow-read", "note", "A large file was read row by row, which is slower than by column.")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gateway import rules
-from gateway.mapreduce.model.counters import MISUSE, SLOW, UNIT, WARNING
+from gateway.mapreduce.model.counters import ESTIMATED, MISUSE, SLOW, UNIT, WARNING
 from gateway.mapreduce.output.results import Result
 from underlay.data.rules import MIXED_UNITS
 from underlay.diagnostics import Diagnostic
@@ -14,7 +14,7 @@ from underlay.wording import abridged_list, counted
 
 def user_counters(result: Result) -> dict[str, int]:
     """The counters of the job's own code."""
-    tags = (MISUSE, SLOW, UNIT, WARNING)
+    tags = (ESTIMATED, MISUSE, SLOW, UNIT, WARNING)
     return {name: total for name, total in result.counters.items() if not name.startswith(tags)}
 
 
@@ -25,6 +25,12 @@ def task_diagnostics(result: Result) -> Iterator[Diagnostic]:
         yield rules.BAD_RECORDS(f"skipped {counted(result.bad_records, 'record')}, such as:{examples}")
     for problem, total in _tagged(result, WARNING):
         yield rules.SUSPECT_SERIES(f"{problem} ({counted(total, 'reading')})")
+    if estimates := dict(_tagged(result, ESTIMATED)):
+        yield rules.ESTIMATE(
+            f"estimated {counted(sum(estimates.values()), 'percentile')} of too many distinct values; "
+            f"the rank error is below {100 * max(map(float, estimates)):g} %",
+            "For exact results, raise Quantile's exact_max, or use quantile_disc in `job sql`.",
+        )
     for problem, total in _tagged(result, MISUSE):
         yield rules.JOB_MISUSE(f"the job has a likely bug: {problem} ({counted(total, 'time')})")
     for reason, total in _tagged(result, SLOW):

@@ -9,10 +9,10 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.meaning import base_unit, key_of, plain_names, unit_name
-from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import name_of
+from underlay.data.tables.distinct import distinct_rows
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.rows import aligned_cells, device_of
+from underlay.data.tables.rows import device_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
@@ -33,17 +33,11 @@ def units_in(path: Path, layout: Layout) -> Usage:
             if field.unit
         )
     places = [at for at in (layout.device, *layout.tags, layout.kind, layout.unit) if at >= 0]
-    value_at, heading = layout.value.at, layout.names[layout.unit]
-    rows = {
-        tuple([cells[at] for at in places]): cells
-        for block in blocks(path, layout)
-        for _, cells in aligned_cells(block, layout)
-        if len(cells) > max(*places, value_at) and cells[value_at].strip()
-    }
+    heading = layout.names[layout.unit]
     kind = layout.value.name if layout.wide else layout.kind_name
     found = frozenset(
         (device_of(cells, layout), name_of(cells[layout.kind]) if layout.kind >= 0 else kind, unit)
-        for cells in rows.values()
+        for cells in distinct_rows(path, layout, places, layout.value.at)
         if (unit := unit_name(cells[layout.unit] or layout.value.unit)) != heading
     )
     if layout.wide and len(layout.fields) > 1:
@@ -59,7 +53,7 @@ def units_in(path: Path, layout: Layout) -> Usage:
 def with_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], used: Sequence[Usage]) -> list[Layout]:
     """Convert the units of a kind where that is exact. Raises InputError if a series still has two."""
     of_series: dict[tuple[str, str], str] = {}
-    of_kind: dict[str, dict[str, list[str]]] = {}
+    of_kind: dict[str, dict[str, set[str]]] = {}
     for path, usage in zip(paths, used, strict=True):
         for device, kind, unit in sorted(each for each in usage if each[2]):
             other = of_series.setdefault((device, kind), unit)
@@ -70,7 +64,7 @@ def with_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], used: Sequen
                     file=path,
                     hint="convert one of them, or read them in separate jobs",
                 )
-            of_kind.setdefault(kind, {}).setdefault(base_unit(unit), []).append(unit)
+            of_kind.setdefault(kind, {}).setdefault(base_unit(unit), set()).add(unit)
     found = []
     headings = dict(each for layout in reversed(layouts) for each in _bare_headings(layout).items())
     for layout, usage in zip(layouts, used, strict=True):
@@ -99,7 +93,7 @@ def with_one_unit(paths: Sequence[Path], layouts: Sequence[Layout], used: Sequen
     return found
 
 
-def _about_bare_rows(kind: str, units: Mapping[str, Sequence[str]]) -> list[str]:
+def _about_bare_rows(kind: str, units: Mapping[str, set[str]]) -> list[str]:
     stated = sorted({unit for each in units.values() for unit in each})
     note = f"rows of {kind or 'the value'} without a unit are not converted; others have {', '.join(stated)}"
     return [note] if len(stated) > 1 else []

@@ -1,0 +1,81 @@
+"""Finds two rows behind the conflicts in a job's input. Hashes only point to them; here they are compared."""
+
+from __future__ import annotations
+
+import csv
+from collections.abc import Iterator
+from io import BytesIO, StringIO
+from itertools import compress, islice
+from typing import NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from gateway.mapreduce.compute.files import blocks_of, records_of_block, records_of_file
+from gateway.mapreduce.compute.findings import Findings, series_hashes
+from gateway.mapreduce.compute.profiling import RECORDS_MAX, Profiler, batch_of, series_of
+from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.model.job import Job
+from gateway.mapreduce.model.records import Record
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.profile import hashed
+from underlay.data.tables.rows import aligned_cells
+
+_BLOCK_BYTES = 1 << 16
+
+
+class Place(NamedTuple):
+    """A reading and the row that it comes from. A gateway's JSON lines have no line and no cells here."""
+
+    split: FileSplit
+    record: Record
+    instant: int
+    content: int
+    line: int = 0
+    cells: dict[str, str] = {}  # noqa: RUF012  # a field's default
+
+
+def conflicting_rows(job: Job, findings: Findings) -> tuple[Place, Place] | None:
+    """Read the examples again, and return the first two that disagree."""
+    seen: dict[object, Place] = {}
+    for file in findings.example_files:
+        for place in _places(job, file, findings.examples):
+            record = place.record
+            first = seen.setdefault((record.device, record.kind, record.t_event, place.instant), place)
+            if first.content != place.content:
+                return first, place
+    return None
+
+
+def _places(job: Job, split: FileSplit, examples: list[int]) -> Iterator[Place]:
+    layout, takes, profiler = split.layout, job.source.takes(), Profiler(job, split, BytesIO())
+    assert layout is not None
+    wanted = np.array(examples, np.uint64)
+
+    def among(records: list[Record]) -> list[Place]:
+        batch = batch_of(records, profiler.fields)
+        (series, codes), (instants, contents, compared) = series_of(batch), profiler.identify(batch)
+        found = compared & np.isin(hashed([instants, series_hashes(series)[codes]]), wanted)
+        return [
+            Place(split, *each) for each in compress(zip(records, instants, contents, strict=True), found)
+        ]
+
+    def read(line: int, data: bytes, file: FileSplit = split) -> list[Record]:
+        return list(filter(takes, records_of_block(file, line, data, lambda where, why: None)))
+
+    if layout.native:
+        found = (each for each in records_of_file(split, job.source) if isinstance(each, Record))
+        while records := list(islice(found, RECORDS_MAX)):
+            yield from among(records)
+        return
+    aligned = replace(split, layout=replace(layout, sections=()))
+    for first, data in blocks_of(split, _BLOCK_BYTES):
+        if not (times_s := {place.record.t_event for place in among(read(first, data))}):
+            continue
+        for line, cells in aligned_cells((first, data), layout):  # a record does not know its row
+            csv.writer(text := StringIO(), delimiter=layout.separator, quoting=csv.QUOTE_ALL).writerow(cells)
+            records = read(line, text.getvalue().encode(errors="surrogateescape"), aligned)
+            for place in among(records) if records and records[0].t_event in times_s else ():
+                yield place._replace(
+                    line=line, cells=dict(zip(layout.names, map(name_of, cells), strict=False))
+                )

@@ -1,0 +1,171 @@
+"""Merges the profiles of a job's splits, and compares the readings of suspect series. Words nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import pairwise
+from math import inf
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import numpy as np
+
+from gateway.mapreduce.model.inputs import FileSplit
+from gateway.validation import UNNUMBERED_MIN
+from underlay.data.tables.profile import (
+    ROW,
+    Coded,
+    Hashes,
+    Indexes,
+    Profile,
+    hashed,
+    sentinels_in,
+    shared_instants,
+    text_hashes,
+)
+from underlay.data.tables.survey import outliers
+
+ERAS_S = (-inf, -5_364_662_400, 0, 31_536_000, 315_532_800, 4_102_444_800, inf)
+"""Times are counted between the years 1800, 1970, 1971, 1980 and 2100."""
+POINT = np.dtype([("series", np.uint32), ("file", np.uint32), ("instant", np.uint64), ("content", np.uint64)])
+"""A reading on disk. `series` is a row of its split's profile, and `file` an index in `split.files`."""
+_POINTS_MAX = 4_000_000
+"""About this many readings are compared at a time."""
+_CHUNK_POINTS = 1 << 16
+_LATE_MAX = 4
+_ALL_EXAMPLES_READINGS_MAX = 50_000
+"""In a larger input only one conflict is looked up, so that fewer files are read again."""
+
+Numbered = tuple[str, float, int]
+"""Device, time and sequence number."""
+
+
+class Tally(msgspec.Struct):
+    """What is counted for a whole split or input. All but `unselected` is about the selected readings."""
+
+    unselected: int = 0
+    """Not counted in a wide table, whose rows hold several kinds."""
+    empty: int = 0
+    zeros: int = 0
+    texts: int = 0
+    """Not counted if the job skips them as bad records."""
+    files: set[str] = set()
+    eras: list[int] = msgspec.field(default_factory=lambda: [0] * (len(ERAS_S) - 1))
+    era_files: dict[int, str] = {}
+    """A file with times in each era."""
+    numbering: list[Numbered] = []
+    """For a job that counts sequence numbers: both ends of each rising run."""
+
+    def merge(self, other: Tally) -> None:
+        for name in ("unselected", "empty", "zeros", "texts", "numbering"):
+            setattr(self, name, getattr(self, name) + getattr(other, name))
+        self.files |= other.files
+        self.eras = list(map(sum, zip(self.eras, other.eras, strict=True)))
+        self.era_files = other.era_files | self.era_files
+
+
+class SplitProfile(msgspec.Struct):
+    """What a task writes: the keys and the table of its `Profile`, and its tally."""
+
+    series: list[tuple[str, str]]
+    table: bytes
+    tally: Tally
+
+
+class Findings(msgspec.Struct):
+    """What a whole input holds."""
+
+    files: list[FileSplit]
+    tally: Tally
+    kinds: list[str]
+    sentinels: list[float]
+    """Numbers such as -999 that stand out among the values of their kind."""
+    restarts: list[tuple[Numbered, Numbered]]
+    repeated: int = 0
+    """Copies of a reading. Events count only if they are in different files."""
+    repeated_within_files: int = 0
+    conflicting: int = 0
+    """Readings whose series has another value at the same instant."""
+    examples: list[int] = []
+    """The hashes of such instants and their series. The readings are in `example_files`."""
+    example_files: list[FileSplit] = []
+
+
+class InputProfile:
+    """The merged profile of splits of tables, from their encoded `SplitProfile`s."""
+
+    def __init__(self, splits: Sequence[FileSplit], encoded: Iterable[bytes]) -> None:
+        self._splits, self._profile, self._tally = splits, Profile(), Tally()
+        self._files = [file for split in splits for file in split.files]
+        self._paths = Coded.of([file.path for file in self._files]).codes.astype(np.uint64)
+        self._has_events = np.array(
+            [bool(each.layout and each.layout.shape == "events") for each in self._files]
+        )
+        self._rows: list[Indexes] = []
+        for part in map(msgspec.msgpack.Decoder(SplitProfile).decode, encoded):
+            self._rows.append(self._profile.merge(part.series, np.frombuffer(part.table, ROW)))
+            self._tally.merge(part.tally)
+        is_one_log = self._has_events.all() and not self._paths.any()
+        self.has_suspects = not is_one_log and bool(self._profile.table["suspect"].any())
+
+    def findings(self, points: Sequence[Path]) -> Findings:
+        """`points` has the file of each split. They are needed only if the profile `has_suspects`."""
+        table, kinds = self._profile.table, Coded.of([kind for _, kind in self._profile.rows])
+        odd: set[float] = set()
+        for kind in dict.fromkeys(kinds.codes[table["sentinels"] > 0].tolist()):
+            rows = table[kinds.codes == kind]
+            numbers = np.array([rows["low"].min(), rows["high"].max(), *sentinels_in(rows)])
+            odd.update(outliers(numbers[np.isfinite(numbers)]))
+        steps = pairwise(sorted(self._tally.numbering))
+        restarts = [(a, b) for a, b in steps if a[0] == b[0] and starts_again(a[2], b[2])]
+        found = Findings(self._files, self._tally, sorted(kinds.values), sorted(odd), restarts)
+        if self.has_suspects:
+            self._compare(points, found)
+        return found
+
+    def _compare(self, points: Sequence[Path], found: Findings) -> None:
+        """Each round takes a range of the hashes, so that memory does not grow with the input."""
+        table = self._profile.table
+        rounds = int(table["readings"][table["suspect"]].sum()) // _POINTS_MAX + 1
+        for start, end in pairwise((n << 64) // rounds for n in range(rounds + 1)):
+            instants, contents, files = map(
+                np.concatenate, zip(*self._read(points, start, end - 1), strict=True)
+            )
+            if (events := self._has_events[files]).any():
+                identities = hashed([instants[events], contents[events]])
+                found.repeated += len(shared_instants(identities, self._paths[files[events]])[1])
+                instants, contents, files = instants[~events], contents[~events], files[~events]
+            repeated, conflicts = shared_instants(instants, contents)
+            found.repeated += repeated
+            if repeated and self._paths.any():
+                repeated, _ = shared_instants(hashed([instants, self._paths[files]]), contents)
+            found.repeated_within_files += repeated
+            found.conflicting += len(conflicts)
+            if len(conflicts) and not found.examples:
+                examples = conflicts if sum(found.tally.eras) <= _ALL_EXAMPLES_READINGS_MAX else conflicts[:1]
+                found.examples = examples.tolist()
+                found.example_files = [self._files[n] for n in np.unique(files[np.isin(instants, examples)])]
+
+    def _read(self, paths: Sequence[Path], low: int, high: int) -> Iterator[tuple[Hashes, Hashes, Indexes]]:
+        """The suspects' readings with hashes in a range: hash, content, and index in `_files`."""
+        series, first_file = series_hashes(self._profile.rows), 0
+        for split, path, rows in zip(self._splits, paths, self._rows, strict=True):
+            suspect, hashes = self._profile.table["suspect"][rows], series[rows]
+            for offset in range(0, path.stat().st_size + 1, _CHUNK_POINTS * POINT.itemsize):
+                points = np.fromfile(path, POINT, _CHUNK_POINTS, offset=offset)
+                points = points.compress(suspect.take(points["series"]))
+                instants = hashed([points["instant"], hashes.take(points["series"])])
+                own = np.flatnonzero((np.uint64(low) <= instants) & (instants <= np.uint64(high)))
+                yield instants[own], points["content"][own], points["file"][own] + first_file
+            first_file += len(split.files)
+
+
+def series_hashes(series: Iterable[tuple[str, str]]) -> Hashes:
+    """Hash pairs of device and kind."""
+    return text_hashes(map("\0".join, series))
+
+
+def starts_again(before: Any, after: Any) -> Any:
+    """Whether a counter has wrapped or was reset, also for arrays. A small step back is a late message."""
+    return (after < (before - _LATE_MAX) / 2) & (before < UNNUMBERED_MIN)

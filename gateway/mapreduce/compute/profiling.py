@@ -1,0 +1,189 @@
+"""Profiles the readings of one map task over tables, whether they come as batches or as records.
+
+A task cannot know which series overlap with another split. So it also writes its readings to a file as
+`POINT`s, unsorted, and `findings` reads those of the suspects.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+from itertools import pairwise
+from math import isfinite
+from typing import Any, BinaryIO
+
+import msgspec
+import numpy as np
+
+from gateway.mapreduce.aggregates import takes_numbers
+from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Mask, Texts, Values
+from gateway.mapreduce.compute.findings import ERAS_S, POINT, SplitProfile, Tally, starts_again
+from gateway.mapreduce.compute.requests import MapRequest
+from gateway.mapreduce.compute.scratch import Scratch
+from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.model.job import Job
+from gateway.mapreduce.model.operators import Field, Grouping
+from gateway.mapreduce.model.query import SEQUENCE, VALUE
+from gateway.mapreduce.model.records import Record
+from underlay.data.tables.profile import Coded, Hashes, Profile, hashed, paired, text_hashes
+
+RECORDS_MAX = 4096
+"""Records are profiled in batches of this size."""
+_UNUSUAL = "\0"
+"""Starts the text that stands for a value which a batch cannot hold, such as a list."""
+
+
+@contextmanager
+def profiling(order: MapRequest, job: Job, scratch: Scratch) -> Iterator[Profiler | None]:
+    """Write `<output>.points` and `<output>.profile`, if the order asks for them and its input is a table."""
+    if not (order.fingerprints and isinstance(order.given, FileSplit) and order.given.layout):
+        yield None
+        return
+    with scratch.writing(f"{order.output}.points") as file:
+        profiler = Profiler(job, order.given, file)
+        yield profiler
+        profile = profiler.finish()
+    with scratch.writing(f"{order.output}.profile") as file:
+        file.write(msgspec.msgpack.encode(profile))
+
+
+class Profiler:
+    """Profiles one split. Its batches must have the `fields`."""
+
+    def __init__(self, job: Job, split: FileSplit, points: BinaryIO) -> None:
+        grouping = job.operator if isinstance(job.operator, Grouping) else Grouping((), ())
+        operands = [column.value for column in grouping.columns]
+        self._key_fields = [each.name for each in grouping.key_parts if isinstance(each, Field)]
+        self._value_fields = [each.name for each in operands if isinstance(each, Field)]
+        self.fields = tuple(dict.fromkeys(self._key_fields + self._value_fields))
+        self._takes_value, self._counts_sequence = VALUE in operands, SEQUENCE in operands
+        self._skips_texts = any(
+            each.value is VALUE and takes_numbers(each.aggregate) for each in grouping.columns
+        )
+        self._takes, self._points = job.source.takes(), points
+        self._names = [each.name for each in split.files]
+        self._layouts = layouts = [each.layout for each in split.files if each.layout]
+        # These have one flag for each file.
+        self._has_events = np.array([each.shape == "events" for each in layouts])
+        self._has_values = ~self._has_events & [each.kind_name != "row" for each in layouts]
+        self._has_numbers = np.array([not (each.value and each.value.text) for each in layouts])
+        self._numbered = np.array(
+            [each.has_payloads or (self._counts_sequence and each.sequence >= 0) for each in layouts]
+        )
+        self._profile, self._tally = Profile(), Tally()
+        self._records: list[Record] = []
+        self._files: list[int] = []
+
+    def selected(self, records: Iterable[Any], file: int = 0) -> Iterator[Record]:
+        """Yield the records that the job selects, and add them. `file` is an index in `split.files`."""
+        for record in records:
+            if not self._takes(record):
+                self._tally.unselected += not self._layouts[file].wide
+                continue
+            self._records.append(record)
+            self._files.append(file)
+            if len(self._records) >= RECORDS_MAX or len(record.payload) > 1024:
+                self._flush()
+            yield record
+
+    def add(self, batch: Batch, unselected: int = 0) -> None:
+        """Add selected readings."""
+        self._tally.unselected += unselected
+        if not len(batch):
+            return
+        self._count(batch)
+        points = np.empty(len(batch), POINT)
+        points["series"] = self._profile.add(series_of(batch), batch.t_event, batch.value.numbers)
+        points["instant"], points["content"], compared = self.identify(batch)
+        points["file"] = batch.file
+        self._points.write((points if compared.all() else points.compress(compared)).data)
+
+    def identify(self, batch: Batch) -> tuple[Hashes, Hashes, Mask]:
+        """Each reading's instant within its series, its content, and whether it is compared with others.
+
+        The fields of the job's key tell readings apart, and so do sequence numbers in the store or a job.
+        """
+        instants = hashed(
+            [
+                (batch.t_event + 0.0).view(np.uint64),
+                *(bits_of(batch.fields[name]) for name in self._key_fields),
+            ]
+        )
+        if self._numbered.any():
+            numbered = hashed([instants, batch.sequence.astype(np.uint64)])
+            instants = np.where(self._numbered[batch.file], numbered, instants)
+        values = [batch.value, *(batch.fields[name] for name in self._value_fields)]
+        compared = self._has_events.take(batch.file) | np.any([each.present() for each in values], axis=0)
+        if self._skips_texts:
+            compared &= batch.value.texts.codes < 0  # a bad record is no second value
+        return instants, hashed(map(bits_of, values)), compared
+
+    def finish(self) -> SplitProfile:
+        self._flush()
+        return SplitProfile(list(self._profile.rows), self._profile.table.tobytes(), self._tally)
+
+    def _count(self, batch: Batch) -> None:
+        tally, value = self._tally, batch.value
+        tally.files.update(self._names[n] for n in np.flatnonzero(np.bincount(batch.file)))
+        tally.zeros += int(np.count_nonzero(value.numbers == 0))
+        needed = [value, *(batch.fields[name] for name in self._value_fields if not self._takes_value)]
+        tally.empty += int(
+            self._has_values[batch.file[~np.any([each.present() for each in needed], axis=0)]].sum()
+        )
+        if value.texts.values and not self._skips_texts:
+            is_text = value.texts.test(lambda text: not text.startswith(_UNUSUAL))
+            tally.texts += int(self._has_numbers[batch.file[is_text]].sum())
+        for era, (start_s, end_s) in enumerate(pairwise(ERAS_S)):
+            if (within := (start_s <= batch.t_event) & (batch.t_event < end_s)).any():
+                tally.eras[era] += int(np.count_nonzero(within))
+                tally.era_files.setdefault(era, self._names[batch.file[within.argmax()]])
+        if self._counts_sequence:
+            tally.numbering += _ends_of_runs(batch.take(self._numbered[batch.file]))
+
+    def _flush(self) -> None:
+        if self._records:
+            self.add(batch_of(self._records, self.fields, self._files))
+            self._records, self._files = [], []
+
+
+def batch_of(records: Sequence[Record], fields: Sequence[str] = (), files: Sequence[int] | int = 0) -> Batch:
+    """The columns of records that a profile needs."""
+    times_s = np.array([each.t_event for each in records], np.float64)
+    sequences = np.array([each.sequence % (1 << 64) for each in records], np.uint64).view(np.int64)
+    return Batch(
+        device=Texts.of([each.device for each in records]),
+        kind=Texts.of([each.kind for each in records]),
+        t_event=times_s,
+        t_gen=times_s,
+        sequence=sequences,
+        value=Values.of([_usual(each.value) for each in records]),
+        fields={name: Values.of([_usual(each.fields.get(name)) for each in records]) for name in fields},
+        file=np.broadcast_to(files, len(records)),
+        line=sequences,
+    )
+
+
+def series_of(batch: Batch) -> Coded:
+    """The device and kind of each reading."""
+    return paired(Coded(*batch.device), Coded(*batch.kind))
+
+
+def bits_of(column: Values) -> Hashes:
+    """The bits of each number, or the hash of each text. So 1 equals 1.0, and -0.0 equals 0."""
+    bits, others = (column.numbers + 0.0).view(np.uint64), np.isnan(column.numbers)
+    bits[others] = text_hashes([*column.texts.values, _UNUSUAL])[column.texts.codes[others]]
+    return bits
+
+
+def _usual(value: Any) -> Any:
+    fits = isfinite(value) if type(value) is float else type(value) is int and abs(value) < WHOLE_LIMIT
+    return value if fits or value is None or type(value) is str else f"{_UNUSUAL}{value!r}"
+
+
+def _ends_of_runs(batch: Batch) -> list[tuple[str, float, int]]:
+    batch = batch.take(np.lexsort((batch.sequence, batch.t_event, batch.device.codes)))
+    starts = np.diff(batch.device.codes, prepend=-1) != 0
+    starts |= starts_again(np.roll(batch.sequence, 1), batch.sequence)
+    ends = batch.take(starts | np.roll(starts, -1))
+    devices = [ends.device.values[code] for code in ends.device.codes]
+    return list(zip(devices, ends.t_event.tolist(), ends.sequence.tolist(), strict=True))

@@ -1,0 +1,266 @@
+"""The rules for stored series that mix different things, such as two sensors that publish under one topic.
+
+The gateway sees one message at a time and stores it as it came. Only a job sees a series: all keys of a
+device are in one slot, and so in one split or in adjoining pieces. A task profiles each series by the traits
+of its readings, such as their unit. What the rules find becomes counters, which every executor returns.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from enum import IntEnum
+from functools import lru_cache
+from itertools import pairwise
+from math import nan
+from typing import Any
+
+import numpy as np
+
+from gateway.formats.values import times_in
+from gateway.mapreduce.aggregates import takes_numbers
+from gateway.mapreduce.columnar.batch import Batch
+from gateway.mapreduce.compute.profiling import RECORDS_MAX, series_of
+from gateway.mapreduce.model.counters import UNIT, WARNING
+from gateway.mapreduce.model.job import Job
+from gateway.mapreduce.model.operators import Field, Grouping
+from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
+from gateway.mapreduce.model.records import AnyRecord, Record
+from gateway.readings import JPEG_START, json_value
+from gateway.validation import UNNUMBERED_MIN
+from underlay.data import meaning
+from underlay.data.meaning import is_one_of, key_of, names_a_source
+from underlay.data.tables.profile import Coded, Profile, sentinels_in
+from underlay.data.tables.survey import SURE_SENTINEL_MAX
+
+_VALUES_MAX = 16
+"""Of each field, only so many different values are followed."""
+_FIELDS_MAX = 32
+_NAMED_MAX = 5
+"""A task names so many series, and counts the others."""
+_SHOWN_MAX = 4
+_may_separate = lru_cache(maxsize=1024)(meaning.may_separate)
+_LOCAL_TIME = re.compile(r"\d{1,4}[-/.]\d\d?[-/.]\d{1,4}[T ,]+\d\d?:[\d:.]+( ?[AP]M)?")
+_NULL = b"\xc0"
+"""A payload of `null` in msgpack."""
+
+_Series = tuple[str, ...]
+"""Device, kind and the fields by which the job groups."""
+_Trait = IntEnum("_Trait", "READING FIELD UNIT LIST BYTES UNUSED_TIME CONFLICT")
+"""What a reading is profiled by, apart from its other fields. FIELD names the field of the value."""
+_Traits = defaultdict[_Trait | str, dict[Any, Any]]
+"""A series' rows of the profile, by trait or field and then by its value."""
+
+
+class StoredSeries:
+    """Watches the records whose value a job uses."""
+
+    def __init__(self, job: Job) -> None:
+        parts = job.operator.key_parts if isinstance(job.operator, Grouping) else ()
+        self._key_fields = [part for part in parts if isinstance(part, Field)]
+        self._mixes_kinds = (
+            isinstance(job.operator, Grouping)
+            and aggregates_across_kinds(job.operator)
+            and job.operator.where is None
+            and all(isinstance(part, Field) or part in ATTRIBUTES.values() for part in parts)
+        )
+        self._takes_all = isinstance(job.operator, Grouping) and job.operator.where in (None, has_reading)
+        self._is_piece = False
+        self._empty = 0
+        self._stated = Counter[str]()
+        """Other splits may have devices with other units, so only the whole job's counters can tell."""
+        self._profile = Profile()
+        self._waiting: list[tuple[tuple[_Series, _Trait | str, Any], float, float]] = []
+        self._followed = defaultdict[_Series, dict[_Trait | str, set[Any]]](dict)
+        self._last: dict[_Series, tuple[float, int, Any]] = {}
+
+    def watched(self, records: Iterable[AnyRecord]) -> Iterator[AnyRecord]:
+        """Yield the records. Each is looked at after the job, and only if that has decoded it."""
+        for record in records:
+            yield record
+            if type(record) is Record and "value" in record.__dict__:
+                self._add_record(record)
+
+    def add(self, batch: Batch, value_field: str) -> None:
+        """Add readings whose payload is one number, in the order of the store."""
+        self._flush()
+        (pairs, codes), numbers = series_of(batch), batch.value.numbers
+        series = [(*pair, *["None"] * len(self._key_fields)) for pair in pairs]
+        again = (np.diff(codes) == 0) & (np.diff(batch.t_event) == 0) & (np.diff(batch.sequence) == 0)
+        for at in np.flatnonzero(again & (numbers[1:] != numbers[:-1])):
+            self._waiting.append(((series[codes[at]], _Trait.CONFLICT, ""), batch.t_event[at], nan))
+        for trait in (
+            (_Trait.READING, ""),
+            (_Trait.FIELD, value_field),
+            (_Trait.UNIT, _unit_in(value_field)),
+        ):
+            self._profile.add(Coded([(each, *trait) for each in series], codes), batch.t_event, numbers)
+
+    def end_piece(self, following: Iterable[Record]) -> None:
+        """Note that the split is a piece of a slot, and look at the next piece's first record.
+
+        A series may change its unit exactly at the cut. The record is ignored if the job might filter it out.
+        """
+        self._is_piece = True
+        self._flush()
+        for record in following if self._takes_all and self._profile.rows else ():
+            if record.value is not None:
+                self._add_record(record, own=False)
+
+    def warnings(self) -> dict[str, int]:
+        """The number of readings that each warning is about."""
+        self._flush()
+        traits_of = defaultdict[_Series, _Traits](lambda: defaultdict(dict))
+        for (series, trait, label), row in zip(self._profile.rows, self._profile.table, strict=True):
+            traits_of[series][trait][label] = row
+        readings = {series: _total(traits[_Trait.READING]) for series, traits in traits_of.items()}
+        found = [
+            (f"{WARNING}the series {series[0]!r}, {series[1]!r} {problem}", readings[series])
+            for series, traits in traits_of.items()
+            for problem in _problems(series[1], traits, counted=not self._is_piece)
+        ]
+        if rest := sum(count for _, count in found[_NAMED_MAX:]):
+            found[_NAMED_MAX:] = [(f"{WARNING}further series have such problems", rest)]
+        if self._mixes_kinds and len(kinds := sorted({series[1] for series in readings})) > 1:
+            found.append((WARNING + about_kinds(kinds), sum(readings.values())))
+        found += list(self._stated.items())[:_FIELDS_MAX]
+        if self._empty:
+            found.append((f"{WARNING}some records have no value", self._empty))
+        return dict(found)
+
+    def _add_record(self, record: Record, *, own: bool = True) -> None:
+        value = record.value
+        if value is None and (record.fields or record.payload == _NULL):
+            self._empty += 1
+            return
+        if value is None and record.payload.startswith(JPEG_START):
+            return
+        series = (record.device, record.kind, *(repr(part(record)) for part in self._key_fields))
+        traits = _traits(record, self._stated if own else Counter())
+        if own:
+            traits[_Trait.READING] = ""
+        last, self._last[series] = self._last.get(series), (record.t_event, record.sequence, value)
+        if last and last[:2] == (record.t_event, record.sequence) and last[2] != value:
+            traits[_Trait.CONFLICT] = ""
+        number = value if isinstance(value, int | float) and abs(value) < 1e308 else nan
+        followed = self._followed[series]
+        for trait, label in traits.items():
+            if trait in followed or len(followed) < _FIELDS_MAX or isinstance(trait, _Trait):
+                labels = followed.setdefault(trait, set())
+                if label in labels or len(labels) < _VALUES_MAX:
+                    labels.add(label)
+                    self._waiting.append(((series, trait, label), record.t_event, number))
+        if len(self._waiting) >= RECORDS_MAX:
+            self._flush()
+
+    def _flush(self) -> None:
+        if self._waiting:
+            keys, times_s, numbers = zip(*self._waiting, strict=True)
+            self._profile.add(Coded.of(keys), np.array(times_s, np.float64), np.array(numbers, np.float64))
+            self._waiting.clear()
+
+
+def aggregates_across_kinds(grouping: Grouping) -> bool:
+    """Whether a job computes with `record.value`, and does not name `kind` in its key."""
+    computes = any(each.value is VALUE and takes_numbers(each.aggregate) for each in grouping.columns)
+    return computes and ATTRIBUTES["kind"] not in grouping.key_parts
+
+
+def about_kinds(kinds: Sequence[str]) -> str:
+    return (
+        f"the job takes the values of the kinds {_listed(kinds)} without telling them apart; "
+        f"put 'kind' in its key, or select one, as with Observations({kinds[0]!r})"
+    )
+
+
+def _traits(record: Record, stated: Counter[str]) -> dict[_Trait | str, Any]:
+    """A reading's traits, and its fields that could separate series. Counts a unit's field in `stated`."""
+    if not (fields := {str(name): each for name, each in record.fields.items()}):
+        return {_Trait.LIST if isinstance(json_value(record.payload), list) else _Trait.BYTES: ""}
+    value_field = "value" if "value" in fields else next(iter(fields))
+    traits: dict[_Trait | str, Any] = {_Trait.FIELD: value_field, _Trait.UNIT: _unit_in(value_field)}
+    for name, each in fields.items() if len(fields) > 1 else ():
+        if isinstance(each, str) and is_one_of(name, meaning.UNIT_NAMES):
+            traits[_Trait.UNIT] = unit = meaning.unit_name(each)
+            stated[f"{UNIT}{record.kind} in {unit:.20}"] += 1
+        elif isinstance(each, str) and _LOCAL_TIME.fullmatch(each) and is_one_of(name, meaning.TIME_NAMES):
+            if record.sequence >= UNNUMBERED_MIN and not times_in(fields):
+                traits[_Trait.UNUSED_TIME] = name
+        elif name != value_field or isinstance(each, dict):  # such as InfluxDB's tags
+            for inner, label in each.items() if isinstance(each, dict) else [(name, each)]:
+                if isinstance(label, str | int | float) and _may_separate(str(inner)):
+                    traits[str(inner)] = label
+    return traits
+
+
+def _problems(kind: str, traits: _Traits, *, counted: bool) -> Iterator[str]:
+    """The rules. The pieces of a series are not `counted`: their warnings must be alike to add up."""
+
+    def tally(trait: _Trait, unit: str = "") -> str:
+        return f" ({_total(traits[trait]):,}{unit})" if counted else ""
+
+    units, fields = traits[_Trait.UNIT], traits[_Trait.FIELD]
+    if traits[_Trait.LIST]:
+        yield f"has lists as payloads{tally(_Trait.LIST)}, which give no value; send each value alone"
+    if traits[_Trait.BYTES]:
+        yield (
+            f"has payloads of plain bytes{tally(_Trait.BYTES)}, which count as readings but give no value; "
+            "a payload in quotes is taken for base64"
+        )
+    if odd := [each for row in fields.values() for each in sentinels_in(row) if each <= SURE_SENTINEL_MAX]:
+        yield f"has the value {odd[-1]:g}, which often means no reading; it counts as one"
+    if guessed := [name for name in fields if meaning.is_guess(kind, name)]:
+        yield f"takes a value from the field {guessed[-1]!r:.40}, which may be something else"
+    if traits[_Trait.UNUSED_TIME]:
+        yield (
+            f"has times without a zone in {_listed(traits[_Trait.UNUSED_TIME])}, so its readings have their "
+            "time of arrival; send a zone, or give a source `time` and `timezone`"
+        )
+    if len(units) > 1:
+        yield f"mixes the units {_listed(units)}; their values are taken as they are"
+    elif kind == "temperature" and units.keys() & {"°F", "K"}:
+        yield f"is in {_listed(units)} and is not converted; most stored temperatures are in °C"
+    names = set(map(key_of, fields))
+    if len(units) == 1 and len(names) > 1 and not names <= meaning.plain_names(kind):
+        yield f"takes its values from the fields {_listed(fields)}, which may differ in unit"
+    others = sorted((name for name in traits if isinstance(name, str)), key=names_a_source, reverse=True)
+    for name in others:
+        if labels := _separating(name, traits[name], _total(traits[_Trait.READING])):
+            yield (
+                f"has readings with {name!r:.40} = {_listed(labels)}; if that tells sensors "
+                "or units apart, give each a topic or a device of its own"
+            )
+            return
+    if traits[_Trait.CONFLICT]:
+        yield f"has two values at one instant{tally(_Trait.CONFLICT, ' times')}; all of them count"
+
+
+def _separating(name: str, rows: dict[Any, Any], readings: int) -> list[Any]:
+    """A field's values, if they are labels: text, names of sources, or numbers that divide the range."""
+    labels, recur = list(rows), all(row["readings"] > 1 for row in rows.values())
+    if (
+        (names_a_source(name) or "unit" in key_of(name))
+        and len(rows) < _VALUES_MAX
+        and _total(rows) < readings
+    ):
+        labels, recur = [*rows, "(not stored)"], False  # a source stores a label only once it has changed
+    if all(isinstance(label, str) for label in labels):
+        separates = recur or len(labels) < _VALUES_MAX
+    else:
+        ordered = sorted(rows.values(), key=lambda row: row["low"])
+        separates = recur and all(a["high"] < b["low"] for a, b in pairwise(ordered))
+    return labels if len(labels) > 1 and (separates or names_a_source(name)) else []
+
+
+def _unit_in(value_field: str) -> str:
+    return meaning.temperature_unit(value_field) if value_field != "k" else ""
+
+
+def _total(rows: dict[Any, Any]) -> int:
+    return sum(int(row["readings"]) for row in rows.values())
+
+
+def _listed(names: Iterable[Any]) -> str:
+    shown = [f"{name!r:.40}" if name != "" else "none" for name in names]
+    return ", ".join(shown[:_SHOWN_MAX]) + (", ..." if len(shown) > _SHOWN_MAX else "")

@@ -1,0 +1,160 @@
+"""The rules for the findings about a job's whole input, and their wording."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+
+from gateway import rules
+from gateway.mapreduce.compute.conflicts import Place, conflicting_rows
+from gateway.mapreduce.compute.findings import Findings
+from gateway.mapreduce.compute.stored_series import about_kinds, aggregates_across_kinds
+from gateway.mapreduce.jobs import OF_EVENTS, ready_made
+from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, load, usage_of
+from gateway.mapreduce.model.joining import NearestJoin
+from gateway.mapreduce.model.operators import Grouping
+from gateway.mapreduce.model.usage import Usage, is_same_code
+from gateway.mapreduce.output.results import iso_time
+from underlay.data.meaning import QUANTITIES, is_one_of
+from underlay.data.rules import CONFLICTS, NON_NUMERIC
+from underlay.data.tables.series_rules import device_option, names_nothing
+from underlay.data.tables.survey import about_duplicates, about_outliers
+from underlay.diagnostics import Diagnostic
+from underlay.wording import abridged_list, counted
+
+_ROW_CHARACTERS_MAX = 200
+
+
+def check_input(
+    source: JobSource, findings: Findings, keep_flag: str = f"--set {SAME_INSTANT_PARAMETER}=keep"
+) -> Iterator[Diagnostic]:
+    """Raises BadFile if a series has two values at one instant, and a column or a file separates them."""
+    job, tally, selected = load(source), findings.tally, sum(findings.tally.eras)
+    if findings.conflicting:
+        yield _about_conflicts(source, findings, keep_flag)
+    if findings.repeated:
+        yield about_duplicates(findings.repeated)
+    if 0 < tally.empty < selected and not job.counts_rows:
+        yield rules.ROWS_UNUSED(f"no value in {tally.empty:,} of {selected:,} rows")
+    if tally.unselected and selected:
+        yield rules.ROWS_UNUSED(
+            f"skipped {counted(tally.unselected, 'row')} of other kinds, devices or times"
+        )
+    if len(findings.kinds) > 1 and _ignores_kinds(job, usage_of(source)):
+        yield rules.MIXED_KINDS(about_kinds(findings.kinds))
+    if tally.texts and source.name == "sql":
+        hint = "They are in the column `text`, and `value` is NULL."
+        yield NON_NUMERIC(f"{tally.texts:,} of {selected:,} values are text", hint)
+    if findings.sentinels:
+        yield about_outliers(findings.sentinels)
+    yield from _unused_files(findings)
+    yield from _odd_times(findings)
+    yield from _restarted_counters(findings)
+    if tally.zeros and source.name in OF_EVENTS and is_same_code(source.text, ready_made(source.name).text):
+        problem = f"{source.name} counts every row as an event, including {tally.zeros:,} with the value 0"
+        yield rules.ZERO_EVENTS(problem, "Use --missing=0 if 0 means that nothing happened.")
+
+
+def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> Diagnostic:
+    job = load(source)
+    count = f"{counted(findings.conflicting, 'reading')} at an instant that already has another value"
+    if source.parameters.get(SAME_INSTANT_PARAMETER) or not (pair := conflicting_rows(job, findings)):
+        return CONFLICTS(f"{count}; all of them count")
+    record = pair[0].record
+    time = iso_time(datetime.fromtimestamp(record.t_event, UTC), job.timezone)
+    problem = (
+        f"the series {record.device!r}, {record.kind!r} has two values at {time} (in all, {count}):\n"
+        f"  {_row(pair[0])}\n  {_row(pair[1])}"
+    )
+    if not (hint := _candidates(*pair)):
+        return CONFLICTS(problem, "No column separates the rows, so all count. The times may be too coarse.")
+    if "fields" in usage_of(source).attributes:  # the job's own code may separate the rows
+        return CONFLICTS(problem, hint)
+    raise BadFile(f"{problem}\n{hint} To count all values, use {keep_flag}.")
+
+
+def _ignores_kinds(job: Job, usage: Usage) -> bool:
+    """Whether a job computes with values and never looks at their kind."""
+    if "kind" in usage.attributes:
+        return False
+    if isinstance(job.operator, Grouping):
+        return aggregates_across_kinds(job.operator)
+    return "value" in usage.attributes and not isinstance(job.mapper, NearestJoin)
+
+
+def _unused_files(findings: Findings) -> Iterator[Diagnostic]:
+    """A table with a column for each kind has no unselected rows, even if it lacks the job's kind."""
+    unused = {file.name: file.layout for file in findings.files if file.name not in findings.tally.files}
+    wide = {name: layout for name, layout in unused.items() if layout and layout.wide}
+    if wide and (findings.tally.files or findings.tally.unselected):
+        kinds = dict.fromkeys(repr(field.name) for layout in wide.values() for field in layout.fields)
+        yield rules.NO_MATCH(
+            f"the job selects no reading from {abridged_list(list(wide), 3)}; "
+            f"the kinds there are {abridged_list(list(kinds), 8)}"
+        )
+
+
+def _restarted_counters(findings: Findings) -> Iterator[Diagnostic]:
+    if restarts := findings.restarts:
+        (device, _, before), (_, time_s, after) = restarts[0]
+        yield rules.UNRELIABLE_GAPS(
+            f"the sequence numbers restart {counted(len(restarts), 'time')}, for example those of "
+            f"{device!r} from {before} to {after} at {iso_time(datetime.fromtimestamp(time_s, UTC), '')}; "
+            "the counts of missing and repeated numbers are wrong for such a device"
+        )
+
+
+def _odd_times(findings: Findings) -> Iterator[Diagnostic]:
+    """Times from 0 on are usual in a simulation, so 1970 is odd only if the other times are much later."""
+    eras, files = findings.tally.eras, findings.tally.era_files
+    odd = {0: "before 1800", 5: "after 2099"} | ({2: "in 1970"} if eras[4] and not eras[3] else {})
+    for era, when in odd.items():
+        if eras[era]:
+            problem = f"{eras[era]:,} of {sum(eras):,} times are {when}"
+            yield rules.IMPLAUSIBLE_TIMES(
+                problem, "Check the device's clock and --time-format.", file=files[era]
+            )
+
+
+def _row(place: Place) -> str:
+    if not place.line:
+        return f"{place.split.name}, record {place.record}: {place.record.value!r:.{_ROW_CHARACTERS_MAX}}"
+    row = (place.split.layout.separator if place.split.layout else ",").join(place.cells.values())
+    return f"{place.split.name} line {place.line}: {row[:_ROW_CHARACTERS_MAX]!r}"
+
+
+def _candidates(one: Place, other: Place) -> str:
+    """Name what differs between two rows, apart from their values and the spelling of their times."""
+    layout = other.split.layout
+    assert layout is not None
+    values = (
+        [field for field in layout.fields if field.name == other.record.kind]
+        if layout.wide
+        else [layout.value]
+    )
+    measured = [field for field in layout.fields if field in values or is_one_of(field.name, QUANTITIES)]
+    places = (*layout.time, layout.sequence, layout.t_gen, layout.payload, *(field.at for field in measured))
+    taken = {layout.names[at] for at in places if at >= 0} | set(filter(names_nothing, layout.names))
+    columns = [
+        name for name, cell in other.cells.items() if name not in taken and one.cells.get(name) != cell
+    ]
+    found = []
+    if columns:
+        option = shlex.quote(device_option(layout, [layout.names.index(columns[0])]))
+        found.append(
+            f"The rows differ in {', '.join(map(repr, columns))}. "
+            f"If that identifies devices, use --columns {option}."
+        )
+    if one.split.path != other.split.path:
+        common = os.path.commonpath([one.split.path, other.split.path])
+        parts = [Path(place.split.path).relative_to(common).parts for place in (one, other)]
+        what = "folders" if min(map(len, parts)) > 1 else "files"
+        found.append(
+            f"They come from the {what} {parts[0][0]!r} and {parts[1][0]!r}. "
+            "If these hold different devices, run the job on each."
+        )
+    return " ".join(found)

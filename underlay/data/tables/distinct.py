@@ -1,0 +1,60 @@
+"""Finds the distinct cells of a few columns in a whole table. DuckDB condenses large blocks first."""
+
+from __future__ import annotations
+
+import glob
+import tempfile
+from collections.abc import Sequence
+from operator import itemgetter
+from pathlib import Path
+
+from underlay.data.database import connect, has_duckdb
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import aligned_cells
+
+_BLOCK_BYTES = 16 << 20
+_CONDENSED_BYTES_MIN = 2 << 20
+"""Python reads less than this in the time that DuckDB needs to start."""
+
+
+def distinct_rows(
+    path: Path, layout: Layout, places: Sequence[int], needed: int, rows_max: float = float("inf")
+) -> list[list[str]]:
+    """One row for each combination of cells at `places`, among the rows with a cell at `needed`.
+
+    Its other cells may be blank. The search ends once it has more than `rows_max`.
+    """
+    key, last = itemgetter(*places), max(*places, needed)
+    found: dict[object, list[str]] = {}
+    for block in blocks(path, layout, size_bytes=_BLOCK_BYTES):
+        rows = _condensed(block[1], layout, places, needed) or map(
+            itemgetter(1), aligned_cells(block, layout)
+        )
+        found |= {key(row): row for row in rows if len(row) > last and row[needed].strip()}
+        if len(found) > rows_max:
+            break
+    return [row for row in found.values() if row[needed] != layout.names[needed]]
+
+
+def _condensed(data: bytes, layout: Layout, places: Sequence[int], needed: int) -> list[list[str]] | None:
+    """None if the block is left to the row reader."""
+    if len(data) < _CONDENSED_BYTES_MIN or layout.sections or layout.separator == " " or not has_duckdb():
+        return None
+    columns = {f"c{at}": "varchar" for at in range(len(layout.names))}
+    cells = {needed: f"any_value(c{needed})"} | {at: f"c{at}" for at in places}
+    selected = ", ".join(cells.get(at, "''") for at in range(len(columns)))
+    with tempfile.TemporaryDirectory(prefix="birdhouse-table-") as folder, connect() as database:
+        import duckdb  # noqa: PLC0415 - it may be missing
+
+        file = Path(folder, "block.csv")
+        file.write_bytes(data)
+        name, separator = (each.replace("'", "''") for each in (glob.escape(str(file)), layout.separator))
+        query = f"""
+            select {selected} from read_csv('{name}', columns = {columns}, delim = '{separator}', quote = '"',
+                escape = '"', header = false, auto_detect = false, null_padding = true, parallel = false)
+            where c{needed} >= '!' or regexp_matches(c{needed}, '\\S') group by all"""
+        try:
+            return [[cell or "" for cell in row] for row in database.sql(query).fetchall()]
+        except duckdb.InvalidInputException:  # a malformed row
+            return None

@@ -1,0 +1,142 @@
+"""The rules that keep the series of different files apart, where their devices have the same names.
+
+1. Files of one name in several folders are different devices.
+2. So are files that mostly disagree at the instants they share. Overlapping exports of one source agree.
+3. Files whose readings interleave form one series, with a warning.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, compress, islice
+from pathlib import Path
+
+import numpy as np
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.tables.blocks import Block, blocks, count_lines
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.profile import Coded, Profile
+from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.sniffing import SAMPLE_ROWS, SUFFIXES
+from underlay.diagnostics import Diagnostic
+from underlay.errors import InputError
+
+_Point = tuple[str, str, float, object]
+"""Device, kind, time and value."""
+_READINGS_MAX, _READINGS_PER_FILE_MIN = 32 * SAMPLE_ROWS, 20
+_PROBE_BYTES = 1 << 15
+
+
+def apart(
+    paths: Sequence[Path], layouts: list[Layout], options: TableOptions, missed: MissedKeys
+) -> list[Layout]:
+    """Add folders or file names to the devices of files that would otherwise share a series."""
+    whole = [Path(os.path.abspath(path)) for path in paths]
+    if not options.device:
+        folders: dict[str, set[Path]] = {}
+        for path, layout in zip(whole, layouts, strict=True):
+            folders.setdefault(layout.device_name, set()).add(path.parent)
+        for n, (path, layout) in enumerate(zip(whole, layouts, strict=True)):
+            name = layout.device_name
+            if name and len(folders[name]) > 1 and name == SUFFIXES.sub("", path.name).removesuffix(".txt"):
+                folder = path.parent.relative_to(os.path.commonpath(sorted(folders[name])))
+                layouts[n] = replace(layout, device_name=(folder / name).as_posix())
+    if missed == "leave":
+        return layouts
+    samples = _first_readings(whole, layouts)
+    if not (pairs := _rivals(whole, samples)):
+        for n, warning in _taking_turns(paths, samples):
+            layouts[n] = layouts[n].noting(warning)
+        return layouts
+    if options.device:
+        one, other = (paths[n] for n in pairs[0])
+        hint = "leave out --device, so that each file is a device"
+        raise InputError(
+            f"has values that differ from those of {one} at the same times", file=other, hint=hint
+        )
+    root = os.path.commonpath([path.parent for path in whole])
+    labels = [path.parent.relative_to(root).as_posix() for path in whole]
+    for label_of in (lambda path: SUFFIXES.sub("", path), str):
+        if any(labels[one] == labels[other] for one, other in pairs):
+            labels = [label_of(path.relative_to(root).as_posix()) for path in whole]
+    return [
+        layout
+        if not _has_series(layout) or label == "."
+        else replace(layout, device_prefix=f"{label}/")
+        if layout.device >= 0
+        else replace(layout, device_name=f"{label}/{layout.device_name}")
+        for layout, label in zip(layouts, labels, strict=True)
+    ]
+
+
+def _has_series(layout: Layout) -> bool:
+    return not layout.has_payloads and layout.shape == "readings"
+
+
+def _first_readings(paths: Sequence[Path], layouts: Sequence[Layout]) -> dict[int, list[_Point]]:
+    """Of each file that may share a series with another, by its index.
+
+    Of many files, two rows each are profiled first. That clears those that follow each other in time.
+    """
+    devices = Counter(layout.device_name for layout in layouts)
+    files = [n for n, each in enumerate(layouts) if _has_series(each) and devices[each.device_name] > 1]
+    if len(files) * SAMPLE_ROWS > _READINGS_MAX:
+        ends = {n: list(_points(layouts[n], _ends(paths[n], layouts[n]))) for n in files}
+        ordered = sorted(sorted((point[2], point[:2]) for point in set(each)) for each in ends.values())
+        points = list(chain.from_iterable(ordered))
+        profile, times_s = Profile(), np.array([time_s for time_s, _ in points], np.float64)
+        profile.add(Coded.of([series for _, series in points]), times_s, np.zeros(len(points)))
+        suspects = set(compress(profile.rows, profile.table["suspect"]))
+        files = [n for n in files if not ends[n] or any(point[:2] in suspects for point in ends[n])]
+    count = min(SAMPLE_ROWS, max(_READINGS_PER_FILE_MIN, _READINGS_MAX // max(1, len(files))))
+    return {
+        n: list(islice(_points(layouts[n], islice(blocks(paths[n], layouts[n]), 1)), count)) for n in files
+    }
+
+
+def _ends(path: Path, layout: Layout) -> Iterator[Block]:
+    """The first and the last line of a file's first block."""
+    for line, data in islice(blocks(path, layout, size_bytes=_PROBE_BYTES), 1):
+        yield line, data[: data.find(b"\n") + 1]
+        yield line + count_lines(data) - 1, data[data.rfind(b"\n", 0, -1) + 1 :]
+
+
+def _points(layout: Layout, found: Iterable[Block]) -> Iterator[_Point]:
+    rows = readings(layout, found, Reading, lambda *_: None)
+    return ((row.device, row.kind, row.t_event, row.value) for row in rows if row.value is not None)
+
+
+def _taking_turns(
+    paths: Sequence[Path], samples: dict[int, list[_Point]]
+) -> Iterator[tuple[int, Diagnostic]]:
+    """The first file that has a series in the same period as another file, but at instants of its own."""
+    first: dict[tuple[str, str], tuple[int, set[float]]] = {}
+    for n, points in samples.items():
+        times_s: dict[tuple[str, str], set[float]] = {}
+        for device, kind, time_s, _ in points:
+            times_s.setdefault((device, kind), set()).add(time_s)
+        for series, own_s in times_s.items():
+            other, others_s = first.setdefault(series, (n, own_s))
+            start_s, end_s = min(others_s), max(others_s)
+            if sum(start_s < each < end_s for each in own_s - others_s) > len(own_s & others_s):
+                problem = f"its readings of {series[0]!r} are interleaved with those of {paths[other]}"
+                hint = "They form one series. If the files hold different devices, run the job on each."
+                yield n, rules.MIXED_SERIES(problem, hint)
+                return
+
+
+def _rivals(paths: Sequence[Path], samples: dict[int, list[_Point]]) -> list[tuple[int, int]]:
+    """The pairs of files that mostly disagree where they share a series and an instant."""
+    first: dict[tuple[str, str, float], tuple[int, object]] = {}
+    votes: Counter[tuple[int, int]] = Counter()
+    for n, points in samples.items():
+        for device, kind, time_s, own in points:
+            other, value = first.setdefault((device, kind, time_s), (n, own))
+            if other != n and paths[other] != paths[n]:
+                votes[other, n] += 1 if value != own else -1
+    return [pair for pair, vote in votes.items() if vote > 0]

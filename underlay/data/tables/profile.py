@@ -1,0 +1,167 @@
+"""A mergeable profile of each series, held by column, and the closer look at series that may be mixed.
+
+A series has one value at an instant. The profile proves this cheaply for ordinary data: if the times of a
+series increase within each batch, and no batch overlaps the span of those before it, then no instant occurs
+twice. Any other series is a *suspect*, and only its readings are hashed and sorted, by `shared_instants`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from math import nan
+from typing import Any, NamedTuple
+
+import numpy as np
+from numpy.typing import NDArray
+from xxhash import xxh3_64_intdigest
+
+from underlay.data.tables.survey import SENTINELS
+
+Floats = NDArray[np.float64]
+Hashes = NDArray[np.uint64]
+Indexes = NDArray[np.intp]
+
+_COLUMNS: dict[str, tuple[np.ufunc, np.generic]] = {  # how each merges, and its value without readings
+    "readings": (np.add, np.int64(0)),
+    "first_s": (np.fmin, np.float64(np.inf)),
+    "last_s": (np.fmax, np.float64(-np.inf)),
+    "low": (np.fmin, np.float64(np.inf)),  # of the numbers that are not sentinels
+    "high": (np.fmax, np.float64(-np.inf)),
+    "sentinels": (np.bitwise_or, np.uint32(0)),  # one bit for each of SENTINELS
+    "suspect": (np.logical_or, np.False_),
+}
+ROW = np.dtype([(name, empty.dtype) for name, (_, empty) in _COLUMNS.items()], align=True)
+_EMPTY = np.array([tuple(empty for _, empty in _COLUMNS.values())], ROW)
+
+
+class Coded(NamedTuple):
+    """A dictionary-encoded column: row `n` holds `values[codes[n]]`. Values may repeat or be unused."""
+
+    values: Sequence[Any]
+    codes: NDArray[Any]
+
+    @classmethod
+    def of(cls, cells: Sequence[Any]) -> Coded:
+        """Encode hashable cells. The values are distinct, in order of appearance."""
+        code_of = {cell: code for code, cell in enumerate(dict.fromkeys(cells))}
+        return cls(list(code_of), np.fromiter(map(code_of.__getitem__, cells), np.intp, len(cells)))
+
+
+class Profile:
+    """One row of `table` for each series; `rows` finds it by the series' key.
+
+    No column but `suspect` depends on how readings are divided or ordered. A series with a shared instant is
+    always a suspect, and others may be.
+    """
+
+    def __init__(self) -> None:
+        self.rows: dict[Any, int] = {}
+        self._buffer = _EMPTY[:0].copy()
+
+    @property
+    def table(self) -> NDArray[Any]:
+        return self._buffer[: len(self.rows)]
+
+    def add(self, series: Coded, times_s: Floats, numbers: Floats) -> Indexes:
+        """Add readings, and return the row of each. `numbers` has NaN for any other value."""
+        rows: Indexes = self._rows_of(series.values)[series.codes]
+        # A stable sort by series. With the position in the low bits, it is much faster than argsort.
+        order = np.sort(rows.astype(np.int64) << 32 | np.arange(len(rows))) & 0xFFFFFFFF
+        counts = np.bincount(rows)
+        present = np.flatnonzero(counts)
+        starts = (np.cumsum(counts) - counts)[present]
+        times_s, numbers = times_s[order], numbers[order]
+        steps_back = times_s <= np.roll(times_s, 1)
+        steps_back[starts] = False
+        sentinels = np.zeros(len(rows), np.uint32)
+        low, high = np.fmin.reduce(numbers, initial=np.inf), np.fmax.reduce(numbers, initial=-np.inf)
+        for bit, sentinel in enumerate(SENTINELS):
+            if low <= sentinel <= high:
+                found = np.flatnonzero(numbers == sentinel)
+                sentinels[found], numbers[found] = 1 << bit, nan
+        columns = {"first_s": times_s, "last_s": times_s, "low": numbers, "high": numbers}
+        batch = np.zeros(len(present), ROW)
+        batch["readings"] = counts[present]
+        for name, column in {**columns, "sentinels": sentinels, "suspect": steps_back}.items():
+            batch[name] = _COLUMNS[name][0].reduceat(column, starts)
+        self._merge_rows(present, batch)
+        return rows
+
+    def merge(self, keys: Sequence[Any], table: NDArray[Any]) -> Indexes:
+        """Add the keys and the table of another profile, and return their rows in this one."""
+        rows = self._rows_of(keys)
+        self._merge_rows(rows, table)
+        return rows
+
+    def _merge_rows(self, rows: Indexes, other: NDArray[Any]) -> None:
+        own = self._buffer.take(rows)
+        own["suspect"] |= overlap(own, other)
+        for name, (merge, _) in _COLUMNS.items():
+            self._buffer[name][rows] = merge(own[name], other[name])
+
+    def _rows_of(self, keys: Sequence[Any]) -> Indexes:
+        known = self.rows
+        rows = np.array([known.setdefault(key, len(known)) for key in keys], np.intp)
+        if len(known) > len(self._buffer):
+            self._buffer = np.concatenate([self._buffer, _EMPTY.repeat(len(known))])
+        return rows
+
+
+def overlap(one: NDArray[Any], other: NDArray[Any]) -> NDArray[np.bool_]:
+    """Whether the spans in rows of two profiles have a time in common."""
+    return np.asarray((one["first_s"] <= other["last_s"]) & (other["first_s"] <= one["last_s"]))
+
+
+def sentinels_in(table: NDArray[Any]) -> list[float]:
+    """The numbers such as -999 that occur in some rows of a profile."""
+    bits = int(np.bitwise_or.reduce(table["sentinels"]))
+    return [each for bit, each in enumerate(SENTINELS) if bits >> bit & 1]
+
+
+def shared_instants(instants: Hashes, contents: Hashes) -> tuple[int, Hashes]:
+    """Count the copies among readings, and list each instant once for every value after its first.
+
+    `instants` identifies the series and time of each reading, and `contents` its value.
+    """
+    if not len(surplus := _surplus(instants)):
+        return 0, surplus
+    _, distinct = np.unique(hashed([instants, contents]), return_index=True)
+    return len(instants) - len(distinct), _surplus(instants[distinct])
+
+
+def paired(one: Coded, other: Coded) -> Coded:
+    """The pairs of values that occur in two columns."""
+    width = len(other.values)
+    codes = one.codes.astype(np.intp) * width + other.codes.astype(np.intp, copy=False)
+    if len(one.values) * width > 4 * len(codes):
+        used, codes = np.unique(codes, return_inverse=True)
+    else:  # counting is faster than sorting
+        occurs = np.bincount(codes) > 0
+        used, codes = np.flatnonzero(occurs), (np.cumsum(occurs) - 1)[codes]
+    firsts = map(one.values.__getitem__, (used // width).tolist())
+    return Coded(
+        list(zip(firsts, map(other.values.__getitem__, (used % width).tolist()), strict=True)), codes
+    )
+
+
+def text_hashes(texts: Iterable[str]) -> Hashes:
+    """Hashes that are the same in every process."""
+    return np.array([xxh3_64_intdigest(each.encode(errors="surrogatepass")) for each in texts], np.uint64)
+
+
+def hashed(columns: Iterable[Hashes]) -> Hashes:
+    """Combine the bits of each row, with the finalizer of SplitMix64. One column stays as it is."""
+    hashes, *others = columns
+    for column in others:
+        hashes = hashes + np.uint64(0x9E3779B97F4A7C15)
+        for shift, factor in ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB), (31, 1)):
+            hashes ^= hashes >> np.uint64(shift)
+            hashes *= np.uint64(factor)
+        hashes += column
+    return hashes
+
+
+def _surplus(hashes: Hashes) -> Hashes:
+    """Each hash once for every occurrence after its first."""
+    hashes = np.sort(hashes)
+    return hashes[1:].compress(hashes[1:] == hashes[:-1])

@@ -1,0 +1,272 @@
+"""The rules that find, in a sample of rows, the columns that tell series apart beyond device and kind.
+
+1. A column with the name of an identifier that varies within a series joins the device's name.
+2. If a series has two values at one instant, the columns that separate them join it too, provided that the
+   evidence is clear. Otherwise the user must choose.
+3. If values jump back and forth with a column, or its names take turns, it may name series. A valve's state
+   can do the same to a flow, so this is only a warning.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import combinations, compress, islice, pairwise
+from pathlib import Path
+
+import numpy as np
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, is_one_of
+from underlay.data.tables.cells import QUANTITY, number_of
+from underlay.data.tables.distinct import distinct_rows
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.profile import Coded, Hashes, hashed, shared_instants
+from underlay.data.tables.roles import ROW_COUNTER, heading_of, platform_of
+from underlay.data.tables.rows import time_cell
+from underlay.data.tables.times import time_parser
+from underlay.diagnostics import Diagnostic
+from underlay.errors import InputError
+
+Rows = Sequence[list[str]]
+_IDENTIFIERS = (
+    f"{DEVICE_NAMES} id board logger probe channel meter mac mac_address serial dev_eui entity_name topic"
+)
+_ID_SUFFIX = re.compile(r"(?i:(location|feed|site|room|meter|logger|probe|sensor|device)[ _-]?(id|index))$")
+_ANY_ID = re.compile(
+    r"(?<!val)(?<!hum)(?<!gr)(?<!liqu)(?<!flu)(?<!ac)(?<!sol)id$|eui$|address$", re.IGNORECASE
+)
+"""In a table without a column of devices, this is enough."""
+_CANDIDATES_MAX, _KEYS_MAX, _ROWS_MAX = 12, 3, 1000
+_COUNTER_MIN = 20
+"""Fewer numbers that follow each other may be sensors that report in turn."""
+_COMBINATIONS_MAX = 200_000
+_ORDERED_ROWS_MAX, _VALUES_MAX, _STEPS_MIN = 400, 4, 4
+_SMOOTHER = 3
+"""How many times smaller the steps between values must become."""
+
+
+def series_keys(
+    files: Sequence[tuple[Path, Layout]], rows: Rows, *, whole: bool, stated: bool, strict: bool
+) -> tuple[tuple[int, ...], tuple[Diagnostic, ...]]:
+    """The columns to add to the device in files with one header, and at most one warning.
+
+    Args:
+        rows: a sample of the first file. `whole` says that the files have no other rows.
+        stated: whether the user has said what the device is. Then nothing is added.
+        strict: whether an unclear choice raises InputError.
+    """
+    layout = files[0][1]
+    if layout.shape == "events":
+        return (), ()
+    sample, keys = _Sample(layout, rows), list[int]()
+    if platform := platform_of(layout.names):  # the other columns describe the radio
+        found = [at for at, name in enumerate(layout.names) if name == platform.application]
+        keys = [at for at in found if not stated and sample.varies(at)]
+    else:
+        if not stated and not {"device", "kind", "t_event"} <= set(layout.names):
+            keys = _varying_identifiers(sample if whole else _with_rare_identifiers(sample, files))
+        keys += _separating_columns(sample, keys, stated=stated, strict=strict)
+    doubts = list(islice(_alternating(with_keys(layout, keys), rows), 1))
+    if stated and not doubts and (unused := _varying_identifiers(sample)[:1]):
+        hint = f"To separate them, use --columns '{device_option(layout, unused)}'."
+        doubts = [rules.MIXED_SERIES(f"a device has several values of {layout.names[unused[0]]!r}", hint)]
+    return tuple(keys), tuple(doubts)
+
+
+def with_keys(layout: Layout, keys: Sequence[int]) -> Layout:
+    """Make columns part of the device's name. In a wide table, they stop being kinds."""
+    if not keys:
+        return layout
+    device, *tags = (at for at in (layout.device, *layout.tags, *keys) if at >= 0)
+    fields = tuple(field for field in layout.fields if not layout.wide or field.at not in keys)
+    keyed = replace(layout, device=device, tags=tuple(tags), device_name="", fields=fields)
+    return keyed.noting(replacing=rules.SINGLE_DEVICE)
+
+
+def device_option(layout: Layout, keys: Sequence[int]) -> str:
+    """The argument of `--columns` that adds columns to the device."""
+    places = (at for at in (layout.device, *layout.tags, *keys) if at >= 0)
+    return "device=" + "+".join(layout.names[at] or str(at + 1) for at in places)
+
+
+def names_nothing(heading: str) -> bool:
+    """Whether a column counts rows or holds a measurement, and so differs between any two rows."""
+    return bool(ROW_COUNTER.fullmatch(heading)) or is_one_of(heading_of(heading)[0], QUANTITIES)
+
+
+class _Sample:
+    """Rows, by column. The columns `known` form the series so far, and the `free` ones could join them."""
+
+    def __init__(self, layout: Layout, rows: Rows) -> None:
+        self.layout, self.rows = layout, rows
+        self.known = [at for at in (layout.device, *layout.tags, layout.kind) if at >= 0]
+        value = [layout.value.at] if layout.value and not layout.wide else []
+        self.values = value or [field.at for field in layout.fields if field.numeric]
+        taken = {*self.known, *layout.time, layout.unit, layout.sequence, layout.t_gen, *value}
+        self.free = [at for at in range(len(layout.names)) if at not in taken]
+        self._columns: dict[int, Coded] = {}
+
+    def column(self, at: int) -> Coded:
+        if at not in self._columns:
+            self._columns[at] = Coded.of([row[at] for row in self.rows])
+        return self._columns[at]
+
+    def hashes(self, *places: int) -> Hashes:
+        codes = (self.column(at).codes.astype(np.uint64) for at in places)
+        return hashed([np.zeros(len(self.rows), np.uint64), *codes])
+
+    def distinct(self, *places: int) -> int:
+        return len(set(self.hashes(*places).tolist()))
+
+    def varies(self, at: int, keys: Sequence[int] = ()) -> bool:
+        """Whether a column varies within a series."""
+        return self.distinct(*self.known, *keys, at) > self.distinct(*self.known, *keys)
+
+    def conflicts(self, keys: Sequence[int]) -> Iterator[list[bool]]:
+        """For each column with two values at one instant of a series: which rows are at such instants."""
+        instants = self.hashes(*self.known, *keys, *self.layout.time)
+        for at in self.values if len(set(instants.tolist())) < len(instants) else ():
+            cells, codes = self.column(at)
+            filled = np.array([bool(cell.strip()) for cell in cells])[codes]
+            if len(found := shared_instants(instants[filled], self.hashes(at)[filled])[1]):
+                yield np.isin(instants, found).tolist()
+
+    def successive(self, *keys: int) -> list[tuple[int, list[str], list[str]]]:
+        """The series and both rows of each pair that follow each other in a series."""
+        rows = sorted(
+            zip(self.hashes(*self.known, *keys).tolist(), self.rows, strict=True), key=lambda r: r[0]
+        )
+        return [(one, before, after) for (one, before), (other, after) in pairwise(rows) if one == other]
+
+    def is_identifier(self, at: int) -> bool:
+        name = self.layout.names[at].rpartition(".")[2]
+        any_id = self.layout.device < 0 and _ANY_ID.search(name)
+        return is_one_of(name, _IDENTIFIERS) or bool(any_id or _ID_SUFFIX.search(name))
+
+    def has_text(self, at: int) -> bool:
+        return not all(QUANTITY.fullmatch(cell.strip()) for cell in self.column(at).values if cell.strip())
+
+    def is_label(self, at: int) -> bool:
+        """Whether a column can name series: its cells vary and recur, unlike those of a row counter."""
+        layout, first = self.layout, self.rows[:_ROWS_MAX]
+        only_value = layout.wide and [field.at for field in layout.fields] == [at]
+        if only_value or names_nothing(layout.names[at]) or (count := self.distinct(at)) < 2:
+            return False
+        increments = (
+            time_cell(before, layout) != time_cell(after, layout)
+            for before, after in pairwise(first)
+            if before[at].isdecimal() and after[at] == str(int(before[at][:18]) + 1)
+        )
+        if count > _COUNTER_MIN and 2 * sum(increments) > len(first):
+            return False
+        return self.distinct(at, *layout.time) > count or self.distinct(*layout.time) == 1
+
+
+def _varying_identifiers(sample: _Sample) -> list[int]:
+    """Rule 1. Such series are different even if they never report at the same instant."""
+    keys: list[int] = []
+    for at in filter(sample.is_identifier, sample.free):
+        if sample.is_label(at) and sample.varies(at, keys):
+            keys.append(at)
+    return keys
+
+
+def _with_rare_identifiers(sample: _Sample, files: Sequence[tuple[Path, Layout]]) -> _Sample:
+    """A column such as `channel` that separates nothing in the sample may do so elsewhere."""
+    unsettled = [at for at in sample.free if sample.is_identifier(at) and not sample.varies(at)]
+    identifiers = [
+        at for at in sample.free if at in unsettled or (sample.is_identifier(at) and sample.is_label(at))
+    ]
+    for path, layout in files if unsettled else ():
+        found = distinct_rows(path, layout, sample.known + identifiers, layout.time[0], _COMBINATIONS_MAX)
+        found = [row for row in found if len(row) == len(layout.names)]
+        if any(map(_Sample(layout, found).varies, unsettled)):
+            sample = _Sample(sample.layout, [*sample.rows, *found])
+            unsettled = [at for at in unsettled if not sample.varies(at)]
+    return sample
+
+
+def _separating_columns(sample: _Sample, keys: list[int], *, stated: bool, strict: bool) -> tuple[int, ...]:
+    """Rule 2. It is clear if most rows conflict, and all columns of names that resolve this are alike."""
+    layout, free = sample.layout, [at for at in sample.free if at not in keys]
+    if not free or not (conflicts := list(sample.conflicts(keys))):
+        return ()
+    clashing = _Sample(
+        layout, [row for _, row in _timed(layout, list(compress(sample.rows, np.any(conflicts, 0))))]
+    )
+    common = 2 * len(clashing.rows) >= len(sample.rows)
+    labels = list(islice(filter(sample.is_label, free), _CANDIDATES_MAX)) if clashing.rows else []
+    names = [at for at in labels if sample.is_identifier(at) or sample.has_text(at)]
+    by_preference = (
+        [each for each in combinations(candidates, size) if not any(clashing.conflicts([*keys, *each]))]
+        for candidates in (names, labels if common else [])
+        for size in range(1, _KEYS_MAX + 1)
+    )
+    if not (choices := next(filter(None, by_preference), None)):
+        return ()
+    alike = not any(sample.varies(at, [*keys, *choices[0]]) for choice in choices for at in choice)
+    if common and alike and not stated and set(choices[0]) <= set(names):
+        return choices[0]
+    if strict:
+        options = " or ".join(f"--columns '{device_option(layout, [*keys, *each])}'" for each in choices[:4])
+        problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"
+        raise InputError(problem, hint=f"to separate them, use {options}")
+    return ()
+
+
+def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
+    """Rule 3."""
+    unordered = _Sample(layout, rows[: 10 * _ORDERED_ROWS_MAX])
+    values = [field.at for field in layout.fields if field.numeric and field.at in unordered.values]
+    if not unordered.free or not values:
+        return
+    rows = [row for _, row in sorted(_timed(layout, unordered.rows))[:_ORDERED_ROWS_MAX]]
+    sample = _Sample(layout, rows)
+    whole = (
+        at for at in sample.free if not any(layout.decimal in r[at] and r[at][-1].isdigit() for r in rows)
+    )
+    for at in islice(filter(sample.is_label, whole), _CANDIDATES_MAX):
+        others = [each for each in values if each != at][:_VALUES_MAX]
+        if jumping := [each for each in others if _smooths(sample, at, each)]:
+            sign = f"the values of {layout.names[jumping[0]]!r} jump back and forth with"
+        elif at not in values and sample.has_text(at) and _takes_turns(sample, at):
+            sign = "the rows of a series cycle through the names in"
+        else:
+            continue
+        hint = f"If it identifies devices, use --columns '{device_option(layout, [at])}'."
+        yield rules.MIXED_SERIES(f"{sign} the column {layout.names[at]!r}", hint)
+
+
+def _smooths(sample: _Sample, at: int, value: int) -> bool:
+    """Whether the steps between successive values shrink when a column divides the series."""
+    numbers = {}
+    for cell in sample.column(value).values:
+        with suppress(ValueError):
+            if abs(number := number_of(cell, sample.layout.decimal)) < 1e100:
+                numbers[cell] = number
+    numeric = _Sample(sample.layout, [row for row in sample.rows if row[value] in numbers])
+    mixed, apart = (
+        [abs(numbers[after[value]] - numbers[before[value]]) for _, before, after in pairs]
+        for pairs in (numeric.successive(), numeric.successive(at))
+    )
+    enough = len(apart) >= max(_STEPS_MIN, len(mixed) / 2) and any(apart)
+    return enough and _SMOOTHER * sum(apart) / len(apart) < sum(mixed) / len(mixed)
+
+
+def _takes_turns(sample: _Sample, at: int) -> bool:
+    """Whether a few names follow each other in a fixed order, as when a logger polls its channels."""
+    pairs = Counter((series, before[at], after[at]) for series, before, after in sample.successive())
+    regular = sum(count for (_, before, after), count in pairs.items() if before != after and count > 2)
+    return len(pairs) <= 1.5 * len({pair[:2] for pair in pairs}) and regular > 0.8 * pairs.total()
+
+
+def _timed(layout: Layout, rows: Rows) -> Iterator[tuple[float, list[str]]]:
+    """Leaves out bad rows, and those in the hour that occurs twice."""
+    parse = time_parser(layout.time_format, layout.timezone)
+    for row in rows:
+        with suppress(ValueError):
+            yield parse(time_cell(row, layout)), row
