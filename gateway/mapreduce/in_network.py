@@ -20,6 +20,7 @@ from __future__ import annotations
 
 from base64 import b64encode
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from math import floor, inf
 from typing import ClassVar
 
@@ -27,7 +28,7 @@ import msgspec
 
 from edge.observation import Observed
 from gateway.mapreduce import aggregates
-from gateway.mapreduce.aggregates import Unsuitable
+from gateway.mapreduce.aggregates import Quantile, Unsuitable
 from gateway.mapreduce.events import CombinedRows, NotCombined
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import JobSource, load
@@ -45,6 +46,8 @@ NAME = "combine"
 PORT = 7096
 PAIRS_BYTES_MAX = 40 * 1024
 """Size limit of a batch. The remainder goes into the next one."""
+QUANTILE_VALUES_MAX = 2048
+"""The quantiles of a key keep this many distinct values in all, so that their states fit in a message."""
 RESEND_S = 3.0
 """An unacknowledged batch is resent after this time."""
 ROWS_BYTES_MAX = 24 * 1024
@@ -135,7 +138,17 @@ def combinable(source: JobSource) -> Grouping:
         )
     if load(source).filling is not None:
         raise JobFailed(f"job {source.name}: in-network aggregation does not fill windows; remove fill")
-    return operator
+    return _with_small_quantiles(operator)
+
+
+def _with_small_quantiles(operator: Grouping) -> Grouping:
+    columns = list(operator.columns)
+    states = {(each.value, each.aggregate.shared) for each in columns if isinstance(each.aggregate, Quantile)}
+    for at, column in enumerate(columns):
+        if isinstance(old := column.aggregate, Quantile):
+            exact_max = min(old.exact_max, QUANTILE_VALUES_MAX // len(states))
+            columns[at] = replace(column, aggregate=Quantile(old.q, old.relative_error, exact_max=exact_max))
+    return Grouping(operator.key_parts, columns, operator.where, operator.windows)
 
 
 class Combine(Node):

@@ -65,7 +65,7 @@ class Grouped:
         make = _STATES[type(aggregate)]
         shared: object = make if make in _WITHOUT_OPTIONS else aggregate
         if isinstance(aggregate, Quantile):
-            shared = aggregate.relative_error
+            shared = aggregate.shared
         if shared not in self._packed:
             self._packed[shared] = [aggregate.pack(state) for state in make(self, aggregate)]
         return self._packed[shared]
@@ -242,7 +242,7 @@ _STATES: dict[type, Callable[[Grouped, Any], list[Any]]] = {
     MinMax: Grouped._extremes,
     First: Grouped._timed,
     Last: Grouped._timed,
-    Quantile: Grouped._quantile,
+    Quantile: Grouped._one_by_one,
     Histogram: Grouped._histogram,
     Distinct: Grouped._distinct,
     TopK: Grouped._top,

@@ -1,116 +1,182 @@
-"""Quantiles with a bounded relative error, using logarithmic buckets (DDSketch).
+"""Quantiles from a count for each value, or for each bucket of values once there are too many.
 
-Buckets are never collapsed, so the bound holds for all values. At one percent, values from 0.001 to 100,000
-need about 920 buckets. Source: Masson, Rim, Lee, "DDSketch: A Fast and Fully-Mergeable Quantile Sketch with
-Relative-Error Guarantees" (VLDB 2019), §2.
+A bucket holds the doubles that differ only in their last bits, and keeps its count and its extremes. A state
+drops the fewest bits with which its buckets fit. More values never need fewer bits, so the state depends only
+on the values, and not on their order or on how they were split. KLL and t-digest lack that property.
+
+An estimate lies in the bucket of the exact value, so its rank is wrong by less than that bucket's count.
+Empty buckets cost nothing: a large offset or a few outliers do not widen the others. A bucket can still be
+heavy, if many equal values or a narrow cluster lie among tens of thousands of scattered ones.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from math import ceil, log
+from array import array
+from collections.abc import Hashable, Iterable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from math import ceil, floor, log, log2, log10
 
-from gateway.mapreduce.aggregates.aggregate import (
-    Aggregate,
-    Number,
-    Unsuitable,
-    add_counts,
-    decode,
-    encode,
-    number,
-)
+import numpy as np
+from msgspec.msgpack import Decoder
+from numpy.typing import ArrayLike, NDArray
 
-SMALLEST = 1e-300
-"""Smaller magnitudes count as zero."""
+from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, Unsuitable, decode, encode, number
+from gateway.mapreduce.model.counters import ESTIMATED, count
+
+EXACT_MAX = 65_536
+_FRACTION_BITS = 52
+_UNSORTED_MIN = 1024
+"""A state is compacted when it has this many more unsorted values than buckets."""
+_PACKED = Decoder(tuple[int, list[float], list[float], list[int]])
+_NO_BUCKETS = np.empty((3, 0))
 
 
 class Quantile(Aggregate["Sketch", Number, "float | None"]):
-    """Estimates the value of rank `floor(q * (n - 1))`. The result is None without values.
+    """The value of rank `floor(q * (n - 1))`, as with pandas' `interpolation="lower"`; None without values.
 
     Args:
         q: from 0 to 1; 0.5 is the median.
-        relative_error: the error bound, between 0 and 1. Halving it doubles the number of buckets.
+        relative_error: bounds the error of an estimate, between 0 and 1. It is usually far smaller.
+        exact_max: the result is exact up to this many distinct values, each of which takes about 10 bytes.
+            Beyond that, it is estimated from half as many buckets, or more if `relative_error` needs them.
     """
 
-    def __init__(self, q: float, relative_error: float = 0.01) -> None:
+    def __init__(self, q: float, relative_error: float = 0.01, *, exact_max: int = EXACT_MAX) -> None:
         if not 0 <= q <= 1:
             raise ValueError(f"Quantile: q must be from 0 to 1, got {q}")
         if not 0 < relative_error < 1:
             raise ValueError(f"Quantile: relative_error must be above 0 and below 1, got {relative_error}")
+        if not isinstance(exact_max, int) or exact_max < 2:
+            raise ValueError(f"Quantile: exact_max must be a whole number from 2, got {exact_max}")
         self.q = q
         self.relative_error = relative_error
-
-    def zero(self) -> Sketch:
-        return Sketch({}, {}, 0)
-
-    def add(self, state: Sketch, value: Number) -> Sketch:
-        state.add(self.bucket(value), 1)
-        return state
-
-    def bucket(self, value: Number) -> tuple[int, int]:
-        """Return the value's sign and the index of its bucket. Raises Unsuitable."""
-        value = number(value)
-        if abs(value) <= SMALLEST:
-            return 0, 0
-        return 1 if value > 0 else -1, ceil(log(abs(value)) / log(self._gamma))
-
-    def merge(self, a: Sketch, b: Sketch) -> Sketch:
-        add_counts(a.above, b.above)
-        add_counts(a.below, b.below)
-        a.zeros += b.zeros
-        return a
-
-    def finish(self, state: Sketch) -> float | None:
-        count = state.zeros + sum(state.above.values()) + sum(state.below.values())
-        if count == 0:
-            return None
-        rank = int(self.q * (count - 1))
-        for index in sorted(state.below, reverse=True):
-            rank -= state.below[index]
-            if rank < 0:
-                return -self._middle(index)
-        rank -= state.zeros
-        if rank < 0:
-            return 0.0
-        for index in sorted(state.above):
-            rank -= state.above[index]
-            if rank < 0:
-                return self._middle(index)
-        raise AssertionError("the rank must be less than the count")
-
-    def pack(self, state: Sketch) -> bytes:
-        return encode([sorted(state.above.items()), sorted(state.below.items()), state.zeros])
-
-    def unpack(self, data: bytes) -> Sketch:
-        above, below, zeros = decode(data, tuple[list[tuple[int, int]], list[tuple[int, int]], int])
-        state = Sketch(dict(above), dict(below), zeros)
-        counts = (*state.above.values(), *state.below.values())
-        if zeros < 0 or any(count < 1 for count in counts) or len(counts) != len(above) + len(below):
-            raise Unsuitable(f"{data[:20]!r} is not a valid packed Quantile")
-        return state
+        self.exact_max = exact_max
 
     @property
-    def _gamma(self) -> float:
-        return (1 + self.relative_error) / (1 - self.relative_error)
+    def shared(self) -> Hashable:
+        """Equal for quantiles that can use one state."""
+        return type(self), self.relative_error, self.exact_max
 
-    def _middle(self, index: int) -> float:
-        """Return a value within the relative error of every value in the bucket."""
-        below: float = self._gamma ** (index - 1)  # gamma ** index could overflow
-        return below * (2 * self._gamma / (self._gamma + 1))
+    def zero(self) -> Sketch:
+        return Sketch(_NO_BUCKETS)
+
+    def add(self, state: Sketch, value: Number) -> Sketch:
+        try:
+            state.unsorted.append(number(value))
+        except OverflowError:
+            raise Unsuitable("a whole number is too large for a quantile") from None
+        if len(state.unsorted) > _UNSORTED_MIN + state.buckets.shape[1]:
+            self._compact(state)
+        return state
+
+    def add_many(self, state: Sketch, values: Iterable[Number]) -> Sketch:
+        given = list(values)
+        with suppress(OverflowError):
+            if set(map(type, given)) <= {int, float} and np.isfinite(points := _points(given)).all():
+                return self._compact(state, points)
+        return super().add_many(state, given)
+
+    def state_of(self, values: ArrayLike, counts: ArrayLike | None = None) -> Sketch:
+        """Return the state of finite values in any order, which occur `counts` times or else once."""
+        return self._compact(self.zero(), _points(values, counts))
+
+    def merge(self, a: Sketch, b: Sketch) -> Sketch:
+        a.dropped_bits = max(a.dropped_bits, b.dropped_bits)
+        a.unsorted.extend(b.unsorted)
+        return self._compact(a, b.buckets)
+
+    def finish(self, state: Sketch) -> float | None:
+        buckets = self._compact(state).buckets
+        if not buckets.size:
+            return None
+        ends = buckets[2].cumsum()
+        rank = int(self.q * (ends[-1] - 1))
+        at = ends.searchsorted(rank, "right")
+        low, high, held = map(float, buckets[:, at])
+        below = rank - (int(ends[at]) - held)
+        if low == high or below in (0, held - 1):
+            return high if below else low
+        count(f"{ESTIMATED}{10.0 ** ceil(log10(held / ends[-1]))}")
+        estimate = low + (high - low) * (below / (held - 1))
+        if 2 * held > buckets[2, max(0, at - 1) : at + 2].sum():
+            estimate = _roundest(low, high)  # a spike is usually one repeated value, such as a set point
+        # The exact value may be at either end, and the estimate must be within the relative error of both.
+        return min(
+            max(estimate, high - abs(high) * self.relative_error), low + abs(low) * self.relative_error
+        )
+
+    def pack(self, state: Sketch) -> bytes:
+        lows, highs, counts = self._compact(state).buckets
+        bits = state.dropped_bits
+        return encode([bits, lows.tolist(), highs.tolist() if bits else [], counts.astype(np.int64).tolist()])
+
+    def unpack(self, data: bytes) -> Sketch:
+        bits, lows, highs, counts = decode(data, _PACKED)
+        highs = highs if bits else lows
+        if 0 <= bits <= self._dropped_bits_max and len(lows) == len(highs) == len(counts):
+            buckets = np.array([lows, highs, counts], float)
+            if np.isfinite(buckets).all() and min(counts, default=1) >= 1:
+                return Sketch(buckets, bits)
+        raise Unsuitable(f"{data[:20]!r} is not a valid packed Quantile")
+
+    def bucket(self, value: Number) -> tuple[int, int]:
+        """Return the value's sign and its index on a logarithmic scale. States do not use this scale."""
+        if abs(number(value)) <= 1e-300:
+            return 0, 0
+        step = log((1 + self.relative_error) / (1 - self.relative_error))
+        return 1 if value > 0 else -1, ceil(log(abs(value)) / step)
+
+    @property
+    def _dropped_bits_max(self) -> int:
+        """A bucket may be twice as wide as the relative error."""
+        return max(0, _FRACTION_BITS + floor(log2(2 * self.relative_error)))
+
+    def _compact(self, state: Sketch, more: NDArray[np.float64] = _NO_BUCKETS) -> Sketch:
+        """Sort the unsorted values and `more` into the buckets, and drop further bits if they do not fit."""
+        if state.unsorted:
+            more = np.concatenate([more, _points(state.unsorted)], axis=1)
+            state.unsorted = array("d")
+        if not more.size:
+            return state
+        buckets = np.concatenate([state.buckets, more], axis=1)
+        lows, highs, counts = buckets.take(buckets[0].argsort(), axis=1)
+        bits = lows.view(np.uint64)
+        differences = bits[1:] ^ bits[:-1]  # neighbours share a bucket once all these bits are dropped
+        buckets_max = self.exact_max // 2
+        allowed = buckets_max if state.dropped_bits else self.exact_max
+        if np.count_nonzero(differences >> state.dropped_bits) >= allowed:
+            largest_dropped = int(np.partition(differences, -buckets_max)[-buckets_max])
+            state.dropped_bits = min(largest_dropped.bit_length(), self._dropped_bits_max)
+        (starts,) = np.concatenate([[True], differences >> state.dropped_bits]).nonzero()
+        state.buckets = np.array(
+            [lows[starts], np.maximum.reduceat(highs, starts), np.add.reduceat(counts, starts)]
+        )
+        return state
 
 
 @dataclass(slots=True, eq=False)
 class Sketch:
-    """Bucket counts of positive and negative values, and the count of zeros."""
+    """The state of a `Quantile`."""
 
-    above: dict[int, int]
-    below: dict[int, int]
-    zeros: int
+    buckets: NDArray[np.float64]
+    """Three rows: the least value, the greatest value and the count of each bucket, in ascending order."""
+    dropped_bits: int = 0
+    unsorted: array[float] = field(default_factory=lambda: array("d"))
+    """Values that are not in the buckets yet."""
 
-    def add(self, bucket: tuple[int, int], count: int) -> None:
-        sign, index = bucket
-        if sign:
-            counts = self.above if sign > 0 else self.below
-            counts[index] = counts.get(index, 0) + count
-        else:
-            self.zeros += count
+    @property
+    def size_bytes(self) -> int:
+        return self.buckets.nbytes + self.unsorted.itemsize * len(self.unsorted)
+
+
+def _roundest(low: float, high: float) -> float:
+    """The number with the fewest decimal digits in a range."""
+    rounded = (float(f"{low + (high - low) / 2:.{digits}e}") for digits in range(17))
+    return next(each for each in rounded if low <= each <= high)
+
+
+def _points(values: ArrayLike, counts: ArrayLike | None = None) -> NDArray[np.float64]:
+    """One bucket for each value."""
+    floats = np.asarray(values, float) + 0.0  # -0.0 has other bits than 0.0
+    return np.array([floats, floats, np.ones(len(floats)) if counts is None else counts], float)

@@ -124,3 +124,12 @@ def test_batches_are_taken_of_children_alone() -> None:
     assert rows_of(world) == (1, [(("cam1",), {"n": 1})])
     dropped = [record["sender"] for record in world.records() if record["event"] == "malformed"]
     assert dropped == ["cam2/combine", "cam1/echo", "caller:1"]
+
+
+def test_quantiles_of_many_distinct_values_fit_in_a_message() -> None:
+    text = 'job = Observations().key("device").aggregate(n=Count(), p50=Quantile(0.5), p90=Quantile(0.9))'
+    world, collector = world_of(text), combinable(source(text)).collector()
+    for n in range(8001):
+        collector.take(Record("cam1", n, "pressure", 0.0, 0.0, msgspec.msgpack.encode(1000 + n / 512)))
+    world.inject(f"sink/{NAME}", Partial(1, 8001, tuple(collector.drain())), f"cam1/{NAME}")
+    assert rows_of(world)[1] == [(("cam1",), {"n": 8001, "p50": 1000 + 4000 / 512, "p90": 1000 + 7200 / 512})]

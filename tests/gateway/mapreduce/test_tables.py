@@ -104,8 +104,8 @@ def test_gaps_names_a_counter_that_starts_again(tmp_path, numbers, warns):
 
 
 def test_an_estimate_is_called_one(tmp_path):
-    outcome = outcome_of(tmp_path, "percentiles", "device,time,temperature\na,1717322400,20\n")
-    assert "p50, p90, p99: estimated, within 1 %" in text_of(outcome, "approximate-result")
+    outcome = outcome_of(tmp_path, "devices", "device,time,temperature\na,1717322400,20\n")
+    assert "estimated, with a standard error" in text_of(outcome, "approximate-result")
 
 
 def test_a_stated_device_does_not_hide_a_second_identifier(tmp_path):
