@@ -114,7 +114,7 @@ install_python_packages() {
 # A real S3 server for the tests of s3:// inputs. Debian has none; without it, these tests are skipped.
 install_s3_server() {
     [[ $audience == dev && ! -x .venv/seaweedfs/bin/weed ]] || return 0
-    if command -v weed >/dev/null || ! command -v micromamba >/dev/null; then return; fi
+    command -v micromamba >/dev/null || return 0
     say "installing into .venv/seaweedfs: an S3 server for the tests (no service is started)"
     micromamba create --quiet --yes --prefix "$PWD/.venv/seaweedfs" --channel conda-forge seaweedfs ||
         say "SeaweedFS could not be installed, so the tests of s3:// will be skipped"

@@ -12,6 +12,7 @@ import pytest
 ROOT = Path(__file__).parents[2]
 MOCKS = {
     "bin/dpkg-query": "exit 1",
+    "bin/micromamba": 'echo "$@" >>asked',
     "bin/sudo": 'exec "$@"',
     "tools/system_packages.sh": 'echo "$@" >>asked',
     ".venv/bin/python": f"""case "$*" in
@@ -47,8 +48,8 @@ def set_up(checkout, *arguments):
 def test_a_user_gets_no_tools_for_tests(checkout):
     asked = set_up(checkout)
     assert {"mininet", "mosquitto", "requirements.lock"} <= asked
-    assert not {"chromium", "redis-tools", "requirements-dev.lock"} & asked
-    assert {"redis-tools", "requirements-dev.lock"} <= set_up(checkout, "dev")
+    assert not {"chromium", "redis-tools", "seaweedfs", "requirements-dev.lock"} & asked
+    assert {"redis-tools", "seaweedfs", "requirements-dev.lock"} <= set_up(checkout, "dev")
 
 
 def test_the_venv_package_is_that_of_the_interpreter(checkout):

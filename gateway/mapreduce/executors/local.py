@@ -26,7 +26,7 @@ from underlay.kernel.system import cores
 
 SMALL_BYTES = 1 << 16
 """Reducing less than this takes no longer than starting another process."""
-LARGE_SPLIT_BYTES = 64 << 20
+SMALL_SPLIT_BYTES, LARGE_SPLIT_BYTES = 2 << 20, 64 << 20
 
 
 def run_local(
@@ -64,9 +64,8 @@ def run_local(
 
 def _split_bytes(source: JobSource, plan: InputPlan) -> int:
     """By column, much of the work is per key and split. So each core gets few splits, and equally many."""
-    if len(plan.files) != 1 or not is_vectorizable(load(source).does):
+    if len(plan.files) == 1 and plan.work_bytes < SPLIT_BYTES * cores():
         return SPLIT_BYTES
-    share_bytes = plan.files[0].size / cores()
-    if share_bytes < SPLIT_BYTES or plan.files[0].file.suffix == ".parquet":
-        return SPLIT_BYTES
-    return int(share_bytes / ceil(share_bytes / LARGE_SPLIT_BYTES))
+    share_bytes = max(plan.work_bytes / cores(), SMALL_SPLIT_BYTES)
+    limit_bytes = LARGE_SPLIT_BYTES if is_vectorizable(load(source).does) else SPLIT_BYTES
+    return ceil(share_bytes / ceil(share_bytes / limit_bytes))

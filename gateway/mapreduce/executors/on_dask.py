@@ -7,7 +7,8 @@ Input files must be in S3, or at the same paths on all workers.
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from math import inf
 from operator import getitem
 from pathlib import Path
@@ -23,9 +24,19 @@ from gateway.mapreduce.compute.tasks import (
 )
 from gateway.mapreduce.executors.limited import check_bad_records, check_outcome, run_limited
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import SPLIT_BYTES, BadFile, FileSplit, Inputs, plan_inputs
+from gateway.mapreduce.model.inputs import (
+    SPLIT_BYTES,
+    BadFile,
+    ExpectedInput,
+    FileSplit,
+    InputPlan,
+    Inputs,
+    plan_inputs,
+)
 from gateway.mapreduce.model.job import JobSource, expected_input, load
 from gateway.mapreduce.output.results import Result
+from underlay.data.tables.locations import InputName, input_files, input_path
+from underlay.data.tables.s3 import S3Path
 from underlay.errors import Unavailable
 from underlay.support.dask_cluster import ClusterFailed, DaskCluster, dask_cluster
 
@@ -46,9 +57,25 @@ def run_on_dask(
         scheduler: an address such as `tcp://10.0.0.1:8786`. If empty, a temporary local cluster is used.
         workers: the number of single-threaded workers in the local cluster.
     """
+    with _connected(scheduler, workers) as cluster:
+        return run_with(cluster, source, paths, split_bytes)
+
+
+def plan_on_dask(names: Sequence[InputName], expected: ExpectedInput, scheduler: str) -> InputPlan:
+    """Like `plan_inputs`, but a worker examines objects in S3, because that can take a pass over them."""
+    if not all(isinstance(input_path(name), S3Path) for name in names):
+        return plan_inputs(names, expected)
+    paths = input_files(names, text=not expected.records)  # here, so that the user sees the warnings
+    with _connected(scheduler) as cluster:
+        plan: InputPlan = cluster.submit(plan_inputs, paths, expected).result()
+    return plan
+
+
+@contextmanager
+def _connected(scheduler: str, workers: int = 1) -> Iterator[DaskCluster]:
     try:
         with dask_cluster(scheduler, workers) as cluster:
-            return run_with(cluster, source, paths, split_bytes)
+            yield cluster
     except (Unavailable, ClusterFailed) as error:
         raise JobFailed(str(error)) from error
 

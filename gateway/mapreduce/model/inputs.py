@@ -32,6 +32,7 @@ from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.sniffing import SUFFIXES
 from underlay.data.tables.views import Wanted, view
 from underlay.errors import InputError, RunFailed
+from underlay.messages import MESSAGE_BYTES_MAX
 from underlay.node import Address
 
 SPLIT_BYTES = 16 << 20
@@ -54,7 +55,7 @@ class Selection(msgspec.Struct, frozen=True):
 
     def takes(self) -> Callable[[Record], bool]:
         """Compile the selection into a predicate."""
-        kind, device = _matcher(self.kind), _matcher(self.device)
+        kind, device = matcher(self.kind), matcher(self.device)
         since_s, until_s = self.since_s, self.until_s
 
         def test(record: Record) -> bool:
@@ -218,8 +219,6 @@ class ExpectedInput(msgspec.Struct, frozen=True):
     """Whether it takes records or lines. If None, the suffix decides."""
     needs_sequence: bool = False
     missed_keys: MissedKeys = "add-or-stop"
-    counts_rows: bool = False
-    """Whether a row is one record even if it has a column for each kind."""
     wanted: Wanted = Wanted()
 
     def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
@@ -239,8 +238,6 @@ class ExpectedInput(msgspec.Struct, frozen=True):
                 problem = "has no column of sequence numbers, so no gaps can be counted"
                 hint = "name it with --columns sequence=NAME; `birdhouse data look` shows gaps in time"
                 raise BadFile(problem, file=path, hint=hint)
-            if self.counts_rows and layout.wide:
-                found[path] = msgspec.structs.replace(layout, wide=False, kind_name="row", units={})
         with as_bad_file():
             return [view(found[path], self.wanted) if path in found else None for path in paths]
 
@@ -261,12 +258,21 @@ class InputPlan(msgspec.Struct, frozen=True):
     def tables(self) -> tuple[FileSplit, ...]:
         return tuple(each for each in self.files if each.layout)
 
+    @property
+    def work_bytes(self) -> int:
+        """The size of plain text that would be as much work."""
+        return sum(map(_work_bytes, self.files))
+
     def splits(
-        self, split_bytes: int = SPLIT_BYTES, mapping: Callable[..., Iterable[list[FileSplit]]] = map
+        self,
+        split_bytes: int = SPLIT_BYTES,
+        mapping: Callable[..., Iterable[list[FileSplit]]] = map,
+        message_bytes: int = 0,
     ) -> list[FileSplit]:
         """Divide large files and group small ones, keeping their order. Raises BadFile.
 
         Dividing text takes a pass over it, for quotes and line numbers. `mapping` can run that elsewhere.
+        If `message_bytes` is given, a group's names and layouts must fit into it.
         """
         large = [each for each in self.files if _work_bytes(each) > split_bytes]
         divided = iter(mapping(partial(_divided, split_bytes), large))
@@ -277,7 +283,12 @@ class InputPlan(msgspec.Struct, frozen=True):
             if work_bytes > split_bytes:
                 groups += [[part] for part in next(divided)]
                 room_bytes = 0
-            elif _GROUPING and work_bytes <= room_bytes and bool(whole.layout) == bool(groups[-1][0].layout):
+                continue
+            if message_bytes:
+                work_bytes = max(
+                    work_bytes, split_bytes * len(msgspec.msgpack.encode(whole)) // message_bytes
+                )
+            if _GROUPING and work_bytes <= room_bytes and bool(whole.layout) == bool(groups[-1][0].layout):
                 groups[-1].append(whole)
                 room_bytes -= work_bytes
             else:
@@ -311,8 +322,8 @@ def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputP
 def split_files(
     paths: Inputs, split_bytes: int = SPLIT_BYTES, expected: ExpectedInput | None = None
 ) -> list[FileSplit]:
-    """Plan and split in one step. Raises BadFile."""
-    return plan_inputs(paths, expected).splits(split_bytes)
+    """Plan and split in one step, so that each split fits in a message of the engine. Raises BadFile."""
+    return plan_inputs(paths, expected).splits(split_bytes, message_bytes=MESSAGE_BYTES_MAX // 2)
 
 
 def records_of(data: BinaryIO, selection: Selection) -> Iterator[Record]:
@@ -324,7 +335,7 @@ def records_of(data: BinaryIO, selection: Selection) -> Iterator[Record]:
             yield record
 
 
-def _matcher(pattern: str) -> Callable[[str], Any] | None:
+def matcher(pattern: str) -> Callable[[str], Any] | None:
     compiled: Pattern[str] = pattern_of(rf"{translate(pattern)}|{escape(pattern)}\Z")  # "Temp [C]" is a name
     return None if pattern == "*" else compiled.match
 
