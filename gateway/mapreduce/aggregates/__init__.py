@@ -13,7 +13,7 @@ added on a worker, inside the network or at the end. `aggregate` states the laws
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Unsuitable
 from gateway.mapreduce.aggregates.distinct import Distinct
 from gateway.mapreduce.aggregates.extremes import First, Last, Max, Min, MinMax
-from gateway.mapreduce.aggregates.gaps import Gaps
+from gateway.mapreduce.aggregates.gaps import Gaps, SharedGaps
 from gateway.mapreduce.aggregates.histogram import Histogram
 from gateway.mapreduce.aggregates.moments import Count, Mean, Sum, Variance
 from gateway.mapreduce.aggregates.quantile import Quantile
@@ -37,3 +37,15 @@ __all__ = [
     "Unsuitable",
     "Variance",
 ]
+
+_OF_NUMBERS = (Sum, Mean, Variance, Min, Max, MinMax, Quantile, Histogram, Gaps, SharedGaps)
+
+
+def is_built_in(aggregate: object) -> bool:
+    """A subclass is not, since it may override `add`."""
+    return type(aggregate) in (*_OF_NUMBERS, Count, First, Last, Distinct, TopK)
+
+
+def takes_numbers(aggregate: object) -> bool:
+    """Whether text makes a bad record."""
+    return isinstance(aggregate, _OF_NUMBERS)

@@ -8,7 +8,10 @@ in every process.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterable
+from functools import lru_cache
 from hashlib import blake2b
+from itertools import repeat
 from math import log, sqrt
 from typing import Any
 
@@ -42,18 +45,21 @@ class Distinct(Aggregate["dict[int, int]", Any, int]):
         return {}
 
     def add(self, state: dict[int, int], value: Any) -> dict[int, int]:
-        if isinstance(value, bool | float) and value == value // 1 and abs(value) < 1 << 53:
-            value = int(value)  # 1, 1.0 and True are the same value
-        try:
-            data = encode(value)
-        except (TypeError, OverflowError) as error:
-            raise Unsuitable(f"Distinct cannot encode {value!r}: {error}") from error
-        hashed = int.from_bytes(blake2b(data, digest_size=8).digest(), "big")
-        low_bits = _HASH_BITS - self.precision
-        register, rest = hashed >> low_bits, hashed & ((1 << low_bits) - 1)
-        rank = low_bits - rest.bit_length() + 1
+        register, rank = _observed(value, self.precision)
         if rank > state.get(register, 0):
             state[register] = rank
+        return state
+
+    def add_many(self, state: dict[int, int], values: Iterable[Any]) -> dict[int, int]:
+        values = list(values)
+        types = set(map(type, values))
+        if type(self) is not Distinct or not types <= {str, int, float}:
+            return super().add_many(state, values)
+        if len(types) == 1:  # a large int and an equal float are hashed differently
+            values = dict.fromkeys(values)
+        for register, rank in map(_remembered, values, repeat(self.precision)):
+            if rank > state.get(register, 0):
+                state[register] = rank
         return state
 
     def merge(self, a: dict[int, int], b: dict[int, int]) -> dict[int, int]:
@@ -91,3 +97,19 @@ class Distinct(Aggregate["dict[int, int]", Any, int]):
         ):
             raise Unsuitable(f"{data[:20]!r} is not a valid packed Distinct({self.precision})")
         return state
+
+
+def _observed(value: Any, precision: int) -> tuple[int, int]:
+    """The register of a value's hash, and the position of the first 1 in its other bits."""
+    if isinstance(value, bool | float) and value == value // 1 and abs(value) < 1 << 53:
+        value = int(value)  # 1, 1.0 and True are the same value
+    try:
+        data = encode(value)
+    except (TypeError, OverflowError) as error:
+        raise Unsuitable(f"Distinct cannot encode {value!r}: {error}") from error
+    low_bits = _HASH_BITS - precision
+    register, rest = divmod(int.from_bytes(blake2b(data, digest_size=8).digest(), "big"), 1 << low_bits)
+    return register, low_bits - rest.bit_length() + 1
+
+
+_remembered = lru_cache(maxsize=1 << 14, typed=True)(_observed)

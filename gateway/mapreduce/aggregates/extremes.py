@@ -26,7 +26,9 @@ class MinMax(Aggregate[Extremes, Number, Any]):
 
     def add(self, state: Extremes, value: Number) -> Extremes:
         value = number(value)
-        if type(value) is float and value.is_integer() and abs(value) < 1 << 53:
+        if abs(value) >= 1 << 53:
+            return self.merge(state, (value, value))
+        if type(value) is float and value.is_integer():
             value = int(value)  # 1 and 1.0 must pack to the same bytes
         if state is None:
             return value, value
@@ -38,7 +40,10 @@ class MinMax(Aggregate[Extremes, Number, Any]):
     def merge(self, a: Extremes, b: Extremes) -> Extremes:
         if a is None or b is None:
             return a or b
-        return min(a[0], b[0]), max(a[1], b[1])
+        # Of a large int and an equal float, the int wins in either order.
+        low = min(a[0], b[0]) if type(a[0]) is int else min(b[0], a[0])
+        high = max(a[1], b[1]) if type(a[1]) is int else max(b[1], a[1])
+        return low, high
 
     def finish(self, state: Extremes) -> Any:
         return None if state is None else {"min": state[0], "max": state[1]}

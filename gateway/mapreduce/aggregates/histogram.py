@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from bisect import bisect_right
-from collections.abc import Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterable, Sequence
 from itertools import pairwise
 from typing import Any
 
+import numpy as np
+
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, Unsuitable, decode, encode, number
+from gateway.mapreduce.aggregates.exact import as_finite_doubles
 
 
 class Histogram(Aggregate["list[int]", Number, "list[dict[str, Any]]"]):
@@ -28,6 +31,13 @@ class Histogram(Aggregate["list[int]", Number, "list[dict[str, Any]]"]):
     def add(self, state: list[int], value: Number) -> list[int]:
         state[self.bin(value)] += 1
         return state
+
+    def add_many(self, state: list[int], values: Iterable[Number]) -> list[int]:
+        if (array := as_finite_doubles(values)) is None:
+            return super().add_many(state, values)
+        ordered = np.sort(array).data
+        below = [0, *(bisect_left(ordered, edge) for edge in self.edges), len(ordered)]
+        return self.merge(state, [end - start for start, end in pairwise(below)])
 
     def bin(self, value: Number) -> int:
         """Return the index of the value's bin. Raises Unsuitable."""

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Iterable
+from contextlib import suppress
 from typing import Any
 
 import msgspec
@@ -43,6 +46,13 @@ class TopK(Aggregate["dict[bytes, int]", Any, "list[list[Any]]"]):
             raise Unsuitable(f"TopK cannot encode {value!r}: {error}") from error
         state[item] = state.get(item, 0) + by
         return state
+
+    def add_many(self, state: dict[bytes, int], values: Iterable[Any]) -> dict[bytes, int]:
+        values = list(values)
+        if type(self) is TopK and not self.weighted:
+            with suppress(TypeError, OverflowError):  # `add` names the value
+                return add_counts(state, Counter(map(encode, values)))
+        return super().add_many(state, values)
 
     def merge(self, a: dict[bytes, int], b: dict[bytes, int]) -> dict[bytes, int]:
         return add_counts(a, b)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from gateway.mapreduce.aggregates.columns import is_supported
+from gateway.mapreduce.aggregates import is_built_in
 from gateway.mapreduce.aggregates.laws import violations
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.operators import Functions, Grouping, UserCodeError, alike
@@ -28,7 +28,7 @@ def find_violation(job: Any, records: Iterator[AnyRecord], file: str) -> str:
     """
     operator = job.does
     if isinstance(operator, Grouping):
-        built_in = all(is_supported(column.aggregate) for column in operator.columns)
+        built_in = all(is_built_in(column.aggregate) for column in operator.columns)
         return "" if built_in else _check_aggregates(operator, records)
     if isinstance(operator, Functions) and operator.combiner is not None:
         return _check_combiner(operator, records, file)

@@ -11,58 +11,44 @@ Source: OSDI 2004, §4.6 (skipping bad records).
 
 from __future__ import annotations
 
-import os
 from collections import Counter
 from collections.abc import Iterable, Iterator, MutableSequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from itertools import islice
 from math import inf
+from typing import Any
 
-from gateway.mapreduce.compute.batches import columnar_layout, records_by_column
+from gateway.mapreduce.aggregates import Unsuitable
+from gateway.mapreduce.columnar.batch import Batch
+from gateway.mapreduce.columnar.grouping import aggregated, job_obstacle, wanted_by, without_fields
+from gateway.mapreduce.columnar.scan import obstacle, scan
 from gateway.mapreduce.compute.check import SAMPLE_RECORDS, find_violation
-from gateway.mapreduce.compute.columns import BatchOperator, ColumnCollector, ColumnReader, block_bytes
-from gateway.mapreduce.compute.files import OnSkipped
-from gateway.mapreduce.compute.fingerprints import Fingerprints
+from gateway.mapreduce.compute.files import OnSkipped, records_of_file
 from gateway.mapreduce.compute.job_globals import JobGlobals
-from gateway.mapreduce.compute.mixed_series import MixedSeries
+from gateway.mapreduce.compute.map_output import MapOutput
+from gateway.mapreduce.compute.profiling import Profiler, profiling
 from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord, Mapped, MapRequest
 from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
-from gateway.mapreduce.compute.tokenizer import NotVectorizable
-from gateway.mapreduce.model import keys
+from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.model.counters import SLOW, Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.inputs import FOLLOWING, FileSplit, Selection, records_of
 from gateway.mapreduce.model.job import Job
-from gateway.mapreduce.model.operators import Collector, Grouping, Operator, UserCodeError, combined
-from gateway.mapreduce.model.query import VALUE
+from gateway.mapreduce.model.keys import BadKey
+from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
 from gateway.mapreduce.model.records import AnyRecord
-from gateway.mapreduce.model.sorted_runs import FAN_IN_MAX, Pair, merged, read_run, write_run
+from underlay.data.database import connect, has_duckdb
 
+COLUMNAR_BYTES_MIN: float = 1 << 17
+"""A smaller input takes less time row by row than DuckDB needs to start."""
 NOTICE_BYTES_MIN = 1 << 19
-"""The slow path is not reported for a smaller file, on which it takes a fraction of a second."""
+"""The slow path is not reported for a smaller input, on which it takes a fraction of a second."""
 _TIME_S_MAX = 253_402_300_800
 """The end of the year 9999: a later window has no date."""
 
 
 class _TooManyBadRecords(Exception):
     """The task exceeded the job's `bad_records_max`."""
-
-
-def merged_runs(scratch: Scratch, names: Iterable[str], temporary: str, operator: Operator) -> Iterator[Pair]:
-    """Merge runs with at most `FAN_IN_MAX` open at once. `temporary` prefixes the intermediate files."""
-    left = list(names)
-    number = 0
-    while len(left) > FAN_IN_MAX:
-        now, left = left[:FAN_IN_MAX], left[FAN_IN_MAX:]
-        name = f"{temporary}{number}"
-        number += 1
-        with ExitStack() as opened, scratch.writing(name) as file:
-            pairs = merged([read_run(opened.enter_context(scratch.reading(each))) for each in now])
-            write_run(file, combined(operator, pairs) if operator.combines else pairs)
-        left.append(name)
-    with ExitStack() as opened:
-        yield from merged([read_run(opened.enter_context(scratch.reading(each))) for each in left])
-    scratch.remove(temporary)
 
 
 class MapAttempt:
@@ -76,7 +62,13 @@ class MapAttempt:
         self._scratch = scratch
         self._progress = progress
         self._budget_bytes = budget_of(order, job)
-        self._spills: list[tuple[str, ...]] = []
+        self._start()
+
+    def _start(self) -> None:
+        self._output = MapOutput(self._job, self._scratch, self._order.output)
+        self._series = StoredSeries(self._job)
+        self._slow = Counter[str]()
+        """Records that were read one by one, by reason."""
         self._records = 0
         self._watermark_s = -inf
         self._bad: list[BadRecord] = []
@@ -86,41 +78,102 @@ class MapAttempt:
 
     def run(self) -> Mapped:
         given = self._order.given
-        if isinstance(given, FileSplit) and not os.access(given.path, os.R_OK):
-            raise JobFailed(f"{given.path}: a worker cannot read this file; it must exist on every worker")
+        files = given.files if isinstance(given, FileSplit) else ()
+        files_bytes = sum(map(_file_bytes, files))
         if self._order.checks and (problem := self._checked()):
             raise JobFailed(f"job {self._order.job.name}: {problem}")
-        operator: object = self._operator
-        if not isinstance(given, FileSplit) or not isinstance(operator, Grouping | BatchOperator):
+        if not isinstance(self._operator, Grouping):
             return self._by_records()
-        try:
-            if isinstance(operator, Grouping):
-                mapped, slow = self._by_columns(given, operator)
-            else:
-                mapped, slow = self._by_batches(given, operator)
-        except (NotVectorizable, _TooManyBadRecords) as error:
-            self._bad, self._spills = [], []
-            mapped = self._by_records()
-            slow = {str(error): mapped.records}
-        if os.path.getsize(given.path) >= NOTICE_BYTES_MIN:
-            mapped.counters.update({SLOW + reason: records for reason, records in slow.items()})
+        mapped = self._aggregate(self._operator)
+        if files_bytes >= NOTICE_BYTES_MIN:
+            mapped.counters.update({SLOW + reason: n for reason, n in self._slow.items() if reason})
+        return mapped
+
+    def _aggregate(self, grouping: Grouping) -> Mapped:
+        """If DuckDB's path fails, the row path starts again. It needs less memory, and names records."""
+        order = self._order
+        reason = job_obstacle(grouping) or input_obstacle(order.given)
+        if not (reason or order.suspects or order.skip) and is_worth_duckdb(order.given, self._scratch):
+            try:
+                return self._by_columns(grouping)
+            except MemoryError:
+                reason = f"memory_mb = {self._job.memory_mb} is too little for whole columns"
+            except (Unsuitable, BadKey, OverflowError, _TooManyBadRecords):
+                reason = "a key or value is invalid"
+            self._start()
+        mapped = self._by_records()
+        self._slow[reason] = mapped.records
         return mapped
 
     def _by_records(self) -> Mapped:
-        counters = Counters()
-        collector, mixed = self._operator.collector(), MixedSeries(self._job)
+        counters, collector = Counters(), self._operator.collector()
         with (
             suppress(_TooManyBadRecords),
             counters,
-            fingerprinting(self._order, self._job, self._scratch) as prints,
-            self._opened(self._on_skipped, prints) as records,
+            profiling(self._order, self._job, self._scratch) as profiler,
+            self._opened(self._on_skipped, profiler) as records,
         ):
             given = self._order.given
-            is_stored = not isinstance(given, FileSplit) or (given.layout and given.layout.native)
-            self._take_all(mixed.watched(records) if is_stored else records, collector, counters)
+            is_stored = isinstance(given, str) or any(
+                each.layout and each.layout.native for each in given.files
+            )
+            self._take_all(self._series.watched(records) if is_stored else records, collector, counters)
+        return self._outcome(collector, counters)
+
+    def _by_columns(self, grouping: Grouping) -> Mapped:
+        counters, singles = Counters(), grouping.collector()
+        with (
+            connect(database_mb(self._job)) as database,
+            counters,
+            profiling(self._order, self._job, self._scratch) as profiler,
+        ):
+            for batch, others, reason in self._pieces(database, grouping, profiler):
+                self._records += len(batch)
+                self._watermark_s = float(batch.t_event.max(initial=self._watermark_s))
+                self._check_time(self._watermark_s)
+                for run in aggregated(database, batch, grouping, self._budget_bytes):
+                    self._output.spill(run)
+                for record in others:
+                    self._slow[reason] += 1
+                    self._take_single(record, singles, counters)
+        self._check_time(self._watermark_s)
+        return self._outcome(singles, counters)
+
+    def _pieces(
+        self, database: Any, grouping: Grouping, profiler: Profiler | None
+    ) -> Iterator[tuple[Batch, Iterable[AnyRecord], str]]:
+        """Yield batches of the selected records, those that no batch can hold, and why these are many."""
+        given, wanted = self._order.given, wanted_by(grouping, self._job.source)
+        assert isinstance(given, FileSplit)
+        takes = wanted.selection.takes()
+        for piece in scan(database, [given], wanted, self._on_skipped, self._budget_bytes):
+            if profiler:
+                profiler.add(piece.batch, piece.unselected)
+                others = (each for file, record in piece.others for each in profiler.selected([record], file))
+            else:
+                others = (record for _, record in piece.others if takes(record))
+            has_fields = piece.layout.fields or piece.layout.named
+            yield piece.batch if has_fields else without_fields(piece.batch), others, piece.reason
+
+    def _take_single(self, record: AnyRecord, collector: Collector, counters: Counters) -> None:
+        """No user code runs beside DuckDB, so a bad record needs no second attempt."""
+        try:
+            self._operator.collector().take(record)  # a trial that cannot corrupt the shared states
+        except (ValueError, TypeError, OverflowError) as error:
+            counters.discard()
+            self._leave_out(str(record), describe_error(error, self._order.job.file, "mapper", str(record)))
+            return
+        collector.take(record)
+        counters.keep()
+        self._records += 1
+        self._watermark_s = max(self._watermark_s, record.t_event)
+        if collector.size_bytes > self._budget_bytes:
+            self._output.spill(collector.drain())
+
+    def _outcome(self, collector: Collector, counters: Counters) -> Mapped:
         if isinstance(given := self._order.given, str):
             with suppress(FileNotFoundError), Counters(), self._scratch.reading(given + FOLLOWING) as file:
-                mixed.end_piece(records_of(file, self._job.source))
+                self._series.end_piece(records_of(file, self._job.source))
         self._records += sum(bad.index < 0 for bad in self._bad)
         failed = len(self._failing) + len(self._bad)
         if failed > self._job.bad_records_max:
@@ -145,57 +198,13 @@ class MapAttempt:
         self._progress[0] = NO_RECORD
         return Mapped(
             self._order.output,
-            self._finish(collector.drain()),
+            self._output.finish(collector.drain()),
             self._records,
             self._watermark_s,
-            counters.totals | mixed.warnings() | self._globals.warnings(),
+            counters.totals | self._series.warnings() | self._globals.warnings(),
             tuple(self._bad[:SAMPLES_MAX]),
             len(self._bad),
         )
-
-    def _by_columns(self, split: FileSplit, grouping: Grouping) -> tuple[Mapped, dict[str, int]]:
-        """Also returns `ColumnCollector.slow`. No user code runs, so a bad record needs no second try."""
-
-        def on_bad(record: AnyRecord, error: Exception) -> None:
-            self._leave_out(str(record), describe_error(error, self._order.job.file, "mapper", str(record)))
-
-        collector = ColumnCollector(grouping, self._job.source, self._budget_bytes)
-        with fingerprinting(self._order, self._job, self._scratch) as prints:
-            for pairs in collector.read(split, self._on_skipped, on_bad, prints):
-                self._spill(pairs)
-        self._check_time(collector.watermark_s)
-        sizes, bad = self._finish(collector.drain()), self._bad
-        records, samples = collector.records + len(bad), tuple(bad[:SAMPLES_MAX])
-        mapped = Mapped(self._order.output, sizes, records, collector.watermark_s, {}, samples, len(bad))
-        return mapped, collector.slow
-
-    def _by_batches(self, split: FileSplit, operator: BatchOperator) -> tuple[Mapped, dict[str, int]]:
-        """Like `_by_columns`, for an operator that does not aggregate."""
-        getters, singles = operator.getters(columnar_layout(split)), self._operator.collector()
-        pairs: list[Pair] = []
-        pairs_bytes, records, slow = 0, 0, Counter[str]()
-        with fingerprinting(self._order, self._job, self._scratch) as prints:
-            reader = ColumnReader(self._job.source, getters, (VALUE,), self._budget_bytes, prints)
-            for batches, others, reason in reader.read(split, self._on_skipped):
-                for record in others:
-                    try:
-                        singles.take(record)
-                    except (ValueError, TypeError, OverflowError) as error:
-                        raise NotVectorizable("a value is invalid") from error
-                    slow[reason] += 1
-                for batch in batches:
-                    records += batch.rows
-                    pairs += (made := operator.pairs_of(batch))
-                    pairs_bytes += sum(len(value) for _, value in made)
-                if pairs_bytes + singles.size_bytes > self._budget_bytes:
-                    self._spill(iter(sorted([*pairs, *singles.drain()])))
-                    pairs, pairs_bytes = [], 0
-        sizes, bad = self._finish(iter(sorted([*pairs, *singles.drain()]))), self._bad
-        records += slow.total() + len(bad)
-        del slow[""]
-        return Mapped(
-            self._order.output, sizes, records, bad=tuple(bad[:SAMPLES_MAX]), bad_count=len(bad)
-        ), slow
 
     def _take_all(self, records: Iterator[AnyRecord], collector: Collector, counters: Counters) -> None:
         order, progress, budget_bytes = self._order, self._progress, self._budget_bytes
@@ -229,7 +238,7 @@ class MapAttempt:
                     self._check_time(t_event)
             if collector.size_bytes > budget_bytes and not self._failing:
                 progress[0] = NO_RECORD
-                self._spill(collector.drain())
+                self._output.spill(collector.drain())
         self._records = index + 1
         self._watermark_s = watermark_s
 
@@ -263,13 +272,15 @@ class MapAttempt:
 
     @contextmanager
     def _opened(
-        self, left_out: OnSkipped = lambda where, why: None, prints: Fingerprints | None = None
+        self, left_out: OnSkipped = lambda where, why: None, profiler: Profiler | None = None
     ) -> Iterator[Iterator[AnyRecord]]:
         given, selection = self._order.given, self._job.source
         if isinstance(given, FileSplit):
-            size_bytes = block_bytes(self._budget_bytes) // 4
-            records = records_by_column(given, Selection() if prints else selection, left_out, size_bytes)
-            yield prints.selected(records) if prints else records
+            yield (
+                profiled(given, profiler, left_out)
+                if profiler
+                else records_of_file(given, selection, left_out)
+            )
         else:
             with self._scratch.reading(given) as file:
                 yield records_of(file, selection)
@@ -288,67 +299,47 @@ class MapAttempt:
         with self._opened() as records:
             return find_violation(self._job, harmless(records), order.job.file)
 
-    def _spill(self, pairs: Iterator[Pair]) -> None:
-        prefix = f"{self._order.output}.s{len(self._spills)}"
-        self._spills.append(self._write(pairs, prefix)[0])
 
-    def _finish(self, pairs: Iterator[Pair]) -> tuple[int, ...]:
-        """Write the final run of each partition and return the sizes."""
-        output = self._order.output
-        if not self._spills:
-            return self._write(pairs, output)[1]
-        self._spill(pairs)
-        sizes = []
-        for part in range(self._job.reduces):
-            runs = [names[part] for names in self._spills]
-            pairs = merged_runs(self._scratch, runs, f"{output}.m", self._operator)
-            if self._operator.combines:
-                pairs = combined(self._operator, pairs)
-            with self._scratch.writing(f"{output}.{part}") as file:
-                sizes.append(write_run(file, pairs))
-        self._scratch.remove(f"{output}.s")
-        return tuple(sizes)
-
-    def _write(self, pairs: Iterator[Pair], prefix: str) -> tuple[tuple[str, ...], tuple[int, ...]]:
-        """Write sorted pairs to one run per partition. Returns the names and sizes of the runs."""
-        job = self._job
-        names = tuple(f"{prefix}.{part}" for part in range(job.reduces))
-        waiting: list[list[Pair]] = [[] for _ in names]
-        sizes = [0] * job.reduces
-        with ExitStack() as opened:
-            files = [opened.enter_context(self._scratch.writing(name)) for name in names]
-            for pair in pairs:
-                part = job.part_of(None, pair[0]) if job.partition is None else _part_of(job, pair[0])
-                batch = waiting[part]
-                batch.append(pair)
-                if len(batch) >= 1024:
-                    sizes[part] += write_run(files[part], batch)
-                    batch.clear()
-            for part, batch in enumerate(waiting):
-                sizes[part] += write_run(files[part], batch)
-        return names, tuple(sizes)
+def profiled(split: FileSplit, profiler: Profiler, left_out: OnSkipped) -> Iterator[AnyRecord]:
+    """Read the selected records row by row, and show them to the profiler."""
+    for number, file in enumerate(split.files):
+        yield from profiler.selected(records_of_file(file, Selection(), left_out), number)
 
 
-@contextmanager
-def fingerprinting(order: MapRequest, job: Job, scratch: Scratch) -> Iterator[Fingerprints | None]:
-    if not (order.fingerprints and isinstance(order.given, FileSplit) and order.given.layout):
-        yield None
-        return
-    with scratch.writing(f"{order.output}.prints") as file:
-        prints = Fingerprints(job, order.given.layout, file)
-        yield prints
-        tally = prints.finish()
-    with scratch.writing(f"{order.output}.tally") as file:
-        file.write(tally)
+def input_obstacle(given: str | FileSplit) -> str:
+    """Why this worker must read an input row by row, or an empty string."""
+    if not has_duckdb():
+        return "DuckDB is not installed"
+    return obstacle(given) if isinstance(given, FileSplit) else ""
+
+
+def is_worth_duckdb(given: str | FileSplit, scratch: Scratch) -> bool:
+    """Never in the simulation (scratch in memory), whose traces must not depend on what is installed."""
+    if scratch.path("") is None or isinstance(given, str):
+        return False
+    return sum(file.size * _expansion(file) for file in given.files) >= COLUMNAR_BYTES_MIN
 
 
 def budget_of(order: MapRequest, job: Job) -> int:
     return min(order.budget_bytes, (job.memory_mb << 20) // 6)
 
 
-def _part_of(job: Job, packed: bytes) -> int:
-    key = keys.unpack(packed)
+def database_mb(job: Job) -> int:
+    return max(128, job.memory_mb // 2)
+
+
+def _expansion(split: FileSplit) -> int:
+    """About how many bytes of text a byte of the file may stand for."""
+    if split.layout and split.layout.container == "parquet":
+        return 100
+    return 8 if split.layout and split.layout.packing else 1
+
+
+def _file_bytes(split: FileSplit) -> int:
     try:
-        return job.part_of(key, packed)
-    except Exception as error:
-        raise UserCodeError("partition", f"key {key!r}") from error
+        with split.file.open("rb"):
+            return split.file.stat().st_size
+    except (FileNotFoundError, PermissionError):
+        raise JobFailed(
+            f"{split.path}: a worker cannot read this file; it must exist on every worker"
+        ) from None

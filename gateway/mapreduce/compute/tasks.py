@@ -10,16 +10,25 @@ Source: OSDI 2004, §3.1.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from itertools import chain
 from typing import TypeVar
 
 import msgspec
 
 from gateway.mapreduce.aggregates import Unsuitable
-from gateway.mapreduce.compute.columns import ColumnReader
-from gateway.mapreduce.compute.files import records_of_file
+from gateway.mapreduce.columnar.scan import Wanted, scan
+from gateway.mapreduce.columnar.states import has_columnar_states, key_ranges
 from gateway.mapreduce.compute.isolation import tune_memory
-from gateway.mapreduce.compute.map_attempt import MapAttempt, budget_of, fingerprinting, merged_runs
+from gateway.mapreduce.compute.map_attempt import (
+    MapAttempt,
+    budget_of,
+    input_obstacle,
+    is_worth_duckdb,
+    profiled,
+)
+from gateway.mapreduce.compute.map_output import merged_runs
+from gateway.mapreduce.compute.profiling import profiling
 from gateway.mapreduce.compute.requests import (
     BUDGET_BYTES,
     SAMPLES_MAX,
@@ -30,13 +39,13 @@ from gateway.mapreduce.compute.requests import (
     ReduceRequest,
 )
 from gateway.mapreduce.compute.scratch import Scratch, progress_buffer
-from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model.counters import Counters
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import BadFile, FileSplit, Selection
+from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import Job, JobSource, load
 from gateway.mapreduce.model.operators import BadValue, Grouping, UserCodeError
 from gateway.mapreduce.model.sorted_runs import Pair, grouped, write_run
+from underlay.data.database import connect
 from underlay.kernel.system import limit_memory
 
 __all__ = [
@@ -79,19 +88,22 @@ def map_with_retries(order: MapRequest, scratch: Scratch) -> Mapped:
 
 
 def fingerprint_task(order: MapRequest, scratch: Scratch) -> Mapped:
-    """Write the fingerprints of a table's split, without running the job."""
+    """Write the profile of a table's split, without running the job."""
     split = order.given
     assert isinstance(split, FileSplit)
     try:
         job = _enter(order.job, scratch)
-        with fingerprinting(order, job, scratch) as prints:
-            assert prints is not None
-            reader = ColumnReader(job.source, (), (), budget_of(order, job), prints)
-            try:
-                for _, records, _ in reader.read(split, lambda where, why: None):
-                    deque(records, 0)
-            except NotVectorizable:  # raised before the first row
-                deque(prints.selected(records_of_file(split, Selection())), 0)
+        with profiling(order, job, scratch) as profiler:
+            assert profiler is not None
+            if input_obstacle(split) or not is_worth_duckdb(split, scratch):
+                deque(profiled(split, profiler, lambda where, why: None), 0)
+                return Mapped(order.output)
+            wanted = Wanted(job.source, profiler.fields)
+            with connect() as database:
+                for piece in scan(database, [split], wanted, lambda where, why: None, budget_of(order, job)):
+                    profiler.add(piece.batch, piece.unselected)
+                    for file, record in piece.others:
+                        deque(profiler.selected([record], file), 0)
     except _TASK_ERRORS as error:
         return _failed(Mapped, order, error)
     return Mapped(order.output)
@@ -104,18 +116,23 @@ def reduce_task(order: ReduceRequest, scratch: Scratch) -> Reduced:
         counters = Counters()
         rows = 0
 
-        def finished(pairs: Iterator[Pair]) -> Iterator[Pair]:
+        def finished(pairs: Iterable[Pair]) -> Iterator[Pair]:
             for key, values in grouped(pairs):
                 for row in operator.finish(key, values, order.watermark_s):
                     yield key, row
                 counters.keep()
 
+        def finished_in_bulk(grouping: Grouping, run: Iterator[Pair]) -> Iterator[list[Pair]]:
+            for states, pairs in key_ranges(grouping, run):
+                closed = [row for row in states.rows() if not grouping.is_open(row[0], order.watermark_s)]
+                yield sorted([*closed, *finished(pairs)]) if pairs else closed
+
         def counted() -> Iterator[Pair]:
             nonlocal rows
             progress[0] = 0
             pairs = merged_runs(scratch, order.inputs, f"{order.output}.m", operator)
-            if isinstance(operator, Grouping) and operator.finishes_in_bulk:
-                pairs = operator.finish_all(pairs)
+            if has_columnar_states(operator):
+                pairs = chain.from_iterable(finished_in_bulk(operator, pairs))
             else:
                 pairs = finished(pairs)
             for pair in job.filling.apply(pairs, order.watermark_s) if job.filling else pairs:

@@ -10,7 +10,9 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable
+from functools import cache, lru_cache
 from math import isfinite
+from typing import Any
 
 Key = object
 """None, bool, int, float, str, bytes, or a tuple of these."""
@@ -26,8 +28,7 @@ _INTEGER_MAX = 1 << 63
 _DOUBLE = struct.Struct(">Q")
 _FLOAT = struct.Struct(">d")
 _EXACT_MAX = 1 << 53
-_LAST_BYTES = 11
-"""A small integer and the end of its tuple."""
+_TEXT_FIRST = bytes([_TUPLE, _TEXT])
 
 
 class BadKey(TypeError):
@@ -48,6 +49,13 @@ def pack(key: Key) -> bytes:
     return bytes(out)
 
 
+def pack_all(keys: list[Any]) -> list[bytes]:
+    """Like `pack` for each key, but faster. The caller checks the size limit."""
+    if set(map(type, keys)) == {str} and "\0" not in (text := "".join(keys)) and "\1" not in text:
+        return ("\3" + "\0\1\3".join(keys) + "\0").encode().split(b"\1")  # _TEXT, the text, _END
+    return list(map(cache(pack), keys))
+
+
 def unpack(data: bytes) -> Key:
     """Invert `pack`. Whole numbers are returned as integers. Raises ValueError."""
     try:
@@ -60,18 +68,16 @@ def unpack(data: bytes) -> Key:
 
 
 def unpack_all(packed: Iterable[bytes]) -> list[Key]:
-    """Like `unpack` for each key. Faster for sorted tuples that differ in their last number."""
-    found: list[Key] = []
-    head, before = b"", tuple[Key, ...]()
-    lasts: dict[bytes, Key] = {}
-    for data in packed:
-        if data[:-_LAST_BYTES] == head and (tail := data[-_LAST_BYTES:]) in lasts and head:
-            found.append((*before, lasts[tail]))
-            continue
-        found.append(key := unpack(data))
-        if isinstance(key, tuple) and key and type(key[-1]) is int and abs(key[-1]) < _EXACT_MAX:
-            head, before, lasts[data[-_LAST_BYTES:]] = data[:-_LAST_BYTES], key[:-1], key[-1]
-    return found
+    """Like `unpack` for each key. Faster for tuples that begin with text, whose rest tends to repeat."""
+
+    def one(data: bytes) -> Any:
+        head, _, rest = data.partition(b"\0")
+        if head[:2] != _TEXT_FIRST or rest[:1] == _ESCAPED[1:]:
+            return unpack(data)
+        return (head[2:].decode(), *remembered(TUPLE_START + rest))
+
+    remembered = lru_cache(1 << 14)(one)
+    return list(map(one, packed))
 
 
 def _pack(key: Key, out: bytearray) -> None:

@@ -7,20 +7,18 @@ and aggregates are commutative. Source: OSDI 2004, §2, §4.3.
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from inspect import isgenerator
 from itertools import chain, islice, repeat
 from math import isclose
-from operator import call, itemgetter
+from operator import call
 from typing import Any, Protocol
 
 import msgspec
 
-from gateway.mapreduce.aggregates import Aggregate
-from gateway.mapreduce.aggregates.columns import bulk_results, has_bulk_results
+from gateway.mapreduce.aggregates import Aggregate, Quantile
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.model import keys
@@ -260,11 +258,11 @@ class _Pairs:
 # ------------------------------------------------------------------------------------------- typed aggregates
 
 
+@dataclass(frozen=True)
 class Field:
     """Gets a named field of a record, or None."""
 
-    def __init__(self, name: str) -> None:
-        self.name = name
+    name: str
 
     def __call__(self, record: Any) -> Any:
         return record.fields.get(self.name)
@@ -287,6 +285,12 @@ class Column:
     def operand(self) -> Callable[[Any], Any]:
         """The getter of what is added to the aggregate."""
         return (lambda record: (record.kind, self.value(record))) if self.takes_kinds else self.value
+
+    def shares_state(self, other: Column) -> bool:
+        """Several quantiles of the same values need only one state."""
+        if type(self.aggregate) is Quantile and type(other.aggregate) is Quantile:
+            return self.value == other.value and self.aggregate.shared == other.aggregate.shared
+        return self is other
 
 
 def key_getter(parts: Sequence[Callable[[Any], Any]]) -> Callable[[Any], tuple[Key, ...]]:
@@ -318,9 +322,13 @@ class Grouping:
         self.key_parts = tuple(key_parts)
         self.key = key_getter(key_parts)
         self.columns = tuple(columns)
-        self.operands = [column.operand for column in columns]
-        self._unpackers = [column.aggregate.unpack for column in columns]
-        self._mergers = [column.aggregate.merge for column in columns]
+        owners = [next(first for first in columns if first.shares_state(column)) for column in columns]
+        self.stateful = [column for column, owner in zip(columns, owners, strict=True) if column is owner]
+        """The columns that keep a state. The others read that of an earlier one."""
+        self._state_indexes = list(map(self.stateful.index, owners))
+        self.operands = [column.operand for column in self.stateful]
+        self._unpackers = [column.aggregate.unpack for column in self.stateful]
+        self._mergers = [column.aggregate.merge for column in self.stateful]
         self.where = where
         self.windows = windows
 
@@ -332,41 +340,26 @@ class Grouping:
         return (first if second is None else self.pack(self._merged(chain((first, second), values))),)
 
     def finish(self, key: bytes, values: Iterator[bytes], watermark_s: float) -> Iterable[bytes]:
-        if self.windows is not None and self.windows.lateness_s is not None:
-            unpacked = keys.unpack(key)
-            assert isinstance(unpacked, tuple)
-            if self.windows.is_open(unpacked[-1], watermark_s):
-                return ()
+        if self.is_open(key, watermark_s):
+            return ()
         states = self._merged(values)
         row = {
-            column.name: column.aggregate.finish(state)
-            for column, state in zip(self.columns, states, strict=True)
+            column.name: column.aggregate.finish(states[at])
+            for column, at in zip(self.columns, self._state_indexes, strict=True)
         }
         return (pack_value(row),)
 
-    @property
-    def finishes_in_bulk(self) -> bool:
-        """Whether `finish_all` may replace `finish`."""
-        complete = self.windows is None or self.windows.lateness_s is None
-        return complete and all(has_bulk_results(column.aggregate) for column in self.columns)
+    def is_open(self, key: bytes, watermark_s: float) -> bool:
+        """Whether the key's window still waits for late records, and so has no row."""
+        if self.windows is None or self.windows.lateness_s is None:
+            return False
+        unpacked = keys.unpack(key)
+        assert isinstance(unpacked, tuple)
+        return self.windows.is_open(unpacked[-1], watermark_s)
 
-    def finish_all(self, pairs: Iterable[Pair]) -> Iterator[Pair]:
-        """Yield the row of each key in a sorted sequence of pairs, finishing many keys at a time."""
-        names = [column.name for column in self.columns]
-        rest = iter(pairs)
-        waiting: list[Pair] = []
-        while more := list(islice(rest, 1024)) or waiting:
-            # The last key may go on in the next pairs.
-            chunk, waiting = (waiting, []) if more is waiting else _before_last_key(waiting + more)
-            if not chunk:
-                waiting = list(self.one_per_key(waiting))
-                continue
-            found, values = zip(*chunk, strict=True)
-            starts = [at for at, key in enumerate(found) if not at or key != found[at - 1]]
-            states = zip(self.columns, zip(*map(_decode, values), strict=True), strict=True)
-            results = [bulk_results(column.aggregate, packed, starts) for column, packed in states]
-            rows = map(dict, map(zip, repeat(names), zip(*results, strict=True)))
-            yield from zip([found[at] for at in starts], list(map(pack_value, rows)), strict=True)
+    def source_of(self, column: Column) -> int:
+        """The index of the first column that aggregates the same values."""
+        return [each.value for each in self.columns].index(column.value)
 
     def one_per_key(self, pairs: Iterable[Pair]) -> Iterator[Pair]:
         """Like `combined`, but faster if most keys occur once."""
@@ -379,16 +372,16 @@ class Grouping:
                 yield last, values[0] if len(values) == 1 else self.pack(self._merged(iter(values)))
             last, values = key, [value]
 
-    def pack(self, states: list[Any]) -> bytes:
-        """Pack the states of all columns into one value. Raises BadValue if it is too large."""
-        packed = [column.aggregate.pack(state) for column, state in zip(self.columns, states, strict=True)]
+    def pack(self, states: Sequence[Any]) -> bytes:
+        """Pack the states of the `stateful` columns into one value. Raises BadValue if it is too large."""
+        packed = [column.aggregate.pack(state) for column, state in zip(self.stateful, states, strict=True)]
         return self.join(packed)
 
     def join(self, packed: Sequence[bytes]) -> bytes:
         """Like `pack`, for states that are already packed."""
         data = _encode(packed)
         if len(data) > STATES_BYTES_MAX:
-            largest = self.columns[packed.index(max(packed, key=len))]
+            largest = self.stateful[packed.index(max(packed, key=len))]
             raise BadValue(
                 f"the aggregates of a key take {len(data)} bytes (the limit is {STATES_BYTES_MAX}), most of "
                 f"them in the column {largest.name} = {largest.aggregate!r}; use a finer key or windows"
@@ -409,6 +402,8 @@ class _States:
         self._grouping = grouping
         self._states: dict[tuple[Key, ...], list[Any]] = {}
         self._state_bytes = PAIR_BYTES + 200 * len(grouping.columns)
+        self._value_bytes = 24 * sum(isinstance(each.aggregate, Quantile) for each in grouping.stateful)
+        """The most by which a record makes the states of quantiles grow."""
         self.size_bytes = 0
 
     def take(self, record: AnyRecord) -> None:
@@ -433,7 +428,7 @@ class _States:
 
     def _add(self, key: tuple[Key, ...], values: list[Any]) -> None:
         states = self._states.get(key)
-        columns = self._grouping.columns
+        columns = self._grouping.stateful
         if states is None:
             keys.pack(key)  # validate the key now, so that the error names this record
             states = self._states[key] = [column.aggregate.zero() for column in columns]
@@ -443,11 +438,7 @@ class _States:
             for column, state, value in zip(columns, states, values, strict=True)
         ]
         states[:] = added
-
-
-def _before_last_key(pairs: list[Pair]) -> tuple[list[Pair], list[Pair]]:
-    at = bisect_left(pairs, pairs[-1][0], key=itemgetter(0))
-    return pairs[:at], pairs[at:]
+        self.size_bytes += self._value_bytes
 
 
 def _short(value: object) -> str:

@@ -9,17 +9,24 @@ from __future__ import annotations
 import json
 import tempfile
 from base64 import b64encode
-from collections.abc import Iterable, Mapping
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
+from itertools import chain, repeat
 from pathlib import Path
+from types import NoneType
 from typing import Any
 
 import duckdb
+import msgspec
 
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.output.results import Table
+from underlay.data.database import connect
 from underlay.support.files import replacing
 
+_MEMORY_MB = 4096
+"""Rows are streamed, so only a group of very wide ones comes near this."""
 _FIELDS_MAX = 200
 """Dictionaries with more different keys than this are JSON instead of a struct."""
 
@@ -41,15 +48,14 @@ def write_parquet(
     names = ", ".join(f"c{at} AS {quoted(name or f'c{at}')}" for at, name in enumerate(table.columns))
     with tempfile.TemporaryDirectory(prefix="birdhouse-parquet-") as folder:
         lines = Path(folder, "rows.jsonl")
-        encode = json.JSONEncoder(default=_text).encode  # unlike msgspec, it keeps NaN and infinity
         try:
-            with lines.open("w") as file:
-                file.writelines(encode(dict(zip(types, row, strict=True))) + "\n" for row in table.rows)
-            with replacing(path, durable=False) as partial, duckdb.connect() as connection:
+            with lines.open("wb") as file:
+                file.writelines(_json_lines(list(types), table.rows))
+            with replacing(path, durable=False) as partial, connect(_MEMORY_MB) as connection:
                 source = connection.read_json(str(lines), format="newline_delimited", columns=types)
                 source.project(names).create_view("result")
                 connection.execute(f"COPY result TO {literal(str(partial.absolute()))} ({options})")
-        except (duckdb.Error, OSError, TypeError) as error:
+        except (duckdb.Error, MemoryError, OSError, TypeError) as error:
             raise JobFailed(f"{path}: {error}") from error
     return dict(zip(table.columns, types.values(), strict=True))
 
@@ -64,8 +70,25 @@ def literal(text: str) -> str:
     return "'" + text.replace("'", "''").replace("\0", "\ufffd") + "'"
 
 
+def _json_lines(names: list[str], rows: Sequence[Sequence[Any]]) -> Iterator[bytes]:
+    """msgspec is faster than `json`, but it writes NaN and infinity as null."""
+    careful = json.JSONEncoder(default=_text).encode
+    for start in range(0, len(rows), 4096):
+        some = rows[start : start + 4096]
+        objects = list(map(dict, map(zip, repeat(names), some)))
+        kinds = Counter(map(type, chain.from_iterable(some)))
+        if kinds.keys() <= {str, int, float, bool, NoneType}:
+            lines = msgspec.json.Encoder().encode_lines(objects)
+            if lines.count(b":null") == kinds[NoneType]:
+                yield lines
+                continue
+        yield "".join(careful(each) + "\n" for each in objects).encode()
+
+
 def _column_type(values: list[Any], declared: str) -> str:
     found = _type_of(values)
+    if found == declared:
+        return found
     holds = (
         all(value is None for value in values)
         or (declared in ("DATE", "TIMESTAMP", "TIMESTAMPTZ") and found in ("VARCHAR", "TIMESTAMP"))

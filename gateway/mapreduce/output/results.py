@@ -2,21 +2,19 @@
 
 from __future__ import annotations
 
-import csv
-import io
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from functools import cache
 from hashlib import sha256
-from itertools import chain
+from itertools import chain, repeat
 from operator import itemgetter
 from types import NoneType
 from typing import Any
 
 import msgspec
 
-from gateway.mapreduce.compute.fingerprints import Findings
+from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.tasks import BadRecord, Mapped, Reduced
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.counters import sum_counters
@@ -27,6 +25,9 @@ from underlay.data.times import zone_of
 
 _FORMULA = re.compile(r"[\t\r]|\s*[-=+@\uff0d\uff1d\uff0b\uff20]")
 """Spreadsheets may trim leading blanks, and East Asian versions accept the full-width signs."""
+_NEEDS_QUOTES = re.compile(r'[",\r\n]')
+_SPECIAL = re.compile(r'^\W|[",\r\n]')
+"""Other text is written as it is."""
 
 
 class Result(msgspec.Struct, frozen=True):
@@ -87,7 +88,7 @@ class Result(msgspec.Struct, frozen=True):
             return Table(tuple(self.column_types), (), 0)
         pairs = sorted(chain.from_iterable(map(pairs_of, self.parts)), key=itemgetter(0))
         found = keys.unpack_all([key for key, _ in pairs])
-        rows = [unpack_value(value) for _, value in pairs]
+        rows = list(map(msgspec.msgpack.Decoder().decode, map(itemgetter(1), pairs)))
         return _table(self.key_names, self.window_s, found, rows, self.timezone)
 
 
@@ -101,20 +102,16 @@ class Table(msgspec.Struct, frozen=True):
 
     def csv(self) -> str:
         """Format as RFC 4180, with nested values as JSON. An apostrophe escapes spreadsheet formulas."""
-        text = io.StringIO()
-        writer = csv.writer(text)
-        writer.writerow(map(_cell, self.columns))
-        columns = [
-            column if set(map(type, column)) <= {int, float, NoneType} else _converted(_cell, column)
-            for column in zip(*self.rows, strict=True)
-        ]
-        writer.writerows(zip(*columns, strict=True))
-        return text.getvalue()
+        columns = [_csv_cells(list(map(itemgetter(at), self.rows))) for at in range(len(self.columns))]
+        lines = map(",".join, chain([_csv_cells(self.columns)], zip(*columns, strict=True)))
+        if len(columns) == 1:  # readers skip an empty line
+            return "".join((line or '""') + "\r\n" for line in lines)
+        return "\r\n".join(lines) + "\r\n"
 
     def json_lines(self) -> str:
         """Format as one JSON object per line."""
-        lines = (msgspec.json.encode(dict(zip(self.columns, row, strict=True))) for row in self.rows)
-        return "".join(line.decode() + "\n" for line in lines)
+        objects = map(dict, map(zip, repeat(self.columns), self.rows))
+        return msgspec.json.Encoder().encode_lines(objects).decode()
 
 
 def _table(
@@ -125,29 +122,48 @@ def _table(
     Works column by column, which is several times faster than cell by cell.
     """
     width = len(key_names)
-    flat = (
-        set(map(type, rows)) == {dict}
-        and all(rows)
-        and set(map(type, chain.from_iterable(rows))) == {str}
-        and dict not in map(type, chain.from_iterable(map(dict.values, rows)))
-    )
-    cells = rows if flat else list(map(_flat, rows))
-    names = list(dict.fromkeys(chain.from_iterable(cells)))
-    padded = (
+    padded = [
         key if isinstance(key, tuple) and len(key) == width else (key, *[None] * (width - 1)) for key in found
-    )
-    columns: list[Sequence[Any]] = list(zip(*padded, strict=True))
+    ]
+    columns = [list(map(itemgetter(at), padded)) for at in range(len(padded[0]) if padded else 0)]
     if window_s and columns:
         start = cache(lambda time_s: iso_time(datetime.fromtimestamp(time_s, UTC), timezone))
         columns[-1] = list(map(start, columns[-1]))
-    columns = [_converted(_plain, column) for column in columns]
-    columns += [[row.get(name) for row in cells] for name in names]
-    return Table((*key_names, *names), tuple(zip(*columns, strict=True)), width)
+    columns = [list(map(_plain, each)) if _types(each) & {bytes, tuple} else each for each in columns]
+    named = _columns(rows) if _types(rows) == {dict} and all(rows) else {}
+    if _types(named) != {str} or any(dict in _types(column) for column in named.values()):
+        named = _columns(list(map(_flat, rows)))
+        expanded = (name for row in filter(_is_record, rows) for name in row if _is_record(row[name]))
+        for name in dict.fromkeys(expanded):  # None in place of a dict only leaves the dict's columns empty
+            if _types(named.get(name, ())) == {NoneType}:
+                del named[name]
+    return Table((*key_names, *named), tuple(zip(*columns, *named.values(), strict=True)), width)
 
 
-def _converted(convert: Callable[[Any], Any], column: Sequence[Any]) -> list[Any]:
-    """Convert a column's cells, and each text only once."""
-    return list(map(cache(convert) if set(map(type, column)) == {str} else convert, column))
+def _columns(rows: list[dict[str, Any]]) -> dict[str, list[Any]]:
+    return {name: [row.get(name) for row in rows] for name in dict.fromkeys(chain.from_iterable(rows))}
+
+
+def _types(cells: Iterable[Any]) -> set[type]:
+    return set(map(type, cells))
+
+
+def _csv_cells(column: Sequence[Any]) -> Iterable[str]:
+    types = _types(column)
+    if types == {str}:
+        special = {text: _quoted(_cell(text)) for text in filter(_SPECIAL.search, dict.fromkeys(column))}
+        return map(special.get, column, column) if special else column
+    if types and types <= {int, float, NoneType}:
+        # Several times faster than `repr`, and the same except for exponents, infinities and NaN.
+        text = msgspec.json.encode(column).decode()
+        if "e" not in text and "0.0000" not in text and text.count("null") == column.count(None):
+            return text[1:-1].replace("null", "").split(",")
+        return ("" if number is None else repr(number) for number in column)
+    return (_quoted(str(_cell(value))) for value in column)
+
+
+def _quoted(text: str) -> str:
+    return '"' + text.replace('"', '""') + '"' if _NEEDS_QUOTES.search(text) else text
 
 
 def iso_time(time: datetime, timezone: str = "") -> str:

@@ -1,0 +1,330 @@
+"""The map step of built-in aggregates: DuckDB groups a batch by key and by pane.
+
+It computes counts, exact sums and extremes itself. For any other aggregate it lists the rows of each group,
+whose values go to `add_many` at once. Either way, the states equal those that the row path builds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from functools import cache
+from itertools import chain, pairwise
+from math import frexp
+from typing import Any
+
+import numpy as np
+from numpy.typing import NDArray
+
+from gateway.mapreduce.aggregates import First, Gaps, is_built_in, takes_numbers
+from gateway.mapreduce.aggregates.windows import Windows
+from gateway.mapreduce.columnar.batch import Batch, Doubles, Integers, Mask, Texts, Values
+from gateway.mapreduce.columnar.readings import VALUE as VALUE_NAME
+from gateway.mapreduce.columnar.readings import Wanted
+from gateway.mapreduce.columnar.states import DIGIT_BITS, MEASURES, Measure, States
+from gateway.mapreduce.model import keys
+from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.model.operators import Column, Field, Grouping, Operator
+from gateway.mapreduce.model.query import ATTRIBUTES, ONE, TIMED, VALUE, Getter, has_reading, reading
+from gateway.mapreduce.model.sorted_runs import Pair
+
+Cells = Texts | Values | NDArray[Any]
+
+_ATTRIBUTES = {
+    **{ATTRIBUTES[name]: name for name in ("device", "kind", "sequence", "t_event", "t_gen")},
+    **dict.fromkeys((VALUE, TIMED, reading), "value"),
+}
+_READING = "\0reading"
+_EXPONENT_MAX = 200
+"""The digits and squares of larger or smaller numbers could leave the range of doubles."""
+_STATE_BYTES = 100
+"""Approximate memory use of a key or of one column's state."""
+
+
+def job_obstacle(grouping: Grouping) -> str:
+    """Why the job must take its records one by one, or an empty string."""
+    if grouping.where not in (None, has_reading):
+        return "the job filters with a function"
+    if not all(map(_is_column, grouping.key_parts)):
+        return "the key is a function"
+    if not all(_is_column(column.value) for column in grouping.columns):
+        return "a value is computed by a function"
+    if not all(is_built_in(column.aggregate) for column in grouping.columns):
+        return "the job has an aggregate of its own"
+    return ""
+
+
+def is_vectorizable(operator: Operator) -> bool:
+    return isinstance(operator, Grouping) and not job_obstacle(operator)
+
+
+def wanted_by(grouping: Grouping, selection: Selection) -> Wanted:
+    """What the batches of a job must hold."""
+    getters = [*grouping.key_parts, *(column.value for column in grouping.columns)]
+    names: dict[Getter, str] = {each: each.name for each in getters if isinstance(each, Field)}
+    fields = tuple(names.values())
+    names |= dict.fromkeys((VALUE, reading), VALUE_NAME)
+    numeric = [column.value for column in grouping.columns if takes_numbers(column.aggregate)]
+    return Wanted(selection, fields, frozenset(names[each] for each in numeric if each in names))
+
+
+def without_fields(batch: Batch) -> Batch:
+    """Mark the batch of a table that has no values. Each of its rows still counts as a `reading`."""
+    ones = Values.of([1]).take(np.zeros(len(batch), int))
+    return replace(batch, fields={**batch.fields, _READING: ones})
+
+
+def _cells_of(batch: Batch, getter: Getter) -> Cells:
+    """What a getter returns for each record. Of `TIMED`, that is the value without its time."""
+    if isinstance(getter, Field):
+        return batch.fields[getter.name]
+    if getter is reading:
+        return batch.fields.get(_READING, batch.value)
+    return np.ones(len(batch), np.int8) if getter is ONE else getattr(batch, _ATTRIBUTES[getter])
+
+
+def aggregated(
+    database: Any, batch: Batch, grouping: Grouping, budget_bytes: int
+) -> Iterator[States | list[Pair]]:
+    """Yield sorted runs of about `budget_bytes` at most. Raises Unsuitable or BadKey for a bad record."""
+    from duckdb import OutOfMemoryException  # noqa: PLC0415 - the row path must work without DuckDB
+
+    used = np.any([_present(_cells_of(batch, column.value)) for column in grouping.columns], axis=0)
+    if grouping.where:
+        used &= _present(_cells_of(batch, reading))
+    if not used.any():
+        return
+    batch = batch if used.all() else batch.take(used)
+    try:
+        groups = _Groups(database, batch, grouping)
+    except OutOfMemoryException:
+        if len(batch) < 10_000:
+            raise
+        for half in np.array_split(np.arange(len(batch)), 2):
+            yield from aggregated(database, batch.take(half), grouping, budget_bytes)
+    else:
+        yield from groups.runs(max(100, budget_bytes // (_STATE_BYTES * (len(grouping.columns) + 2))))
+        database.execute("DROP TABLE key_groups")
+
+
+class _Groups:
+    """The table `key_groups`, which has a row for each key and pane of a batch."""
+
+    def __init__(self, database: Any, batch: Batch, grouping: Grouping) -> None:
+        self._database, self._batch, self._grouping = database, batch, grouping
+        self._arrays: dict[str, NDArray[Any]] = {"record": np.arange(len(batch), dtype=np.int32)}
+        self._selected: list[tuple[Measure, str]] = []
+        self._key_ends, self._panes = _panes(batch.t_event, grouping.windows)
+        self._listed = [column for column in grouping.stateful if not self._has_measures(column)]
+        for name, source in dict.fromkeys(
+            (name, grouping.source_of(column))
+            for column in grouping.stateful
+            if column not in self._listed
+            for name in ("count", *MEASURES[type(column.aggregate)])
+        ):
+            self._selected += self._measured(name, source)
+        selected = [f"{sql} AS m{n}" for n, (_, sql) in enumerate(self._selected)]
+        if self._listed:
+            selected.append("list(record) AS records")
+        parts = chain.from_iterable(_identifying(_cells_of(batch, getter)) for getter in grouping.key_parts)
+        by = ", ".join(map(self._named, [self._panes, *parts]))
+        database.register("ungrouped", self._arrays)
+        [(self._count,)] = database.execute(
+            f"CREATE TEMP TABLE key_groups AS SELECT min(record) AS example, {', '.join(selected)} "
+            f"FROM ungrouped GROUP BY {by}"
+        ).fetchall()
+        database.unregister("ungrouped")
+
+    def runs(self, keys_max: int) -> Iterator[States | list[Pair]]:
+        step = max(1, keys_max // max(1, *map(len, self._key_ends)))
+        for start in range(0, self._count, step):
+            page = f"FROM key_groups WHERE rowid >= {start} AND rowid < {start + step}"
+            found = self._database.sql(f"SELECT COLUMNS('^(example|m[0-9]+)$') {page}").fetchnumpy()
+            states = States(self._grouping, self._key_prefixes(found["example"]), self._measures(found))
+            groups, packed_keys = self._in_windows(states.keys, self._panes[found["example"]])
+            if self._listed:
+                yield sorted(zip(packed_keys, self._packed(states, page)[groups], strict=True))
+            else:
+                unsorted = States(self._grouping, packed_keys, states.take(groups).measures)
+                yield States.merged(self._grouping, [unsorted])
+
+    def _named(self, array: NDArray[Any]) -> str:
+        """Show an array to DuckDB, and return its name there. NaN becomes NULL."""
+        name = next((name for name, known in self._arrays.items() if known is array), f"c{len(self._arrays)}")
+        self._arrays[name] = np.ascontiguousarray(array)
+        return name
+
+    def _has_measures(self, column: Column) -> bool:
+        needed = MEASURES.get(type(column.aggregate))
+        if not needed:
+            return needed is not None
+        numbers = _doubles(_cells_of(self._batch, column.value))
+        return numbers is not None and (
+            "sum" not in needed or max(map(abs, _exponents(numbers))) < _EXPONENT_MAX
+        )
+
+    def _measured(self, name: str, source: int) -> Iterator[tuple[Measure, str]]:
+        """Yield the SQL of a measure. Several expressions for one digit must be added."""
+        cells = _cells_of(self._batch, self._grouping.columns[source].value)
+        if name == "count":
+            present = _present(cells)
+            yield Measure(name, source), "count(*)" if present.all() else f"count_if({self._named(present)})"
+            return
+        numbers = _doubles(cells)
+        assert numbers is not None
+        if name in ("min", "max"):
+            empty = "inf" if name == "min" else "-inf"
+            yield Measure(name, source), f"coalesce({name}({self._named(numbers)}), '{empty}'::DOUBLE)"
+            return
+        for term in [numbers] if name == "sum" else _square_terms(numbers):
+            (least, greatest), column, above = _exponents(term), self._named(term), "0"
+            for position in range(greatest // DIGIT_BITS, (least - 53) // DIGIT_BITS - 1, -1):
+                # Scaling by a power of two, truncating and this subtraction are all exact.
+                down_to_here = f"trunc({column} * '{2.0 ** (-DIGIT_BITS * position)!r}'::DOUBLE)"
+                digit = f"({down_to_here} - {above} * {1 << DIGIT_BITS})::BIGINT"
+                yield Measure(name, source, position), f"coalesce(sum({digit})::BIGINT, 0)"
+                above = down_to_here
+
+    def _measures(self, found: dict[str, NDArray[Any]]) -> dict[Measure, NDArray[Any]]:
+        measures: dict[Measure, Any] = {}
+        for n, (measure, _) in enumerate(self._selected):
+            column = found[f"m{n}"].astype(measure.dtype)
+            if measure.name in ("sum", "squares"):  # carry, so that millions of batches cannot overflow
+                carry, column = np.divmod(column, 1 << DIGIT_BITS)
+                higher = measure._replace(position=measure.position + 1)
+                measures[higher] = measures.get(higher, 0) + carry
+            measures[measure] = measures.get(measure, 0) + column
+        return measures
+
+    def _key_prefixes(self, rows: Integers) -> NDArray[np.object_]:
+        """The packed keys of some records, up to their window."""
+        prefixes = np.full(len(rows), keys.TUPLE_START, object)
+        for getter in self._grouping.key_parts:
+            values = _objects(_cells_of(self._batch, getter).take(rows))
+            prefixes += np.array(keys.pack_all(values.tolist()), object)
+        return prefixes
+
+    def _in_windows(self, prefixes: NDArray[Any], panes: Integers) -> tuple[Integers, NDArray[np.object_]]:
+        """Repeat each group for each window of its pane. Returns the groups and their complete keys."""
+        ends = list(map(self._key_ends.__getitem__, panes.tolist()))
+        groups = np.repeat(np.arange(len(ends)), list(map(len, ends)))
+        packed = prefixes[groups] + np.fromiter(chain.from_iterable(ends), object)
+        if max(map(len, packed), default=0) > keys.KEY_BYTES_MAX:
+            raise keys.BadKey("a key is too long")
+        return groups, packed
+
+    def _packed(self, states: States, page: str) -> NDArray[np.object_]:
+        """Each group's states in the form of the row path."""
+        rows, groups = self._database.sql(f"SELECT unnest(records), rowid {page}").fetchnumpy().values()
+        columns = [
+            self._added(column, rows, groups - groups[0])
+            if column in self._listed
+            else states.of_column(column)
+            for column in self._grouping.stateful
+        ]
+        return np.fromiter(map(self._grouping.pack, zip(*columns, strict=True)), object)
+
+    def _added(self, column: Column, rows: Integers, groups: Integers) -> Iterator[Any]:
+        """Yield each group's state. `groups` ascends from 0, and has the group of each of the `rows`."""
+        aggregate, cells = column.aggregate, _cells_of(self._batch, column.value)
+        edges, kept = np.arange(groups[-1] + 2), _present(cells)[rows]
+        companion: Cells | None = self._batch.kind if column.takes_kinds else None
+        if column.value is TIMED:  # only the values at a group's first or last time can win
+            companion = self._batch.t_event
+            ranks = np.where(kept, companion[rows] * (-1 if isinstance(aggregate, First) else 1), -np.inf)
+            kept &= ranks == np.maximum.reduceat(ranks, groups.searchsorted(edges[:-1]))[groups]
+        rows, groups = rows[kept], groups[kept]
+        cells = cells.take(rows)
+        as_doubles = takes_numbers(aggregate) and companion is None and not isinstance(aggregate, Gaps)
+        numbers = _doubles(cells) if as_doubles else None
+        values = _objects(cells).tolist() if numbers is None else numbers
+        firsts = None if companion is None else _objects(companion.take(rows))
+        for start, end in pairwise(groups.searchsorted(edges).tolist()):
+            some: Iterable[Any] = values[start:end]
+            if firsts is not None:
+                some = zip(firsts[start:end], some, strict=True)
+            yield aggregate.add_many(aggregate.zero(), some)
+
+
+def _is_column(getter: Getter) -> bool:
+    return isinstance(getter, Field) or any(getter is known for known in (ONE, *_ATTRIBUTES))
+
+
+def _present(cells: Cells) -> Mask:
+    if isinstance(cells, Values):
+        return cells.present()
+    return cells.codes >= 0 if isinstance(cells, Texts) else np.ones(len(cells), bool)
+
+
+def _identifying(cells: Cells) -> list[NDArray[Any]]:
+    """Arrays that are all equal in two rows if these have the same key."""
+    if isinstance(cells, Values):
+        return [cells.numbers, cells.texts.codes]
+    return [cells.codes if isinstance(cells, Texts) else cells]
+
+
+def _doubles(cells: Cells) -> Doubles | None:
+    """The cells with NaN for None, unless doubles cannot hold them."""
+    if isinstance(cells, Values):
+        return None if (cells.texts.codes >= 0).any() else cells.numbers
+    if isinstance(cells, Texts):
+        return None
+    numbers = np.asarray(cells, np.float64)
+    return numbers if (abs(numbers) < 1 << 53).all() else None
+
+
+def _objects(cells: Cells) -> NDArray[np.object_]:
+    """The values that a `Record` would hold."""
+    if isinstance(cells, Texts):
+        return np.array([*cells.values, None], object)[cells.codes]
+    if not isinstance(cells, Values):
+        return cells.astype(object)
+    values, numeric = _objects(cells.texts), ~np.isnan(cells.numbers)
+    values[numeric] = cells.numbers[numeric]
+    values[numeric & cells.whole] = cells.numbers[numeric & cells.whole].astype(np.int64)
+    return values
+
+
+def _exponents(numbers: Doubles) -> tuple[int, int]:
+    """The binary exponents of the least and the greatest magnitude other than 0."""
+    sizes = abs(numbers)
+    greatest = np.fmax.reduce(sizes, initial=0.0)
+    sizes[sizes == 0] = greatest
+    return frexp(np.fmin.reduce(sizes, initial=greatest))[1], frexp(greatest)[1]
+
+
+def _square_terms(numbers: Doubles) -> list[Doubles]:
+    """Doubles that add up to the exact squares. Veltkamp's split gives halves whose products are exact."""
+    scaled = numbers * ((1 << 27) + 1)
+    high = scaled - (scaled - numbers)
+    low = numbers - high
+    return [high * high, 2 * high * low, low * low]
+
+
+def _panes(times: Doubles, windows: Windows | None) -> tuple[list[list[bytes]], Integers]:
+    """Return the ends of the packed keys of each pane, one for each of its windows, and each row's pane.
+
+    A *pane* is a span of times that are all in the same windows. Windows of 1 h that slide by 15 min have
+    panes of 15 min. `Windows` alone knows zones and calendars, but asking it for every row would be slow. So
+    the sorted times are searched: if two of them have the same windows, so have all between them.
+    """
+    if windows is None:
+        return [[keys.TUPLE_END]], np.zeros(len(times), np.int8)
+    is_sorted = (times[1:] >= times[:-1]).all()
+    ordered = times if is_sorted else np.sort(times)
+    firsts, panes, at = [], [], 0
+    while at < len(ordered):
+        starts = windows.starts(time_s := ordered.item(at))
+        firsts.append(at)
+        panes.append(starts)
+        end_s = min(windows.next_start(starts[0]), windows.end(starts[-1])) if starts else time_s
+        end = int(ordered.searchsorted(end_s))
+        while end > at and windows.starts(ordered.item(end - 1)) != starts:  # `end_s` may be rounded
+            end = (at + end) // 2
+        at = max(end, int(ordered.searchsorted(time_s, "right")))
+    if is_sorted:
+        codes = np.repeat(np.arange(len(firsts), dtype=np.int32), np.diff(firsts, append=len(times)))
+    else:
+        codes = (ordered[firsts].searchsorted(times, "right") - 1).astype(np.int32)
+    pack = cache(lambda start: keys.pack(start) + keys.TUPLE_END)
+    return [list(map(pack, starts)) for starts in panes], codes

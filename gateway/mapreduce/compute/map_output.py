@@ -1,0 +1,105 @@
+"""Writes a map task's output as one sorted run for each partition, and merges runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack
+from zlib import crc32
+
+import numpy as np
+
+from gateway.mapreduce.columnar.states import States, has_columnar_states, key_ranges
+from gateway.mapreduce.compute.scratch import Scratch
+from gateway.mapreduce.model import keys
+from gateway.mapreduce.model.job import Job
+from gateway.mapreduce.model.operators import Operator, UserCodeError, combined
+from gateway.mapreduce.model.sorted_runs import FAN_IN_MAX, Pair, merged, read_run, write_run
+
+_UNCOMBINED_MAX = 4
+"""So few spills of columnar states cost less to shuffle than to merge twice."""
+
+
+class MapOutput:
+    """The files `<name>.0`, `<name>.1` and so on. All pairs and states must be given sorted."""
+
+    def __init__(self, job: Job, scratch: Scratch, name: str) -> None:
+        self._job, self._scratch, self._name = job, scratch, name
+        self._spills = 0
+        self._has_blocks = False
+
+    def spill(self, run: States | Iterable[Pair]) -> None:
+        prefix = f"{self._name}.s{self._spills}"
+        self._spills += 1
+        if not isinstance(run, States):
+            self._write(run, prefix)
+            return
+        self._has_blocks = True
+        part_of = self._part_of if self._job.partition else crc32  # as in `Job.part_of`
+        parts = np.fromiter(map(part_of, run.keys), np.int64) % self._job.reduces
+        for part in range(self._job.reduces):
+            with self._scratch.writing(f"{prefix}.{part}") as file:
+                write_run(file, run.take(np.flatnonzero(parts == part)).blocks())
+
+    def finish(self, last: Iterable[Pair]) -> tuple[int, ...]:
+        """Write the final run of each partition and return the sizes."""
+        if not self._spills:
+            return self._write(last, self._name)
+        combines = not self._has_blocks or self._spills > _UNCOMBINED_MAX
+        self.spill(last)
+        operator, sizes = self._job.does, []
+        for part in range(self._job.reduces):
+            runs = [f"{self._name}.s{number}.{part}" for number in range(self._spills)]
+            pairs = merged_runs(self._scratch, runs, f"{self._name}.m", operator)
+            with self._scratch.writing(f"{self._name}.{part}") as file:
+                sizes.append(write_run(file, _combined(operator, pairs) if combines else pairs))
+        self._scratch.remove(f"{self._name}.s")
+        return tuple(sizes)
+
+    def _write(self, pairs: Iterable[Pair], prefix: str) -> tuple[int, ...]:
+        job, parts = self._job, range(self._job.reduces)
+        waiting: list[list[Pair]] = [[] for _ in parts]
+        sizes = [0] * job.reduces
+        with ExitStack() as opened:
+            files = [opened.enter_context(self._scratch.writing(f"{prefix}.{part}")) for part in parts]
+            for pair in pairs:
+                part = job.part_of(None, pair[0]) if job.partition is None else self._part_of(pair[0])
+                batch = waiting[part]
+                batch.append(pair)
+                if len(batch) >= 1024:
+                    sizes[part] += write_run(files[part], batch)
+                    batch.clear()
+            for part, batch in enumerate(waiting):
+                sizes[part] += write_run(files[part], batch)
+        return tuple(sizes)
+
+    def _part_of(self, packed: bytes) -> int:
+        key = keys.unpack(packed)
+        try:
+            return self._job.part_of(key, packed)
+        except Exception as error:
+            raise UserCodeError("partition", f"key {key!r}") from error
+
+
+def merged_runs(scratch: Scratch, names: Iterable[str], temporary: str, operator: Operator) -> Iterator[Pair]:
+    """Merge runs with at most `FAN_IN_MAX` open at once. `temporary` prefixes the intermediate files."""
+    left = list(names)
+    number = 0
+    while len(left) > FAN_IN_MAX:
+        now, left = left[:FAN_IN_MAX], left[FAN_IN_MAX:]
+        name = f"{temporary}{number}"
+        number += 1
+        with ExitStack() as opened, scratch.writing(name) as file:
+            pairs = merged([read_run(opened.enter_context(scratch.reading(each))) for each in now])
+            write_run(file, _combined(operator, pairs))
+        left.append(name)
+    with ExitStack() as opened:
+        yield from merged([read_run(opened.enter_context(scratch.reading(each))) for each in left])
+    scratch.remove(temporary)
+
+
+def _combined(operator: Operator, run: Iterator[Pair]) -> Iterator[Pair]:
+    if has_columnar_states(operator):
+        for states, pairs in key_ranges(operator, run):
+            yield from merged([states.blocks(), combined(operator, pairs)])
+    else:
+        yield from combined(operator, run) if operator.combines else run
