@@ -26,4 +26,4 @@ def job(
     columns: dict[str, Any] = {"rows" if "n" in keys else "n": Count()}
     if sum:
         columns["sum"] = (sum, Sum())
-    return replace(rows.aggregate(**columns), counts_rows=kind == "*" and "kind" not in keys)
+    return replace(rows.aggregate(**columns), counts_rows=True)

@@ -19,7 +19,7 @@ from zlib import crc32
 import msgspec
 
 from gateway.mapreduce.model.bounds import BOUNDS, narrowed
-from gateway.mapreduce.model.errors import JobFailed, describe_error
+from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed, describe_error
 from gateway.mapreduce.model.filling import Filling
 from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.joining import NearestJoin
@@ -67,7 +67,8 @@ class Job:
         filling: adds the windows without readings. `Observations.window` builds it.
         table: how to read input files, such as which column is which.
         needs_sequence: refuse input files without a column of sequence numbers.
-        counts_rows: read a row as one record, even if it has a column for each kind.
+        counts_rows: read a row as one record, even if it has a column for each kind, unless an
+            aggregation selects or groups by kinds.
     """
 
     mapper: Mapper | None = None
@@ -214,10 +215,14 @@ def expected_input(source: JobSource) -> ExpectedInput:
     if records is False and any(is_added_bound(source, name) for name in BOUNDS):
         raise JobFailed(f"job {source.name}: since and until do not apply, because it reads lines of text")
     kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
-    wanted = find_wanted(job.does, job.source, source.text, source.parameters.values())
-    if job.counts_rows:
-        wanted = msgspec.structs.replace(wanted, rows=True, counts=not job.needs_sequence)
-    missed = "leave" if wanted.rows and wanted.counts else _missed_keys(source, job)
+    given = () if source.file == OBJECT_FILE else source.parameters.values()  # an object's hold its pickle
+    wanted = find_wanted(job.does, job.source, source.text, given)
+    missed = _missed_keys(source, job)
+    if job.counts_rows and isinstance(job.does, Grouping) and not job.needs_sequence:
+        by_kind = bool(wanted.kinds) or "kind" in wanted.attributes
+        wanted, missed = msgspec.structs.replace(wanted, rows=not by_kind, counts=True), "leave"
+    elif job.counts_rows:
+        wanted = msgspec.structs.replace(wanted, rows=True)
     return ExpectedInput(job.table, kind, records, job.needs_sequence, missed, wanted=wanted)
 
 

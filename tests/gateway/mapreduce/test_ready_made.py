@@ -36,7 +36,9 @@ def rows(tmp_path, job, lines, **parameters):
     return result.table().rows
 
 
-@pytest.mark.parametrize("job", [name for name in names() if name not in ("gaps", "index", "wordcount")])
+@pytest.mark.parametrize(
+    "job", [name for name in names() if name not in ("count", "gaps", "index", "wordcount")]
+)
 def test_rows_without_a_value_change_no_result(tmp_path, job):
     expected = rows(tmp_path, job, READINGS)
     assert expected

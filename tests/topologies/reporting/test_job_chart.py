@@ -63,3 +63,11 @@ def test_names_in_any_script_and_with_dollar_signs_are_drawn(tmp_path):
     lacks_font = bool(save_figure(figure, tmp_path / "a.png"))
     assert save_figure(figure, tmp_path / "a.svg") == ""
     assert (">屋顶</text>" in (tmp_path / "a.svg").read_text()) == lacks_font
+
+
+def test_counts_of_many_keys_are_a_heat_map_that_names_each_key():
+    rows = tuple((f"bird {n}" if n else None, f"2024-06-0{day}", n + 1) for n in range(60) for day in (1, 3))
+    (axes,) = job_figure("count", Table(("species", "window", "n"), rows, 2), 86_400).axes
+    names = [label.get_text() for label in axes.get_yticklabels()]
+    assert (len(names), names[0], names[-1]) == (60, "bird 59 (120)", "(empty) (2)")
+    assert list(axes.collections[0].get_array()[:3]) == [60, 60, 59]

@@ -12,17 +12,19 @@ from typing import NamedTuple
 from underlay.data.meaning import QUANTITIES
 from underlay.data.tables.cells import LONG_DIGITS, MISSING_WORDS, QUANTITY, number_of, quantities
 
-_TAGS = "tag tagid pit pittag rfid transponder ring imei imsi iccid eui uid epc barcode"
-_NAMES = f"{_TAGS} id code serial mac sim zip postcode version firmware fw"
+_NAMES = (
+    "id code tag tagid pit pittag rfid transponder ring animal bird individual serial mac sim imei imsi "
+    "iccid eui uid epc barcode zip postcode version firmware fw"
+)
 _NUMBERS = f"{QUANTITIES} temp dir direction speed count month week day hour minute second"
-_TAG_WORDS, _NAME_WORDS, _NUMBER_WORDS = (frozenset(each.split()) for each in (_TAGS, _NAMES, _NUMBERS))
+_NAME_WORDS, _NUMBER_WORDS = frozenset(_NAMES.split()), frozenset(_NUMBERS.split())
 """Words of headings."""
-_HEX = re.compile(r"[0-9A-Fa-f]{6,}")
+_HEX = re.compile(r"(?=.*\d)[0-9A-Fa-f]+")
 _PADDED = re.compile(r"0\d+")
 _LIST = re.compile(r"\d+([,. ] ?\d+)+")
 _TRIPLES = re.compile(r"\d{3}(,\d{3}){2,}")
-_EXACT_DIGITS = 15
-"""A double holds every whole number of this length."""
+_CODE_LENGTH_MIN = 8
+"""A letter in a shorter number is more likely a transmission error."""
 
 
 class ColumnType(NamedTuple):
@@ -61,17 +63,17 @@ def _are_names(heading: str, cells: Sequence[str]) -> bool:
     """Whether a column cannot hold measurements."""
     if any(re.fullmatch(r"[-+]?\d+\.\d+", cell) for cell in cells):
         return False
-    last_word = _words(heading)[-1:]
+    if 4 * sum(map(_is_list, cells)) > len(cells):
+        return True
+    words = _words(heading)
     codes = list(filter(_HEX.fullmatch, cells))
     if 2 * len(codes) > len(cells):
-        has_letters = any(not code.isdecimal() and not code.isalpha() for code in codes)
-        if has_letters or _TAG_WORDS.intersection(last_word):
-            return True
-    if _NAME_WORDS.intersection(last_word) and any(
-        _PADDED.fullmatch(cell) or (cell.isdecimal() and len(cell) > _EXACT_DIGITS) for cell in cells
-    ):
-        return True
-    return 4 * sum(map(_is_list, cells)) > len(cells)
+        are_long = 2 * sum(len(code) >= _CODE_LENGTH_MIN for code in codes) > len(cells)
+        has_letters = not all(map(str.isdecimal, codes))
+        if _NAME_WORDS.intersection(words[-1:]):
+            return are_long or has_letters or any(map(_PADDED.fullmatch, codes))
+        return are_long and has_letters and not _NUMBER_WORDS.intersection(words)
+    return False
 
 
 def _may_be_names(heading: str, cells: Sequence[str]) -> bool:
@@ -88,7 +90,7 @@ def _may_be_names(heading: str, cells: Sequence[str]) -> bool:
 def _words(heading: str) -> list[str]:
     """The words of `tagID` or `Ring No.`, without those that only say "number"."""
     words = re.findall(r"[a-z]+", re.sub(r"(?<=[a-z])(?=[A-Z])", " ", heading).lower())
-    if len(words) > 1 and words[-2] in _NAME_WORDS and words[-1] in ("id", "no", "nr", "number", "code"):
+    if len(words) > 1 and words[-2] in _NAME_WORDS and words[-1] in ("no", "nr", "number"):
         words.pop()
     return words
 
