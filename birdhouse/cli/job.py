@@ -192,15 +192,15 @@ def sql(
     """
     with loading():
         from birdhouse.cli.job_tables import output, save_plot
-        from topologies.running import job_outputs, job_runs
+        from topologies.running import job_outputs, job_sql
         from underlay.data.tables.locations import input_files
 
     paths = input_files(inputs or [])
-    job_outputs.check_output(out, form.value, [*paths, *job_runs.files_of_query(query)])
+    job_outputs.check_output(out, form.value, [*paths, *job_sql.files_of_query(query)])
     job_outputs.check_plot(plot, plot_column, plot_unit)
-    is_local = paths or not job_runs.needs_readings(query)
+    is_local = paths or not job_sql.needs_data(query)
     api = "" if is_local else api_client(at, directory, token, token_file, ca, Role.ADMIN)
-    outcome = job_runs.run_sql(query, paths, table, since=since, until=until, at=api)
+    outcome = job_sql.run_sql(query, paths, table, since=since, until=until, at=api)
     output(outcome, form, out, rows)
     save_plot(outcome, plot, plot_column, plot_unit)
 

@@ -77,7 +77,9 @@ def query(
         if isinstance(job, str) and _is_sql(job):
             if parameters or executor != "local":
                 raise InputError("SQL takes no parameters, and runs on this machine", key="job")
-            run = partial(job_runs.run_sql, job, names, table, **bounds)
+            from topologies.running.job_sql import run_sql  # jobs work without DuckDB
+
+            run = partial(run_sql, job, names, table, **bounds)
         else:
             source = job_runs.source_of(job, {**(parameters or {}), **bounds}, table)
             where = executor if names or executor != "local" else "birdhouse"

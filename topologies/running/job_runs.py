@@ -1,4 +1,4 @@
-"""Loads and runs jobs and SQL queries, for `birdhouse job` and `birdhouse.query`.
+"""Loads and runs jobs, for `birdhouse job` and `birdhouse.query`.
 
 >>> source_of("hourly", {"kind": "humidity"}).parameters
 {'kind': 'humidity'}
@@ -6,18 +6,15 @@
 
 from __future__ import annotations
 
-import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from datetime import UTC
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from gateway import rules
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.model.bounds import check_bound
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.inputs import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.model.job import (
@@ -29,15 +26,12 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
-from gateway.mapreduce.model.query import select
 from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, units_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
-from gateway.mapreduce.sql.export import export_source
 from underlay.data.tables import times
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import summary
-from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
@@ -45,7 +39,6 @@ if TYPE_CHECKING:
     from gateway.api_client import ApiClient
     from gateway.mapreduce.engine.messages import JobState
     from gateway.mapreduce.executors.deployed import JobApiClient
-    from gateway.mapreduce.sql.usage import QueryUsage
 
 
 class Outcome(msgspec.Struct, frozen=True):
@@ -119,6 +112,10 @@ def run(
         workers, scheduler: settings for Dask.
         on_progress: called repeatedly with the job's state.
     """
+    if executor == "dask" and scheduler and inputs and not isinstance(inputs, InputPlan):
+        from gateway.mapreduce.executors.on_dask import plan_on_dask
+
+        inputs = plan_on_dask(inputs, expected_input(source), scheduler)
     plan = plan_inputs(inputs, expected_input(source))
     paths = plan.paths
     if not paths and executor != "birdhouse":
@@ -145,10 +142,10 @@ def run(
             from gateway.mapreduce.executors.on_dask import run_on_dask  # Dask takes a second to import
 
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
-    return _outcome(source, plan, result, state)
+    return outcome_of(source, plan, result, state)
 
 
-def _outcome(source: JobSource, plan: InputPlan, result: Result, state: JobState | None = None) -> Outcome:
+def outcome_of(source: JobSource, plan: InputPlan, result: Result, state: JobState | None = None) -> Outcome:
     return Outcome(
         source.name,
         result,
@@ -160,70 +157,6 @@ def _outcome(source: JobSource, plan: InputPlan, result: Result, state: JobState
         inputs=plan.paths,
         columns=summary(each.layout for each in plan.files if each.layout),
     )
-
-
-def run_sql(
-    query: str,
-    paths: Sequence[Path],
-    table: TableOptions,
-    *,
-    since: str | None = None,
-    until: str | None = None,
-    at: str | ApiClient = "",
-) -> Outcome:
-    """Query files, or without `paths` a snapshot of the store. Raises InputError or JobFailed.
-
-    No snapshot is taken unless the query needs the table `readings`.
-    """
-    from gateway.mapreduce.sql.database import check_query, run_query
-    from gateway.mapreduce.sql.usage import QueryUsage, without_comments
-
-    try:
-        zone_of(table.timezone)
-        selection = select("*", "*", since, until, table.timezone)
-        check_bound("since", since, selection.since_s)
-        check_bound("until", until, selection.until_s)
-    except ValueError as error:
-        raise InputError(str(error)) from error
-    check_query(query)
-    query = without_comments(query)
-    usage = QueryUsage(query)
-    if not paths and not needs_readings(query):
-        return Outcome("sql", run_query(query, Result((), 0.0, ()), table.timezone), from_files=True)
-    source = with_table(export_source(selection), table)
-    exported = run(source, "local" if paths else "birdhouse", paths, at=at)
-    result = run_query(query, exported.result, table.timezone)
-    found = (*exported.diagnostics, *_about_query(usage, exported.result, table.timezone))
-    return msgspec.structs.replace(exported, result=result, diagnostics=found)
-
-
-def needs_readings(query: str) -> bool:
-    """Whether a valid query uses the table `readings`."""
-    from gateway.mapreduce.sql.usage import QueryUsage, without_comments
-
-    return QueryUsage(without_comments(query)).needs_table("readings")
-
-
-def files_of_query(query: str) -> list[Path]:
-    """The existing files that a query's string constants name. Raises InputError for an invalid query."""
-    from gateway.mapreduce.sql.database import check_query
-    from gateway.mapreduce.sql.usage import QueryUsage
-
-    check_query(query)
-    return [Path(name) for name in sorted(QueryUsage(query).strings) if os.path.isfile(name)]
-
-
-def _about_query(usage: QueryUsage, exported: Result, timezone: str) -> Iterator[Diagnostic]:
-    from gateway.mapreduce.sql.database import sql_zone
-
-    zone = sql_zone(timezone)
-    if zone != "UTC" and usage.calls("time_bucket") and zone not in usage.strings:
-        yield rules.UTC_WINDOWS("time_bucket follows UTC", f"Pass {zone!r} as its third argument.")
-    tallies = exported.findings.tallies if exported.findings else ()
-    kinds = sorted({kind for _, tally in tallies for kind in tally.kinds})
-    if len(kinds) > 1 and "kind" not in usage.names and usage.computes_with("value"):
-        problem = f"`value` mixes several kinds, such as {kinds[0]!r} and {kinds[1]!r}"
-        yield rules.MIXED_KINDS(problem, "Filter or group by `kind`.")
 
 
 def fetch_result(id_: str, at: str | ApiClient) -> Outcome:

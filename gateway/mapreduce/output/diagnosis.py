@@ -32,7 +32,7 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE
 from gateway.mapreduce.model.records import Record
-from gateway.mapreduce.output.input_check import check_input
+from gateway.mapreduce.output.input_rules import check_input
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import EVENT_S_MAX
@@ -60,7 +60,7 @@ def diagnose(source: JobSource, inputs: Inputs, result: Result) -> tuple[Diagnos
     plan = plan_inputs(inputs, expected_input(source))
     tables = plan.tables
     sampled = list(_about_tables(tables))
-    checked = list(check_input(source, result.findings or examine(source, plan))) if tables else []
+    checked = list(check_input(source, result.findings or examine(source, plan.splits()))) if tables else []
     if any(each.code == SENTINEL_VALUE.code for each in sampled):
         checked = [each for each in checked if each.code != SENTINEL_VALUE.code]
     return (

@@ -1,1 +1,1 @@
-"""SQL over readings: `export` collects them with a job, and `database` queries them with DuckDB."""
+"""SQL with DuckDB: `readings` and `source` create the two views, and `database` runs a query over them."""

@@ -1,9 +1,10 @@
-"""Loads exported records into the DuckDB table `readings`, and converts a query's rows to a `Result`."""
+"""Runs a query in a private DuckDB database, and converts its rows to a `Result`."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from datetime import UTC
 from io import BytesIO
 from pathlib import Path
@@ -13,25 +14,17 @@ from zoneinfo import ZoneInfo
 
 import duckdb
 import msgspec
-import numpy as np
 
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.sorted_runs import Pair, write_run
-from gateway.mapreduce.output.parquet import literal, quoted
+from gateway.mapreduce.output.parquet import literal
 from gateway.mapreduce.output.results import Result, iso_time
-from gateway.mapreduce.sql.export import Columns, write_export
+from gateway.mapreduce.sql.usage import QueryUsage
+from underlay.data.database import connect
 from underlay.data.times import zone_of
 from underlay.errors import InputError
 
-FIELDS_MAX = 200
-"""The most frequent fields become columns. All of them are in the JSON column `fields`."""
-SORTED_RECORDS_MAX = 250_000
-"""Up to this size, `readings` is in time order. Sorting more would take longer than most queries."""
-
-_EXPORTED = {
-    "device": "VARCHAR", "kind": "VARCHAR", "value": "DOUBLE", "text": "VARCHAR", "sequence": "HUGEINT",
-    "t_event": "DOUBLE", "t_gen": "DOUBLE", "fields": "JSON",
-}  # fmt: skip
+_SELECTING = ("select", "from", "with", "pivot", "pivot_wider", "describe", "summarize", "(")
 _RESULT_TYPES = {
     **dict.fromkeys(("tinyint", "smallint", "integer", "bigint", "hugeint"), "BIGINT"),
     **dict.fromkeys(("utinyint", "usmallint", "uinteger", "ubigint", "uhugeint"), "UBIGINT"),
@@ -46,36 +39,62 @@ _RESULT_TYPES = {
 
 
 def check_query(query: str) -> None:
-    """Raise InputError unless the last statement is a SELECT. DuckDB expands a PIVOT to several."""
+    """Raise InputError unless the last statement is a SELECT."""
     try:
-        with duckdb.connect() as connection:
-            statements = [each.type for each in connection.extract_statements(query)]
+        with connect() as connection:
+            statements = connection.extract_statements(query)
     except duckdb.Error as error:
         raise InputError(_one_line(error)) from error
-    if statements[-1:] != [duckdb.StatementType.SELECT]:
-        raise InputError("the query must be a SELECT statement", hint="such as: select * from readings")
+    kind = statements[-1].type.name if statements else ""
+    # DuckDB expands a PIVOT without IN to several statements.
+    if kind != "SELECT" and not (kind == "MULTI" and QueryUsage(statements[-1].query).first in _SELECTING):
+        raise InputError("the query must be a SELECT statement", hint="such as: select * from source")
 
 
-def run_query(query: str, exported: Result, timezone: str = "") -> Result:
-    """Run a query that passed `check_query` over the result of the export job. Raises InputError."""
+@contextmanager
+def open_database(timezone: str = "") -> Iterator[tuple[duckdb.DuckDBPyConnection, Path]]:
+    """Yield a connection and a temporary folder. Until `run_query` it has no threads, so forking is safe."""
     with TemporaryDirectory(prefix="birdhouse-sql-") as folder:
-        config: dict[str, Any] = {"autoinstall_known_extensions": False, "temp_directory": folder}
+        config: dict[str, Any] = {"threads": 1, "async_threads": 0, "temp_directory": folder}
+        config |= {"autoinstall_known_extensions": False, "python_enable_replacements": False}
         with duckdb.connect(config=config) as connection:
-            columns: list[str] = []
             try:
                 connection.execute(
                     f"SET timezone = {literal(sql_zone(timezone))}; SET enable_progress_bar = false"
                 )
-                _load(connection, exported, Path(folder, "readings.jsonl.gz"))
-                columns = connection.sql("FROM readings").columns
-                part, types = _packed(connection.sql(query), timezone)
+                yield connection, Path(folder)
             except duckdb.Error as error:
-                unknown = columns and isinstance(error, duckdb.BinderException | duckdb.CatalogException)
-                hint = f"the table readings has {', '.join(columns)}" if unknown else ""
-                raise InputError(_one_line(error), hint=hint) from error
-    return msgspec.structs.replace(
-        exported, key_names=(), parts=(part,), timezone=timezone, column_types=types
-    )
+                raise InputError(_one_line(error)) from error
+
+
+def run_query(
+    connection: duckdb.DuckDBPyConnection,
+    query: str,
+    loaded: Result,
+    timezone: str = "",
+    headings: Iterable[str] = (),
+) -> Result:
+    """Run a query that passed `check_query`, and add its rows to `loaded`. Raises InputError."""
+    connection.execute("RESET threads")
+    try:
+        part, types = _packed(connection.sql(query), timezone)
+    except (duckdb.BinderException, duckdb.CatalogException) as error:
+        raise InputError(_one_line(error), hint=_hint(connection, query, headings)) from error
+    return msgspec.structs.replace(loaded, key_names=(), parts=(part,), timezone=timezone, column_types=types)
+
+
+def distinct_names(names: Iterable[str]) -> list[str]:
+    """Names of columns, which SQL compares without case.
+
+    >>> distinct_names(["a", "A", "a"])
+    ['a', 'A_1', 'a_1_1']
+    """
+    found: dict[str, str] = {}
+    for name in names:
+        while name.lower() in found:
+            name += "_1"
+        found[name.lower()] = name
+    return list(found.values())
 
 
 def sql_zone(name: str) -> str:
@@ -92,83 +111,22 @@ def _one_line(error: duckdb.Error) -> str:
     return " ".join(str(error).partition("\nLINE ")[0].split())
 
 
-def _load(connection: duckdb.DuckDBPyConnection, exported: Result, path: Path) -> None:
-    connection.execute(f"CREATE TABLE exported ({', '.join(map(' '.join, _EXPORTED.items()))})")
-    with path.open("wb") as file:
-        batches = write_export(exported, file)
-    if path.stat().st_size:
-        connection.read_json(str(path), format="newline_delimited", columns=_EXPORTED).insert_into("exported")
-    rows = "FROM exported" + (f" UNION ALL BY NAME {_registered(connection, batches)}" if batches else "")
-    if exported.records <= SORTED_RECORDS_MAX:
-        connection.execute(
-            f"CREATE OR REPLACE TABLE exported AS FROM ({rows}) ORDER BY t_event, device, kind, sequence"
-        )
-        rows = "FROM exported"
-    connection.execute(f"""
-        CREATE VIEW readings AS SELECT device, kind, to_timestamp(t_event) AS time, value, text,
-            {"".join(f"{column}, " for column in _field_columns(connection))}
-            sequence, t_event, coalesce(t_gen, t_event) AS t_gen, fields
-        FROM ({rows})
-    """)
-
-
-def _registered(connection: duckdb.DuckDBPyConnection, batches: list[Columns]) -> str:
-    """Hand the batches to DuckDB as arrays, in which it takes NaN for NULL. Returns a query of their rows."""
-    sizes = [len(batch["t_event"].indexes()) for batch in batches]
-    arrays, selected = {}, []
-    for name in dict.fromkeys(name for batch in batches for name in batch):
-        is_text, at = _EXPORTED[name] == "VARCHAR", 0
-        names = dict.fromkeys(each for batch in batches for each in batch[name].values) if is_text else {}
-        codes = {each: code for code, each in enumerate(names)}
-        array = arrays[name] = np.empty(sum(sizes), np.min_scalar_type(len(codes)) if is_text else np.float64)
-        for batch, size in zip(batches, sizes, strict=True):
-            if (column := batch.get(name)) is None:
-                array[at : at + size] = np.nan
-            elif isinstance(column.values, bytes):
-                array[at : at + size] = np.frombuffer(column.values, "<f8")[column.indexes()]
-            else:
-                array[at : at + size] = np.array([codes[each] for each in column.values])[column.indexes()]
-            at += size
-        if is_text:
-            connection.execute(
-                f"SET VARIABLE {name}s = from_json(?, '[\"VARCHAR\"]')", [json.dumps(list(names))]
-            )
-        value = f"getvariable('{name}s')[{name}::BIGINT + 1]" if is_text else f"{name}::{_EXPORTED[name]}"
-        selected.append(f"{value} AS {name}")
-    connection.register("exported_columns", arrays)
-    return f"SELECT {', '.join(selected)} FROM exported_columns"
-
-
-def _field_columns(connection: duckdb.DuckDBPyConnection) -> Iterator[str]:
-    """Yield an expression for each field. Its type holds all of the field's values."""
-    found = connection.execute(f"""
-        SELECT name, list(DISTINCT type) FROM (
-            SELECT unnest(json_keys(fields)) AS name, unnest(json_type(fields, '$.*')) AS type FROM exported
-        ) GROUP BY name ORDER BY count(*) DESC, name LIMIT {FIELDS_MAX}
-    """).fetchall()
-    taken = {*_EXPORTED, "time", ""}
-    for name, seen in found:
-        if name.lower() in taken or "\0" in name:
-            continue
-        taken.add(name.lower())
-        holders = {
-            "HUGEINT": {"BIGINT", "UBIGINT"},
-            "DOUBLE": {"BIGINT", "UBIGINT", "DOUBLE"},
-            "BOOLEAN": {"BOOLEAN"},
-        }
-        type_ = next((each for each, held in holders.items() if set(seen) - {"NULL"} <= held), "VARCHAR")
-        pointer = "/" + name.replace("~", "~0").replace("/", "~1")  # RFC 6901
-        yield f"(fields ->> {literal(pointer)})::{type_} AS {quoted(name)}"
+def _hint(connection: duckdb.DuckDBPyConnection, query: str, headings: Iterable[str]) -> str:
+    views = connection.sql("SELECT view_name FROM duckdb_views WHERE view_name IN ('readings', 'source')")
+    columns = {view: connection.view(view).columns for (view,) in sorted(views.fetchall())}
+    unknown = QueryUsage(query).names - {name.lower() for names in columns.values() for name in names}
+    if heading := next((each for each in headings if each.lower() in unknown), ""):
+        return f"{heading!r} is a heading of the file: select it from the table source"
+    hints = [f"the table {view} has {', '.join(names)}" for view, names in columns.items()]
+    return "; ".join(
+        hints if "source" in columns else [*hints, "the table source has the input's own columns"]
+    )
 
 
 def _packed(relation: duckdb.DuckDBPyRelation, timezone: str) -> tuple[bytes, dict[str, str]]:
     """The rows as one run, and the column types. All keys are empty, which keeps the query's order."""
-    types: dict[str, str] = {}
-    for name, type_ in zip(relation.columns, relation.types, strict=True):
-        unique = name
-        while unique.lower() in map(str.lower, types):
-            unique += "_1"
-        types[unique] = _RESULT_TYPES.get(type_.id, "VARCHAR")
+    columns = zip(distinct_names(relation.columns), relation.types, strict=True)
+    types = {name: _RESULT_TYPES.get(type_.id, "VARCHAR") for name, type_ in columns}
     # DuckDB would need pytz to return a time with a zone.
     casts = (
         f"#{at} AT TIME ZONE 'UTC'" if type_ == "TIMESTAMPTZ" else f"(#{at})::{type_}"

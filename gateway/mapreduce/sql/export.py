@@ -1,8 +1,7 @@
 """A job that returns the selected records themselves, as compressed batches.
 
-As a job, it reads files like any other job, and each group of the store at one revision. Compression matters
-because the store keeps the results of recent jobs. A batch is gzipped JSON lines or,
-if a table is read by column, `Columns`.
+As a job, it reads each group of the store at one revision. A batch is JSON lines, which are gzipped because
+the store keeps the results of recent jobs.
 """
 
 from __future__ import annotations
@@ -12,49 +11,20 @@ from collections.abc import Iterable, Iterator
 from typing import Any, BinaryIO
 
 import msgspec
-import numpy as np
 from xxhash import xxh3_128_digest
 
-from gateway.mapreduce.aggregates.coded import Doubles
-from gateway.mapreduce.compute.batches import DEVICE, KIND, T_EVENT, T_GEN, Batch
-from gateway.mapreduce.compute.tokenizer import NotVectorizable
 from gateway.mapreduce.model import keys
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.job import Job, JobSource
 from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, Collector, pack_value
-from gateway.mapreduce.model.query import SEQUENCE, VALUE, Getter
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.usage import Usage
 from gateway.mapreduce.output.results import Result
 from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
-from underlay.data.tables.layout import Layout
 
 _BATCH_BYTES = 1 << 20
 _PIECE_BYTES = VALUE_BYTES_MAX - 16
 _encode = msgspec.json.Encoder(enc_hook=str).encode
-_GZIP = b"\x1f\x8b"
-_COLUMNS = {
-    DEVICE: "device",
-    KIND: "kind",
-    VALUE: "value",
-    T_EVENT: "t_event",
-    T_GEN: "t_gen",
-    SEQUENCE: "sequence",
-}
-
-
-class Column(msgspec.Struct, frozen=True, array_like=True):
-    """A dictionary-encoded column of names, or of doubles with NaN for None."""
-
-    values: list[str] | bytes
-    code_bytes: int
-    codes: memoryview
-
-    def indexes(self) -> Any:
-        return np.frombuffer(self.codes, f"<u{self.code_bytes}")
-
-
-Columns = dict[str, Column]
 
 
 def export_source(selection: Selection) -> JobSource:
@@ -68,51 +38,38 @@ def job(since: str, until: str) -> Job:
     return Job(operator=_Export(), source=Selection(since_s=float(since), until_s=float(until)))
 
 
-def write_export(result: Result, file: BinaryIO) -> list[Columns]:
-    """Write the batches of the job's result that are gzipped JSON lines, and return the others."""
+def write_export(result: Result, file: BinaryIO) -> None:
+    """Write the job's result as gzipped JSON lines."""
     batch: dict[int, bytes] = {}
-    others: list[Columns] = []
     for (_, piece, pieces), (copies, data) in result.rows():
         batch[piece] = data
         if len(batch) == pieces:
-            whole = b"".join(batch.values())
-            if whole.startswith(_GZIP):
-                file.write(whole * copies)
-            else:
-                others += [msgspec.msgpack.decode(whole, type=Columns)] * copies
+            file.write(b"".join(batch.values()) * copies)
             batch.clear()
-    return others
+
+
+def json_line(record: Any) -> bytes:
+    """A record as a row of `readings`, without the cells that follow from the others."""
+    value, fields = record.value, record.fields
+    line = {"device": record.device, "kind": record.kind, "t_event": record.t_event}
+    line["value" if type(value) in (int, float, bool) else "text"] = value
+    if record.numbered and not UNNUMBERED_MIN <= record.sequence <= UNNUMBERED:
+        line["sequence"] = record.sequence
+    if record.t_gen != record.t_event:
+        line["t_gen"] = record.t_gen
+    if len(fields) > ("value" in fields):
+        line["fields"] = fields
+    return _encode(line) + b"\n"
 
 
 class _Export:
     """A key is (hash of the batch, piece, pieces). Equal batches share it, so rows count their copies."""
 
     combines = False
-    usage = Usage(attributes=frozenset((*_COLUMNS.values(), "fields")))
+    usage = Usage(attributes=frozenset(("device", "kind", "value", "t_event", "t_gen", "sequence", "fields")))
 
     def collector(self) -> Collector:
         return _Batches()
-
-    def getters(self, layout: Layout) -> list[Getter]:
-        if not layout.wide and [field.name for field in layout.fields] not in ([], ["value"]):
-            raise NotVectorizable("the table has further fields")
-        absent = [getter for getter, at in ((T_GEN, layout.t_gen), (SEQUENCE, layout.sequence)) if at < 0]
-        return [getter for getter in _COLUMNS if getter not in absent]
-
-    def pairs_of(self, batch: Batch) -> list[Pair]:
-        columns = {}
-        for getter in filter(batch.__contains__, _COLUMNS):
-            column = batch[getter].compact()
-            if getter is SEQUENCE and max(map(abs, column.values), default=0) >= UNNUMBERED_MIN:
-                raise NotVectorizable("a sequence number is very large")
-            try:
-                values = column.numbers if isinstance(column, Doubles) else column.values
-                packed = column.values if getter in (DEVICE, KIND) else np.asarray(values, "<f8").tobytes()
-            except OverflowError as error:
-                raise NotVectorizable("a value is very large") from error
-            size = np.min_scalar_type(len(values)).itemsize
-            columns[_COLUMNS[getter]] = Column(packed, size, column.codes.astype(f"<u{size}").data)
-        return _pieces(msgspec.msgpack.encode(columns)) if batch.rows else []
 
     def combine(self, key: bytes, values: Iterator[bytes]) -> Iterable[bytes]:
         return values
@@ -129,16 +86,7 @@ class _Batches:
         self.size_bytes = 0
 
     def take(self, record: Any) -> None:
-        value, fields = record.value, record.fields
-        line = {"device": record.device, "kind": record.kind, "t_event": record.t_event}
-        line["value" if type(value) in (int, float, bool) else "text"] = value
-        if record.numbered and not UNNUMBERED_MIN <= record.sequence <= UNNUMBERED:
-            line["sequence"] = record.sequence
-        if record.t_gen != record.t_event:
-            line["t_gen"] = record.t_gen
-        if len(fields) > ("value" in fields):
-            line["fields"] = fields
-        self._lines += _encode(line) + b"\n"
+        self._lines += json_line(record)
         if len(self._lines) >= _BATCH_BYTES:
             self._close_batch()
 

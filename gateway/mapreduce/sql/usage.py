@@ -11,6 +11,8 @@ from typing import Literal, NamedTuple
 
 import duckdb
 
+from underlay.data.database import connect
+
 
 class _Token(NamedTuple):
     kind: Literal["name", "string", "other"]
@@ -21,6 +23,21 @@ class _Token(NamedTuple):
 _OPEN = _Token("other", "(")
 _BEFORE_EXPRESSIONS = ("select", "where", "and", "or", "not", "by", "on", "when", "then", "else", "having")
 """A parenthesis after these keywords is not a call."""
+_BEFORE_TABLES = (
+    "from",
+    "join",
+    "pivot",
+    "unpivot",
+    "pivot_wider",
+    "pivot_longer",
+    "describe",
+    "desc",
+    "summarize",
+    "show",
+    "table",
+    "query_table",
+)
+_BEFORE_COLUMNS = ("select", "where", "by")
 
 
 class QueryUsage:
@@ -31,6 +48,31 @@ class QueryUsage:
         self._tokens = list(_tokens(query))
         self.names = {token.text for token in self._tokens if token.kind == "name"}
         self.strings = {token.text for token in self._tokens if token.kind == "string"}
+        self.first = self._tokens[0].text if self._tokens else ""
+
+    def reads_from(self, table: str) -> bool:
+        """Whether the name stands in the place of a table. `source` is also a common name for a column.
+
+        >>> [QueryUsage(f"select a, source from {each}").reads_from("source") for each in ("t", "t, source")]
+        [False, True]
+        """
+        in_from, previous = [False], ""  # for each open parenthesis
+        for _, text in self._tokens:
+            if text == table and (previous in _BEFORE_TABLES or (previous == "," and in_from[-1])):
+                return not self._binds_without_tables()
+            if text == "(":
+                in_from.append(False)
+                continue
+            if text == ")":
+                in_from = in_from[:-1] or [False]
+            elif text in ("from", *_BEFORE_COLUMNS):
+                in_from[-1] = text == "from"
+            previous = text
+        return False
+
+    def creates(self, table: str) -> bool:
+        pairs = set(pairwise(token.text for token in self._tokens))
+        return "create" in self.names and bool(pairs & {("table", table), ("view", table)})
 
     def needs_table(self, table: str) -> bool:
         """Whether the query may read a table, as opposed to having a column or an alias of that name."""
@@ -55,7 +97,7 @@ class QueryUsage:
                 yield token.text, self._tokens[at + 2]
 
     def _binds_without_tables(self) -> bool:
-        with duckdb.connect(config={"autoinstall_known_extensions": False}) as connection:
+        with connect() as connection:
             try:
                 statements = connection.extract_statements(self._query)
                 if [each.type for each in statements] != [duckdb.StatementType.SELECT]:

@@ -12,8 +12,9 @@ from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
 from gateway.mapreduce.model.inputs import Selection
-from gateway.mapreduce.sql.database import run_query
+from gateway.mapreduce.sql.database import open_database, run_query
 from gateway.mapreduce.sql.export import export_source
+from gateway.mapreduce.sql.readings import readings_of_export
 from tests.gateway.mapreduce.scene import Scene, observations
 
 AUTUMN = """device;kind;t_event;value
@@ -69,7 +70,11 @@ def test_a_snapshot_has_every_stored_observation():
     scene = Scene()
     scene.store(given)
     exported = scene.result(scene.finished(scene.submit(export_source(Selection()))).id)
-    found = run_query("select device, sequence, kind, t_event, t_gen from readings order by all", exported)
+    with open_database() as (database, folder):
+        readings_of_export(database, folder, exported)
+        found = run_query(
+            database, "select device, sequence, kind, t_event, t_gen from readings order by all", exported
+        )
     assert list(found.table().rows) == sorted(
         (o.id.device, o.id.sequence, o.kind, o.t_event, o.t_gen) for o in given
     )
@@ -86,6 +91,10 @@ def test_a_query_that_names_its_own_file_needs_no_gateway():
     Path("readings.csv").write_text("a,b\n1,2\n")
     arguments = ["job", "sql", "select b from 'readings.csv'", "--format", "csv", "--at", "none"]
     assert CliRunner().invoke(app, arguments).stdout == "b\n2\n"
+
+
+def test_a_pivot_needs_no_list_of_values():
+    assert rows("pivot readings on kind using sum(value) group by device") == [("=a", 3.0)]
 
 
 def test_csv_has_a_header_without_rows_and_no_formulas():
@@ -114,6 +123,8 @@ def test_parquet_keeps_instants_types_warnings_and_the_checksum(command):
     ("arguments", "problem"),
     [
         (("select from where",), "syntax error"),
+        (("create table t as pivot readings on kind",), "must be a SELECT"),
+        (("select valeu from source",), "the table source has device, kind, t_event, value"),
         (("delete from readings",), "must be a SELECT"),
         (("select valeu from readings",), "the table readings has device, kind, time, value"),
         (("from readings", "--since", "monday"), "'monday' is not a time"),

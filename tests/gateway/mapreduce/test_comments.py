@@ -7,7 +7,7 @@ import pytest
 
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.job import JobSource
-from topologies.running import job_runs
+from topologies.running import job_runs, job_sql
 from underlay.data.tables.options import TableOptions
 from underlay.errors import BirdhouseError
 
@@ -103,7 +103,7 @@ def test_sql_comments_change_nothing(query, warnings, seed, tmp_path):
         for word in query.split()
     )
     plain, other = (
-        job_runs.run_sql(q, [path], TableOptions(timezone="Asia/Tokyo")) for q in (query, commented)
+        job_sql.run_sql(q, [path], TableOptions(timezone="Asia/Tokyo")) for q in (query, commented)
     )
     assert sum(each.code in ("utc-windows", "mixed-kinds") for each in plain.diagnostics) == warnings
     assert (other.result.digest, other.diagnostics) == (plain.result.digest, plain.diagnostics)
@@ -111,7 +111,7 @@ def test_sql_comments_change_nothing(query, warnings, seed, tmp_path):
 
 @pytest.mark.parametrize("query", ["select 1 -- readings", "select 1 as readings", "select 'no readings'"])
 def test_a_query_without_the_table_needs_no_gateway(query):
-    assert job_runs.run_sql(query, [], TableOptions(), at="nowhere").from_files
+    assert job_sql.run_sql(query, [], TableOptions(), at="nowhere").from_files
 
 
 @pytest.mark.parametrize(
@@ -127,12 +127,12 @@ def test_a_query_without_the_table_needs_no_gateway(query):
 )
 def test_a_query_of_the_table_needs_a_gateway(query):
     with pytest.raises(BirdhouseError, match="not an HTTP URL"):
-        job_runs.run_sql(query, [], TableOptions(), at="nowhere")
+        job_sql.run_sql(query, [], TableOptions(), at="nowhere")
 
 
 def test_a_comment_neither_hides_nor_adds_an_input_file(tmp_path):
     for name in "ab":
         (tmp_path / name).touch()
-    assert job_runs.files_of_query(f"/* it's */ from '{tmp_path / 'a'}' -- '{tmp_path / 'b'}'") == [
+    assert job_sql.files_of_query(f"/* it's */ from '{tmp_path / 'a'}' -- '{tmp_path / 'b'}'") == [
         tmp_path / "a"
     ]

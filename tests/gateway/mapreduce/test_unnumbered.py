@@ -1,7 +1,7 @@
 """Each gateway of a cluster has its own mark for readings without a sequence number."""
 
 from gateway.validation import UNNUMBERED
-from topologies.running import job_runs
+from topologies.running import job_runs, job_sql
 from underlay.data.tables.options import TableOptions
 
 
@@ -12,5 +12,5 @@ def test_no_mark_counts_as_a_sequence_number(tmp_path):
     ((_, gaps),) = job_runs.run(job_runs.source_of("gaps"), "local", [path]).result.rows()
     assert (gaps["numbers"]["last"], gaps["numbers"]["missing"]) == (2, 0)
     query = "select max(sequence) as last from readings"
-    ((_, row),) = job_runs.run_sql(query, [path], TableOptions()).result.rows()
+    ((_, row),) = job_sql.run_sql(query, [path], TableOptions()).result.rows()
     assert row["last"] == 2

@@ -1,0 +1,148 @@
+"""The view `readings`: one row for each record that a job would get, from files or from the store."""
+
+from __future__ import annotations
+
+import glob
+from itertools import groupby
+from operator import itemgetter
+from pathlib import Path
+from typing import Any
+
+from gateway.mapreduce.columnar.scan import Piece, Wanted, scan
+from gateway.mapreduce.compute.examination import findings_in
+from gateway.mapreduce.compute.profiling import profiling
+from gateway.mapreduce.compute.requests import BUDGET_BYTES, SAMPLES_MAX, BadRecord, MapRequest
+from gateway.mapreduce.compute.scratch import DiskScratch
+from gateway.mapreduce.model.errors import bad_records_problem
+from gateway.mapreduce.model.inputs import BadFile, InputPlan
+from gateway.mapreduce.model.job import JobSource, load
+from gateway.mapreduce.output.parquet import literal, quoted
+from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.sql.export import json_line, write_export
+from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
+from underlay.data.tables.layout import Layout
+
+FIELDS_MAX = 200
+"""The most frequent fields become columns. All of them are in the JSON column `fields`."""
+SORTED_RECORDS_MAX = 250_000
+"""Up to this size, `readings` is in time order. Sorting more would take longer than most queries."""
+
+_EXPORTED = {
+    "device": "VARCHAR", "kind": "VARCHAR", "value": "DOUBLE", "text": "VARCHAR", "sequence": "HUGEINT",
+    "t_event": "DOUBLE", "t_gen": "DOUBLE", "fields": "JSON",
+}  # fmt: skip
+_CREATE = f"CREATE TABLE exported ({', '.join(map(' '.join, _EXPORTED.items()))})"
+_HOLDERS = {
+    "HUGEINT": {"BIGINT", "UBIGINT"},
+    "DOUBLE": {"BIGINT", "UBIGINT", "DOUBLE"},
+    "BOOLEAN": {"BOOLEAN"},
+}
+"""The types of JSON that an SQL type holds."""
+
+
+def readings_of_export(database: Any, folder: Path, exported: Result) -> None:
+    """Create `readings` from the result of the export job."""
+    database.execute(_CREATE)
+    with (lines := folder / "readings.jsonl.gz").open("wb") as file:
+        write_export(exported, file)
+    _create_view(database, lines)
+
+
+def readings_of_files(database: Any, folder: Path, source: JobSource, plan: InputPlan) -> Result:
+    """Create `readings` from tables that `scan` can read. The result has no rows. Raises BadFile."""
+    job, splits, bad = load(source), plan.splits(4 * BUDGET_BYTES), list[BadRecord]()
+    scratch = DiskScratch(folder / "profiles", isolated=False)
+
+    def check(*, no_output: bool) -> None:
+        if bad and (
+            problem := bad_records_problem(
+                "sql", len(bad), job.bad_records_max, bad[0].error, no_output=no_output
+            )
+        ):
+            raise BadFile(problem)
+
+    def left_out(where: str, why: str) -> None:
+        bad.append(BadRecord(-1, where, f"{where}: {why}"))
+        check(no_output=False)
+
+    database.execute(_CREATE)
+    with (lines := folder / "readings.jsonl").open("wb") as file:
+        for n, split in enumerate(splits):
+            fields = dict.fromkeys(
+                name for each in split.files if each.layout for name in _fields(each.layout)
+            )
+            with profiling(MapRequest(source, split, f"m{n}", fingerprints=True), job, scratch) as profiler:
+                assert profiler is not None
+                for piece in scan(
+                    database, [split], Wanted(job.source, tuple(fields)), left_out, BUDGET_BYTES
+                ):
+                    profiler.add(piece.batch, piece.unselected)
+                    _insert(database, piece)
+                    for number, others in groupby(piece.others, itemgetter(0)):
+                        file.writelines(map(json_line, profiler.selected(map(itemgetter(1), others), number)))
+    records = _create_view(database, lines)
+    check(no_output=not records)
+    findings = findings_in(folder / "profiles", splits)
+    return Result((), 0.0, (), records + len(bad), len(bad), tuple(bad[:SAMPLES_MAX]), findings=findings)
+
+
+def field_columns(database: Any, rows: str) -> dict[str, str]:
+    """An expression for each name in the JSON column `fields`. Its type holds all of the field's values."""
+    found = database.execute(f"""
+        SELECT name, list(DISTINCT type) FROM (
+            SELECT unnest(json_keys(fields)) AS name, unnest(json_type(fields, '$.*')) AS type
+            FROM {rows} WHERE fields IS NOT NULL
+        ) GROUP BY name ORDER BY count(*) DESC, name LIMIT {FIELDS_MAX}
+    """).fetchall()
+    columns = {}
+    for name, seen in found:
+        type_ = next((each for each, held in _HOLDERS.items() if set(seen) - {"NULL"} <= held), "VARCHAR")
+        pointer = "/" + name.replace("~", "~0").replace("/", "~1")  # RFC 6901
+        if name and "\0" not in name:
+            columns[name] = f"(fields ->> {literal(pointer)})::{type_}"
+    return columns
+
+
+def _fields(layout: Layout) -> list[str]:
+    """As in `json_line`, a lone field `value` is not repeated."""
+    names = [field.name for field in layout.fields]
+    return [] if layout.wide or names == ["value"] else names
+
+
+def _insert(database: Any, piece: Piece) -> None:
+    if not len(piece.batch):
+        return
+    entries = []
+    for name in _fields(piece.layout):
+        column = f"f{list(piece.batch.fields).index(name)}"
+        number = f"if({column}_int, to_json({column}::BIGINT), to_json({column}))"
+        entries.append(f"{literal(name)}, coalesce({number}, to_json({column}_text))")
+    fields = f"json_object({', '.join(entries)})" if entries else "NULL"
+    numbered = f"{piece.layout.sequence >= 0} AND sequence NOT BETWEEN {UNNUMBERED_MIN} AND {UNNUMBERED}"
+    with piece.batch.relation(database) as batch:
+        database.execute(f"""
+            INSERT INTO exported
+            SELECT device, kind, value, value_text, if({numbered}, sequence, NULL), t_event, t_gen, {fields}
+            FROM {batch}
+        """)
+
+
+def _create_view(database: Any, lines: Path) -> int:
+    """Add the records in a file of `json_line`s, and return the number of all."""
+    if lines.stat().st_size:
+        found = database.read_json(glob.escape(str(lines)), format="newline_delimited", columns=_EXPORTED)
+        found.insert_into("exported")
+    records = len(database.table("exported"))
+    if records <= SORTED_RECORDS_MAX:
+        database.execute(
+            "CREATE OR REPLACE TABLE exported AS FROM exported ORDER BY t_event, device, kind, sequence"
+        )
+    columns = dict.fromkeys((*_EXPORTED, "time"), "")
+    for name, expression in field_columns(database, "exported").items():
+        columns.setdefault(name.lower(), f"{expression} AS {quoted(name)}, ")
+    database.execute(f"""
+        CREATE VIEW readings AS SELECT device, kind, to_timestamp(t_event) AS time, value, text,
+            {"".join(columns.values())} sequence, t_event, coalesce(t_gen, t_event) AS t_gen, fields
+        FROM exported
+    """)
+    return records

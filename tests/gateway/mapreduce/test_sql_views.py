@@ -1,0 +1,110 @@
+"""`source` has the input's own rows with one type for each column, and `readings` has a job's records."""
+
+from pathlib import Path
+
+import pytest
+
+from topologies.running import job_sql
+from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
+
+SONGS = """Date;Time;Com_Name;Confidence;Lat;Tag
+13.05.2024;05:00:00;Wren;0,9;50,5;0041
+13.05.2024;05:00:00;Wren;NA;50,5;41000012E3
+14.05.2024;06:30:00; Robin ;0,5;50,5;
+"""
+
+
+@pytest.fixture(autouse=True)
+def in_a_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def run(query, *texts, since=None, **options):
+    paths = [Path(f"{name}.csv") for name in "abc"[: len(texts)]]
+    for path, text in zip(paths, texts, strict=True):
+        path.write_text(text)
+    return job_sql.run_sql(query, paths, TableOptions(**options), since=since)
+
+
+def rows(outcome):
+    return list(outcome.result.table().rows)
+
+
+def warnings(outcome):
+    return [each.code for each in outcome.diagnostics if each.severity == "warning"]
+
+
+def test_source_has_each_row_once_with_typed_columns():
+    outcome = run("select *, Date + Time as both from source", SONGS)
+    assert rows(outcome) == [
+        ("2024-05-13", "05:00:00", "Wren", 0.9, 50.5, "0041", "2024-05-13T05:00:00"),
+        ("2024-05-13", "05:00:00", "Wren", None, 50.5, "41000012E3", "2024-05-13T05:00:00"),
+        ("2024-05-14", "06:30:00", "Robin", 0.5, 50.5, None, "2024-05-14T06:30:00"),
+    ]
+    assert warnings(outcome) == []
+
+
+def test_since_applies_to_a_time_in_two_columns():
+    assert rows(run("select Com_Name from source", SONGS, since="2024-05-14T06:30")) == [("Robin",)]
+
+
+def test_a_table_without_times_is_read_except_for_its_bad_rows():
+    text = "bird,eggs,Eggs\nwren,-999,a\n# note\n\nbird,eggs,Eggs\ntit,4\nx,1,2,3\n,,\njay,5,b\n"
+    outcome = run("from source", text, missing=(-999,))
+    assert outcome.result.table().columns == ("bird", "eggs", "Eggs_1")
+    assert rows(outcome) == [("wren", None, "a"), ("tit", 4, None), ("jay", 5, "b")]
+    assert "a.csv line 7: 4 columns" in outcome.diagnostics[0].message
+
+
+def test_a_table_of_words_has_its_first_line_as_the_header():
+    assert rows(run("select species from source", "species,site\nwren,oak\ntit,ash\njay,elm\n")) == [
+        ("wren",),
+        ("tit",),
+        ("jay",),
+    ]
+
+
+def test_files_are_united_by_name():
+    texts = "time,a,b\n2024-01-01,1,\n", "b;time\n2,5;2024-01-02\n", "time,a,b\n2024-01-03,3,\n"
+    found = rows(run("select filename, a, b from source order by time", *texts))
+    assert found == [("a.csv", 1, None), ("b.csv", None, 2.5), ("c.csv", 3, None)]
+
+
+def test_a_late_cell_decides_the_type_of_its_column():
+    lines = "".join(f"{1_700_000_000 + n},12,1,2.5\n" for n in range(1500))
+    text = f"time,ring,n,mass\n{lines}1700009000,012,1.5,ERR\n"
+    outcome = run("select count(distinct ring), sum(n), count(mass), year(max(time)) from source", text)
+    assert (rows(outcome), warnings(outcome)) == ([(2, 1501.5, 1500, 2023)], ["non-numeric-values"])
+
+
+def test_a_repeated_hour_and_a_row_without_a_time_are_kept():
+    text = "time,t\n" + "".join(f"2024-10-27 02:{minute},1\n" for minute in (10, 50, 10, 50)) + ",1\n"
+    found = rows(run("select hour(time at time zone 'UTC') from source", text, timezone="Europe/Berlin"))
+    assert found == [(0,), (0,), (1,), (1,), (None,)]
+
+
+def test_unclear_dates_and_numbers_stay_text():
+    outcome = run("from source", 'date,mass\n03/04/2024,"1,234"\n')
+    assert (rows(outcome), warnings(outcome)) == (
+        [("03/04/2024", "1,234")],
+        ["ambiguous-time", "ambiguous-number"],
+    )
+
+
+def test_errors_and_counts_of_readings_point_to_source():
+    with pytest.raises(
+        InputError, match="'Confidence' is a heading of the file: select it from the table source"
+    ):
+        run("select confidence from readings", SONGS)
+    assert "mixed-kinds" in warnings(run("select count(*) from readings", SONGS))
+
+
+def test_readings_are_the_same_by_column_and_by_row(monkeypatch):
+    text = "device,kind,t_event,value,sequence,it's\na,t,1,1.5,1,x\na,t,2,on,2,\n"
+    text += "b,t,3,,3,y\nb,t,4,99999999999999999,4,z\nb,t,,1,5,\n"
+    by_column = run("from readings", text)
+    monkeypatch.setattr(job_sql, "obstacle", lambda _: "a test")
+    by_row = run("from readings", text)
+    assert len(rows(by_row)) == 4
+    assert (rows(by_column), by_column.diagnostics) == (rows(by_row), by_row.diagnostics)

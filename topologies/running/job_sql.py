@@ -1,0 +1,124 @@
+"""Runs an SQL query over files or a gateway's store, loading only the views that it uses."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import replace
+
+from gateway import rules
+from gateway.mapreduce.columnar.scan import obstacle
+from gateway.mapreduce.model.bounds import check_bound
+from gateway.mapreduce.model.inputs import InputPlan, plan_inputs
+from gateway.mapreduce.model.job import JobSource, expected_input, with_table
+from gateway.mapreduce.model.query import select
+from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
+from gateway.mapreduce.sql.export import export_source
+from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
+from gateway.mapreduce.sql.source import FILE_COLUMN, plan_source, source_of_files, source_of_store
+from gateway.mapreduce.sql.usage import QueryUsage, without_comments
+from topologies.running.job_runs import Outcome, outcome_of, run
+from underlay.data.tables.locations import InputName, input_files
+from underlay.data.tables.options import TableOptions
+from underlay.data.times import zone_of
+from underlay.diagnostics import Diagnostic
+from underlay.errors import InputError
+
+if TYPE_CHECKING:
+    from gateway.api_client import ApiClient
+
+
+def run_sql(
+    query: str,
+    inputs: Sequence[InputName],
+    table: TableOptions,
+    *,
+    since: str | None = None,
+    until: str | None = None,
+    at: str | ApiClient = "",
+) -> Outcome:
+    """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed."""
+    try:
+        zone_of(table.timezone)
+        selection = select("*", "*", since, until, table.timezone)
+        check_bound("since", since, selection.since_s)
+        check_bound("until", until, selection.until_s)
+    except ValueError as error:
+        raise InputError(str(error)) from error
+    check_query(query)
+    query = without_comments(query)
+    usage = QueryUsage(query)
+    paths, export, has_source = (
+        input_files(inputs),
+        with_table(export_source(selection), table),
+        _needs_source(usage),
+    )
+    has_readings = (not has_source or usage.reads_from("readings")) if paths else needs_data(query)
+    plan = plan_inputs(paths, expected_input(export)) if has_readings else plan_source(paths, table)
+    outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
+    with open_database(table.timezone) as (database, folder):
+        if has_readings:
+            outcome = _load_readings(database, folder, export, plan, at)
+        loaded, found = outcome.result, list(outcome.diagnostics)
+        if has_source and paths:
+            names_files = len(paths) > 1 or FILE_COLUMN in usage.names
+            found += source_of_files(database, plan, table, selection, names_files=names_files)
+            loaded = loaded if has_readings else replace(loaded, records=len(database.view("source")))
+        elif has_source:
+            source_of_store(database, table.timezone)
+        result = run_query(database, query, loaded, table.timezone, _headings(plan))
+    found += _about_query(usage, plan, loaded, table.timezone)
+    return replace(outcome, result=result, diagnostics=tuple(found), source=None)
+
+
+def needs_data(query: str) -> bool:
+    """Whether a valid query uses `readings` or `source`."""
+    usage = QueryUsage(without_comments(query))
+    return usage.needs_table("readings") or _needs_source(usage)
+
+
+def files_of_query(query: str) -> list[Path]:
+    """The existing files that a query's string constants name. Raises InputError for an invalid query."""
+    check_query(query)
+    return [Path(name) for name in sorted(QueryUsage(query).strings) if os.path.isfile(name)]
+
+
+def _needs_source(usage: QueryUsage) -> bool:
+    return usage.reads_from("source") and not usage.creates("source")
+
+
+def _headings(plan: InputPlan) -> Iterator[str]:
+    return (name for each in plan.files if each.layout for name in each.layout.names)
+
+
+def _load_readings(
+    database: Any, folder: Path, export: JobSource, plan: InputPlan, at: str | ApiClient
+) -> Outcome:
+    if plan.files and not any(map(obstacle, plan.files)):
+        return outcome_of(export, plan, readings_of_files(database, folder, export, plan))
+    outcome = run(export, "local" if plan.paths else "birdhouse", plan, at=at)
+    readings_of_export(database, folder, outcome.result)
+    return outcome
+
+
+def _about_query(usage: QueryUsage, plan: InputPlan, exported: Result, timezone: str) -> Iterator[Diagnostic]:
+    zone = sql_zone(timezone)
+    if zone != "UTC" and usage.calls("time_bucket") and zone not in usage.strings:
+        yield rules.UTC_WINDOWS("time_bucket follows UTC", f"Pass {zone!r} as its third argument.")
+    kinds = exported.findings.kinds if exported.findings else []
+    is_wide = any(each.layout and each.layout.wide for each in plan.files)
+    if len(kinds) > 1 and "kind" not in usage.names and usage.computes_with("value"):
+        problem = f"`value` mixes several kinds, such as {kinds[0]!r} and {kinds[1]!r}"
+        yield rules.MIXED_KINDS(problem, "Filter or group by `kind`.")
+    elif (
+        len(kinds) > 1
+        and is_wide
+        and usage.calls("count")
+        and not usage.names & {"kind", "source", "distinct"}
+    ):
+        problem = f"`readings` repeats a row of the file for each kind, such as {kinds[0]!r} and {kinds[1]!r}"
+        yield rules.MIXED_KINDS(problem, "To count rows, select from `source`.")
