@@ -51,9 +51,9 @@ class Texts(NamedTuple):
     def take(self, rows: Integers | Mask) -> Texts:
         return Texts(self.values, self.codes[rows])
 
-    def test(self, accepts: Callable[[str], bool]) -> Mask:
+    def test(self, accepts: Callable[[str], object]) -> Mask:
         """Which rows have an accepted text."""
-        return np.array([*map(accepts, self.values), False]).take(self.codes)
+        return np.array([*map(accepts, self.values), False], bool).take(self.codes)
 
 
 class Values(NamedTuple):
@@ -100,6 +100,13 @@ class Batch:
     """The index of each record's file among those of the task."""
     line: Integers
 
+    @classmethod
+    def empty(cls, fields: Iterable[str]) -> Batch:
+        texts, values, times, numbers = Texts.of([]), Values.of([]), np.zeros(0), np.arange(0)
+        return cls(
+            texts, texts, times, times, numbers, values, dict.fromkeys(fields, values), numbers, numbers
+        )
+
     def __len__(self) -> int:
         return len(self.t_event)
 
@@ -136,8 +143,12 @@ class Batch:
             arrays[code] = each.codes
             listed = msgspec.json.encode(each.values).decode()
             database.execute(f"set variable {name}_values = ?", [listed]).fetchall()
-            columns.append(f"""from_json(getvariable('{name}_values'), '["varchar"]')[{code} + 1] as {name}""")
+            columns.append(
+                f"""from_json(getvariable('{name}_values'), '["varchar"]')[{code} + 1] as {name}"""
+            )
         database.register("batch_arrays", arrays)
-        database.execute(f"create or replace temp view batch as select {', '.join(columns)} from batch_arrays")
+        database.execute(
+            f"create or replace temp view batch as select {', '.join(columns)} from batch_arrays"
+        )
         yield "batch"
         database.unregister("batch_arrays")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from base64 import b64decode
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Container, Iterable, Iterator
 from functools import partial
-from pathlib import Path
+from itertools import chain
 from typing import Any
 
 import msgspec
@@ -26,9 +26,13 @@ def records_of_file(
     split: FileSplit, selection: Selection, left_out: OnSkipped = lambda where, why: None
 ) -> Iterator[AnyRecord]:
     """Return the selected records of a split. Reading them raises BadFile if the file is malformed."""
+    return chain.from_iterable(_selected(file, selection, left_out) for file in split.files)
+
+
+def _selected(split: FileSplit, selection: Selection, left_out: OnSkipped) -> Iterator[AnyRecord]:
     layout = layout_of(split)
     if layout is None:
-        return lines_of(Path(split.path), split.name, *_extent(split))
+        return lines_of(split.file, split.name, *_extent(split))
     records = _documents(split, layout) if layout.native else _rows(split, layout, blocks_of(split), left_out)
     if selection != Selection():
         records = filter(selection.takes(), records)
@@ -37,7 +41,7 @@ def records_of_file(
 
 def layout_of(split: FileSplit) -> Layout | None:
     """How to read a split, or None for text. A split from an older job log has no layout yet."""
-    return split.layout or ExpectedInput(records=False).layouts_of([Path(split.path)])[0]
+    return split.layout or ExpectedInput(records=False).layouts_of([split.file])[0]
 
 
 def blocks_of(split: FileSplit, size_bytes: int = BLOCK_BYTES) -> Iterator[Block]:
@@ -45,31 +49,41 @@ def blocks_of(split: FileSplit, size_bytes: int = BLOCK_BYTES) -> Iterator[Block
     layout = layout_of(split)
     assert layout is not None
     with as_bad_file():
-        yield from blocks(Path(split.path), layout, *_extent(split), size_bytes)
+        yield from blocks(split.file, layout, *_extent(split), size_bytes)
 
 
-def records_of_block(split: FileSplit, line: int, data: bytes, left_out: OnSkipped) -> Iterator[Record]:
-    """Return all records in some rows from `blocks_of`."""
+def records_of_block(
+    split: FileSplit, line: int, data: bytes, left_out: OnSkipped, skipped: Container[int] = ()
+) -> Iterator[Record]:
+    """Return all records in some rows from `blocks_of`, except those of the lines in `skipped`."""
     layout = layout_of(split)
     assert layout is not None
-    return _rows(split, layout, [(line, data)], left_out)
+    return _rows(split, layout, [(line, data)], left_out, skipped)
 
 
 def _extent(split: FileSplit) -> tuple[int, int, int]:
     """Start, end and first line. Only splits with a layout are already cut between lines."""
     if split.layout is not None:
         return split.start, split.end, split.line
-    with open(split.path, "rb") as file:
+    with split.file.open("rb") as file:
         start, end = (at and file.seek(at - 1) + len(file.readline()) for at in (split.start, split.end))
     return start, end, split.line + (start > split.start)
 
 
-def _rows(split: FileSplit, layout: Layout, found: Iterable[Block], left_out: OnSkipped) -> Iterator[Record]:
+def _rows(
+    split: FileSplit,
+    layout: Layout,
+    found: Iterable[Block],
+    left_out: OnSkipped,
+    skipped: Container[int] = (),
+) -> Iterator[Record]:
     numbered = layout.sequence >= 0
     make: Callable[..., Record] = Row if numbered else UnnumberedRow
     if layout.payload >= 0 and layout.container not in ("json", "jsonl"):
         make = partial(_with_payload, numbered)
-    return readings(layout, found, make, lambda line, why: left_out(f"{split.name} line {line}", why))
+    return readings(
+        layout, found, make, lambda line, why: left_out(f"{split.name} line {line}", why), skipped
+    )
 
 
 def _with_payload(
@@ -96,7 +110,7 @@ def _with_payload(
 def _documents(split: FileSplit, layout: Layout) -> Iterator[Record]:
     decode = msgspec.json.Decoder(_Document).decode
     with as_bad_file():
-        for first, data in text_blocks(Path(split.path), layout, *_extent(split)):
+        for first, data in text_blocks(split.file, layout, *_extent(split)):
             for number, line in enumerate(data.split(b"\n"), first):
                 try:
                     if line.strip():

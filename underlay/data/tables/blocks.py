@@ -17,6 +17,7 @@ from typing import IO, Any
 import msgspec
 
 from underlay.data.tables import containers
+from underlay.data.tables.json_lines import flat_rows, plain_text
 from underlay.data.tables.layout import Layout
 from underlay.errors import InputError
 
@@ -43,9 +44,13 @@ def blocks(
             found = _delimited(containers.sheet_rows(path, layout.packing, layout.sheet), 1, size_bytes)
         case "parquet":
             found = _parquet_part(path, layout, start, end, size_bytes)
+        case "jsonl":
+            lines = text_blocks(path, layout, start, end, line, size_bytes)
+            found = (_of_json_lines(path, layout, block) for block in lines)
         case _:
             objects = json_objects(path, layout, start, end, line)
-            found = _delimited((map(row.get, layout.names) for row in objects), line, size_bytes)
+            rows = (map(row.get, layout.names) for row in objects)
+            found = _numbered_by_row(_delimited(rows, line, size_bytes), line)
     for first, data in found:
         above = layout.first_line - first
         if above > 0:
@@ -80,7 +85,8 @@ def parts(path: Path, layout: Layout, part_bytes: int) -> list[tuple[int, int, i
 def parquet_blocks(rows: containers.ParquetRows, size_bytes: int) -> Iterator[Block]:
     """Yield rows of Parquet as text, for the row reader."""
     for first, file in containers.parquet_text(rows):
-        yield from _whole_rows(iter(partial(file.read, size_bytes), b""), ",", first)
+        found = _whole_rows(iter(partial(file.read, size_bytes), b""), ",", first)
+        yield from _numbered_by_row(found, first)
 
 
 def text_blocks(
@@ -100,7 +106,10 @@ def json_objects(
     path: Path, layout: Layout, start: int = 0, end: int = END, line: int = 1
 ) -> Iterator[dict[str, Any]]:
     """Yield the flattened objects of JSON or JSON lines. A blank line gives an empty one."""
-    found = text_blocks(path, layout, start, end, line)
+    return _objects(path, layout, text_blocks(path, layout, start, end, line), line)
+
+
+def _objects(path: Path, layout: Layout, found: Iterable[Block], line: int) -> Iterator[dict[str, Any]]:
     rows: Iterable[Any]
     if layout.container == "json":
         try:
@@ -129,6 +138,20 @@ def count_lines(data: bytes) -> int:
 def _parquet_part(path: Path, layout: Layout, start: int, end: int, size_bytes: int) -> Iterator[Block]:
     with containers.parquet_rows(path, layout.packing, start, end) as rows:
         yield from parquet_blocks(rows, size_bytes)
+
+
+def _of_json_lines(path: Path, layout: Layout, block: Block) -> Block:
+    first, data = block
+    if rows := flat_rows(data, layout.names):
+        return first, plain_text(rows) or _as_csv(rows)
+    return first, _as_csv(map(row.get, layout.names) for row in _objects(path, layout, [block], first))
+
+
+def _numbered_by_row(found: Iterable[Block], line: int) -> Iterator[Block]:
+    """Number generated CSV by its rows: a line feed in a cell is no line of the file."""
+    for _, data in found:
+        yield line, data
+        line += count_lines(b"".join(data.split(b'"')[::2]))
 
 
 def _json(path: Path, data: bytes, line: int) -> Any:
@@ -192,8 +215,12 @@ def _closed_bytes(data: bytes, separator: str) -> int:
 
 def _delimited(rows: Iterator[Iterable[Any]], line: int, size_bytes: int) -> Iterator[Block]:
     while batch := list(islice(rows, size_bytes // 48 + 1)):
-        text = StringIO()
-        csv.writer(text).writerows(batch)
-        data = text.getvalue().encode(errors="replace")
+        data = _as_csv(batch)
         yield line, data
         line += count_lines(data)
+
+
+def _as_csv(rows: Iterable[Iterable[Any]]) -> bytes:
+    text = StringIO()
+    csv.writer(text).writerows(rows)
+    return text.getvalue().encode(errors="replace")

@@ -1,0 +1,174 @@
+"""Presents the rows of files to DuckDB in chunks of bounded size, and keeps each row's line number.
+
+DuckDB cannot read a range of bytes, does not number lines, and has its own rules for quotes and short rows.
+So text is copied to a temporary file, as CSV that has only one reading. Most blocks are like that already.
+The others are divided into cells by the row reader, and written again.
+"""
+
+from __future__ import annotations
+
+import csv
+import glob
+import re
+import tempfile
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from functools import cache, partial
+from io import StringIO
+from itertools import chain
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from gateway.mapreduce.columnar.batch import Integers, Mask
+from gateway.mapreduce.compute.files import blocks_of
+from gateway.mapreduce.model.inputs import FileSplit, as_bad_file
+from underlay.data.tables.blocks import BLOCK_BYTES, Block, parquet_blocks
+from underlay.data.tables.containers import ParquetRows, parquet_errors, parquet_rows
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import aligned_cells, fitted
+
+_TEXT_BYTES_MAX = 1 << 22
+"""DuckDB's buffer must hold a row. A block that is longer than this goes to the row reader."""
+_UNREADABLE = re.compile("[\0\r\udc80-\udcff]")
+
+
+class Table(NamedTuple):
+    """A split of one file, and its place among those of a task."""
+
+    number: int
+    split: FileSplit
+    layout: Layout
+
+
+class Stretch(NamedTuple):
+    """Consecutive rows of one table."""
+
+    table: Table
+    lines: Integers
+    """The lines of the rows that DuckDB gets."""
+    is_complete: bool
+    """Whether it gets all of them."""
+    blocks: Callable[[Mask], Iterable[Block]]
+    """Returns text for the row reader, with at least the marked rows and those that DuckDB does not get."""
+
+
+class Chunk(NamedTuple):
+    """Rows of tables with the same columns. It is valid until the next one is drawn."""
+
+    rows: Any
+    """A relation of DuckDB, in the order of `stretches`."""
+    stretches: list[Stretch]
+
+
+def text_chunks(database: Any, tables: Sequence[Table], rows_max: int, bytes_max: int) -> Iterator[Chunk]:
+    """Read tables other than Parquet. Raises BadFile."""
+    layout = tables[0].layout
+    separator = layout.separator if layout.separator in ",;\t|" else ","
+    columns = {f"c{at}": "varchar" for at in range(len(layout.names))}
+    found = ((table, block) for table in tables for block in blocks_of(table.split))
+    for first in found:
+        with tempfile.NamedTemporaryFile(prefix="birdhouse-chunk-", suffix=".csv") as file:
+            file.write(separator.join(columns).encode() + b"\n")
+            stretches, rows, size_bytes = [], 0, 0
+            for table, block in chain([first], found):
+                text, lines, is_complete = _as_regular(block, table.layout, separator)
+                file.write(text)
+                stretches.append(Stretch(table, lines, is_complete, partial(_whole_block, block)))
+                rows += len(lines)
+                size_bytes += len(block[1])
+                if rows >= rows_max or size_bytes >= bytes_max:
+                    break
+            file.flush()
+            database.execute("set variable chunk_file = ?", [glob.escape(file.name)]).fetchall()
+            relation = database.sql(f"""
+                from read_csv(getvariable('chunk_file'), columns={columns}, auto_detect=false, header=true,
+                    delim='{separator}', quote='"', escape='"', new_line='\\n', hive_partitioning=false,
+                    max_line_size={_TEXT_BYTES_MAX}, buffer_size={2 * _TEXT_BYTES_MAX})
+            """)
+            yield Chunk(relation, stretches)
+
+
+def parquet_chunks(database: Any, table: Table, rows_max: int) -> Iterator[Chunk]:
+    """Read Parquet in place. Raises BadFile."""
+    split = table.split
+    with (
+        as_bad_file(),
+        parquet_rows(split.file, table.layout.packing, split.start, split.end, database) as whole,
+    ):
+        for at in range(0, len(whole.span), rows_max):
+            rows = whole._replace(span=whole.span[at : at + rows_max])
+            lines = np.arange(rows.span.start + 1, rows.span.stop + 1)
+            yield Chunk(rows.table(), [Stretch(table, lines, True, partial(_parquet_text, table, rows))])
+
+
+@contextmanager
+def reading_errors(table: Table) -> Iterator[None]:
+    """Report a damaged Parquet file. DuckDB sees other files only as our copy, so they are never at fault."""
+    if table.layout.container == "parquet":
+        with as_bad_file(), parquet_errors(table.split.file):
+            yield
+    else:
+        yield
+
+
+def _whole_block(block: Block, _: Mask) -> list[Block]:
+    return [block]
+
+
+def _parquet_text(table: Table, rows: ParquetRows, marked: Mask) -> Iterator[Block]:
+    places = np.flatnonzero(marked)
+    with reading_errors(table):
+        yield from parquet_blocks(rows._replace(span=rows.span[places[0] : places[-1] + 1]), BLOCK_BYTES)
+
+
+def _as_regular(block: Block, layout: Layout, separator: str) -> tuple[bytes, Integers, bool]:
+    """Return the text for DuckDB, the lines of its rows, and whether the block has no other rows."""
+    first, data = block
+    text = data.replace(b"\r\n", b"\n") if b"\r" in data else data
+    as_it_is = separator == layout.separator and not layout.sections
+    if as_it_is and (rows := _count_regular(text, separator.encode(), len(layout.names))):
+        found = text, np.arange(first, first + rows), True
+    else:
+        found = _rewritten(block, layout, separator)
+    return found if len(found[0]) < _TEXT_BYTES_MAX else (b"", np.arange(0), False)
+
+
+def _count_regular(text: bytes, separator: bytes, width: int) -> int:
+    """The number of lines if each is a valid row of full width, with quotes only around cells. Otherwise 0."""
+    if not text.isascii():
+        try:
+            text.decode()
+        except UnicodeDecodeError:
+            return 0
+    plain_bytes, quoted_rows = _syntax(separator, width)
+    if b'"' in text:
+        return text.count(b"\n") if quoted_rows.fullmatch(text) else 0
+    signs = text.translate(None, plain_bytes)
+    rows = len(signs) // width
+    return rows if signs == (separator * (width - 1) + b"\n") * rows else 0
+
+
+@cache
+def _syntax(separator: bytes, width: int) -> tuple[bytes, re.Pattern[bytes]]:
+    """The bytes without a meaning in CSV, and a pattern for regular rows."""
+    sign = re.escape(separator)
+    cell = rb'(?:(?:"[^"\0\r\n]*+")++|(?! )[^"\0\r\n%b]*+)' % sign
+    rows = re.compile(rb"(?:%b(?:%b%b){%d}+\n)*+" % (cell, sign, cell, width - 1))
+    return bytes(range(256)).translate(None, b"\0\r\n" + separator), rows
+
+
+def _rewritten(block: Block, layout: Layout, separator: str) -> tuple[bytes, Integers, bool]:
+    text, width = StringIO(), len(layout.names)
+    write = csv.writer(text, delimiter=separator, lineterminator="\n").writerow
+    lines, others = [], []
+    for line, cells in aligned_cells(block, layout, lambda line, _: others.append(line)):
+        if len(cells) != width:
+            with suppress(ValueError):
+                cells = fitted(cells, layout)
+        if len(cells) == width and not _UNREADABLE.search("".join(cells)):
+            write(cells)
+            lines.append(line)
+        else:
+            others.append(line)
+    return text.getvalue().encode(), np.array(lines, np.int64), not others

@@ -1,0 +1,248 @@
+"""Turns the cells of a chunk into batches, as `underlay.data.tables.rows.readings` turns a row into records.
+
+It applies the row reader's own functions to the distinct cells. A row is *usual* if they all succeed and a
+batch can hold their results. The other rows are left to the row reader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import lru_cache, partial
+from math import inf, isfinite, nan
+from typing import Any, NamedTuple
+
+import numpy as np
+
+from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Integers, Mask, Texts, Values
+from gateway.mapreduce.columnar.cells import Cells, combinations, constant, text_of
+from gateway.mapreduce.columnar.chunks import Chunk, Stretch, reading_errors
+from gateway.mapreduce.columnar.times import ask_times
+from gateway.mapreduce.model.inputs import Selection, matcher
+from underlay.data.meaning import convert
+from underlay.data.tables.cells import name_of, number_of, value_parser
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.rows import sequence_of, units_of
+
+VALUE = ""
+"""Stands for `Record.value` among the names of fields."""
+_convert = lru_cache(1 << 16)(convert)
+
+
+class Wanted(NamedTuple):
+    """What a task needs of its tables."""
+
+    selection: Selection = Selection()
+    fields: tuple[str, ...] = ()
+    numeric: frozenset[str] = frozenset()
+    """The fields, and `VALUE`, in which text makes a row unusual."""
+
+
+def sources_of(layout: Layout, wanted: Wanted) -> list[tuple[Field | None, dict[str, Field | None]]]:
+    """For each record of a row: its column if the table is wide, and the columns of its wanted fields."""
+    takes = matcher(wanted.selection.kind)
+    kinds: Sequence[Field | None] = [None]
+    if layout.wide:
+        kinds = [field for field in layout.fields if not takes or takes(field.name)]
+    found = []
+    for kind in kinds:
+        fields = {"value": kind} if kind else {field.name: field for field in layout.fields}
+        fields |= {field.name: field for field in layout.named}
+        value = fields.get("value", next(iter(fields.values()), None))
+        found.append((kind, {name: fields.get(name) for name in wanted.fields} | {VALUE: value}))
+    return found
+
+
+class Readings:
+    """The records of a chunk that has rows. Raises BadFile."""
+
+    def __init__(self, database: Any, chunk: Chunk, wanted: Wanted) -> None:
+        self._stretches, self._wanted = chunk.stretches, wanted
+        self._layout = layout = chunk.stretches[0].table.layout
+        self._lines = np.concatenate([each.lines for each in chunk.stretches])
+        self._size = len(self._lines)
+        self.usual: Mask = np.ones(self._size, bool)
+        sources = sources_of(layout, wanted)
+        fields = [field for kind, each in sources for field in (kind, *each.values()) if field]
+        self._cells = Cells(database, chunk.rows, self._size)
+        self._read(list(dict.fromkeys(fields)))
+        self._selected = self._select(wanted.selection)
+        self._records = [(kind, self._fields_of(kind, each)) for kind, each in sources]
+        self._cells.close()
+
+    @property
+    def unselected(self) -> int:
+        """The usual rows that the selection leaves out."""
+        return int(np.count_nonzero(self.usual & ~self._selected))
+
+    def batches(self) -> Iterator[Batch]:
+        """Yield the selected records of the usual rows in their order: one batch for each record of a row."""
+        files = self._per_row([each.table.number for each in self._stretches])
+        for column, values in self._records:
+            rows = self.usual & self._selected
+            if column:
+                rows &= self._values[column].present()
+            batch = Batch(
+                self._device,
+                self._kind_of(column),
+                self._t_event,
+                self._t_gen,
+                self._sequence,
+                values[VALUE],
+                {name: values[name] for name in self._wanted.fields},
+                files,
+                self._lines,
+            )
+            yield batch if rows.all() else batch.take(np.flatnonzero(rows))
+
+    def _read(self, fields: list[Field]) -> None:
+        layout, cells = self._layout, self._cells
+        texts = [layout.device, *layout.tags, layout.kind, layout.unit if layout.units else -1]
+        texts += [field.at for field in fields if not _has_numbers(field)]
+        numbers = [layout.sequence, layout.t_gen, *(field.at for field in fields if _has_numbers(field))]
+        self._text_names = {at: cells.ask(text_of(at)) for at in texts if at >= 0}
+        self._number_names = {at: cells.ask_numbers(at, layout.decimal) for at in numbers if at >= 0}
+        times = ask_times(cells, layout)
+        with reading_errors(self._stretches[0].table):
+            cells.load()
+
+        self._t_event = self._t_gen = times(np.concatenate(list(map(_in_second_pass, self._stretches))))
+        first_s, last_s = layout.time_range_s or (-inf, inf)
+        self.usual &= (first_s <= self._t_event) & (self._t_event <= last_s)
+        if layout.t_gen >= 0:
+            t_gen = self._numbers(layout.t_gen, partial(number_of, decimal=layout.decimal)).numbers
+            self._t_gen = np.where(np.isnan(t_gen), self._t_event, t_gen)
+        self._sequence = self._sequences() if layout.sequence >= 0 else self._lines - 1
+        self._device = self._devices()
+        self._kind = self._same(layout.kind_name) if layout.kind < 0 else self._names(layout.kind)
+        self._values = {field: self._field(field) for field in fields}
+
+    def _select(self, selection: Selection) -> Mask:
+        rows = (selection.since_s <= self._t_event) & (self._t_event < selection.until_s)
+        if takes := matcher(selection.device):
+            rows &= self._device.test(takes)
+        if not self._layout.wide and (takes := matcher(selection.kind)):
+            rows &= self._kind.test(takes)
+        return rows
+
+    def _sequences(self) -> Integers:
+        numbers = self._numbers(self._layout.sequence, partial(sequence_of, layout=self._layout)).numbers
+        self.usual &= (numbers == np.floor(numbers)) & (np.abs(numbers) < WHOLE_LIMIT)
+        return np.where(self.usual, numbers, 0).astype(np.int64)
+
+    def _devices(self) -> Texts:
+        layout, layouts = self._layout, [each.table.layout for each in self._stretches]
+        is_composed = layout.tags or layout.device_prefix
+        if layout.device >= 0 and not is_composed:
+            return self._names(layout.device)
+        of_files = Texts.of(each.device_name if layout.device < 0 else each.device_prefix for each in layouts)
+        of_files = Texts(of_files.values, self._per_row(of_files.codes))
+        if not is_composed:
+            return of_files
+        places = (layout.device, *layout.tags) if layout.device >= 0 else ()
+        found, codes = combinations([of_files, *map(self._names, places)])
+        return Texts.of(name_of(prefix + "/".join(parts)) for prefix, *parts in found).take(codes)
+
+    def _fields_of(self, column: Field | None, sources: dict[str, Field | None]) -> dict[str, Values]:
+        layout, found = self._layout, {}
+        main = column or layout.value
+        for name, field in sources.items():
+            values = self._values[field] if field else Values.of([None]).take(constant(0, self._size))
+            if layout.units and main and field == main:
+                values = self._converted(values, *self._units(column, main))
+            elif layout.units and main and not column and field in layout.fields and field.at == layout.unit:
+                units, codes = self._units(column, main)
+                values = Values.of([target for _, target in units]).take(codes)
+            if name in self._wanted.numeric and values.texts.values:
+                self.usual &= ~self._selected | (values.texts.codes < 0)
+            found[name] = values
+        return found
+
+    def _units(self, column: Field | None, main: Field) -> tuple[list[tuple[str, str]], Integers]:
+        """Pairs of a unit and its target, and each row's index among them."""
+        layout = self._layout
+        units = self._texts(layout.unit) if layout.unit >= 0 else self._same("")
+        found, codes = combinations([self._kind_of(column), units])
+        return [units_of(kind, main, [cell] * len(layout.names), layout) for kind, cell in found], codes
+
+    def _converted(self, values: Values, units: list[tuple[str, str]], codes: Integers) -> Values:
+        numbers, whole = values.numbers.copy(), values.whole.copy()
+        for pair in dict.fromkeys(each for each in units if each[0] != each[1]):
+            rows = np.flatnonzero(np.array([each == pair for each in units])[codes] & ~np.isnan(numbers))
+            distinct, places = np.unique(numbers[rows], return_inverse=True)
+            numbers[rows] = np.array([_convert(number, *pair) for number in distinct.tolist()])[places]
+            whole[rows] = False
+        return Values(numbers, whole, values.texts)
+
+    def _field(self, field: Field) -> Values:
+        parse = value_parser(self._layout, field)
+        if not _has_numbers(field):
+            return self._parsed(self._texts(field.at), parse)
+        values = self._numbers(field.at, parse)
+        for word in self._layout.missing:
+            with suppress(ValueError, OverflowError):
+                if (marker := number_of(word)) == float(marker):
+                    rows = values.numbers == float(marker)
+                    values.numbers[rows], values.whole[rows] = nan, False
+        return values
+
+    def _numbers(self, at: int, parse: Callable[[str], Any]) -> Values:
+        """A column's plain numbers, and what `parse` makes of its other cells."""
+        plain = self._cells.values(*self._number_names[at])
+        self.usual &= ~plain.whole | (np.abs(plain.numbers) < WHOLE_LIMIT)
+        if not plain.texts.values:
+            return plain
+        others = self._parsed(self._checked(plain.texts), parse)
+        numbers = np.where(plain.texts.codes < 0, plain.numbers, others.numbers)
+        return Values(numbers, plain.whole | others.whole, others.texts)
+
+    def _parsed(self, texts: Texts, parse: Callable[[str], Any]) -> Values:
+        found = {}
+        for cell in texts.values:
+            with suppress(ValueError):
+                if _fits(value := parse(cell)):
+                    found[cell] = value
+        self.usual &= ~texts.test(lambda cell: cell not in found)
+        return Values.of([*map(found.get, texts.values), None]).take(texts.codes)
+
+    def _names(self, at: int) -> Texts:
+        cells = self._texts(at)
+        names = list(map(name_of, cells.values))
+        return cells if names == cells.values else Texts.of(names).take(cells.codes)
+
+    def _texts(self, at: int) -> Texts:
+        return self._checked(self._cells.texts(self._text_names[at]))
+
+    def _checked(self, texts: Texts) -> Texts:
+        """The row reader changes the line ends in a cell."""
+        if "\r" in "".join(texts.values):
+            self.usual &= ~texts.test(lambda cell: "\r" in cell)
+        return texts
+
+    def _kind_of(self, column: Field | None) -> Texts:
+        return self._same(column.name) if column else self._kind
+
+    def _same(self, text: str) -> Texts:
+        return Texts([text], constant(0, self._size))
+
+    def _per_row(self, of_stretches: Sequence[int] | Integers) -> Integers:
+        return np.repeat(np.asarray(of_stretches, np.int32), [len(each.lines) for each in self._stretches])
+
+
+def _has_numbers(field: Field) -> bool:
+    return field.numeric and not field.text
+
+
+def _fits(value: object) -> bool:
+    if isinstance(value, int):
+        return abs(value) < WHOLE_LIMIT
+    return not isinstance(value, float) or isfinite(value)
+
+
+def _in_second_pass(stretch: Stretch) -> Mask:
+    found = np.zeros(len(stretch.lines), bool)
+    ranges = np.array(stretch.table.layout.second_pass, np.int64).reshape(-1, 2)
+    places = np.searchsorted(stretch.lines, ranges + np.array([0, 1]))
+    for start, end in places[places[:, 0] < places[:, 1]]:
+        found[start:end] = True
+    return found

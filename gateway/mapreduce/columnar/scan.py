@@ -1,0 +1,119 @@
+"""Reads file splits as batches, in bounded memory.
+
+The row reader defines what a table means. DuckDB takes the usual rows, and the row reader gets all others
+under their own line numbers. Together they give exactly the records and bad rows of `records_of_file`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import groupby
+from typing import Any, NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from gateway.mapreduce.columnar.batch import Batch, Mask
+from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, text_chunks
+from gateway.mapreduce.columnar.readings import Readings, Wanted, sources_of
+from gateway.mapreduce.compute.files import OnSkipped, layout_of, records_of_block
+from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.model.records import Record
+from underlay.data.tables.layout import Layout
+
+__all__ = ["Piece", "Wanted", "obstacle", "scan"]
+
+_CELL_BYTES = 16
+"""The size of a cell in DuckDB."""
+_ROWS_MIN = 64
+_UNUSUAL_SHARE, _UNUSUAL_ROWS = 0.02, 100
+"""Unusual rows are worth a notice if they exceed both."""
+
+
+class Piece(NamedTuple):
+    """Some records of a task. It is valid until the next one is drawn."""
+
+    layout: Layout
+    """That of its first file. Its other files have the same columns."""
+    batch: Batch
+    """The selected records of the usual rows. Those of one series are in the order of the files."""
+    others: Iterator[tuple[int, Record]]
+    """All records of the unusual rows, with the index of their file. Drawing them reports the bad rows."""
+    unselected: int = 0
+    """The records that the selection has kept out of the batch. Those of a wide table are not counted."""
+    reason: str = ""
+    """Why `others` are many, if they are."""
+
+
+def obstacle(split: FileSplit) -> str:
+    """Why a split cannot be scanned, or an empty string."""
+    for layout in map(layout_of, split.files):
+        if layout is None:
+            return "the file is not a table"
+        if layout.has_payloads:
+            return "the file is in the gateway's export format"
+    return ""
+
+
+def scan(
+    database: Any, splits: Sequence[FileSplit], wanted: Wanted, left_out: OnSkipped, budget_bytes: int
+) -> Iterator[Piece]:
+    """Read splits that have no `obstacle`. Raises BadFile.
+
+    Args:
+        database: a connection to DuckDB.
+        budget_bytes: the size of the cells that are read at a time. A few copies of them exist at once.
+    """
+    for chunk in _chunks(database, splits, wanted, budget_bytes):
+        yield from _pieces(database, chunk, wanted, left_out)
+        chunk.stretches.clear()  # frees its text before the next is read
+
+
+def _chunks(database: Any, splits: Sequence[FileSplit], wanted: Wanted, budget_bytes: int) -> Iterator[Chunk]:
+    files = [file for split in splits for file in split.files]
+    tables = [Table(n, file, layout) for n, file in enumerate(files) if (layout := layout_of(file))]
+    for layout, alike in groupby(tables, _shared_layout):
+        fields = {field for _, sources in sources_of(layout, wanted) for field in sources.values()}
+        columns = len((layout.device, layout.kind, *layout.time, *layout.tags)) + len(fields)
+        rows_max = max(_ROWS_MIN, budget_bytes // (_CELL_BYTES * columns))
+        if layout.container == "parquet":
+            for table in alike:
+                yield from parquet_chunks(database, table, rows_max)
+        else:
+            yield from text_chunks(database, list(alike), rows_max, budget_bytes)
+
+
+def _shared_layout(table: Table) -> Layout:
+    """A layout without what may differ between the files of a chunk."""
+    prefix = "any" if table.layout.device_prefix else ""
+    stored = replace(table.layout, packing="", encoding="", first_line=0, sections=(), diagnostics=())
+    return replace(stored, device_name="", device_prefix=prefix, second_pass=())
+
+
+def _pieces(database: Any, chunk: Chunk, wanted: Wanted, left_out: OnSkipped) -> Iterator[Piece]:
+    layout = chunk.stretches[0].table.layout
+    usual = np.zeros(0, bool)
+    if any(len(each.lines) for each in chunk.stretches):
+        readings = Readings(database, chunk, wanted)
+        usual = readings.usual
+        for batch in readings.batches():
+            yield Piece(layout, batch, iter(()), 0 if layout.wide else readings.unselected)
+    unusual = np.count_nonzero(~usual)
+    if unusual or not all(each.is_complete for each in chunk.stretches):
+        are_many = unusual > max(_UNUSUAL_SHARE * len(usual), _UNUSUAL_ROWS)
+        reason = "their rows have unusual times or values" if are_many else ""
+        yield Piece(layout, Batch.empty(wanted.fields), _others(chunk, usual, left_out), reason=reason)
+
+
+def _others(chunk: Chunk, usual: Mask, left_out: OnSkipped) -> Iterator[tuple[int, Record]]:
+    """The row reader gets whole blocks, because the lines around a row decide where its quotes end."""
+    for table, lines, is_complete, blocks in chunk.stretches:
+        taken, usual = np.split(usual, [len(lines)])
+        if is_complete and taken.all():
+            continue
+        for first, data in blocks(~taken):
+            inside = slice(*np.searchsorted(lines, [first, first + data.count(b"\n")]))
+            if not (is_complete and taken[inside].all()):
+                skipped = set(lines[inside][taken[inside]].tolist())
+                for record in records_of_block(table.split, first, data, left_out, skipped):
+                    yield table.number, record

@@ -1,0 +1,121 @@
+"""Computes the times of a chunk with the row reader's parser, which alone knows formats and zones.
+
+Parsing each time would be slow. So a cell is cut at its first colon: `27.10.2024 02:` and `30:15 CET`. Both
+halves have few distinct values. The parser reads each hour, and the minutes and seconds are added to it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import partial
+from math import nan
+
+import numpy as np
+
+from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Doubles, Mask, Texts
+from gateway.mapreduce.columnar.cells import Cells, combinations, text_of
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.times import FIRST_S, LAST_S, PER_SECOND, RepeatedTime, time_parser
+
+Parser = Callable[[str], tuple[float, float]]
+"""Gives a cell's earlier and later moment. They differ if the clocks go back, and are NaN for a bad cell."""
+
+_MICROSECONDS = {
+    "TIMESTAMP": "epoch_us({})",
+    "TIMESTAMP WITH TIME ZONE": "epoch_us({})",
+    "TIMESTAMP_NS": "epoch_ns({}) // 1000",
+}
+_CLOCK = re.compile(r"([0-5]\d)(?::([0-5]\d)([.,]0{6})?)?", re.ASCII)
+_FRACTION = r"^([0-5]\d:[0-5]\d[.,])(\d{1,6})"
+_FEW_CLOCKS = 4
+"""With so few distinct minutes and seconds, parsing every time is no more work than checking every hour."""
+
+
+def ask_times(cells: Cells, layout: Layout) -> Callable[[Mask], Doubles]:
+    """Return a function to call once the cells are loaded, with the rows that are in `layout.second_pass`.
+
+    It gives Unix seconds, or NaN where the row reader must decide.
+    """
+    at, *more = layout.time
+    form, type_ = layout.time_format, cells.types[at]
+    parse = partial(_moments_s, time_parser(form, layout.timezone), len(layout.time))
+    if not more and form in PER_SECOND:
+        number, _, other = cells.ask_numbers(at, ".")
+        return lambda _: _of_numbers(cells, number, other, PER_SECOND[form], parse)
+    if not more and form == "iso" and type_ in _MICROSECONDS and ("ZONE" in type_ or not layout.timezone):
+        name = cells.ask(_MICROSECONDS[type_].format(f"#{at + 1}"))
+        return lambda _: _of_microseconds(np.ma.filled(cells.array(name), -1), 0)
+    text = " || chr(0) || ".join(map(text_of, layout.time))
+    head, tail = f"left({text}, strpos({text}, ':'))", f"substr({text}, strpos({text}, ':') + 1)"
+    # A fraction would make each tail distinct, so it is replaced by zeros. Further digits become one 9, which
+    # reveals whether the parser drops them.
+    zeroed = rf"regexp_replace({tail}, '{_FRACTION}', '\1000000')"
+    zeroed = rf"regexp_replace({zeroed}, '^([0-5]\d:[0-5]\d[.,]0{{6}})\d+', '\19')"
+    fraction_us = f"rpad(regexp_extract({tail}, '{_FRACTION}', 2), 6, '0')::integer"
+    pointed = f"{text} like '%:%.%' or {text} like '%:%,%'"
+    parts = head, f"if({pointed}, {zeroed}, {tail})", f"if({pointed}, {fraction_us}, 0)"
+    heads, tails, fractions = map(cells.ask, parts)
+    return lambda later: _of_text(
+        cells.texts(heads), cells.texts(tails), cells.array(fractions), later, parse
+    )
+
+
+def _moments_s(parse: Callable[[str], float], columns: int, text: str) -> tuple[float, float]:
+    cells = text.split("\0")
+    try:
+        time_s = parse(" ".join(map(str.strip, cells))) if len(cells) == columns else nan
+    except RepeatedTime as repeated:
+        return repeated.moments_s
+    except (ValueError, OverflowError):
+        time_s = nan
+    return time_s, time_s
+
+
+def _of_numbers(cells: Cells, number: str, other: str, per_second: float, parse: Parser) -> Doubles:
+    numbers, _, texts = cells.values(number, "false", other)
+    times = numbers / per_second
+    times[(times < FIRST_S) | (times > LAST_S)] = nan
+    if texts.values:
+        parsed = np.array([parse(text)[0] for text in texts.values])
+        times = np.where(texts.codes < 0, times, parsed[texts.codes])
+    return times
+
+
+def _of_microseconds(times_us: Doubles, first_us: int) -> Doubles:
+    """The division rounds once, as `datetime.timestamp` does, if a double holds the microseconds."""
+    return np.where((first_us <= times_us) & (times_us < WHOLE_LIMIT), times_us / 1e6, nan)
+
+
+def _of_text(heads: Texts, tails: Texts, fractions_us: Doubles, later: Mask, parse: Parser) -> Doubles:
+    clocks = list(map(_CLOCK.match, tails.values))
+    has_fractions = any(clock and clock[3] for clock in clocks)
+    if heads.values == [""] or (len(clocks) <= _FEW_CLOCKS and not has_fractions):
+        found, codes = combinations([heads, tails])
+        moments_s = np.array([parse(head + tail) for head, tail in found])
+        return moments_s.take(2 * codes + later)
+    seconds = np.array([60 * int(clock[1]) + int(clock[2] or 0) if clock else 0 for clock in clocks])
+    on_the_hour = Texts.of(_with_clock(tail, "00:00.000000") for tail in tails.values)
+    found, codes = combinations([heads, on_the_hour.take(tails.codes)])
+    starts_s = np.array([_hour_s(head, tail, parse) for head, tail in found]).take(2 * codes + later)
+    return _of_microseconds((starts_s + seconds[tails.codes]) * 1e6 + fractions_us, -WHOLE_LIMIT // 2)
+
+
+def _with_clock(tail: str, clock: str) -> str:
+    """Replace the minutes, and the seconds and their fraction if the tail has them."""
+    size = found.end() if (found := _CLOCK.match(tail)) else 0
+    return clock[:size].replace(".", tail[5:6]) + tail[size:]
+
+
+def _hour_s(head: str, tail: str, parse: Parser) -> tuple[float, float]:
+    """The start of an hour. It is NaN unless the digits are minutes and seconds, and time runs evenly."""
+    starts_s = parse(head + tail)
+    if starts_s[0] % 1:
+        return nan, nan
+    if clock := _CLOCK.match(tail):
+        for minute in (1, 59):
+            offset_s = 60 * minute + (59 if clock[2] else 0) + (0.5 if clock[3] else 0)
+            found = parse(head + _with_clock(tail, f"{minute:02}:59.500000"))
+            if found != (starts_s[0] + offset_s, starts_s[1] + offset_s):
+                return nan, nan
+    return starts_s
