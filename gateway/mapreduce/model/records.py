@@ -8,7 +8,7 @@ from typing import Any
 from edge.observation import Observation
 from gateway.mapreduce.model.counters import count
 from gateway.mapreduce.model.line import Line as Line  # noqa: PLC0414 (released under this module)
-from gateway.readings import decode_reading, is_unclear
+from gateway.readings import decode_reading, is_event, is_unclear
 from underlay.data.meaning import is_guess
 
 GUESSED = "values guessed from a field of another name (name it like the kind, or choose it in the job)"
@@ -66,6 +66,8 @@ class Record:
         if "value" in fields or not fields:
             return fields.get("value")
         name, value = next(iter(fields.items()))
+        if is_event(self.payload):
+            return value
         if is_guess(self.kind, str(name)) or (len(fields) > 1 and is_unclear(self.kind, fields)):
             count(GUESSED)
         return value

@@ -132,7 +132,7 @@ def readings(
                         fields[unit.name] = units_of(kind, main, cells, layout)[1]
                 yield make(device, sequence, kind, t_event, t_gen, fields)
             except ValueError as error:
-                if not _is_filler(cells, layout):
+                if not is_filler(cells, layout):
                     on_bad(line, str(error))
 
 
@@ -168,7 +168,7 @@ def _aligned(
             yield line, cells
             continue
         start, width, places = layout.sections[n - 1]
-        if line == start or _is_filler(cells, layout):
+        if line == start or is_filler(cells, layout):
             continue
         if len(cells) < width or "".join(cells[width:]).strip():
             on_bad(line, f"{len(cells)} columns, but the header in line {start} has {width}")
@@ -236,7 +236,7 @@ def _in_second_pass(line: int, layout: Layout) -> bool:
     return any(first <= line <= last for first, last in layout.second_pass)
 
 
-def _is_filler(cells: list[str], layout: Layout) -> bool:
+def is_filler(cells: list[str], layout: Layout) -> bool:
     """Whether a row is empty, a comment, or the header again, as after a logger's restart."""
     text = "".join(cells).strip().strip("\x1a\0")
     comment = text.startswith("#") and len(cells) != len(layout.names)
