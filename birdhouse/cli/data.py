@@ -23,6 +23,7 @@ app = typer.Typer(
 )
 
 _FLAGS: dict[str, tuple[Any, str, str]] = {
+    "schema": (str, "FILE", "A schema from `data look --save-schema`. A file that differs is an error."),
     "columns": (
         list[str],
         "NAME=COLUMN,...",
@@ -74,12 +75,15 @@ def with_table_options(command: Callable[..., None]) -> Callable[..., None]:
 @with_diagnostics
 @with_table_options
 def look(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="A data file, optionally compressed.")],
+    file: Annotated[list[str], typer.Argument(metavar="FILE...", help="Data files, folders or globs.")],
     as_json: JsonOption = False,
+    save_schema: Annotated[
+        Path | None, typer.Option(metavar="FILE", help="Write the schema, for use with --schema.")
+    ] = None,
     *,
     table: TableOptions,
 ) -> None:
-    """Show how a file is parsed: its columns, time span, gaps and skipped rows."""
+    """Show how files are parsed: their schema, time span, gaps and skipped rows."""
     from birdhouse.cli.data_tables import print_look
 
-    print_look(file, table, as_json=as_json)
+    print_look(file, table, as_json=as_json, schema_file=save_schema)

@@ -20,6 +20,7 @@ from topologies.spec.model import SensorSettings
 from underlay.data.rules import DATA_SKIPPED
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions, as_spec_keys
+from underlay.data.tables.schema import embedded
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, unknown
 from underlay.wording import counted
@@ -56,6 +57,10 @@ def load_replay(sensor: SensorSettings, key: str, folder: Path) -> Replay:
     """Read a sensor's file, whose name is relative to `folder`. Raises InputError for `key`."""
     path = (folder / Path(sensor.file or "").expanduser()).absolute()
     options = (sensor.table or TableOptions()).updated(TableOptions(columns=sensor.columns or ""))
+    try:
+        options = embedded(options, folder)
+    except InputError as error:
+        raise InputError(str(error), key=f"{key}.table.schema") from error
     try:
         return _replay(Recording(str(path), options, sensor.kind), sensor.file or "")
     except InputError as error:

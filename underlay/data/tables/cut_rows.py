@@ -5,26 +5,28 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from functools import partial
 from itertools import chain
 from pathlib import Path
 
 from underlay.data import rules
-from underlay.data.tables.blocks import BLOCK_BYTES, blocks
-from underlay.data.tables.keys import Rows
+from underlay.data.tables.blocks import blocks
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import cells_of, fitted
+from underlay.data.tables.series_rules import Rows
 from underlay.diagnostics import Diagnostic
 
 _ROW_CHARACTERS_MAX = 80
 _OTHER_BYTES = bytes(byte for byte in range(256) if byte not in b'"\n')
 
 
-def cut_rows(path: Path, layout: Layout, rows: Rows, *, whole: bool) -> Iterator[Diagnostic]:
-    """Yield a warning. The rows stay, because some programs leave out empty cells at the end of a row."""
+def cut_rows(path: Path, layout: Layout, rows: Rows, *, more_quotes: bool) -> Iterator[Diagnostic]:
+    """Yield a warning. The rows stay, because some programs leave out empty cells at the end of a row.
+
+    `more_quotes` says that the file may have quotes outside the sample `rows`.
+    """
     if layout.container != "text" or not rows:
         return
-    yield from _swallowed(layout, rows if whole else chain(rows, _rarely_quoted(path, layout)))
+    yield from _swallowed(layout, chain(rows, _rarely_quoted(path, layout)) if more_quotes else rows)
     numeric = {field.at for field in layout.fields if field.numeric}
     suspects = []
     for row in rows:
@@ -45,10 +47,6 @@ def cut_rows(path: Path, layout: Layout, rows: Rows, *, whole: bool) -> Iterator
 
 def _rarely_quoted(path: Path, layout: Layout) -> Iterator[list[str]]:
     """The rows of blocks in which a quote outlasts its line, unless a program quotes every row."""
-    if layout.in_place:  # a search of the raw bytes is many times faster than reading blocks
-        with path.open("rb") as file:
-            if not any(b'"' in chunk for chunk in iter(partial(file.read, BLOCK_BYTES), b"")):
-                return
     for n, block in enumerate(blocks(path, layout)):
         if n == 0 and block[1].count(b'"') >= block[1].count(b"\n"):
             return

@@ -8,6 +8,9 @@ from __future__ import annotations
 
 import codecs
 import re
+from collections.abc import Sequence
+from functools import lru_cache
+from itertools import filterfalse, islice
 
 _MARKS = (
     (codecs.BOM_UTF32_LE, "utf-32"),
@@ -16,6 +19,8 @@ _MARKS = (
     (codecs.BOM_UTF16_BE, "utf-16"),
     (codecs.BOM_UTF8, "utf-8"),
 )
+_CELL_ENDS = bytes.maketrans(b",;\t\r", b"\n\n\n\n")
+_CELLS_MAX = 1000
 _WESTERN = r"(?<![^\0-\x7f])(?:[À-ÖØ-öø-ÿœ°ºµ€–—‘’“”\xa0]{1,2}|[²³](?![a-z]))(?![^\0-\x7f])"
 _COMMON: dict[str, str | tuple[bytes, bytes]] = {
     "cp1252": _WESTERN,
@@ -42,6 +47,23 @@ def unicode_form(head: bytes) -> str:
     return ""
 
 
+def foreign_cells(data: bytes) -> list[bytes]:
+    """The first distinct cells that are not ASCII."""
+    lines = b"\n".join(filterfalse(bytes.isascii, data.split(b"\n")))
+    cells = filterfalse(bytes.isascii, lines.translate(_CELL_ENDS).split(b"\n"))
+    return list(islice(dict.fromkeys(cells), _CELLS_MAX))
+
+
+def disputed(files: Sequence[tuple[str, list[bytes]]]) -> list[int]:
+    """Given each file's encoding and cells: the files that read the same bytes as different names."""
+    names: dict[bytes, set[str]] = {}
+    for encoding, cells in files:
+        for cell in cells:
+            names.setdefault(cell, set()).add(cell.decode(encoding, "replace"))
+    return [n for n, (_, cells) in enumerate(files) if any(len(names[cell]) > 1 for cell in cells)]
+
+
+@lru_cache(maxsize=16)
 def encoding_of(lines: bytes) -> str:
     """The most plausible encoding of whole lines.
 

@@ -1,29 +1,54 @@
-"""Finds the headings that are not in a table's first header: lines of units, and later headers."""
+"""Reads below a table's first header: the first rows, lines of units, and later headers."""
 
 from __future__ import annotations
 
 import re
-from itertools import islice
+from collections.abc import Iterator
+from itertools import islice, takewhile
 from pathlib import Path
 
 from msgspec.structs import replace
 
 from underlay.data import rules
-from underlay.data.tables.blocks import BLOCK_BYTES, blocks
+from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import MISSING_WORDS, QUANTITY, name_of
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.rows import cells_of
+from underlay.data.tables.rows import aligned_cells, cells_of
 from underlay.errors import InputError
 
-_UNIT_LINES_MAX = 2
+SAMPLE_ROWS = 1000
+UNIT_LINES_MAX = 2
 """Campbell's TOA5 has a line of units and a line such as `Avg,Smp`."""
+
+
+def filled_rows(path: Path, layout: Layout) -> Iterator[tuple[int, list[str]]]:
+    for block in blocks(path, layout):
+        yield from (row for row in aligned_cells(block, layout) if "".join(row[1]).strip())
+
+
+def first_rows(path: Path, layout: Layout) -> list[list[str]]:
+    """Up to `SAMPLE_ROWS` rows, each at least as wide as the header."""
+    width = len(layout.names)
+    rows = (
+        cells + [""] * (width - len(cells)) for _, cells in islice(filled_rows(path, layout), SAMPLE_ROWS)
+    )
+    return list(takewhile(lambda row: not _is_other_header(row, layout), rows))
+
+
+def header_line_of(layout: Layout) -> int:
+    """The line of the header, or 0 if the columns only have numbers."""
+    if layout.names == tuple(str(at + 1) for at in range(len(layout.names))):
+        return 0
+    return layout.first_line - layout.unit_lines - 1 - "".join(layout.names).count("\n")
 
 
 def below_units(path: Path, layout: Layout) -> Layout:
     """Take the units from the lines between the header and the first row, and skip those lines."""
+    if layout.container not in ("text", "workbook") or layout.has_payloads:
+        return layout
     found: list[list[str]] = []
     first = next(blocks(path, layout), (1, b"\n"))
-    for line, cells in islice(cells_of(first, layout.separator), _UNIT_LINES_MAX):
+    for line, cells in islice(cells_of(first, layout.separator), UNIT_LINES_MAX):
         cells = [name_of(cell).strip("[]()") for cell in cells]
         if line != layout.first_line + len(found) or len(cells) != len(layout.names):
             break
@@ -38,13 +63,18 @@ def below_units(path: Path, layout: Layout) -> Layout:
     return replace(layout, fields=fields, first_line=layout.first_line + len(found), unit_lines=len(found))
 
 
-def with_sections(path: Path, layout: Layout) -> Layout:
-    """Follow later headers whose columns differ. Raises InputError if one lacks a column that is needed."""
+def recurring_heading(layout: Layout) -> str:
+    """The text by which later headers are recognised, or "" if the table has no header."""
     # A logger that is set to another zone writes another offset into the heading.
     heading = re.sub(r"(?<=GMT|UTC) ?[-+]\d.*", "", layout.names[layout.time[0]])
-    is_whole = heading == layout.names[layout.time[0]]
-    if not heading or heading.isdecimal() or not _may_recur(path, layout, heading):
+    return "" if heading.isdecimal() else heading
+
+
+def with_sections(path: Path, layout: Layout) -> Layout:
+    """Follow later headers whose columns differ. Raises InputError if one lacks a column that is needed."""
+    if not (heading := recurring_heading(layout)):
         return layout
+    is_whole = heading == layout.names[layout.time[0]]
     sections, current, word = [], layout.names, heading.encode()
     unused: dict[str, int] = {}
     repeated = 0
@@ -74,15 +104,8 @@ def with_sections(path: Path, layout: Layout) -> Layout:
     return replace(layout, sections=tuple(sections))
 
 
-def _may_recur(path: Path, layout: Layout, heading: str) -> bool:
-    """Search the raw bytes for a second occurrence, which is much faster than reading rows."""
-    if not layout.in_place or not heading.isascii():
-        return True
-    word, count, tail = heading.encode(), 0, b""
-    with open(path, "rb") as file:
-        while count < 2 and (chunk := file.read(BLOCK_BYTES)):
-            # A search for one byte is faster still, and the rows rarely have all letters of the heading.
-            count += (tail + chunk[: len(word) - 1]).count(word)
-            count += chunk.count(word) if all(byte in chunk for byte in word) else 0
-            tail = chunk[len(chunk) - len(word) + 1 :]
-    return count > 1
+def _is_other_header(cells: list[str], layout: Layout) -> bool:
+    """Whether other columns begin here. `with_sections` follows them later."""
+    names = tuple(filter(None, map(name_of, cells)))
+    shared = [name for name in names if name in layout.names and not name.isdecimal()]
+    return len(shared) > 1 and names != tuple(filter(None, layout.names))

@@ -71,6 +71,11 @@ class TableOptions(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
             raise InputError(str(error).replace("`", ""), key="table") from error
 
 
+def mismatch(problem: str, hint: str = "correct the file, or edit the schema") -> InputError:
+    """The error for a file that differs from `TableOptions.schema`."""
+    return InputError(f"does not match the schema: {problem}", hint=hint)
+
+
 def as_spec_keys(text: str) -> str:
     """Name the spec's keys in place of the command line's flags."""
     text = re.sub(r"--missing=(\S+)", r"table.missing = [\1]", re.sub(r"--(columns|kind)", r"`\1`", text))

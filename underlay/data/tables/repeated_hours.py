@@ -3,22 +3,24 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta, tzinfo
+from functools import cache, lru_cache, partial
 from itertools import groupby, pairwise
 from math import inf
 from pathlib import Path
+from zoneinfo import ZoneInfo
 
 from msgspec.structs import replace
 
 from underlay.data import rules
-from underlay.data.tables.blocks import Block, blocks
+from underlay.data.tables.blocks import Block, blocks, count_lines
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import aligned_cells, fitted, time_cell
 from underlay.data.tables.times import RepeatedTime, table_zone, time_parser
 
 _WEEK_S, _YEAR_2100_S = 604_800, 4_102_444_800
+_DATE = re.compile(r"\d+[-./]\w+[-./]\d+")
 _ONE_PASS_NOTE = "an hour occurs twice when the clocks go back, but rows cover it once; it is read as the "
 _SORTED_NOTE = "where the clocks go back, the first of two rows with the same time is read as the earlier one"
 
@@ -32,24 +34,30 @@ def with_second_pass(path: Path, layout: Layout) -> Layout:
     it. A file whose times mostly fall is read from its end. The result is in line numbers, so that the
     reader of a part needs no other rows.
     """
+    if not layout.timezone or not isinstance(table_zone(layout.timezone), ZoneInfo):
+        return layout
     parse = time_parser(layout.time_format, layout.timezone)
+    if all(_is_one_usual_day(data, layout, parse) for _, data in blocks(path, layout)):
+        return layout
+    times_of = lru_cache(maxsize=1024)(partial(_first_moment, parse))
+    places = [at for at in (layout.device, layout.kind, *layout.tags) if at >= 0]
     repeated: dict[tuple[object, ...], list[tuple[int, float]]] = {}
     before_s: dict[tuple[object, ...], float] = {}
     first_lines: dict[tuple[object, ...], int] = {}
     trend = 0
     found_rows = (row for block in blocks_near_changes(path, layout) for row in aligned_cells(block, layout))
     for line, cells in found_rows:
-        with suppress(ValueError):
+        try:
             cells = cells if len(cells) == len(layout.names) else fitted(cells, layout)
-            series = tuple([cells[at] for at in (layout.device, layout.kind, *layout.tags) if at >= 0])
-            try:
-                time_s = parse(time_cell(cells, layout))
-            except RepeatedTime as error:
-                time_s = error.moments_s[0]
-                repeated.setdefault(series, []).append((line, time_s))
-            first_lines.setdefault(series, line)
-            last_s, before_s[series] = before_s.get(series, time_s), time_s
-            trend += (time_s > last_s) - (time_s < last_s)
+            time_s, is_repeated = times_of(time_cell(cells, layout))
+        except ValueError:
+            continue
+        series = tuple([cells[at] for at in places])
+        if is_repeated:
+            repeated.setdefault(series, []).append((line, time_s))
+        first_lines.setdefault(series, line)
+        last_s, before_s[series] = before_s.get(series, time_s), time_s
+        trend += (time_s > last_s) - (time_s < last_s)
     later: dict[int, bool] = {}
     notes = []
     for key, found in repeated.items():
@@ -69,6 +77,36 @@ def with_second_pass(path: Path, layout: Layout) -> Layout:
     diagnostics = [rules.REPEATED_HOUR(each) for each in notes]
     layout = layout.noting(*diagnostics, replacing=rules.REPEATED_HOUR)
     return replace(layout, second_pass=tuple((lines[0], lines[-1]) for lines in runs))
+
+
+def _first_moment(parse: Callable[[str], float], cell: str) -> tuple[float, bool]:
+    """A cell's time, and whether it occurs again. Raises ValueError."""
+    try:
+        return parse(cell), False
+    except RepeatedTime as error:
+        return error.moments_s[0], True
+
+
+def _is_one_usual_day(data: bytes, layout: Layout, parse: Callable[[str], float]) -> bool:
+    """Whether all rows have the date of the first, as in a daily file, and no clock change is near."""
+    first = data[: data.index(b"\n") + 1]
+    try:
+        ((_, cells),) = aligned_cells((layout.first_line, first), layout)
+        time_s = parse(cell := time_cell(fitted(cells, layout), layout))
+        zone = table_zone(layout.timezone)
+        offsets = {datetime.fromtimestamp(time_s + days * 86_400, zone).utcoffset() for days in (-2, 2)}
+    except (ValueError, OverflowError):
+        return False
+    date = _DATE.match(cell)
+    return date is not None and len(offsets) == 1 and all_lines_have(date[0], data)
+
+
+def all_lines_have(date: str, data: bytes) -> bool:
+    """Whether a date of the first line is in the other lines too."""
+    text, day = b"\n" + data, date.encode()
+    at = text.find(day)
+    whole = text[at - 1 : at + len(day) + 1]  # 7/10/2024 is also a part of 27/10/2024
+    return data.count(day, 0, data.find(b"\n")) == 1 and text.count(whole) == count_lines(data)
 
 
 def _hours(found: list[tuple[int, float]]) -> list[list[tuple[int, float]]]:
@@ -94,25 +132,20 @@ def blocks_near_changes(path: Path, layout: Layout) -> Iterator[Block]:
         return
     yield first
     lines = first[1].splitlines()[1:]
-    timed = len(layout.time) == 1 and layout.time_format in ("iso", "dmy", "mdy", "ymd")
+    timed = layout.time_format in ("iso", "dmy", "mdy", "ymd")
     if not timed or layout.sections or not _has_recent_clocks(lines, layout):
         yield from found
         return
     hours = repeated_hours(table_zone(layout.timezone))
-    # The colon comes first, because the search for a literal is many times faster.
-    before = "|".join(
-        rf"(?<=(?<![\d:]){text}:)"
-        for hour in sorted({*hours, *(hour % 12 or 12 for hour in hours)})
-        for text in dict.fromkeys((str(hour), f"{hour:02}"))
-    )
-    clock = re.compile(f":(?:{before})".encode())
+    hours = [*hours, *(hour % 12 or 12 for hour in hours)]
     for line, data in found if hours else ():
         if b'"' not in data:
-            yield from _rows_with(clock, line, data)
-        elif clock.search(data):
+            yield from _rows_in(hours, line, data)
+        elif any(_rows_in(hours, line, data)):
             yield line, data
 
 
+@cache
 def repeated_hours(zone: tzinfo) -> list[int]:
     """The hours of the clock that occur twice on some day between 1970 and 2100.
 
@@ -136,14 +169,21 @@ def repeated_hours(zone: tzinfo) -> list[int]:
 
 def _has_recent_clocks(lines: list[bytes], layout: Layout) -> bool:
     rows = (line.split(layout.separator.encode()) for line in lines)
-    cells = {row[layout.time[0]] if len(row) > layout.time[0] else b"" for row in rows}
+    cells = {b" ".join([row[at] for at in layout.time if at < len(row)]) for row in rows}
     return all(b":" in cell and not re.search(rb"\b1(?:8\d|9[0-6])\d\b", cell) for cell in cells)
 
 
-def _rows_with(clock: re.Pattern[bytes], line: int, data: bytes) -> Iterator[Block]:
-    at = 0
-    while found := clock.search(data, at):
-        start, end = data.rfind(b"\n", 0, found.start()) + 1, data.index(b"\n", found.start()) + 1
-        line += data.count(b"\n", at, start)
-        yield line, data[start:end]
-        line, at = line + 1, end
+def _rows_in(hours: list[int], line: int, data: bytes) -> Iterator[Block]:
+    """Yield the runs of lines that have a clock with one of the hours."""
+    import numpy as np  # noqa: PLC0415 (devices without a file do not need it)
+
+    text = np.frombuffer(data, np.uint8)
+    colons = np.flatnonzero(text == ord(":"))
+    colons = colons[text.take(colons - 3, mode="wrap") != ord(":")]  # not those after the minutes
+    ones, tens = (text.take(colons - back, mode="wrap") - ord("0") for back in (1, 2))
+    colons = colons[np.isin(ones + 10 * np.where(tens < 10, tens, 0), hours)]
+    if len(colons):
+        starts = np.append(0, np.flatnonzero(text == ord("\n")) + 1)
+        rows = np.searchsorted(starts, colons, side="right") - 1
+        for run in np.split(rows, np.flatnonzero(np.diff(rows) > 1) + 1):
+            yield line + int(run[0]), data[starts[run[0]] : starts[run[-1] + 1]]

@@ -1,7 +1,7 @@
-"""Checks the guesses of `sniffing` against the data, so that the rows form the right series.
+"""Gives tables their layouts, so that the rows form the right series. Whoever reads readings starts here.
 
-Whoever reads readings gets the layouts here. Later headers, units and the columns with the usual names of
-identifiers are checked in the whole file. Other keys and the scale of times come from a sample.
+`styles` groups the files, and `detection` decides what their columns mean. This module adds what differs from
+file to file, such as later headers and repeated hours, and checks the guesses against a sample.
 """
 
 from __future__ import annotations
@@ -9,37 +9,42 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from functools import lru_cache
-from itertools import islice
+from itertools import chain, islice
 from operator import itemgetter
 from pathlib import Path
 
-import msgspec
 from msgspec.structs import replace
 
 from underlay.data import rules
-from underlay.data.meaning import UNIX_S_MAX
-from underlay.data.tables.alternation import alternation
-from underlay.data.tables.blocks import BLOCK_BYTES, blocks
+from underlay.data.meaning import UNIX_S_MAX, unit_name
+from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import QUANTITY, doubtful_thousands, may_identify, number_of, value_parser
 from underlay.data.tables.cut_rows import cut_rows
-from underlay.data.tables.headers import below_units, with_sections
-from underlay.data.tables.keys import Rows, missed_keys, unsettled_identifiers, unused_identifiers, with_keys
+from underlay.data.tables.detection import decided, renamed, stored_as
+from underlay.data.tables.file_rules import apart
+from underlay.data.tables.headers import (
+    SAMPLE_ROWS,
+    filled_rows,
+    first_rows,
+    recurring_heading,
+    with_sections,
+)
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.notations import has_local_times
+from underlay.data.tables.options import MissedKeys, TableOptions, mismatch
 from underlay.data.tables.repeated_hours import with_second_pass
 from underlay.data.tables.rows import aligned_cells, time_cell
-from underlay.data.tables.several_files import apart
-from underlay.data.tables.sniffing import SAMPLE_ROWS, sniff
+from underlay.data.tables.schema import Schema, stated
+from underlay.data.tables.schema_layouts import check_cells
+from underlay.data.tables.series_rules import Rows, series_keys, with_keys
+from underlay.data.tables.sniffing import blaming, search
+from underlay.data.tables.styles import Alike, grouped
 from underlay.data.tables.survey import sample_blocks
-from underlay.data.tables.times import PER_SECOND, time_parser
+from underlay.data.tables.times import PER_SECOND, WRONG_SCALE_S, time_parser
 from underlay.data.tables.units import Usage, units_in, with_one_unit
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
-_WRONG_SCALE_S = 1e7
-"""Seconds that are read as milliseconds, and clocks that were never set, fall before April 1970."""
-_COMBINATIONS_MAX = 200_000
 _LIST = re.compile(r"\d{3}(,\d{3}){2,}")
 
 
@@ -52,17 +57,29 @@ def layouts_of(
     paths: Sequence[Path], options: TableOptions, wanted_kind: str = "", missed: MissedKeys = "add-or-stop"
 ) -> list[Layout]:
     """The layouts of tables that are read together. Raises InputError."""
-    found = [_examined(path, options, wanted_kind, missed) for path in paths]
-    shared: dict[tuple[str, ...], set[int]] = {}
-    for layout, keys in found:  # files with one header name their devices alike
-        shared.setdefault(layout.names, set()).update(keys)
-    layouts = [
-        _keyed(path, layout, tuple(sorted(shared[layout.names])))
-        for path, (layout, _) in zip(paths, found, strict=True)
-    ]
+    schema, options = stated(options)
+    found: dict[Path, Layout] = {}
+    groups = grouped(paths, options, wanted_kind)
+    empty = [group for group in groups if len(groups) > 1 and not any(map(_has_rows, group))]
+    for group in [group for group in groups if group not in empty] or groups[:1]:
+        found |= _completed(
+            decided(group, options, wanted_kind, schema), options, "leave" if schema else missed
+        )
+    for each in chain.from_iterable(empty):  # a logger that saw nothing may not even write its header
+        source, model = next(iter(found.items()))
+        layout = stored_as(each.layout, replace(model, diagnostics=()))
+        found |= {path: renamed(layout, source, path, options) for path in each.paths}
+    layouts = [found[path] for path in paths]
     if len(paths) > 1:
         layouts = apart(paths, layouts, options, missed)
-    used = [_units(path, layout) for path, layout in zip(paths, layouts, strict=True)]
+    used = [_units(path, layout, schema) for path, layout in zip(paths, layouts, strict=True)]
+    if (
+        schema and schema.units and paths
+    ):  # as a further file, so that the target does not depend on the input
+        listed = frozenset(
+            (unit, kind, unit_name(unit)) for kind, units in schema.units.items() for unit in units
+        )
+        return with_one_unit([*paths, paths[0]], [*layouts, layouts[0]], [*used, listed])[:-1]
     return with_one_unit(paths, layouts, used)
 
 
@@ -88,6 +105,7 @@ def _summary(layout: Layout) -> str:
         if layout.native and all(layout.names[at].startswith("payload.") for at in values)
         else f"value from {named([layout.payload] if layout.payload >= 0 else values)}",
         *([f"kind from {named([layout.kind])}"] if layout.kind >= 0 else []),
+        *([f"sequence from {named([layout.sequence])}"] if layout.sequence >= 0 else []),
         *(f"{a} converted to {b}" for units in layout.units.values() for a, b in units.items()),
     ]
     used = {*device, *layout.time, *(field.at for field in layout.fields)}
@@ -99,53 +117,72 @@ def _summary(layout: Layout) -> str:
     return "; ".join(parts)
 
 
-def _version(path: Path) -> object:
-    """A key for caches. It never matches for a small file, which can change within one tick of the clock."""
-    with suppress(OSError):
-        if (status := path.stat()).st_size > BLOCK_BYTES:
-            return status.st_dev, status.st_ino, status.st_size, status.st_ctime_ns
-    return object()
+def _has_rows(files: Alike) -> bool:
+    return files.layout.container != "text" or any(filled_rows(files.paths[0], files.layout))
 
 
-def _examined(
-    path: Path, options: TableOptions, wanted_kind: str, missed: MissedKeys
-) -> tuple[Layout, tuple[int, ...]]:
-    try:
-        return _cached_examined(path, _version(path), msgspec.msgpack.encode(options), wanted_kind, missed)
-    except InputError as error:
-        raise InputError(error.problem, file=path, key=error.key, hint=error.hint) from error
+def _completed(group: list[Alike], options: TableOptions, missed: MissedKeys) -> dict[Path, Layout]:
+    """The layouts of files with one header. They name their devices alike."""
+    found: dict[Path, Layout] = {}
+    keys: set[int] = set()
+    local: list[Path] = []
+    is_stated = bool(options.device) or "device" in options.column_map()
+    for (first, *others), shared, _ in group:
+        with blaming(first):
+            layout, rows, whole = _examined(first, shared, options)
+            files = {first: layout}
+            model = replace(layout, sections=(), diagnostics=shared.diagnostics)
+            for path in others:
+                with blaming(path):
+                    files[path], _ = _searched(path, renamed(model, first, path, options), options)
+            if missed != "leave" and not layout.has_payloads:
+                strict = missed == "add-or-stop"
+                own, doubts = series_keys(
+                    list(files.items()), rows, whole=whole and not others, stated=is_stated, strict=strict
+                )
+                keys.update(own)
+                if doubts:
+                    files[first] = layout.noting(*doubts, replacing=rules.SINGLE_DEVICE)
+        found |= files
+        if layout.timezone and (not rows or has_local_times(layout, rows[:: len(rows) // SAMPLE_ROWS + 1])):
+            local += files
+    found = {path: with_keys(layout, sorted(keys)) for path, layout in found.items()}
+    return found | {path: with_second_pass(path, found[path]) for path in local}
 
 
-@lru_cache(maxsize=256)
-def _cached_examined(
-    path: Path, version: object, packed: bytes, kind: str, missed: MissedKeys
-) -> tuple[Layout, tuple[int, ...]]:
-    options = msgspec.msgpack.decode(packed, type=TableOptions)
-    layout = sniff(path, options, kind)
+def _searched(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout, bool]:
+    """The layout with a late encoding and later headers, and whether the file may have quotes."""
+    if layout.container not in ("text", "workbook"):
+        return layout, False
+    heading = recurring_heading(layout).encode(layout.encoding, "replace")
+    layout, recurs, quoted = search(path, layout, options, heading)
+    if recurs and not layout.has_payloads:
+        layout = with_sections(path, layout)
+    for line, width, places in layout.sections if options.schema else ():
+        if width != len(places) or -1 in places:
+            raise mismatch(f"the header in line {line} has other columns")
+    return layout, quoted
+
+
+def _examined(path: Path, layout: Layout, options: TableOptions) -> tuple[Layout, list[list[str]], bool]:
+    """Check a layout against a sample. Also returns its complete rows, and whether it is the whole file."""
+    layout, quoted = _searched(path, layout, options)
     if layout.has_payloads:
-        return layout, ()
-    if layout.container in ("text", "workbook"):
-        layout = with_sections(path, below_units(path, layout))
+        return layout, first_rows(path, layout), False
     sample, whole = _sample(path, layout)
     rows = [cells for cells in sample if len(cells) == len(layout.names)]
-    if layout.separator == " " and 2 * sum(bool(QUANTITY.fullmatch(row[-1])) for row in rows) > len(sample):
-        layout = replace(layout, strict_width=True)
-    layout = layout.noting(*cut_rows(path, layout, sample, whole=whole))
-    layout = replace(layout, time_range_s=_time_range_s(layout, rows))
+    if options.schema:
+        check_cells(path, layout, rows[-SAMPLE_ROWS:])
+    else:
+        strict = layout.separator == " " and 2 * sum(bool(QUANTITY.fullmatch(row[-1])) for row in rows) > len(
+            sample
+        )
+        layout = replace(layout, strict_width=strict, time_range_s=_time_range_s(layout, rows))
+    layout = layout.noting(*cut_rows(path, layout, sample, more_quotes=quoted and not whole))
     if not options.decimal:
         layout = _without_lists(layout, rows)
         layout = layout.noting(*_about_thousands(layout, rows))
-    layout = layout.noting(*_about_spellings(layout, rows))
-    if missed == "leave":
-        return layout, ()
-    stated = bool(options.device) or "device" in options.column_map()
-    if not stated and not whole and (unsettled := unsettled_identifiers(layout, rows)):
-        rows = [*rows, *_rows_of_each(path, layout, unsettled)]
-    keys = missed_keys(layout, rows, stated=stated, strict=missed == "add-or-stop")
-    doubts = tuple(alternation(with_keys(layout, keys), rows))
-    if doubts := doubts or (tuple(unused_identifiers(layout, rows)) if stated else ()):
-        layout = layout.noting(*doubts, replacing=rules.SINGLE_DEVICE)
-    return layout, keys
+    return layout.noting(*_about_spellings(layout, rows)), rows, whole
 
 
 def _sample(path: Path, layout: Layout) -> tuple[Rows, bool]:
@@ -160,18 +197,6 @@ def _sample(path: Path, layout: Layout) -> tuple[Rows, bool]:
     return [row for row in rows if len(row) > at and row[at] != heading and re.search(r"\d", row[at])], whole
 
 
-def _rows_of_each(path: Path, layout: Layout, identifiers: Sequence[int]) -> Rows:
-    """Read the whole file for a row of each combination of device, kind and identifiers."""
-    key = itemgetter(*(at for at in (layout.device, layout.kind, *layout.tags) if at >= 0), *identifiers)
-    width, time_at = len(layout.names), layout.time[0]
-    found: dict[object, list[str]] = {}
-    for block in blocks(path, layout):
-        found |= {key(cells): cells for _, cells in aligned_cells(block, layout) if len(cells) == width}
-        if len(found) > _COMBINATIONS_MAX:
-            break
-    return [row for row in found.values() if row[time_at] != layout.names[time_at]]
-
-
 def _time_range_s(layout: Layout, rows: Rows) -> tuple[float, float] | None:
     """The range of plausible times, unless they count from the start of a run or reach back to 1970."""
     if layout.time_format not in PER_SECOND:
@@ -180,10 +205,10 @@ def _time_range_s(layout: Layout, rows: Rows) -> tuple[float, float] | None:
     for row in rows[:: len(rows) // SAMPLE_ROWS + 1]:
         with suppress(ValueError):
             times_s.append(parse(time_cell(row, layout)))
-    recent = sum(time_s >= 10 * _WRONG_SCALE_S for time_s in times_s)
-    historic = any(time_s < 0 or _WRONG_SCALE_S <= time_s < 10 * _WRONG_SCALE_S for time_s in times_s)
+    recent = sum(time_s >= 10 * WRONG_SCALE_S for time_s in times_s)
+    historic = any(time_s < 0 or WRONG_SCALE_S <= time_s < 10 * WRONG_SCALE_S for time_s in times_s)
     if recent and 2 * recent >= len(times_s) and not historic:
-        return _WRONG_SCALE_S, UNIX_S_MAX
+        return WRONG_SCALE_S, UNIX_S_MAX
     return None
 
 
@@ -224,20 +249,10 @@ def _about_spellings(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
                 break
 
 
-def _keyed(path: Path, layout: Layout, keys: tuple[int, ...]) -> Layout:
-    layout = with_keys(layout, keys)
-    outdated = (keys and layout.second_pass) or (layout.sections and layout.timezone)
-    return with_second_pass(path, layout) if outdated else layout
-
-
-def _units(path: Path, layout: Layout) -> Usage:
-    try:
-        return _cached_units(path, _version(path), msgspec.msgpack.encode(layout))
-    except InputError as error:
-        raise InputError(error.problem, file=path, hint=error.hint) from error
-
-
-@lru_cache(maxsize=256)
-def _cached_units(path: Path, version: object, packed: bytes) -> Usage:
-    layout = msgspec.msgpack.decode(packed, type=Layout)
-    return frozenset() if layout.has_payloads else units_in(path, layout)
+def _units(path: Path, layout: Layout, schema: Schema | None) -> Usage:
+    with blaming(path):
+        used = frozenset() if layout.has_payloads else units_in(path, layout)
+        for _, kind, unit in sorted(used):
+            if schema and unit and unit not in map(unit_name, listed := schema.units.get(kind, [unit])):
+                raise mismatch(f"{kind} is in {unit}, not in {' or '.join(listed)}")
+        return used

@@ -1,15 +1,11 @@
-"""Finds a table's `Layout`: the file format, the header, the columns' roles and the notation of cells.
+"""Finds the `Layout` of one table. `detection` shares these steps among many.
 
-A cell alone is often ambiguous: `1,234` is about one or about a thousand, and `03/04/2024` is in March or
-April. A job reads the parts of a file in parallel, and readers that guessed for themselves would disagree. So
-every such question is decided here, once per file. After that, the meaning of a row depends only on the row,
-its line number and the layout.
+A job reads the parts of a file in parallel, and readers that guessed for themselves would disagree. So every
+question is decided before. After that, the meaning of a row depends only on the row, its line number and the
+layout.
 
 The steps build on each other: packing, container and encoding; separator and header; the columns' roles; the
-decimal sign; the time format. Most look at the first `SAMPLE_ROWS` rows. Some read on until there is
-evidence, such as a `13/04/2024` that puts the day first. An option that the user gives replaces its step. A
-likely guess is recorded in `Layout.diagnostics`. Where a wrong guess would silently change numbers or dates,
-the error names the option that decides.
+notations. An option that the user gives replaces its step. A likely guess is noted in `Layout.diagnostics`.
 """
 
 from __future__ import annotations
@@ -18,34 +14,32 @@ import codecs
 import re
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import suppress
-from functools import lru_cache
-from itertools import islice, takewhile
+from contextlib import contextmanager, suppress
+from itertools import islice
 from pathlib import Path
-from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.tables import containers, roles, times
-from underlay.data.tables.blocks import BLOCK_BYTES, blocks, json_objects, text_blocks
-from underlay.data.tables.cells import QUANTITY, decimal_sign, name_of
-from underlay.data.tables.encodings import encoding_of, unicode_form
+from underlay.data.tables.blocks import BLOCK_BYTES, json_objects, text_blocks
+from underlay.data.tables.cells import QUANTITY, name_of
+from underlay.data.tables.encodings import encoding_of, foreign_cells, unicode_form
+from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows, first_rows, header_line_of
+from underlay.data.tables.json_keys import objects_with_new_keys
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.options import TableOptions
+from underlay.data.tables.notations import evidence_in, has_local_times, with_notations
+from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.repeated_hours import with_second_pass
-from underlay.data.tables.rows import aligned_cells, cells_of, time_cell
-from underlay.diagnostics import Diagnostic
+from underlay.data.tables.rows import cells_of
 from underlay.errors import InputError
 
-SAMPLE_ROWS = 1000
 ENCODING_BYTES = 64 << 20
-"""How far to search for a character outside ASCII. A later invalid name is reported with its line."""
+"""How far to search text that is no table for a character outside ASCII."""
 SUFFIXES = re.compile(
     r"(\.(csv|tsv|tab|json|jsonl|ndjson|parquet|xls[xmb]?|ods|gz|bz2|xz|zip))+$", re.IGNORECASE
 )
-_DECIMAL_BLOCKS_MAX = 32
 _SEPARATORS = ("\t", ";", ",", "|", " ")
 _ABOUT_UNITS = re.compile(r"\bunits?\b|°\s?[CF]\b|celsius|fahrenheit|kelvin", re.IGNORECASE)
 
@@ -57,47 +51,35 @@ def sniff(path: Path, options: TableOptions, wanted_kind: str = "") -> Layout:
 
     `wanted_kind` becomes the kind of a table that has one column of values and names no kind.
     """
-    try:
-        status = path.stat()
-    except OSError as error:
-        raise InputError(f"cannot be read: {error.strerror}", file=path) from error
-    if not path.is_file():
-        raise InputError("is not a regular file", file=path)
-    if status.st_size <= BLOCK_BYTES:
-        return _sniff(path, options, wanted_kind)
-    version = (status.st_dev, status.st_ino, status.st_size, status.st_ctime_ns)
-    return _cached(path, version, msgspec.msgpack.encode(options), wanted_kind)
+    with blaming(path):
+        options = checked(options)
+        layout = with_sheet(path, _format_of(path, options), options, wanted_kind)
+        layout, rows = _table(path, layout, options, wanted_kind)
+        return with_second_pass(path, layout) if has_local_times(layout, rows) else layout
 
 
 def outline(path: Path, options: TableOptions) -> Layout:
     """The format and the headings of a table, or of a workbook's first sheet. Raises InputError."""
-    options = _checked(options)
-    layout = _container(path, options)
+    options = checked(options)
+    layout = _format_of(path, options)
     if layout.container == "workbook" and not layout.sheet:
         layout = replace(layout, sheet=next(iter(containers.sheet_names(path, layout.packing)), ""))
-    return _named(path, layout, options)
+    return with_names(path, layout, options)
 
 
-@lru_cache(maxsize=256)
-def _cached(path: Path, version: tuple[int, ...], options: bytes, wanted_kind: str) -> Layout:
-    """Sniffing can take a pass over the file, and a command asks several times."""
-    return _sniff(path, msgspec.msgpack.decode(options, type=TableOptions), wanted_kind)
-
-
-def _sniff(path: Path, options: TableOptions, wanted_kind: str) -> Layout:
+@contextmanager
+def blaming(path: Path) -> Iterator[None]:
+    """Name the file in errors."""
     try:
-        options = _checked(options)
-        layout = _container(path, options)
-        if layout.container == "workbook" and not options.sheet:
-            return _first_sheet(path, layout, options, wanted_kind)
-        return _table(path, layout, options, wanted_kind)
+        yield
     except InputError as error:
-        raise type(error)(error.problem, file=path, key=error.key, hint=error.hint) from error
+        raise type(error)(error.problem, file=error.file or path, key=error.key, hint=error.hint) from error
     except UnicodeError as error:
         raise InputError(f"cannot be decoded: {error}", file=path, key="--encoding") from error
 
 
-def _checked(options: TableOptions) -> TableOptions:
+def checked(options: TableOptions) -> TableOptions:
+    """The options in their standard spelling. Raises InputError."""
     separator = {"tab": "\t", "\\t": "\t", "space": " "}.get(options.separator, options.separator)
     if len(separator.encode()) > 1 or separator in ('"', "\n", "\r"):
         raise InputError("must be one ASCII character, or `tab`", key="--separator")
@@ -124,57 +106,112 @@ def _checked(options: TableOptions) -> TableOptions:
 # -- the file format
 
 
-def _container(path: Path, options: TableOptions) -> Layout:
-    layout = Layout(packing=containers.packing_of(path))
+def head_of(path: Path) -> tuple[str, bytes]:
+    """A file's packing and first lines. If they are shorter than `BLOCK_BYTES`, they are all."""
+    if not path.is_file() and path.exists():
+        raise InputError("is not a regular file")
+    packing = containers.packing_of(path)
+    with containers.unpacked(path, packing) as file:
+        return packing, file.read(BLOCK_BYTES) + file.readline(BLOCK_BYTES)
+
+
+def with_encoding(layout: Layout, data: bytes, options: TableOptions, marked: str = "") -> Layout:
+    """Take the encoding from the options, a byte order mark or some lines. Only a schema's is checked."""
+    cells = [] if marked or data.isascii() else foreign_cells(data)
+    found = marked or encoding_of(b"\n".join(cells))
+    if options.schema and (marked or cells):
+        forms = [
+            each.removesuffix("-sig")[:6] if "utf" in each else "a code page"
+            for each in (found, options.encoding)
+        ]
+        if forms[0] != forms[1]:
+            raise mismatch(f"the encoding is {forms[0]}, not {options.encoding}")
+    if not options.encoding and not found.startswith("utf"):
+        hint = f"If {cells[0].decode(found)[:30]!r} looks wrong, use --encoding."
+        layout = layout.noting(rules.ENCODING_GUESSED(f"the text is read as {found}", hint))
+    return replace(layout, encoding=options.encoding or found)
+
+
+def search(path: Path, layout: Layout, options: TableOptions, word: bytes = b"") -> tuple[Layout, bool, bool]:
+    """Answer in one pass over the raw bytes what the first lines cannot. Reading rows is many times slower.
+
+    Returns the layout with an encoding that shows late, whether `word` may occur twice, and whether there
+    may be quotes.
+    """
+    if layout.container in ("workbook", "parquet") or layout.encoding.startswith(("utf-16", "utf-32")):
+        return layout, True, True
+    count, quoted, is_ascii = 0, False, True
     with containers.unpacked(path, layout.packing) as file:
-        data = head = file.read(BLOCK_BYTES)
-        if head.startswith(b"PAR1"):
-            return replace(layout, container="parquet")
-        if head.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
-            return replace(layout, container="workbook", sheet=options.sheet)
-        encoding = options.encoding or unicode_form(head[:1024])
-        if not encoding:
-            while data and data.isascii() and file.tell() < ENCODING_BYTES:
-                data = file.read(BLOCK_BYTES)
-            cells = [] if data.isascii() else re.split(rb"[,;\t\r\n]", data + file.readline(BLOCK_BYTES))
-            unusual = [cell for cell in dict.fromkeys(cells) if not cell.isascii()][:SAMPLE_ROWS]
-            encoding = encoding_of(b"\n".join(unusual))
-            if encoding != "utf-8":
-                hint = f"If {unusual[0].decode(encoding)[:30]!r} looks wrong, use --encoding."
-                layout = layout.noting(rules.ENCODING_GUESSED(f"the text is read as {encoding}", hint))
-    text = head.decode(encoding, "replace").lstrip("\ufeff \t\r\n")
+        for n, chunk in enumerate(iter(lambda: file.read(BLOCK_BYTES) + file.readline(BLOCK_BYTES), b"")):
+            if is_ascii and not (is_ascii := chunk.isascii()) and n:
+                layout = with_encoding(layout, chunk, options)
+            quoted = quoted or b'"' in chunk
+            # A search for one byte is faster still, and the rows rarely have all letters of the word.
+            if word and count < 2 and all(byte in chunk for byte in word):
+                count += chunk.count(word)
+    return layout, count != 1 or layout.line_end == "\r", quoted
+
+
+def _format_of(path: Path, options: TableOptions) -> Layout:
+    layout = container_of(path, *head_of(path), options)
+    return search(path, layout, options)[0] if layout.container == "text" else layout
+
+
+def container_of(path: Path, packing: str, head: bytes, options: TableOptions) -> Layout:
+    """The format that a file's first lines show. Raises InputError."""
+    layout = Layout(packing=packing)
+    if head.startswith(b"PAR1"):
+        return replace(layout, container="parquet")
+    if head.startswith((b"PK\x03\x04", b"\xd0\xcf\x11\xe0")):
+        return replace(layout, container="workbook", sheet=options.sheet)
+    layout = with_encoding(layout, head, options, unicode_form(head[:1024]))
+    text = head.decode(layout.encoding, "replace").lstrip("\ufeff \t\r\n")
     if re.search("[\x01-\x08]|^\0|\x1a\n\0", text[:200]) or re.match(
         r"<[?!]|<html|<table|%PDF", text, re.IGNORECASE
     ):
         raise InputError("is not CSV, TSV, JSON, JSON lines, Parquet or a workbook")
     if re.match(r'(//|```).*\s+(\[\s*)?\{\s*"', text):
         raise InputError("JSON cannot have comments or code fences", hint="remove them")
-    line_end = "\r" if text.count("\r") > 2 * text.count("\n") + ("\n" in text) else "\n"
-    layout = replace(layout, encoding=encoding, line_end=line_end)
+    line_end = "\r" if "\r" in text and text.count("\r") > 2 * text.count("\n") + ("\n" in text) else "\n"
+    layout = replace(layout, line_end=line_end)
     if not re.match(r"\{|\[\s*[][{]", text):
         return layout
     first, _, rest = text.partition(line_end)
     lines = first.rstrip().endswith("}") and rest.lstrip().startswith("{")
     named = path.suffix.lower() in (".jsonl", ".ndjson") and first.startswith("{") and first.strip() != "{"
-    return replace(layout, container="jsonl" if lines or named else "json")
+    if (
+        not named
+        and re.fullmatch(r"\{.*\}\s*", first)
+        and first.count("{") == first.count("}")
+        and re.match(r'\s*["\w]', rest)
+    ):
+        return layout  # a line of metadata above a table, as in a K7 trace
+    layout = replace(layout, container="jsonl" if lines or named else "json")
+    return layout if len(head) < BLOCK_BYTES else search(path, layout, options)[0]
 
 
-def _first_sheet(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) -> Layout:
+def with_sheet(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) -> Layout:
+    """Choose a workbook's first sheet that holds a table. Raises InputError."""
+    if layout.container != "workbook" or layout.sheet:
+        return layout
     sheets = containers.sheet_names(path, layout.packing)
+    if len(sheets) == 1:
+        return replace(layout, sheet=sheets[0])
     problems = []
     for sheet in sheets:
         try:
-            found = _table(path, replace(layout, sheet=sheet), options, wanted_kind)
+            _table(path, replace(layout, sheet=sheet), options, wanted_kind)
         except InputError as error:
             problems.append(InputError(error.problem, key=f"sheet {sheet!r}", hint=error.hint))
             continue
         problem = f"only the sheet {sheet!r} of {', '.join(map(repr, sheets))} is read"
         skipped = rules.DATA_SKIPPED(problem, "Choose one with --sheet.")
-        return found.noting(skipped) if len(sheets) > 1 else found
+        return replace(layout, sheet=sheet).noting(skipped)
     raise InputError("; ".join(map(str, problems)) or "has no visible sheet")
 
 
-def _named(path: Path, layout: Layout, options: TableOptions) -> Layout:
+def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
+    """Find the headings. Raises InputError."""
     if layout.container == "parquet":
         layout = replace(layout, names=containers.parquet_names(path, layout.packing))
     elif layout.container in ("json", "jsonl"):
@@ -186,71 +223,45 @@ def _named(path: Path, layout: Layout, options: TableOptions) -> Layout:
     return layout
 
 
-def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) -> Layout:
-    layout = _named(path, layout, options)
-    if layout.container == "parquet":
-        for folder in path.absolute().parents:  # Hive partitions, as the gateway writes them
-            role, _, name = folder.name.partition("=")
-            if role in ("device", "kind") and role not in layout.names and not getattr(options, role):
-                options = replace(options, **{role: name})
-    width = len(layout.names)
-    rows = [cells + [""] * (width - len(cells)) for _, cells in islice(_rows(path, layout), SAMPLE_ROWS)]
-    rows = list(takewhile(lambda row: not _is_other_header(row, layout), rows))
-    sample = [[row[at] for row in rows] for at in range(width)]
-    stem = name_of(SUFFIXES.sub("", path.name) if SUFFIXES.search(path.name) else path.stem)
-    stem = (containers.parquet_device(path) if layout.container == "parquet" else "") or stem
-    layout = roles.assign(layout, sample, options, stem, wanted_kind)
+def _table(
+    path: Path, layout: Layout, options: TableOptions, wanted_kind: str
+) -> tuple[Layout, list[list[str]]]:
+    layout = with_names(path, layout, options)
+    rows = first_rows(path, layout)
+    layout = with_roles(path, layout, rows, options, wanted_kind)
+    return with_notations(layout, rows, options, evidence_in(path, layout, rows, options)), rows
+
+
+def with_roles(
+    path: Path, layout: Layout, rows: list[list[str]], options: TableOptions, wanted_kind: str
+) -> Layout:
+    """Give the columns their roles and types. Raises InputError."""
+    options = replace(options, **partition_roles(path, layout, options))
+    sample = [[row[at] for row in rows] for at in range(len(layout.names))]
+    layout = roles.assign(layout, sample, options, device_of_file(path, layout), wanted_kind)
+    is_bare = layout.container in ("text", "workbook") and not header_line_of(layout)
+    if is_bare and layout.shape != "events" and "t_event" not in options.column_map() and rows:
+        raise _no_header(layout, rows[0])  # nothing says what the numbers are
     if layout.has_payloads:
         ignored = rules.OPTION_IGNORED("--missing does not apply to payloads")
         layout = replace(layout, diagnostics=(ignored,) if options.missing else ())
-    decimal = options.decimal or _decimal(path, layout, rows)
-    if not options.decimal and decimal == "," and (number := _with_point(layout, rows)):
-        problem = f"the comma is read as the decimal separator, but {number!r} has a point"
-        layout = layout.noting(rules.AMBIGUOUS_NUMBER(problem, "Use --decimal . to change that."))
-    layout = replace(layout, decimal=decimal, missing=tuple(map(str, options.missing)))
-    return _times(path, layout, options, [time_cell(row, layout) for row in rows])
+    return layout
 
 
-def _is_other_header(cells: list[str], layout: Layout) -> bool:
-    """Whether other columns begin here. `headers.with_sections` follows them later."""
-    names = tuple(filter(None, map(name_of, cells)))
-    shared = [name for name in names if name in layout.names and not name.isdecimal()]
-    return len(shared) > 1 and names != tuple(filter(None, layout.names))
+def partition_roles(path: Path, layout: Layout, options: TableOptions) -> dict[str, str]:
+    """The device and kind from Hive partitions, as the gateway writes them."""
+    found: dict[str, str] = {}
+    for folder in path.absolute().parents if layout.container == "parquet" else ():
+        role, _, name = folder.name.partition("=")
+        if name and role in ("device", "kind") and role not in layout.names and not getattr(options, role):
+            found.setdefault(role, name)
+    return found
 
 
-def _decimal(path: Path, layout: Layout, rows: list[list[str]]) -> str:
-    places = [field.at for field in layout.fields if field.numeric]
-    cells = dict.fromkeys(row[at] for row in rows for at in places)
-    if layout.container != "text" and any(re.fullmatch(r"-?\d+\.\d+", cell) for cell in cells):
-        return "."  # typed numbers were converted with a point, whatever the text cells use
-    if layout.separator != "," and not re.search("[.,]", "".join(cells)):
-        # Whole numbers show nothing, and a rain gauge can report 0 for weeks.
-        cells |= dict.fromkeys(islice(_later_fractions(path, layout, rows, places), SAMPLE_ROWS))
-    return decimal_sign(cells, layout.separator)
-
-
-def _later_fractions(path: Path, layout: Layout, rows: list[list[str]], places: list[int]) -> Iterator[str]:
-    """The values with a point or comma. A block is skipped if it has only those of its dates."""
-    usual = len(re.findall("[.,]", "".join(rows[0]))) if rows else 0
-    unusual = (
-        (line, data)
-        for line, data in blocks(path, layout)
-        if data.count(b",") + data.count(b".") != usual * data.count(b"\n")
-    )
-    for block in islice(unusual, _DECIMAL_BLOCKS_MAX):
-        later = (row[at] for _, row in cells_of(block, layout.separator) for at in places if at < len(row))
-        yield from (cell for cell in later if "." in cell or "," in cell)
-
-
-def _with_point(layout: Layout, rows: list[list[str]]) -> str:
-    """A number whose point cannot separate thousands."""
-    cells = (row[field.at].strip() for row in rows for field in layout.fields if field.numeric)
-    return next((cell for cell in cells if re.fullmatch(r"[-+]?\d+\.(\d\d?|\d{4,})", cell)), "")
-
-
-def _rows(path: Path, layout: Layout) -> Iterator[tuple[int, list[str]]]:
-    for block in blocks(path, layout):
-        yield from (row for row in aligned_cells(block, layout) if "".join(row[1]).strip())
+def device_of_file(path: Path, layout: Layout) -> str:
+    """The device of a table that names none."""
+    stem = name_of(SUFFIXES.sub("", path.name) if SUFFIXES.search(path.name) else path.stem)
+    return (containers.parquet_device(path) if layout.container == "parquet" else "") or stem
 
 
 # -- the header
@@ -266,14 +277,17 @@ class _Exported(msgspec.Struct):
 
 
 def _json_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
-    objects = json_objects(path, layout)
+    objects = objects_with_new_keys(path, layout)
     exported = []
     if layout.container == "jsonl" and not options.columns and options.time_format in ("", "s"):
         _, head = next(text_blocks(path, layout))
         with suppress(msgspec.DecodeError, UnicodeError):
             exported = msgspec.json.Decoder(_Exported).decode_lines(head)
             if exported and exported[0].t_event < 1e11 and any(map(_has_payload, exported)):
-                layout, objects = replace(layout, native=True), islice(objects, SAMPLE_ROWS)
+                layout, objects = (
+                    replace(layout, native=True),
+                    islice(json_objects(path, layout), SAMPLE_ROWS),
+                )
     names: dict[str, object] = {}
     for row in objects:  # a key may first appear in the last object
         names |= row
@@ -293,17 +307,20 @@ def _has_payload(line: _Exported) -> bool:
 def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     if layout.container == "text":
         layout = replace(layout, separator=options.separator or _separator(path, layout))
-    rows = list(islice(_rows(path, layout), 200 + max(0, options.header_line or 0)))
+    rows = list(islice(filled_rows(path, layout), 200 + max(0, options.header_line or 0)))
     if not rows:
         return layout
     line = _header_line(rows, options) if options.header_line is None else options.header_line
     if line == 0:
-        if "t_event" not in options.column_map():
-            raise roles.NoTimeColumn(
-                f"found no header above {layout.separator.join(rows[0][1])!r:.60}",
-                hint="use column numbers, such as --columns t_event=1,value=2, or use --header-line",
-            )
-        return replace(layout, names=tuple(str(at + 1) for at in range(_usual_width(rows)[0])))
+        if not (options.schema or "t_event" in options.column_map() or any(map(times.is_date, rows[-1][1]))):
+            raise _no_header(layout, rows[0][1])
+        # A logger may write its name above the rows.
+        below_title = next(
+            (at for at, cells in rows if len(cells) > 1 or not cells[0][0].isalpha()), rows[-1][0] + 1
+        )
+        return replace(
+            layout, names=tuple(str(at + 1) for at in range(_usual_width(rows)[0])), first_line=below_title
+        )
     header = dict(rows).get(line)
     if header is None:
         raise InputError(f"line {line} has no column names", key="--header-line")
@@ -322,6 +339,13 @@ def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
         layout = layout.noting(rules.DATA_SKIPPED(f"line {at}, {text!r:.60}, is not used", hint))
     return replace(
         layout, names=tuple(map(name_of, header)), first_line=line + 1 + "".join(header).count("\n")
+    )
+
+
+def _no_header(layout: Layout, row: list[str]) -> InputError:
+    return roles.NoTimeColumn(
+        f"found no header above {layout.separator.join(row)!r:.60}",
+        hint="use column numbers, such as --columns t_event=1,value=2, or use --header-line",
     )
 
 
@@ -355,7 +379,7 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
     best, best_line, data_rows = (0, 0), 0, 0
     header: list[str] = []
     has_rows = False
-    for line, cells in rows:
+    for line, cells in (row for row in rows if not row[1][0].startswith('{"')):
         filled = [cell for cell in map(name_of, cells) if cell]
         known = sum(roles.is_known(cell) or cell.casefold() in stated for cell in filled)
         dated = any(times.is_date(cell) or re.fullmatch(r"\d{9}[\d.]*", cell) for cell in filled)
@@ -371,54 +395,3 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
             if rating > best or (rating == best and not known and width == 2):
                 best, best_line, header, has_rows = rating, line, filled, False
     return best_line
-
-
-# -- times
-
-
-def _times(path: Path, layout: Layout, options: TableOptions, sample: list[str]) -> Layout:
-    heading = " ".join(layout.names[at] for at in layout.time)
-    column = (time_cell(cells, layout) for _, cells in _rows(path, layout) if len(cells) > max(layout.time))
-    form = options.time_format or times.detect_format(sample, column, unix=heading == "t_event")
-    zone = times.zone_in_heading(heading) or options.timezone
-    layout = replace(layout, time_format=form, timezone=zone)
-    if options.timezone and times.table_zone(options.timezone) != times.table_zone(zone):
-        problem = f"the times are read in {zone}, as their heading says, not in {options.timezone}"
-        layout = layout.noting(rules.OPTION_IGNORED(problem))
-    if not options.time_format:
-        layout = layout.noting(*times.other_reading(sample, form), *_about_format(form, heading, sample))
-    if form in times.PER_SECOND:
-        return layout
-    local = False
-    for cell in sample:
-        with suppress(ValueError, OverflowError):
-            local = local or times.moment_of(cell, form).tzinfo is None
-    if local and not zone:
-        return layout.noting(_without_zone(layout, heading))
-    if local and isinstance(times.table_zone(zone), ZoneInfo):
-        return with_second_pass(path, layout)
-    return layout
-
-
-def _about_format(form: str, heading: str, sample: list[str]) -> Iterator[Diagnostic]:
-    guessed, hint = rules.TIME_FORMAT_GUESSED, "Change that with --time-format."
-    if form == "excel":
-        yield guessed("the times are read as a spreadsheet's day numbers", hint)
-    elif form == "iso" and sample and re.fullmatch(r"\d{10}", sample[0].strip()):
-        yield guessed(f"{sample[0]!r} is read as a date and an hour", "For Unix time, use --time-format s.")
-    elif form == "s" and times.detect_format(sample, (), unix=False) == "excel":
-        hint = "If they are day numbers, use --time-format excel."
-        yield rules.AMBIGUOUS_TIME("the times fall on 1 January 1970", hint)
-    elif form == "s" and heading != "t_event" and sample and re.fullmatch(r"\d{1,8}([.,]\d*)?", sample[-1]):
-        yield guessed(f"{heading!r} is read as seconds since 1970", hint)
-
-
-def _without_zone(layout: Layout, heading: str) -> Diagnostic:
-    hint = "Set the zone with --timezone."
-    if column := next(filter(times.ZONE_COLUMN.fullmatch, layout.names), ""):
-        joined = "+".join([*(layout.names[at] for at in layout.time), column])
-        hint = f"To apply the column {column!r}, use --columns 't_event={joined}'."
-        return rules.AMBIGUOUS_ZONE("the times are read as UTC", hint)
-    if re.search(r"(?i:UTC|GMT)|\([A-Z]{2,3}T\)", heading):
-        return rules.AMBIGUOUS_ZONE(f"the zone in {heading!r} is unclear, so the times are read as UTC", hint)
-    return rules.UTC_ASSUMED("the times have no zone and are read as UTC", hint)

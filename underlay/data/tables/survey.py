@@ -8,6 +8,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from itertools import islice
+from math import inf
 from pathlib import Path
 from typing import Any
 from unicodedata import normalize
@@ -34,6 +35,9 @@ GAP_STEPS = 1.75
 """A pause is a gap if it is this many times as long as the usual one."""
 _ZONED = re.compile(r"(Z|:\d\d(\.\d+)?[-+]\d\d(:?\d\d)?)$")
 EXAMPLES_MAX = 5
+DISTINCT_MAX = 10_000
+Read = Callable[[Callable[[str, str], None]], Iterable[Any]]
+"""Yields records, and calls its argument with the place and the reason of each row that is left out."""
 PROBES, PROBE_BYTES_PER_COLUMN = 64, 512
 
 
@@ -56,6 +60,25 @@ class Series(msgspec.Struct, frozen=True):
     """Further values at an instant that already has one."""
 
 
+class EventField(msgspec.Struct, frozen=True):
+    """A column of an event log. Beyond `DISTINCT_MAX` values, they are not counted."""
+
+    name: str
+    filled: int
+    distinct: int | None
+    frequent: list[tuple[Any, int]]
+
+
+class Events(msgspec.Struct, frozen=True):
+    """The rows of event logs. They have no steps or gaps."""
+
+    rows: int
+    devices: int
+    first_s: float
+    last_s: float
+    fields: list[EventField]
+
+
 class Survey(msgspec.Struct, frozen=True):
     """The content of a table."""
 
@@ -69,6 +92,7 @@ class Survey(msgspec.Struct, frozen=True):
     examples: list[str]
     """The first rows that are left out, with the reasons."""
     diagnostics: list[Diagnostic]
+    events: Events | None = None
 
     def duplicates(self) -> Iterator[Diagnostic]:
         """Warn about readings that have the same time as another one of their series."""
@@ -87,8 +111,8 @@ def survey(layout: Layout, found: Iterable[Block]) -> Survey:
     )
 
 
-def describe(read: Callable[[Callable[[str, str], None]], Iterable[Any]]) -> Survey:
-    """Describe the readings of `read(on_bad)`. It needs 16 bytes of memory for each reading."""
+def describe(read: Read, read_events: Read = lambda _: ()) -> Survey:
+    """Describe readings and events. It needs 16 bytes of memory for each reading."""
     points: dict[tuple[str, str], array[float]] = defaultdict(lambda: array("d"))
     counts: Counter[str] = Counter()
     examples: list[str] = []
@@ -115,8 +139,16 @@ def describe(read: Callable[[Callable[[str, str], None]], Iterable[Any]]) -> Sur
     if counts["unnamed"]:
         warnings.append(rules.MALFORMED_ROW("some rows have no device or kind", "Fill in any merged cells."))
     series = [_series(*key, pairs[::2], pairs[1::2]) for key, pairs in columns.items()]
+    events = _events(read_events(on_bad))
     return Survey(
-        counts["readings"], series, counts["missing"], counts["texts"], counts["left out"], examples, warnings
+        counts["readings"],
+        series,
+        counts["missing"],
+        counts["texts"],
+        counts["left out"],
+        examples,
+        warnings,
+        events,
     )
 
 
@@ -146,6 +178,27 @@ def sample_blocks(path: Path, layout: Layout) -> tuple[list[Block], bool]:
         for line, data in islice(blocks(path, layout, start, start + probe_bytes, layout.first_line), 1):
             found.append((line, data.partition(b"\n")[2]))  # the first line is incomplete
     return found, False
+
+
+def _events(records: Iterable[Any]) -> Events | None:
+    values: dict[str, Counter[Any]] = defaultdict(Counter)
+    filled: Counter[str] = Counter()
+    devices: Counter[str] = Counter()
+    first_s, last_s = inf, -inf
+    for record in records:
+        devices[record.device] += 1
+        first_s, last_s = min(first_s, record.t_event), max(last_s, record.t_event)
+        for name, value in record.fields.items():
+            filled[name] += value is not None
+            if len(values[name]) <= DISTINCT_MAX and value is not None:
+                values[name][value] += 1
+    fields = [
+        EventField(name, filled[name], len(counts), counts.most_common(3))
+        if len(counts) <= DISTINCT_MAX
+        else EventField(name, filled[name], None, [])
+        for name, counts in values.items()
+    ]
+    return Events(devices.total(), len(devices), first_s, last_s, fields) if devices else None
 
 
 def _warnings(columns: dict[tuple[str, str], NDArray[np.float64]], text: str) -> Iterator[Diagnostic]:

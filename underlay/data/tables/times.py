@@ -30,6 +30,8 @@ FORMATS = {
 }
 FIRST_S, LAST_S = -62_135_596_800, 253_402_300_799
 """The years 1 to 9999."""
+WRONG_SCALE_S = 1e7
+"""Seconds that are read as milliseconds, and clocks that were never set, fall before April 1970."""
 _SHORT_YEAR_FIRST = {10: "%y%m%d%H%M", 12: "%y%m%d%H%M%S"}
 _LOGGING_S = 946_684_800, 2_051_222_400
 """The years 2000 to 2035."""
@@ -43,7 +45,7 @@ _DOTTED_CLOCK = re.compile(r"(?<=\d )(\d\d?)\.(\d\d)(?:\.(\d\d))?$")
 _FILLER = re.compile(
     r"\b(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*|at|of)\b|(?<=\d)(?:st|nd|rd|th)\b|[年月日년월일]"
 )
-_NUMERIC_DATE = re.compile(r"(?<![\d:./-])(\d\d?)([./-]) ?(\d\d?)\2 ?\d\d(?:\d\d)?(?!\d)")
+NUMERIC_DATE = re.compile(r"(?<![\d:./-])(\d\d?)([./-]) ?(\d\d?)\2 ?\d\d(?:\d\d)?(?!\d)")
 _COMPACT = re.compile(r"((?:19|20)\d\d[01]\d[0-3]\d)(\d\d|\d{4}|\d{6})?")
 _DATE_AND_HOUR = re.compile(r"(\d{8}|\d+[-./]\d+[-./]\d+) (\d\d?)(?: (\d\d?))?")
 ZONE_COLUMN = re.compile(r"tz(_cd)?|time[ _]?zone|utc[ _]?offset", re.IGNORECASE)
@@ -133,10 +135,28 @@ def is_date(cell: str) -> bool:
 
 
 def detect_format(sample: Sequence[str], column: Iterable[str], *, unix: bool) -> str:
-    """Find a column's format. Raises InputError.
+    """Find a column's format, reading it until the order of day and month is clear. Raises InputError."""
+    if form := format_of(sample, unix=unix):
+        return form
+    order, date = day_order(column)
+    return order or assumed_order(date, set())
+
+
+def assumed_order(date: str, orders: set[str]) -> str:
+    """The order of an ambiguous date, given those of other files. Raises InputError."""
+    if len(orders) == 1 or not date:
+        return min(orders, default="dmy")
+    one, other = (f"{moment_of(date, form):%d %B %Y}".lstrip("0") for form in ("dmy", "mdy"))
+    hint = "use --time-format dmy for the first or --time-format mdy for the second"
+    if orders:
+        hint = f"the other files have both orders, so read it separately; {hint}"
+    raise InputError(f"{date!r} can be {one} or {other}", hint=hint)
+
+
+def format_of(sample: Sequence[str], *, unix: bool) -> str:
+    """Find a column's format. It is empty if that depends on `day_order`. Raises InputError.
 
     Args:
-        column: all its cells. They are read only until the order of day and month is clear.
         unix: whether the column's name says that small numbers are seconds.
     """
     cells = [cell.strip() for cell in sample if cell.strip()]
@@ -164,10 +184,23 @@ def detect_format(sample: Sequence[str], column: Iterable[str], *, unix: bool) -
             hint="use --time-format, such as '%d %m %Y %Hh%M', "
             "or join two columns with --columns t_event=Date+Time",
         )
-    numeric = list(filter(_NUMERIC_DATE.search, dates))
+    numeric = list(filter(NUMERIC_DATE.search, dates))
     if 2 * len(numeric) < len(dates) and not any(re.search(r"[./-]\d{4}\b", cell[:10]) for cell in numeric):
         return "iso"  # the rest have lost their first digits, and are left out
-    return _day_order(column) if numeric else "iso"
+    return "" if numeric else "iso"
+
+
+def day_order(column: Iterable[str]) -> tuple[str, str]:
+    """Read cells until one shows `dmy` or `mdy`. Return that and the cell, or "" and an ambiguous cell."""
+    unclear = ""
+    for cell in column:
+        if date := NUMERIC_DATE.search(cell):
+            first, second = int(date[1]), int(date[3])
+            if (first > 12 or second > 12 or date[2] == ".") and is_date(cell):
+                return "mdy" if second > 12 else "dmy", cell  # with points, the day comes first by convention
+            if not unclear and first != second and is_date(cell):
+                unclear = cell
+    return "", unclear
 
 
 def other_reading(sample: Sequence[str], form: str) -> Iterator[Diagnostic]:
@@ -224,24 +257,6 @@ def _invalid(cell: str, form: str) -> ValueError:
 
 def _number(cell: str) -> float:
     return number_of(cell, "," if cell.count(".") > 1 else ".")
-
-
-def _day_order(column: Iterable[str]) -> str:
-    unclear = ""
-    for cell in column:
-        if date := _NUMERIC_DATE.search(cell):
-            first, second = int(date[1]), int(date[3])
-            if (first > 12 or second > 12 or date[2] == ".") and is_date(cell):
-                return "mdy" if second > 12 else "dmy"  # with points, the day comes first by convention
-            if not unclear and first != second and is_date(cell):
-                unclear = cell
-    if not unclear:
-        return "dmy"
-    one, other = (f"{moment_of(unclear, form):%d %B %Y}".lstrip("0") for form in ("dmy", "mdy"))
-    raise InputError(
-        f"{unclear!r} can be {one} or {other}",
-        hint="use --time-format dmy for the first or --time-format mdy for the second",
-    )
 
 
 def _written(text: str, form: str) -> datetime:

@@ -1,0 +1,121 @@
+"""Gives the files with one header their roles, types and notations, by detection or from a schema."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Hashable, Sequence
+from contextlib import suppress
+from functools import lru_cache
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from underlay.data.rules import SINGLE_DEVICE
+from underlay.data.tables.cells import quantities
+from underlay.data.tables.headers import SAMPLE_ROWS, below_units, first_rows
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.notations import AmbiguousNumber, evidence_in, with_notations
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.roles import is_known
+from underlay.data.tables.schema import Schema
+from underlay.data.tables.schema_layouts import pinned
+from underlay.data.tables.sniffing import blaming, device_of_file, partition_roles, with_roles
+from underlay.data.tables.styles import Alike
+
+_POOLED_ROWS, _POOLED_ROWS_MIN = 8 * SAMPLE_ROWS, 20
+"""The size of the sample that decides roles and types, and the least that each examined file adds."""
+
+
+def decided(
+    group: list[Alike], options: TableOptions, wanted_kind: str, schema: Schema | None
+) -> list[Alike]:
+    """Complete the layouts of files with one header. Raises InputError.
+
+    A style shows which signs the numbers have, but not what they mean. If both signs occur, or if the first
+    files of the styles leave a question open, every file is examined.
+    """
+
+    def decide(files: list[Alike]) -> list[Alike]:
+        if schema:
+            layouts = [pinned(schema, each.paths[0], each.layout, options, wanted_kind) for each in files]
+        else:
+            layouts = _detected(files, options, wanted_kind)
+        return [each._replace(layout=layout) for each, layout in zip(files, layouts, strict=True)]
+
+    if any(len(each.paths) > 1 for each in group):
+        with suppress(AmbiguousNumber):
+            found = decide(group)
+            signs = {each.layout.decimal for each in found}
+            for each in found:
+                numeric = {field.at for field in each.layout.fields if field.numeric}
+                signs |= {sign for at, sign in each.signs if at in numeric}
+            if len(signs) == 1 or (options.decimal and not schema):
+                return found
+    return decide([Alike([path], each.layout) for each in group for path in each.paths])
+
+
+def renamed(layout: Layout, source: Path, path: Path, options: TableOptions) -> Layout:
+    """The layout of `source` for another file, whose own name may be its device."""
+    if layout.device >= 0 or options.device or "device" in partition_roles(path, layout, options):
+        return layout
+    old, new = device_of_file(source, layout), device_of_file(path, layout)
+    notes = (
+        replace(each, message=each.message.replace(repr(old), repr(new)))
+        if each.code == SINGLE_DEVICE.code
+        else each
+        for each in layout.diagnostics
+    )
+    return replace(layout, device_name=new, diagnostics=tuple(notes))
+
+
+def _detected(files: Sequence[Alike], options: TableOptions, wanted_kind: str) -> list[Layout]:
+    paths = [each.paths[0] for each in files]
+    rows_of = lru_cache(maxsize=32)(lambda n: first_rows(paths[n], files[n].layout))
+    layouts = _with_shared_roles(files, rows_of, options, wanted_kind)
+    evidence = []
+    for n, path in enumerate(paths):
+        with blaming(path):
+            evidence.append(evidence_in(path, layouts[n], rows_of(n), options))
+    for n, path in enumerate(paths):
+        with blaming(path):
+            layouts[n] = below_units(
+                path, with_notations(layouts[n], rows_of(n), options, evidence[n], evidence)
+            )
+    return layouts
+
+
+def _with_shared_roles(
+    files: Sequence[Alike], rows_of: Callable[[int], list[list[str]]], options: TableOptions, wanted_kind: str
+) -> list[Layout]:
+    """Decide roles and types from the rows of all files. Only what a header leaves open sets files apart."""
+    pools: dict[Hashable, dict[int, list[list[str]]]] = {}
+    for n, ((path, *_), layout, _) in enumerate(files):
+        rows = rows_of(n)
+        traits = _traits(layout, rows) if len(files) > 1 else ()
+        pool = pools.setdefault((traits, *partition_roles(path, layout, options).items()), {})
+        pool[n] = rows[: max(_POOLED_ROWS_MIN, _POOLED_ROWS // len(files))]
+    found = {}
+    for pool in pools.values():
+        (source, *_), first, _ = files[min(pool)]
+        with blaming(source):
+            rows = [row for each in pool.values() for row in each]
+            shared = with_roles(source, replace(first, diagnostics=()), rows, options, wanted_kind)
+        for n in pool:
+            found[n] = stored_as(files[n].layout, renamed(shared, source, files[n].paths[0], options))
+    return [found[n] for n in range(len(files))]
+
+
+def stored_as(own: Layout, shared: Layout) -> Layout:
+    """The meaning of `shared`, for a file with the format `own`."""
+    stored = ("container", "native", "packing", "encoding", "line_end", "sheet", "first_line", "diagnostics")
+    return replace(shared, **{name: getattr(own, name) for name in stored}).noting(*shared.diagnostics)
+
+
+def _traits(layout: Layout, rows: list[list[str]]) -> tuple[tuple[int, str], ...]:
+    """The units in cells, as in `70 °F`, and the columns that lose their role because they are empty."""
+    found = []
+    for at, name in enumerate(layout.names if rows else ()):
+        cells = dict.fromkeys(row[at] for row in rows)
+        numeric, unit = quantities(cells)
+        if (numeric and unit) or (is_known(name) and not any(cells)):
+            found.append((at, unit))
+    return tuple(found)

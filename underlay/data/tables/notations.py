@@ -1,0 +1,184 @@
+"""Decides how a table writes its numbers and times.
+
+A cell alone is often ambiguous: `1,234` is about one or about a thousand, and `03/04/2024` is in March or
+April. A file's own evidence, such as a `13/04/2024`, always wins. A file without any follows the other files
+with its header, if they agree. Otherwise the error names the option that decides.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.tables import times
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.cells import QUANTITY, decimal_sign, number_of
+from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.rows import cells_of, time_cell
+from underlay.diagnostics import Diagnostic
+from underlay.errors import InputError
+
+_DECIMAL_BLOCKS_MAX = 32
+_MAY_BE_WHOLE = re.compile(r"[-+−]?[1-9]\d{0,2}([.,])\d{3}(\1\d{3})*")
+
+
+class AmbiguousNumber(InputError):
+    """The examined files do not show what a number such as `1,234` means."""
+
+
+class Evidence(NamedTuple):
+    """What a file shows. If a notation is empty, the cell after it is ambiguous, or there is no such cell."""
+
+    decimal: str
+    number: str
+    time_format: str
+    date: str
+
+
+def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: TableOptions) -> Evidence:
+    """Look at the first rows, and read on if they are ambiguous. Raises InputError."""
+    decimal, number = (options.decimal, "") if options.decimal else shown_decimal(path, layout, rows)
+    form, date = options.time_format, ""
+    if rows and not form:
+        form = times.format_of(
+            [time_cell(row, layout) for row in rows], unix=time_heading(layout) == "t_event"
+        )
+    if not form:
+        form, date = shown_day_order(path, layout)
+    return Evidence(decimal, number, form, date)
+
+
+def shown_decimal(path: Path, layout: Layout, rows: list[list[str]]) -> tuple[str, str]:
+    """The decimal sign and a number that shows it, or else "" and an ambiguous number."""
+    places = [field.at for field in layout.fields if field.numeric]
+    cells = dict.fromkeys(row[at] for row in rows for at in places)
+    typed = (cell for cell in cells if re.fullmatch(r"-?\d+\.\d+", cell))
+    if layout.container != "text" and (number := next(typed, "")):
+        return ".", number  # typed numbers were converted with a point, whatever the text cells use
+    if layout.separator != "," and not re.search("[.,]", "".join(cells)):
+        # Whole numbers show nothing, and a rain gauge can report 0 for weeks.
+        cells |= dict.fromkeys(islice(_later_fractions(path, layout, rows, places), SAMPLE_ROWS))
+    matches = filter(None, map(QUANTITY.fullmatch, map(str.strip, cells)))
+    numbers = [match[1] for match in matches if "." in match[1] or "," in match[1]]
+    if clear := [
+        each for each in numbers if not _MAY_BE_WHOLE.fullmatch(each) and 1 in map(each.count, ".,")
+    ]:
+        sign = decimal_sign(clear, layout.separator)
+        return sign, next((each for each in clear if sign in each), "")
+    return "", next((each for each in numbers if each.count(".") + each.count(",") == 1), "")
+
+
+def shown_day_order(path: Path, layout: Layout) -> tuple[str, str]:
+    """`times.day_order` of a file."""
+    rows = (cells for _, cells in filled_rows(path, layout) if len(cells) > max(layout.time))
+    return times.day_order(time_cell(cells, layout) for cells in rows)
+
+
+def time_heading(layout: Layout) -> str:
+    return " ".join(layout.names[at] for at in layout.time)
+
+
+def with_notations(
+    layout: Layout,
+    rows: list[list[str]],
+    options: TableOptions,
+    own: Evidence,
+    group: Collection[Evidence] = (),
+) -> Layout:
+    """Fill in the notations and the zone. `group` is of all files with this header. Raises InputError."""
+    decimal = own.decimal or _shared_decimal(own.number, {each.decimal for each in group} - {""}, layout)
+    if not options.decimal and decimal == "," and (number := _with_point(layout, rows)):
+        problem = f"the comma is read as the decimal separator, but {number!r} has a point"
+        layout = layout.noting(rules.AMBIGUOUS_NUMBER(problem, "Use --decimal . to change that."))
+    forms = {each.time_format for each in group} - {""}
+    form = own.time_format or (
+        times.assumed_order(own.date, forms & {"dmy", "mdy"}) if rows else min(forms, default="s")
+    )
+    heading, sample = time_heading(layout), [time_cell(row, layout) for row in rows]
+    zone = times.zone_in_heading(heading) or options.timezone
+    missing = tuple(map(str, options.missing))
+    layout = replace(layout, decimal=decimal, missing=missing, time_format=form, timezone=zone)
+    if options.timezone and times.table_zone(options.timezone) != times.table_zone(zone):
+        problem = f"the times are read in {zone}, as their heading says, not in {options.timezone}"
+        layout = layout.noting(rules.OPTION_IGNORED(problem))
+    if rows and not options.time_format:
+        layout = layout.noting(*times.other_reading(sample, form), *_about_format(form, heading, sample))
+    if not zone and has_local_times(layout, rows):
+        return layout.noting(_without_zone(layout, heading))
+    return layout
+
+
+def has_local_times(layout: Layout, rows: list[list[str]]) -> bool:
+    """Whether some of the times have no zone of their own."""
+    for row in rows if layout.time_format not in times.PER_SECOND else ():
+        with suppress(ValueError, OverflowError):
+            if times.moment_of(time_cell(row, layout), layout.time_format).tzinfo is None:
+                return True
+    return False
+
+
+def _shared_decimal(number: str, signs: set[str], layout: Layout) -> str:
+    """Another file's `1.5` does not make `1,234` a thousand: the logger's language may have changed."""
+    if not number:
+        return min(signs, default=".")
+    likely = signs or {"," if layout.separator == ";" else "."}
+    if len(likely) == 1 and min(likely) in number:
+        return min(likely)
+    hint = "use --decimal . for the first or --decimal , for the second"
+    if signs:
+        hint = f"other files have another decimal sign; {hint}, and read it separately if they differ"
+    raise AmbiguousNumber(
+        f"{number!r} can be {number_of(number, '.')} or {number_of(number, ',')}", hint=hint
+    )
+
+
+def _later_fractions(path: Path, layout: Layout, rows: list[list[str]], places: list[int]) -> Iterator[str]:
+    """The values with a point or comma. A block is skipped if it has only those of its dates."""
+    usual = len(re.findall("[.,]", "".join(rows[0]))) if rows else 0
+    unusual = (
+        (line, data)
+        for line, data in blocks(path, layout)
+        if data.count(b",") + data.count(b".") != usual * data.count(b"\n")
+    )
+    for block in islice(unusual, _DECIMAL_BLOCKS_MAX):
+        later = (row[at] for _, row in cells_of(block, layout.separator) for at in places if at < len(row))
+        yield from (cell for cell in later if "." in cell or "," in cell)
+
+
+def _with_point(layout: Layout, rows: list[list[str]]) -> str:
+    """A number whose point cannot separate thousands."""
+    cells = (row[field.at].strip() for row in rows for field in layout.fields if field.numeric)
+    return next((cell for cell in cells if re.fullmatch(r"[-+]?\d+\.(\d\d?|\d{4,})", cell)), "")
+
+
+def _about_format(form: str, heading: str, sample: list[str]) -> Iterator[Diagnostic]:
+    guessed, hint = rules.TIME_FORMAT_GUESSED, "Change that with --time-format."
+    if form == "excel":
+        yield guessed("the times are read as a spreadsheet's day numbers", hint)
+    elif form == "iso" and sample and re.fullmatch(r"\d{10}", sample[0].strip()):
+        yield guessed(f"{sample[0]!r} is read as a date and an hour", "For Unix time, use --time-format s.")
+    elif form == "s" and times.format_of(sample, unix=False) == "excel":
+        hint = "If they are day numbers, use --time-format excel."
+        yield rules.AMBIGUOUS_TIME("the times fall on 1 January 1970", hint)
+    elif form == "s" and heading != "t_event" and sample and re.fullmatch(r"\d{1,8}([.,]\d*)?", sample[-1]):
+        yield guessed(f"{heading!r} is read as seconds since 1970", hint)
+
+
+def _without_zone(layout: Layout, heading: str) -> Diagnostic:
+    hint = "Set the zone with --timezone."
+    if column := next(filter(times.ZONE_COLUMN.fullmatch, layout.names), ""):
+        joined = "+".join([*(layout.names[at] for at in layout.time), column])
+        hint = f"To apply the column {column!r}, use --columns 't_event={joined}'."
+        return rules.AMBIGUOUS_ZONE("the times are read as UTC", hint)
+    if re.search(r"(?i:UTC|GMT)|\([A-Z]{2,3}T\)", heading):
+        return rules.AMBIGUOUS_ZONE(f"the zone in {heading!r} is unclear, so the times are read as UTC", hint)
+    return rules.UTC_ASSUMED("the times have no zone and are read as UTC", hint)

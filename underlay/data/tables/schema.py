@@ -1,0 +1,185 @@
+"""A table's schema, and its TOML form. `schema_layouts` converts between schemas and layouts.
+
+A schema holds what all files of one source share. It leaves out the facts of one file, such as its name, its
+compression and the order of its columns.
+"""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from collections import Counter
+from pathlib import Path
+from typing import Annotated, Any, Literal, get_args
+
+import msgspec
+from msgspec.structs import replace
+
+from underlay.data.tables.layout import Container, Shape
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.sniffing import checked
+from underlay.errors import InputError, suggestion
+from underlay.support.text import decode
+
+VERSION = 1
+Role = Literal[
+    "t_event", "device", "kind", "value", "reading", "unit", "sequence", "t_gen", "payload", "field", "other"
+]
+CellType = Literal["text", "number", "digits", "mixed"]
+SINGLE_ROLES: tuple[Role, ...] = ("kind", "unit", "sequence", "t_gen", "payload")
+"""The roles that at most one column has, and that are attributes of a `Layout`."""
+_CHOICES = {"role": Role, "type": CellType, "format": Container, "shape": Shape}
+
+
+class Column(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """One column. A `reading` is a kind of its own, and an `other` is read only by a job that names it."""
+
+    heading: str
+    role: Role
+    type: CellType
+    """`digits`, such as `045`, are a number as a reading, and text as a field."""
+    unit: str = ""
+    name: str = ""
+    """The kind of a `reading`. For any other role, the name of the field that records get."""
+    part: int = 0
+    """Orders the columns that form the device or the time, if they are not listed in that order."""
+
+
+class Schema(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True):
+    """How to read a table. The keys that `TableOptions` also has mean the same."""
+
+    version: int
+    format: Container
+    shape: Shape
+    gateway_export: bool = False
+    encoding: str = ""
+    separator: str = ""
+    sheet: str = ""
+    header_line: Annotated[int, msgspec.Meta(ge=0)] | None = None
+    skip_short_rows: bool = False
+    decimal: str = ""
+    missing: tuple[str | int | float, ...] = ()
+    time_format: Annotated[str, msgspec.Meta(min_length=1)]
+    early_times: bool = False
+    """Whether Unix times may lie before April 1970, as they do if they count from a logger's start."""
+    timezone: str = ""
+    device: str = ""
+    kind: str = ""
+    columns: tuple[Column, ...]
+    units: dict[str, list[str]] = {}
+    """By kind, what a column of units may hold."""
+
+    def options(self) -> TableOptions:
+        """The options that this schema states, with defaults in place of detection."""
+        shared = set(TableOptions.__struct_fields__) & set(self.__struct_fields__) - {"columns", "missing"}
+        own = TableOptions(
+            **{name: getattr(self, name) for name in sorted(shared)}, missing=tuple(map(str, self.missing))
+        )
+        return TableOptions(encoding="utf-8", separator=",", decimal=".", header_line=1).updated(own)
+
+    def toml(self) -> str:
+        """The text of a schema file, with one line for each column."""
+        lines = []
+        for key, value in msgspec.to_builtins(self).items():
+            if key == "columns":
+                lines += ["columns = [", *(f"  {_inline(each)}," for each in value), "]"]
+            else:
+                lines.append(f"{key} = {_inline(value)}")
+        return "\n".join(lines) + "\n"
+
+
+def embedded(options: TableOptions, folder: Path = Path()) -> TableOptions:
+    """Replace a schema's path by its text, so that the options work on any machine. Raises InputError.
+
+    The schema's zone becomes the option `timezone`, which also sets the local days of ready-made jobs.
+    """
+    if not options.schema:
+        return options
+    schema = read_schema(options.schema, folder)
+    return replace(options, schema=schema.toml(), timezone=options.timezone or schema.timezone)
+
+
+def stated(options: TableOptions) -> tuple[Schema | None, TableOptions]:
+    """The schema, if any, and the checked options. Options override the schema's keys. Raises InputError."""
+    if not options.schema:
+        return None, checked(options)
+    if options.columns:
+        raise InputError("cannot be combined with a schema", key="--columns", hint="edit the schema's roles")
+    schema = read_schema(options.schema)
+    options = checked(schema.options().updated(replace(options, schema=schema.toml())))
+    _check_roles(replace(schema, device=options.device, kind=options.kind))
+    return schema, options
+
+
+def read_schema(source: str, folder: Path = Path()) -> Schema:
+    """Read a schema from a path relative to `folder`, or from its text. Raises InputError."""
+    path = None if "\n" in str(source) else folder / Path(source).expanduser()
+    file = path or "schema"
+    try:
+        raw = tomllib.loads(decode(path.read_bytes()) if path else source)
+    except OSError as error:
+        raise InputError(f"cannot be read: {error.strerror}", file=file) from error
+    except ValueError as error:
+        hint = "`birdhouse data look --save-schema` writes a schema"
+        raise InputError(f"is not valid TOML: {error}", file=file, hint=hint) from error
+    try:
+        if raw.get("version") != VERSION:
+            raise InputError(f"must be {VERSION} for this release of Birdhouse", key="version")
+        schema = _converted(raw)
+        checked(schema.options())
+        _check_roles(schema)
+    except InputError as error:
+        key = (error.key or "").removeprefix("--").replace("-", "_")
+        raise InputError(error.problem, file=file, key=key, hint=error.hint) from error
+    return schema
+
+
+def _converted(raw: dict[str, Any]) -> Schema:
+    try:
+        return msgspec.convert(raw, Schema)
+    except msgspec.ValidationError as error:
+        problem, _, key = str(error).replace("`", "").partition(" - at $.")
+        word, hint = problem.split()[-1].strip("'"), None
+        if "unknown field" in problem:
+            problem, hint = (
+                f"unknown key {word!r}",
+                suggestion(word, (Column if key else Schema).__struct_fields__),
+            )
+        elif "missing required" in problem:
+            problem = f"the key {word!r} is required"
+        elif choices := get_args(_CHOICES.get(key.rpartition(".")[2])):
+            problem = f"must be one of {', '.join(choices)}"
+        raise InputError(problem, key=key, hint=hint) from error
+
+
+def _check_roles(schema: Schema) -> None:
+    counts = Counter(column.role for column in schema.columns)
+    if not counts["t_event"]:
+        raise InputError("no column has the role t_event", key="columns")
+    for role in (*SINGLE_ROLES, "value"):
+        if counts[role] > 1:
+            hint = "columns that are kinds of their own have the role reading"
+            raise InputError(f"several columns have the role {role}", key="columns", hint=hint)
+    if counts["reading"] and any(counts[role] for role in ("kind", "value", "payload", "field")):
+        hint = "use the role other for a column that jobs name"
+        raise InputError("the role reading excludes kind, value, payload and field", key="columns", hint=hint)
+    if counts["field"] and not (counts["value"] or counts["payload"] or schema.shape == "events"):
+        raise InputError("no column has the role value", key="columns")
+    if schema.device and counts["device"]:
+        raise InputError("a column of the schema gives it already", key="--device")
+    if schema.kind and (counts["kind"] or counts["reading"]):
+        raise InputError("a column of the schema gives it already", key="--kind")
+
+
+def _inline(value: object) -> str:
+    """TOML on one line, which `tomli_w` does not promise. Its strings and numbers are those of JSON."""
+    if isinstance(value, dict):
+        keys = (key if re.fullmatch("[a-z_]+", key) else _inline(key) for key in value)
+        return "{ " + ", ".join(map("{} = {}".format, keys, map(_inline, value.values()))) + " }"
+    if isinstance(value, list | tuple):
+        return f"[{', '.join(map(_inline, value))}]"
+    return (
+        repr(value)
+        if isinstance(value, float)
+        else msgspec.json.encode(value).decode().replace("\x7f", r"\u007f")
+    )

@@ -1,0 +1,217 @@
+"""Derives a schema from a detected layout, and a file's layout from a schema that the file must match."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from underlay.data.meaning import UNIX_S_MAX, unit_name
+from underlay.data.tables import times
+from underlay.data.tables.cells import QUANTITY, name_of, value_parser
+from underlay.data.tables.headers import below_units, first_rows, header_line_of
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.notations import shown_day_order, shown_decimal, time_heading
+from underlay.data.tables.options import TableOptions, mismatch
+from underlay.data.tables.roles import EVENT_KIND, _distinct as distinct_fields, heading_of
+from underlay.data.tables.rows import time_cell
+from underlay.data.tables.schema import SINGLE_ROLES, VERSION, CellType, Column, Role, Schema
+from underlay.data.tables.sniffing import blaming, device_of_file, partition_roles
+from underlay.errors import InputError
+from underlay.wording import abridged_list
+
+_ERROR_WORDS_MAX = 2
+"""A column of numbers may consist mostly of this many different words, such as a failing sensor's `ERR`."""
+
+
+def schema_of(layout: Layout, options: TableOptions) -> Schema:
+    """The schema of a layout that was found with `options`."""
+    is_text, is_unix = layout.container == "text", layout.time_format in times.PER_SECOND
+    return Schema(
+        version=VERSION,
+        format=layout.container,
+        shape=layout.shape,
+        gateway_export=layout.native,
+        encoding=layout.encoding if is_text or layout.encoding != "utf-8" else "",
+        separator=layout.separator if is_text else "",
+        sheet=layout.sheet,
+        header_line=header_line_of(layout) if is_text or layout.sheet else None,
+        skip_short_rows=layout.strict_width,
+        decimal=layout.decimal,
+        missing=layout.missing,
+        time_format=layout.time_format,
+        early_times=is_unix and not layout.time_range_s,
+        timezone=options.timezone or ("" if layout.timezone or is_unix else "UTC"),
+        device=options.device if layout.device < 0 else "",
+        kind="" if layout.wide or layout.kind >= 0 or layout.kind_name == "value" else layout.kind_name,
+        columns=tuple(_column_of(layout, at) for at in range(len(layout.names))),
+    )
+
+
+def pinned(schema: Schema, path: Path, outline: Layout, options: TableOptions, wanted_kind: str) -> Layout:
+    """The layout of a file whose format and headings are known. Raises InputError if it does not match."""
+    with blaming(path):
+        is_json = {outline.container, schema.format} <= {"json", "jsonl"}  # a single line is both
+        if outline.container != schema.format and not is_json:
+            raise mismatch(f"the format is {outline.container}, not {schema.format}")
+        names = outline.names
+        if is_json:  # an absent key is an empty cell
+            optional = (each.heading for each in schema.columns if each.role in ("reading", "field", "other"))
+            names = tuple(dict.fromkeys((*names, *optional)))
+        layout = _with_columns(replace(outline, names=names), _placed(schema, names), schema)
+        options = replace(options, **partition_roles(path, layout, options))
+        has_range = options.time_format in times.PER_SECOND and not schema.early_times
+        kind = options.kind or (EVENT_KIND if schema.shape == "events" and not layout.value else wanted_kind)
+        layout = replace(
+            layout,
+            native=schema.gateway_export,
+            shape=options.shape,
+            device_name="" if layout.device >= 0 else options.device or device_of_file(path, layout),
+            kind_name="" if layout.wide or layout.kind >= 0 else kind or "value",
+            decimal=options.decimal,
+            missing=tuple(map(str, options.missing)),
+            time_format=options.time_format,
+            timezone=times.zone_in_heading(time_heading(layout)) or options.timezone or "UTC",
+            time_range_s=(times.WRONG_SCALE_S, UNIX_S_MAX) if has_range else None,
+            strict_width=schema.skip_short_rows,
+        )
+        bare = below_units(
+            path, replace(layout, fields=tuple(replace(each, unit="") for each in layout.fields))
+        )
+        for field, found in zip(layout.fields, bare.fields, strict=True):
+            if field.numeric and not heading_of(names[field.at])[1]:
+                _check_unit(layout, field, found.unit)
+        layout = replace(bare, fields=layout.fields)
+        check_cells(path, layout, first_rows(path, layout))
+        if layout.time_format in ("dmy", "mdy"):
+            order, cell = shown_day_order(path, layout)
+            if order and not _is_time(cell, layout):
+                raise mismatch(f"the time {cell!r:.50} is {order}, not {layout.time_format}")
+        return layout
+
+
+def check_cells(path: Path, layout: Layout, rows: list[list[str]]) -> None:
+    """Raise InputError if rows have another type, unit or notation. A few bad rows do not show that."""
+    cells = [cell for row in rows if any(map(str.isdecimal, cell := time_cell(row, layout)))]
+    if 2 * len(bad := [cell for cell in cells if not _is_time(cell, layout)]) > len(cells):
+        raise mismatch(f"the time {bad[0]!r:.50} does not fit time_format {layout.time_format!r}")
+    if layout.has_payloads:
+        return
+    sign, number = shown_decimal(path, layout, rows)
+    if sign not in ("", layout.decimal):
+        raise mismatch(f"{number!r} has the decimal sign {sign!r}, not {layout.decimal!r}")
+    for field in (field for field in layout.fields if field.numeric):
+        parse = value_parser(layout, field)
+        values = [value for row in rows if (value := parse(row[field.at])) is not None]
+        words = [value for value in values if isinstance(value, str) and value != layout.names[field.at]]
+        for match in filter(None, map(QUANTITY.fullmatch, words)):
+            _check_unit(layout, field, match[2] or "")
+        is_failure = len(words) < len(values) and len(set(words)) <= _ERROR_WORDS_MAX
+        if 2 * len(words) > len(values) and not is_failure:
+            problem = f"the column {layout.names[field.at]!r} has text such as {words[0]!r:.40}, not numbers"
+            raise mismatch(problem, "change its type, or list the text under `missing`")
+
+
+def _check_unit(layout: Layout, field: Field, unit: str) -> None:
+    if unit and unit_name(unit) != unit_name(field.unit):
+        expected = f"not in {field.unit}" if field.unit else "but the schema gives no unit"
+        raise mismatch(f"the column {layout.names[field.at]!r} is in {unit}, {expected}")
+
+
+def _is_time(cell: str, layout: Layout) -> bool:
+    first_s, last_s = layout.time_range_s or (times.FIRST_S, times.LAST_S)
+    with suppress(ValueError, OverflowError):
+        if layout.time_format in times.PER_SECOND:
+            return first_s <= times.time_parser(layout.time_format)(cell) <= last_s
+        return bool(times.moment_of(cell, layout.time_format))
+    return False
+
+
+def _column_of(layout: Layout, at: int) -> Column:
+    field = next((each for each in layout.fields if each.at == at), None)
+    role: Role = "other"
+    if field:
+        role = "reading" if layout.wide else "value" if field is layout.value else "field"
+    places: dict[Role, tuple[int, ...]] = {each: (getattr(layout, each),) for each in SINGLE_ROLES}
+    places |= {"device": (layout.device, *layout.tags), "t_event": layout.time}
+    part = 0
+    for each, parts in places.items():
+        if at in parts:
+            role, part = each, 0 if list(parts) == sorted(parts) else parts.index(at) + 1
+    typed = field or layout.columns[at]
+    cells: CellType = "text" if typed.text else "number" if typed.numeric else "mixed"
+    if cells == "number" and layout.columns[at].text:
+        cells = "digits"
+    column = Column(layout.names[at], role, cells, typed.unit, part=part)
+    if field and (role == "reading" or field.name != _field_name(column, layout.kind_name)):
+        return replace(column, name=field.name)
+    return column
+
+
+def _field_name(column: Column, kind: str) -> str:
+    """The name under which records have a column, or "". Those of a log without numbers have all columns."""
+    if column.name or column.role == "reading":
+        return column.name or heading_of(column.heading)[0]
+    if column.role == "field" or (kind == EVENT_KIND and column.role != "other"):
+        return column.heading
+    return "value" if column.role == "value" else ""
+
+
+def _placed(schema: Schema, names: tuple[str, ...]) -> dict[int, Column]:
+    """The schema's columns, in its order, by their places in a file. Raises InputError."""
+    free = dict(enumerate(names))
+    placed, absent = {}, []
+    for column in schema.columns:
+        at = next((at for at, name in free.items() if name_of(name) == name_of(column.heading)), None)
+        if at is not None:
+            placed[at] = column
+            del free[at]
+        elif column.heading or column.role != "other":  # spreadsheets add and drop empty columns
+            absent.append(column.heading)
+    differences = {"missing": absent, "unexpected": list(filter(None, free.values()))}
+    if problems := [
+        f"{what} column {abridged_list([f'{name!r:.60}' for name in found], 5)}"
+        for what, found in differences.items()
+        if found
+    ]:
+        raise (
+            mismatch("; ".join(problems))
+            if placed
+            else mismatch("; ".join(problems), "check separator and header_line")
+        )
+    return placed | dict.fromkeys(free, Column("", "other", "mixed"))
+
+
+def _with_columns(layout: Layout, columns: dict[int, Column], schema: Schema) -> Layout:
+    def places(role: Role) -> list[int]:
+        return sorted(
+            (at for at, each in columns.items() if each.role == role), key=lambda at: columns[at].part
+        )
+
+    def typed(at: int, name: str, *, as_reading: bool = False) -> Field:
+        cells = columns[at].type.replace("digits", "number" if as_reading else "text")
+        return Field(name, at, columns[at].unit, numeric=cells == "number", text=cells == "text")
+
+    readings = places("reading")
+    names = {at: name for at in readings or columns if (name := _field_name(columns[at], schema.kind))}
+    fields = [
+        typed(at, name, as_reading=columns[at].role in ("reading", "value")) for at, name in names.items()
+    ]
+    if twice := [field.name for field in fields if list(names.values()).count(field.name) > 1]:
+        raise InputError(
+            f"the schema has several columns with the name {twice[0]!r}", hint="give each its own `name`"
+        )
+    if "value" not in names.values():  # then the first field is the value
+        fields.sort(key=lambda field: columns[field.at].role != "value")
+    device, *tags = places("device") or [-1]
+    return replace(
+        layout,
+        **{role: at for role in SINGLE_ROLES for at in places(role)},
+        device=device,
+        tags=tuple(tags),
+        time=tuple(places("t_event")),
+        fields=tuple(fields),
+        wide=bool(readings),
+        columns=distinct_fields([typed(at, name) for at, name in enumerate(layout.names)]),
+    )

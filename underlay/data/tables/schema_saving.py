@@ -1,0 +1,77 @@
+"""Finds the one schema of some files, and saves it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.schema import Schema, stated
+from underlay.data.tables.schema_layouts import schema_of
+from underlay.data.tables.series import layouts_of
+from underlay.data.tables.units import units_in
+from underlay.errors import InputError
+from underlay.support.files import replacing
+
+
+def schemas_of(files: dict[Path, Layout], options: TableOptions) -> list[tuple[Schema, list[Path]]]:
+    """The different schemas of files that were read with `options`, each with its files."""
+    given, options = stated(options)
+    units = {kind: set(each) for kind, each in given.units.items()} if given else {}
+    for path, layout in files.items():
+        for _, kind, unit in units_in(path, layout) if layout.unit >= 0 else ():
+            if unit:
+                units.setdefault(kind, set()).add(unit)
+    listed = {kind: sorted(units[kind]) for kind in sorted(units)}
+    found: dict[str, tuple[Schema, list[Path]]] = {}
+    for path, layout in files.items():
+        schema = replace(schema_of(layout, options), units=listed if layout.unit >= 0 else {})
+        found.setdefault(repr(schema), (schema, []))[1].append(path)
+    return list(found.values())
+
+
+def common_schema(files: dict[Path, Layout], options: TableOptions) -> Schema:
+    """The schema that reads all files as their layouts do. Raises InputError if there is none.
+
+    Files can differ without contradicting each other: one in plain ASCII fits the encoding of any other.
+    """
+    problems = []
+    for schema, (source, *_) in schemas_of(files, options):
+        try:
+            again = layouts_of(list(files), TableOptions(schema=schema.toml()))
+            for (path, layout), other in zip(files.items(), again, strict=True):
+                if _meaning(layout, len(layout.names)) != _meaning(other, len(layout.names)):
+                    raise InputError("its columns have other roles, or one has two", file=path)
+        except InputError as error:
+            problems.append(f"the schema of {source} is not saved: {error.file}: {error.problem}")
+        else:
+            return schema
+    raise InputError(problems[0], hint="save one schema for each kind of file")
+
+
+def save(schema: Schema, target: Path) -> None:
+    """Write a new file. An existing one may have been edited by hand. Raises InputError."""
+    text = schema.toml().encode()
+    try:
+        if target.exists() and (not target.is_file() or target.read_bytes() != text):
+            raise InputError("exists already", file=target, hint="delete it, or choose another name")
+        with replacing(target) as partial:
+            partial.write_bytes(text)
+    except OSError as error:
+        raise InputError(f"cannot be written: {error.strerror}", file=target) from error
+
+
+def _meaning(layout: Layout, width: int) -> object:
+    fields = {(field.name, field.at) for field in layout.fields if field.at < width}
+    return (
+        layout.device,
+        layout.tags,
+        layout.kind,
+        layout.kind_name,
+        layout.time,
+        layout.sequence,
+        layout.t_gen,
+        fields,
+    )

@@ -1,0 +1,194 @@
+"""Sorts files by header and style, so that one file can be examined for many.
+
+Examining a file takes tens of milliseconds, and a logger writes thousands that are alike. But a header alone
+does not show that they are: after an update, the same columns may have decimal commas or milliseconds. A
+`Style` holds what such a change would alter, and is found without a Python step for each row.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Hashable, Iterator, Sequence
+from functools import lru_cache
+from pathlib import Path
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from underlay.data import rules
+from underlay.data.tables.blocks import BLOCK_BYTES, _json as json_value
+from underlay.data.tables.cells import QUANTITY
+from underlay.data.tables.containers import flattened
+from underlay.data.tables.encodings import disputed, foreign_cells
+from underlay.data.tables.headers import UNIT_LINES_MAX, header_line_of
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.repeated_hours import all_lines_have
+from underlay.data.tables.rows import cells_of
+from underlay.data.tables.sniffing import (
+    blaming,
+    container_of,
+    head_of,
+    with_encoding,
+    with_names,
+    with_sheet,
+)
+from underlay.data.tables.times import NUMERIC_DATE, day_order
+
+_LAST_ROWS = 20
+"""A last cell that is shorter than those of this many rows above it may be cut off."""
+
+
+class Style(NamedTuple):
+    """How a small file writes its cells."""
+
+    signs: frozenset[tuple[int, str]]
+    """Which columns have points and commas, in any row."""
+    forms: Hashable
+    """The lines of units, the forms of the first and last cells, and the order of day and month."""
+
+
+class Alike(NamedTuple):
+    """Files with one layout. The first is examined for all."""
+
+    paths: list[Path]
+    layout: Layout
+    signs: frozenset[tuple[int, str]] = frozenset()
+
+
+def grouped(paths: Sequence[Path], options: TableOptions, wanted_kind: str) -> list[list[Alike]]:
+    """For each header, its files by style. The layouts have formats and headings. Raises InputError."""
+    outlines = _Outlines(options, wanted_kind, has_several=len(paths) > 1)
+    found = {path: outlines.of(path) for path in paths}
+    guessed = [path for path in found if not found[path][0].encoding.startswith("utf")]
+    if len({found[path][0].encoding for path in guessed}) > 1:
+        cells = [(found[path][0].encoding, foreign_cells(head_of(path)[1])) for path in guessed]
+        unsure = disputed(cells)
+        pooled = b"\n".join(dict.fromkeys(cell for n in unsure for cell in cells[n][1]))
+        found |= {guessed[n]: outlines.of(guessed[n], pooled) for n in unsure}
+    groups: dict[Hashable, dict[Hashable, Alike]] = {}
+    for path, (layout, style) in found.items():
+        group = groups.setdefault((layout.container, layout.native, layout.separator, layout.names), {})
+        key = (style or path, layout.packing, layout.encoding, layout.first_line, repr(layout.diagnostics))
+        group.setdefault(key, Alike([], layout, style.signs if style else frozenset())).paths.append(path)
+    return [list(group.values()) for group in groups.values()]
+
+
+class _Outlines:
+    """Finds the formats, headings and styles of files, and recognises the headers that it has seen."""
+
+    def __init__(self, options: TableOptions, wanted_kind: str, *, has_several: bool) -> None:
+        self._options, self._wanted_kind, self._has_several = options, wanted_kind, has_several
+        self._known: dict[int, dict[Hashable, Layout]] = {}
+        """By the first line below the header, and then by the text above that line."""
+
+    def of(self, path: Path, pooled: bytes = b"") -> tuple[Layout, Style | None]:
+        """`pooled` has the cells from which to guess the encoding, in place of the file's own."""
+        with blaming(path):
+            packing, head = head_of(path)
+            layout = container_of(path, packing, head, self._options)
+            if pooled:
+                layout = with_encoding(layout.noting(replacing=rules.ENCODING_GUESSED), pooled, self._options)
+            if not self._has_several or layout.container not in ("text", "jsonl") or layout.line_end != "\n":
+                layout = with_sheet(path, layout, self._options, self._wanted_kind)
+                return with_names(path, layout, self._options), None
+            is_whole = len(head) < BLOCK_BYTES
+            head = head.decode(layout.encoding, "replace").removeprefix("\ufeff").encode()
+            if layout.container == "jsonl":
+                layout = with_names(path, layout, self._options)
+                return layout, _json_style(path, head) if is_whole else None
+            layout, rows = self._with_names(path, layout, head)
+            return layout, _text_style(rows, layout.separator) if is_whole else None
+
+    def _with_names(self, path: Path, layout: Layout, head: bytes) -> tuple[Layout, bytes]:
+        for first_line, headers in self._known.items():
+            above, rows = _divided(head, first_line)
+            if known := headers.get(above):
+                return replace(
+                    layout, separator=known.separator, names=known.names, first_line=first_line
+                ), rows
+        named = with_names(path, layout, self._options)
+        above, rows = _divided(head, named.first_line)
+        if (
+            rows.strip()
+            and 0 < header_line_of(named) == named.first_line - 1
+            and named.diagnostics == layout.diagnostics
+        ):
+            self._known.setdefault(named.first_line, {})[above] = named
+        return named, rows
+
+
+def _divided(head: bytes, first_line: int) -> tuple[Hashable, bytes]:
+    """The lines above the rows, and the rows. Titles lose their digits, which give the date of an export."""
+    *above, rows = head.split(b"\n", first_line - 1)
+    return (*(line.translate(None, b"0123456789") for line in above[:-1]), *above[-1:]), rows
+
+
+def _text_style(data: bytes, separator: str) -> Style | None:
+    """None if the rows are irregular, so that the file must be examined itself."""
+
+    def rows_of(lines: bytes) -> Iterator[list[str]]:
+        return (cells for _, cells in cells_of((1, lines), separator))
+
+    units = []
+    for _ in range(UNIT_LINES_MAX):
+        line, _, rest = data.partition(b"\n")
+        if not any(
+            QUANTITY.fullmatch(cell.strip()) or re.search(r"\d[-:/.]\d", cell)
+            for row in rows_of(line)
+            for cell in row
+        ):
+            units.append(line)
+            data = rest
+    is_ended, data = data.endswith(b"\n"), data.strip(b"\r\n")
+    if not data:
+        return Style(frozenset(), tuple(units))
+    skeletons = dict.fromkeys(data.translate(None, _no_punctuation(separator)).split(b"\n"))
+    widths, signs = zip(*(_punctuation(each, separator) for each in skeletons), strict=True)
+    lines = data.rsplit(b"\n", _LAST_ROWS)[-_LAST_ROWS:]
+    first, last = (next(rows_of(each), []) for each in (data.partition(b"\n")[0], lines[-1]))
+    if len({len(first), len(last), *widths}) > 1 or not first:
+        return None
+    if not is_ended and all(len(last[-1]) < len(row[-1]) for line in lines[:-1] for row in rows_of(line)):
+        return None
+    orders = []
+    for at, cell in enumerate(first):
+        if date := NUMERIC_DATE.search(cell):
+            order, unclear = day_order([cell, last[at]])
+            if not order and not all_lines_have(date[0], data + b"\n"):
+                order, unclear = day_order(row[at] for row in rows_of(data) if at < len(row))
+            orders.append((order, bool(unclear)))
+    return Style(frozenset().union(*signs), (*units, *orders, *map(_form_of, first + last)))
+
+
+def _json_style(path: Path, data: bytes) -> Style | None:
+    """None if strings may hold decimal commas, or dates whose order must be found."""
+    lines = data.strip().partition(b"\n")[0], data.strip().rpartition(b"\n")[2]
+    cells = [str(cell) for line in lines for cell in flattened(json_value(path, line, 1)).values()]
+    if re.search(rb',\d[^]"]*"', data) or any(map(NUMERIC_DATE.search, cells)):
+        return None
+    return Style(frozenset(), tuple(map(_form_of, cells)))
+
+
+@lru_cache
+def _no_punctuation(separator: str) -> bytes:
+    return bytes(range(256)).translate(None, f'.,"\n{separator}'.encode())
+
+
+@lru_cache(maxsize=4096)
+def _punctuation(skeleton: bytes, separator: str) -> tuple[int, frozenset[tuple[int, str]]]:
+    """The width of a row, or 0 if a quote stays open, and the columns of its points and commas."""
+    line = skeleton.replace(b" ", b"|")  # blanks would run together
+    _, cells = next(cells_of((1, line), separator.replace(" ", "|")), (1, []))
+    return len(cells), frozenset((at, sign) for at, cell in enumerate(cells) for sign in ".," if sign in cell)
+
+
+def _form_of(cell: str) -> Hashable:
+    """What detection sees in a cell: a number's unit, the scale of a Unix time, or the pattern of a date."""
+    cell = cell.strip()
+    if number := QUANTITY.fullmatch(cell):
+        long = re.match(r"(19|20)?\d{6,}", cell)
+        return number[2], "E+" in cell, long and (len(long[0]), bool(long[1]))
+    if re.search(r"\d[-:/.]\w", cell) and not re.search(r"[a-f]\d|\d[a-f]", cell, re.IGNORECASE):
+        return re.sub(r"\d\d?|[^\W\d]+", "0", re.sub(r"(?<=:\d\d)[.,]\d+", "", cell))
+    return bool(cell)
