@@ -27,7 +27,7 @@ from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
 from gateway.mapreduce.model.records import AnyRecord, Record
-from gateway.readings import JPEG_START, json_value
+from gateway.readings import JPEG_START, is_event, json_value
 from gateway.validation import UNNUMBERED_MIN
 from underlay.data import meaning
 from underlay.data.meaning import is_one_of, key_of, names_a_source
@@ -130,6 +130,8 @@ class StoredSeries:
         return dict(found)
 
     def _add_record(self, record: Record, *, own: bool = True) -> None:
+        if is_event(record.payload):
+            return
         value = record.value
         if value is None and (record.fields or record.payload == _NULL):
             self._empty += 1

@@ -74,7 +74,9 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
         return CONFLICTS(problem, "No column separates the rows, so all count. The times may be too coarse.")
     if "fields" in usage_of(source).attributes:  # the job's own code may separate the rows
         return CONFLICTS(problem, hint)
-    raise BadFile(f"{problem}\n{hint} To count all values, use {keep_flag}.")
+    raise BadFile(
+        f"{problem}\n{hint} To count all values, use {keep_flag}. For detections, use --shape events."
+    )
 
 
 def _ignores_kinds(job: Job, usage: Usage) -> bool:

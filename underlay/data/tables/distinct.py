@@ -41,6 +41,8 @@ def _condensed(data: bytes, layout: Layout, places: Sequence[int], needed: int) 
     """None if the block is left to the row reader."""
     if len(data) < _CONDENSED_BYTES_MIN or layout.sections or layout.separator == " " or not has_duckdb():
         return None
+    if b'"' in data and b' "' in data:  # DuckDB treats blanks before a quote differently
+        return None
     columns = {f"c{at}": "varchar" for at in range(len(layout.names))}
     cells = {needed: f"any_value(c{needed})"} | {at: f"c{at}" for at in places}
     selected = ", ".join(cells.get(at, "''") for at in range(len(columns)))
@@ -52,8 +54,8 @@ def _condensed(data: bytes, layout: Layout, places: Sequence[int], needed: int) 
         name, separator = (each.replace("'", "''") for each in (glob.escape(str(file)), layout.separator))
         query = f"""
             select {selected} from read_csv('{name}', columns = {columns}, delim = '{separator}', quote = '"',
-                escape = '"', header = false, auto_detect = false, null_padding = true, parallel = false)
-            where c{needed} >= '!' or regexp_matches(c{needed}, '\\S') group by all"""
+                escape = '"', header = false, auto_detect = false, buffer_size = {4 << 20})
+            where if(c{needed} >= '!', true, regexp_matches(c{needed}, '\\S')) group by all"""
         try:
             return [[cell or "" for cell in row] for row in database.sql(query).fetchall()]
         except duckdb.InvalidInputException:  # a malformed row

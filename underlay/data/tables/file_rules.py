@@ -18,11 +18,12 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.tables.blocks import Block, blocks, count_lines
+from underlay.data.tables.headers import SAMPLE_ROWS
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.profile import Coded, Profile
 from underlay.data.tables.rows import Reading, readings
-from underlay.data.tables.sniffing import SAMPLE_ROWS, SUFFIXES
+from underlay.data.tables.sniffing import SUFFIXES
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
@@ -46,7 +47,7 @@ def apart(
             if name and len(folders[name]) > 1 and name == SUFFIXES.sub("", path.name).removesuffix(".txt"):
                 folder = path.parent.relative_to(os.path.commonpath(sorted(folders[name])))
                 layouts[n] = replace(layout, device_name=(folder / name).as_posix())
-    if missed == "leave":
+    if missed == "leave" or options.schema:
         return layouts
     samples = _first_readings(whole, layouts)
     if not (pairs := _rivals(whole, samples)):

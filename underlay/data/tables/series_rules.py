@@ -186,6 +186,7 @@ def _with_rare_identifiers(sample: _Sample, files: Sequence[tuple[Path, Layout]]
         found = [row for row in found if len(row) == len(layout.names)]
         if any(map(_Sample(layout, found).varies, unsettled)):
             sample = _Sample(sample.layout, [*sample.rows, *found])
+            sample.free = identifiers  # the other cells of the added rows may be blank
             unsettled = [at for at in unsettled if not sample.varies(at)]
     return sample
 
@@ -201,6 +202,8 @@ def _separating_columns(sample: _Sample, keys: list[int], *, stated: bool, stric
     common = 2 * len(clashing.rows) >= len(sample.rows)
     labels = list(islice(filter(sample.is_label, free), _CANDIDATES_MAX)) if clashing.rows else []
     names = [at for at in labels if sample.is_identifier(at) or sample.has_text(at)]
+    # A depth recurs at most instants. A measurement recurs only by chance.
+    labels = [at for at in labels if at in names or 2 * sample.distinct(at) <= len(sample.rows)]
     by_preference = (
         [each for each in combinations(candidates, size) if not any(clashing.conflicts([*keys, *each]))]
         for candidates in (names, labels if common else [])
@@ -214,7 +217,7 @@ def _separating_columns(sample: _Sample, keys: list[int], *, stated: bool, stric
     if strict:
         options = " or ".join(f"--columns '{device_option(layout, [*keys, *each])}'" for each in choices[:4])
         problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"
-        raise InputError(problem, hint=f"to separate them, use {options}")
+        raise InputError(problem, hint=f"to separate them, use {options}; for detections, use --shape events")
     return ()
 
 

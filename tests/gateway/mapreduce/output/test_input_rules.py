@@ -9,14 +9,15 @@ from msgspec.structs import replace
 
 from gateway.importing.checking import InputFiles
 from gateway.mapreduce import JobFailed, JobSource
-from gateway.mapreduce.compute import fingerprints
+from gateway.mapreduce.compute import findings, map_attempt
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.compute.map_attempt import MapAttempt
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.model.inputs import split_files
+from gateway.mapreduce.model.job import expected_input, with_table
 from gateway.mapreduce.output.diagnosis import diagnose
 from tests.gateway.mapreduce.scene import IMPORT, Scene, observations
-from underlay.data.tables.containers import table_files
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
@@ -40,9 +41,10 @@ def warnings(source, *paths):
     return diagnose(source, paths, run_local(source, paths, split_bytes=9000))
 
 
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(3))
 def test_counts_are_those_of_a_plain_comparison_of_all_rows(seed, tmp_path, monkeypatch):
-    monkeypatch.setattr(fingerprints, "_RANGE_ROWS", 100)
+    monkeypatch.setattr(findings, "_POINTS_MAX", 100)
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
     rng = Random(seed)
     values = {"1": 1, "1.0": 1, "-0.0": 0, "0": 0, "-1": -1, "-2": -2, "2.5": 2.5, "": None}
     rows = [
@@ -58,14 +60,30 @@ def test_counts_are_those_of_a_plain_comparison_of_all_rows(seed, tmp_path, monk
         sum(kind != "t" for _, kind, _, _ in rows),
     )
     by_rows = job(MEAN.replace(".key", ".where(bool).key"))
-    split_bytes = rng.choice([2000, 1 << 20])
+    split_bytes = (1 << 20, 4000, 7000)[seed]
     results = [run_local(each, [path], split_bytes=split_bytes) for each in (job(), by_rows)]
     assert results[0].digest == results[1].digest
-    for found in (*(result.findings for result in results), examine(job(), [path])):
-        empty, unselected = (
-            sum(getattr(tally, name) for _, tally in found.tallies) for name in ("empty", "unselected")
-        )
-        assert (found.repeated, found.conflicting, empty, unselected) == expected
+    splits = split_files([path], 3000, expected_input(job()))
+    rng.shuffle(splits)
+    for found in (*(result.findings for result in results), examine(job(), splits)):
+        assert (found.repeated, found.conflicting, found.tally.empty, found.tally.unselected) == expected
+        assert found.examples == results[0].findings.examples
+
+
+def test_readings_in_order_are_not_compared(tmp_path, monkeypatch):
+    monkeypatch.delattr(findings.InputProfile, "_compare")
+    assert not warnings(
+        job(), write(tmp_path / "a.csv", CLEAN[1000:]), write(tmp_path / "b.csv", CLEAN[:1000])
+    )
+
+
+def test_events_may_share_an_instant_but_copies_in_another_file_are_reported(tmp_path):
+    source = with_table(job(), TableOptions(shape="events"))
+    rows = [f"a,t,{START_S},{each}" for each in ("1,owl", "1,owl", "2,tit")]
+    paths = [write(tmp_path / f"{n}.csv", rows[n:], HEADER[:-1] + ",bird\n") for n in (0, 2)]
+    assert not warnings(source, paths[0])
+    (found,) = warnings(source, *paths)
+    assert found.message.startswith("1 repeated reading ")
 
 
 def test_two_values_at_one_instant_in_distant_splits_stop_the_job(tmp_path):
@@ -163,11 +181,8 @@ def test_partitions_of_a_folder_become_columns(tmp_path):
             to '{tmp_path / "data"}' (format parquet, partition_by station)
         """)
     (tmp_path / "data/_SUCCESS").touch()
-    rows = run_local(ready_made("hourly"), table_files([tmp_path / "data"])).table().rows
+    rows = run_local(ready_made("hourly"), [tmp_path / "data"]).table().rows
     assert [(row[0], row[4]) for row in rows] == [("a b", 4), ("c", 24)]
-    (tmp_path / "data/more.csv").write_text(HEADER)
-    with pytest.raises(InputError, match=r"more\.csv.*is not Parquet"):
-        table_files([tmp_path / "data"])
 
 
 def test_rows_that_nothing_separates_all_count_with_a_warning(tmp_path):
@@ -200,5 +215,6 @@ def test_a_job_that_separates_the_series_itself_keeps_the_files_devices(cells, t
 
 def test_leaving_out_empty_values_keeps_the_path_by_column(tmp_path, monkeypatch):
     path = write(tmp_path / "a.csv", [*CLEAN, f"x,t,{START_S},", f"x,h,{START_S},"])
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
     monkeypatch.delattr(MapAttempt, "_by_records")
     assert run_local(ready_made("devices"), [path]).table().rows == (("t", 3000, 4),)
