@@ -39,15 +39,6 @@ class Texts(NamedTuple):
         codes = [found.setdefault(cell, len(found)) if isinstance(cell, str) else -1 for cell in cells]
         return cls(list(found), np.array(codes, np.int32))
 
-    @classmethod
-    def joined(cls, parts: Sequence[Texts]) -> Texts:
-        found: dict[str, int] = {}
-        codes = []
-        for part in parts:
-            renumbered = [found.setdefault(text, len(found)) for text in part.values]
-            codes.append(np.array([*renumbered, -1], np.int32)[part.codes])
-        return cls(list(found), np.concatenate(codes))
-
     def take(self, rows: Integers | Mask) -> Texts:
         return Texts(self.values, self.codes[rows])
 
@@ -70,11 +61,6 @@ class Values(NamedTuple):
         numbers = [cell if isinstance(cell, int | float) else nan for cell in cells]
         whole = [isinstance(cell, int) for cell in cells]
         return cls(np.array(numbers, np.float64), np.array(whole, bool), Texts.of(cells))
-
-    @classmethod
-    def joined(cls, parts: Sequence[Values]) -> Values:
-        numbers, whole, texts = zip(*parts, strict=True)
-        return cls(np.concatenate(numbers), np.concatenate(whole), Texts.joined(texts))
 
     def take(self, rows: Integers | Mask) -> Values:
         return Values(self.numbers[rows], self.whole[rows], self.texts.take(rows))

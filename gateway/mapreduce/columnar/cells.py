@@ -1,12 +1,14 @@
 """Has DuckDB read the columns of a chunk: plain numbers as doubles, all other cells as a dictionary.
 
-DuckDB's casts are too generous: they read `1_0` as 10, `+-1` as -1 and `epoch` as a time. So it converts only
-cells that match a strict pattern. Columns are addressed by position, and no text of the file becomes SQL.
+DuckDB's casts are too generous: they read `1_0` as 10, `+-1` as -1 and `epoch` as a time. So it casts only to
+doubles, and cells that it would misread stay text. Columns are addressed by position, so that no text of the
+file becomes SQL.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from math import nan
 from typing import Any
 
@@ -14,7 +16,7 @@ import numpy as np
 
 from gateway.mapreduce.columnar.batch import Integers, Texts, Values
 
-_INTEGERS = ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT")
+INTEGERS = ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT")
 
 
 class Cells:
@@ -30,24 +32,35 @@ class Cells:
         """Return the name under which an expression can be fetched."""
         return self._names.setdefault(expression, f"e{len(self._names)}")
 
-    def ask_numbers(self, at: int, decimal: str) -> tuple[str, str, str]:
-        """Return the arguments of `values` for a column in which most cells are numbers."""
+    def ask_numbers(self, at: int, decimal: str) -> Callable[[], Values]:
+        """Return a function that fetches a column's plain numbers, and the text of its other cells.
+
+        An empty cell has neither.
+        """
         column = f"#{at + 1}"
-        if self.types[at] in _INTEGERS:
-            return self.ask(f"{column}::double"), "true", ""
-        text = f"{column}::varchar"
+        if self.types[at] in INTEGERS:
+            number = self.ask(f"{column}::double")
+            return partial(self._values, number, "true", "''", "false")
         if self.types[at] == "DOUBLE" and decimal == ".":
-            plain, number, whole = f"isfinite({column})", column, "false"
-        else:
-            sign, pointed = (",", f"replace({text}, ',', '.')") if decimal == "," else (".", text)
-            integer, fraction = r"\d{1,19}|-[1-9]\d{0,18}", rf"-?\d{{1,19}}[{sign}]\d+(?:[eE][-+]?\d\d?)?"
-            plain = f"regexp_full_match({text}, ' *(?:{integer}|{fraction})')"
-            number, whole = (
-                f"try_cast({pointed} as double)",
-                f"coalesce(not contains({text}, '{sign}'), false)",
-            )
-            whole = self.ask(whole)
-        return self.ask(number), whole, self.ask(f"if({plain}, null, {text})")
+            number = self.ask(column)
+            return partial(self._values, number, "false", f"{number}::varchar", f"not isfinite({number})")
+        text = self.ask(f"{column}::varchar")
+        sign, pointed = (
+            (",", f"replace({column}::varchar, ',', '.')") if decimal == "," else (".", f"{column}::varchar")
+        )
+        number = self.ask(f"try_cast({pointed} as double)")
+        whole = f"{number} = trunc({number}) and not contains({text}, '{sign}')"
+        # One regular expression for plain numbers would take as long as reading the file.
+        doubts = [
+            f"{number} is null and {text} is not null",
+            f"not isfinite({number})",
+            f"contains({text}, '_')",
+            f"{text} < '-' and contains({text}, '+-')",
+            f"{whole} and regexp_matches({text}, '[eE]|-0')",  # 1e3 is a float, and -0 is 0
+        ]
+        if decimal == ",":
+            doubts.append(f"contains({text}, '.')")
+        return partial(self._values, number, whole, text, " or ".join(doubts))
 
     def load(self) -> None:
         self._rows.create_view("chunk_rows")
@@ -59,43 +72,53 @@ class Cells:
 
     def close(self) -> None:
         self._run("drop table chunk_cells")
+        self._run("drop table if exists chunk_texts")
 
-    def array(self, name: str) -> Any:
-        return self._database.sql(f"select {name} as it from chunk_cells").fetchnumpy()["it"]
+    def array(self, name: str, rows: str = "chunk_cells") -> Any:
+        return self._database.sql(f"select {name} as it from {rows}").fetchnumpy()["it"]
 
     def texts(self, name: str) -> Texts:
-        """Fetch text that is never NULL."""
+        """Fetch text. NULL is the empty cell."""
         if name not in self._texts:
-            values = self._distinct(name)
-            self._texts[name] = Texts(
-                values, self._codes(name) if len(values) > 1 else constant(0, self.size)
-            )
+            ((first,),) = self._run(f"select {name} from chunk_cells limit 1")
+            # DuckDB's statistics usually answer this without a scan.
+            if self._run(f"select 1 from chunk_cells where {name} is distinct from ? limit 1", first):
+                self._texts[name] = self._encoded(f"coalesce({name}, '')", "true")
+            else:
+                self._texts[name] = Texts([first or ""], constant(0, self.size))
         return self._texts[name]
 
-    def values(self, number: str, whole: str, other: str) -> Values:
-        """Fetch the plain numbers, and the text of the other cells. An empty cell has neither."""
-        numbers = np.ma.filled(self.array(number), nan)
-        texts = Texts([], constant(-1, self.size))
-        if other and (others := self._distinct(other)):
-            texts = Texts(others, self._codes(other))
-            numbers = np.where(texts.codes < 0, numbers, nan)
-        return Values(numbers, self.array(whole) & ~np.isnan(numbers), texts)
+    def _values(self, number: str, is_whole: str, text: str, is_text: str) -> Values:
+        numbers, whole = np.ma.filled(self.array(number), nan), np.zeros(self.size, bool)
+        whole[self.array("rowid", f"chunk_cells where {is_whole} and {number} is not null")] = True
+        texts = self._encoded(text, is_text)
+        if texts.values:
+            numbers[texts.codes >= 0], whole[texts.codes >= 0] = nan, False
+        return Values(numbers, whole, texts)
 
-    def _distinct(self, name: str) -> list[str]:
-        distinct = f"select distinct {name} from chunk_cells where {name} is not null"
-        self._run(f"create or replace type chunk_text as enum ({distinct})")
-        return list(self._run("select enum_range(null::chunk_text)")[0][0])
+    def _encoded(self, text: str, where: str) -> Texts:
+        self._run(f"""
+            create or replace temp table chunk_texts as
+            select {text} as cell, list(rowid::integer) as places from chunk_cells where {where} group by 1
+        """)
+        values, codes = (
+            [cell for (cell,) in self._run("select cell from chunk_texts")],
+            constant(-1, self.size),
+        )
+        if values:
+            in_groups = np.arange(len(values), dtype=np.int32).repeat(
+                self.array("len(places)", "chunk_texts")
+            )
+            codes[self.array("unnest(places)", "chunk_texts")] = in_groups
+        return Texts(values, codes)
 
-    def _codes(self, name: str) -> Any:
-        return self.array(f"coalesce(enum_code({name}::chunk_text)::integer, -1)")
-
-    def _run(self, statement: str) -> Any:
-        return self._database.execute(statement).fetchall()
+    def _run(self, statement: str, *parameters: str | None) -> Any:
+        return self._database.execute(statement, parameters).fetchall()
 
 
 def text_of(at: int) -> str:
     """SQL for a column's cells as the row reader gets them."""
-    return f"coalesce(#{at + 1}::varchar, '')"
+    return f"#{at + 1}::varchar"
 
 
 def constant(code: int, size: int) -> Integers:

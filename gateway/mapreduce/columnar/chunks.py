@@ -135,7 +135,7 @@ def _as_regular(block: Block, layout: Layout, separator: str) -> tuple[bytes, In
 
 
 def _count_regular(text: bytes, separator: bytes, width: int) -> int:
-    """The number of lines if each is a valid row of full width, with quotes only around cells. Otherwise 0."""
+    """The number of lines if each is a valid row of full width with quotes only around cells, or 0."""
     if not text.isascii():
         try:
             text.decode()

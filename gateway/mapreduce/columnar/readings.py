@@ -101,7 +101,7 @@ class Readings:
         texts += [field.at for field in fields if not _has_numbers(field)]
         numbers = [layout.sequence, layout.t_gen, *(field.at for field in fields if _has_numbers(field))]
         self._text_names = {at: cells.ask(text_of(at)) for at in texts if at >= 0}
-        self._number_names = {at: cells.ask_numbers(at, layout.decimal) for at in numbers if at >= 0}
+        self._fetch_numbers = {at: cells.ask_numbers(at, layout.decimal) for at in numbers if at >= 0}
         times = ask_times(cells, layout)
         with reading_errors(self._stretches[0].table):
             cells.load()
@@ -188,7 +188,7 @@ class Readings:
 
     def _numbers(self, at: int, parse: Callable[[str], Any]) -> Values:
         """A column's plain numbers, and what `parse` makes of its other cells."""
-        plain = self._cells.values(*self._number_names[at])
+        plain = self._fetch_numbers[at]()
         self.usual &= ~plain.whole | (np.abs(plain.numbers) < WHOLE_LIMIT)
         if not plain.texts.values:
             return plain

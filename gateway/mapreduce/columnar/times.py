@@ -14,9 +14,9 @@ from math import nan
 import numpy as np
 
 from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Doubles, Mask, Texts
-from gateway.mapreduce.columnar.cells import Cells, combinations, text_of
+from gateway.mapreduce.columnar.cells import INTEGERS, Cells, combinations, text_of
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.times import FIRST_S, LAST_S, PER_SECOND, RepeatedTime, time_parser
+from underlay.data.tables.times import LAST_S, PER_SECOND, RepeatedTime, time_parser
 
 Parser = Callable[[str], tuple[float, float]]
 """Gives a cell's earlier and later moment. They differ if the clocks go back, and are NaN for a bad cell."""
@@ -41,12 +41,15 @@ def ask_times(cells: Cells, layout: Layout) -> Callable[[Mask], Doubles]:
     form, type_ = layout.time_format, cells.types[at]
     parse = partial(_moments_s, time_parser(form, layout.timezone), len(layout.time))
     if not more and form in PER_SECOND:
-        number, _, other = cells.ask_numbers(at, ".")
-        return lambda _: _of_numbers(cells, number, other, PER_SECOND[form], parse)
+        cell = f"#{at + 1}" if type_ in ("DOUBLE", *INTEGERS) else text_of(at)
+        if layout.decimal == ",":
+            cell = rf"regexp_replace({text_of(at)}, '^(\d{{4,}}),(\d+)$', '\1.\2')"
+        name = cells.ask(f"try_cast({cell} as double)")
+        return lambda _: _of_numbers(np.ma.filled(cells.array(name), nan) / PER_SECOND[form])
     if not more and form == "iso" and type_ in _MICROSECONDS and ("ZONE" in type_ or not layout.timezone):
         name = cells.ask(_MICROSECONDS[type_].format(f"#{at + 1}"))
         return lambda _: _of_microseconds(np.ma.filled(cells.array(name), -1), 0)
-    text = " || chr(0) || ".join(map(text_of, layout.time))
+    text = " || chr(0) || ".join(f"coalesce({text_of(each)}, '')" for each in layout.time)
     head, tail = f"left({text}, strpos({text}, ':'))", f"substr({text}, strpos({text}, ':') + 1)"
     # A fraction would make each tail distinct, so it is replaced by zeros. Further digits become one 9, which
     # reveals whether the parser drops them.
@@ -72,14 +75,10 @@ def _moments_s(parse: Callable[[str], float], columns: int, text: str) -> tuple[
     return time_s, time_s
 
 
-def _of_numbers(cells: Cells, number: str, other: str, per_second: float, parse: Parser) -> Doubles:
-    numbers, _, texts = cells.values(number, "false", other)
-    times = numbers / per_second
-    times[(times < FIRST_S) | (times > LAST_S)] = nan
-    if texts.values:
-        parsed = np.array([parse(text)[0] for text in texts.values])
-        times = np.where(texts.codes < 0, times, parsed[texts.codes])
-    return times
+def _of_numbers(times_s: Doubles) -> Doubles:
+    """Negative times are left out, because DuckDB reads `+-1` as one."""
+    times_s[np.signbit(times_s) | (times_s > LAST_S)] = nan
+    return times_s
 
 
 def _of_microseconds(times_us: Doubles, first_us: int) -> Doubles:

@@ -113,12 +113,12 @@ def _objects(path: Path, layout: Layout, found: Iterable[Block], line: int) -> I
     rows: Iterable[Any]
     if layout.container == "json":
         try:
-            rows = containers.json_rows(_json(path, b"".join(data for _, data in found), 1))
+            rows = containers.json_rows(json_value(path, b"".join(data for _, data in found), 1))
         except ValueError as error:
             raise InputError(str(error), file=path) from error
     else:
         rows = (
-            _json(path, text, number) if text.strip() else {}
+            json_value(path, text, number) if text.strip() else {}
             for first, data in found
             for number, text in enumerate(data[:-1].split(b"\n"), first)
         )
@@ -142,8 +142,8 @@ def _parquet_part(path: Path, layout: Layout, start: int, end: int, size_bytes: 
 
 def _of_json_lines(path: Path, layout: Layout, block: Block) -> Block:
     first, data = block
-    if rows := flat_rows(data, layout.names):
-        return first, plain_text(rows) or _as_csv(rows)
+    if text := plain_text(data, layout) or _as_csv(flat_rows(data, layout.names)):
+        return first, text
     return first, _as_csv(map(row.get, layout.names) for row in _objects(path, layout, [block], first))
 
 
@@ -154,7 +154,7 @@ def _numbered_by_row(found: Iterable[Block], line: int) -> Iterator[Block]:
         line += count_lines(b"".join(data.split(b'"')[::2]))
 
 
-def _json(path: Path, data: bytes, line: int) -> Any:
+def json_value(path: Path, data: bytes, line: int) -> Any:
     try:
         try:
             return msgspec.json.decode(data)

@@ -2,44 +2,49 @@
 
 from __future__ import annotations
 
-import re
 from functools import lru_cache
-from io import BytesIO
 from typing import Any
 
 import msgspec
 
+from underlay.data.tables.layout import Layout
+
 _PLAIN_BYTES = bytes(range(256)).translate(None, b"[],\\\n")
+_NOT_BRACES = bytes(range(256)).translate(None, b"{}\n")
 _encode_lines = msgspec.json.Encoder().encode_lines
-_EXPONENT = re.compile(rb"e-?\d+[,\]]")
 
 
 def flat_rows(data: bytes, names: tuple[str, ...]) -> list[tuple[Any, ...]]:
     """The cells of each line. Empty unless all lines are objects with known keys and nothing nested."""
+    return _rows(data, names, (str | int | float | bool | None,) * len(names))
+
+
+def plain_text(data: bytes, layout: Layout) -> bytes:
+    """Like `flat_rows`, as CSV. It is also empty if a cell needs quotes, or JSON spells it unlike Python.
+
+    They differ in `true`, `null` and `1e22`. The last does not matter in a column of numbers.
+    """
+    fields = (*layout.fields, *layout.named, *layout.columns)
+    numeric = {*layout.time, layout.t_gen, *(field.at for field in fields)}
+    numeric -= {layout.device, layout.kind, *layout.tags, *(each.at for each in fields if not each.numeric)}
+    types = tuple(str | int | float if at in numeric else str | int for at in range(len(layout.names)))
+    rows = _rows(data, layout.names, types)
+    text, signs = _encode_lines(rows), b"[%b]\n" % (b"," * (len(types) - 1))
+    return text.translate(None, b'[]"') if text.translate(None, _PLAIN_BYTES) == signs * len(rows) else b""
+
+
+def _rows(data: bytes, names: tuple[str, ...], types: tuple[Any, ...]) -> list[tuple[Any, ...]]:
     try:
-        return list(map(msgspec.structs.astuple, map(_decoder(names).decode, BytesIO(data))))
+        rows = _decoder(names, types).decode_lines(data)
     except ValueError:
         return []
-
-
-def plain_text(rows: list[tuple[Any, ...]]) -> bytes:
-    """The rows as CSV. Empty if a cell needs quotes, or if JSON spells a value unlike Python.
-
-    >>> plain_text([("a", 1, 2.5)]), plain_text([("a", True)]), plain_text([("a,b", 1)])
-    (b'a,1,2.5\\n', b'', b'')
-    """
-    text = _encode_lines(rows)
-    signs = b"[%b]\n" % (b"," * (len(rows[0]) - 1))
-    if text.translate(None, _PLAIN_BYTES) != signs * len(rows):
-        return b""
-    if any(word in text for word in (b"true", b"false", b"null", b"0.0000")) or _EXPONENT.search(text):
-        return b""
-    return text.translate(None, b'[]"')
+    is_one_per_line = data.translate(None, _NOT_BRACES) == b"{}\n" * len(rows)
+    return list(map(msgspec.structs.astuple, rows)) if is_one_per_line else []
 
 
 @lru_cache(16)
-def _decoder(names: tuple[str, ...]) -> msgspec.json.Decoder[Any]:
+def _decoder(names: tuple[str, ...], types: tuple[Any, ...]) -> msgspec.json.Decoder[Any]:
     keys = {f"c{at}": name for at, name in enumerate(names)}
-    fields: list[Any] = [(field, str | int | float | bool | None, "") for field in keys]
+    fields = [(field, type_, "") for field, type_ in zip(keys, types, strict=True)]
     row = msgspec.defstruct("Row", fields, rename=keys, forbid_unknown_fields=True, gc=False)
     return msgspec.json.Decoder(row)
