@@ -58,7 +58,7 @@ from gateway.mapreduce.engine.schedule import Policy, RunningAttempt, Task, choo
 from gateway.mapreduce.engine.submission import Loaded, inspect_job, new_log_entry
 from gateway.mapreduce.engine.workers import WorkerRegistry, WorkerStatus
 from gateway.mapreduce.events import AttemptEnded, JobEnded, JobSubmitted, WorkerLost
-from gateway.mapreduce.model.inputs import RangeSplit, StoreSplit
+from gateway.mapreduce.model.inputs import StoreSplit
 from gateway.mapreduce.model.job import JobSource
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
@@ -262,9 +262,7 @@ class Coordinator(Node):
             task.state = "idle"
             if not splits:  # the slots are empty now
                 splits = [msgspec.structs.replace(split, slots=(), keys=0)]
-            if isinstance(split, RangeSplit):
-                splits = [relocated(split, splits)]
-            job.add_splits(task, splits, ctx.now)
+            job.replace_split(task, relocated(split, splits), ctx.now)
             self._jobs.save(ctx, job)
             self._tick(ctx)
 

@@ -120,12 +120,10 @@ class JobRun:
         """Restore a logged map outcome. Its output is unavailable until a worker reports it."""
         self.map_outcomes[done.attempt.task] = done
 
-    def add_splits(self, task: Task, splits: Sequence[Split], now: float) -> None:
-        """Replace a moved split. `task` reads the first of `splits`, and new tasks read the rest."""
-        task.split = splits[0]
+    def replace_split(self, task: Task, split: Split, now: float) -> None:
+        """Note where the keys of a task have moved."""
+        task.split = split
         task.idle_since_s = now
-        for split in splits[1:]:
-            self.work.maps.append(Task("map", len(self.work.maps), split, idle_since_s=now))
         whole = tuple(each.split for each in self.work.maps if each.split is not None)
         self.log = msgspec.structs.replace(self.log, splits=whole)
 

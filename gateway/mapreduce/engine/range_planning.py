@@ -55,7 +55,7 @@ def plan_ranges(
         survey(ctx, client, _Counting(client, workers, done, ranges, ctx.now + count_for_s).start, slots)
 
 
-def relocated(split: RangeSplit, places: Sequence[StoreSplit]) -> RangeSplit:
+def relocated(split: StoreSplit, places: Sequence[StoreSplit]) -> RangeSplit:
     """The same keys, read from the groups that `planning.plan` found for their slots.
 
     They stay one task. A reducer may hold the output of an earlier attempt, and would count the records of
@@ -67,6 +67,8 @@ def relocated(split: RangeSplit, places: Sequence[StoreSplit]) -> RangeSplit:
         parts.append(msgspec.structs.replace(same[0], slots=tuple(s for each in same for s in each.slots)))
     first, *rest = parts
     where = first.group, first.replicas, first.slots, first.revision
+    if not isinstance(split, RangeSplit):
+        return RangeSplit(*where, split.keys, None, elsewhere=tuple(rest))
     return RangeSplit(*where, split.keys, split.ranges, split.start, split.end, tuple(rest))
 
 

@@ -20,6 +20,7 @@ from underlay.node import Address, Context
 
 TIMEOUT_S = 8.0
 """Timeout for one page, after which the next replica is tried."""
+_BUFFER_BYTES = 1 << 19
 
 Done = Callable[[Context, str], None]
 """Called once, with an error or an empty string. The error starts with `GONE` if the slots have moved."""
@@ -68,6 +69,8 @@ class SplitReader:
     def _ask(self, ctx: Context) -> None:
         if self.stopped:
             return
+        if not self._unread or len(self._buffer) > _BUFFER_BYTES:
+            self._flush()
         if not self._unread:
             self._done(ctx, "")
             return
@@ -89,7 +92,7 @@ class SplitReader:
         )
 
     def _page_command(self, slots: tuple[int, int], revision: int | None) -> Command:
-        if isinstance(self._split, RangeSplit):
+        if isinstance(self._split, RangeSplit) and self._split.ranges:
             return self._split.ranges.command(b"BH.READSERIES", slots, self._cursor, PAGE_KEYS, revision)
         command = page_command(slots, self._cursor, self._pattern)
         return command if revision is None else (*command, b"%d" % revision)
@@ -117,7 +120,7 @@ class SplitReader:
         self._cursor = cursor or b""
         if beyond or cursor is None:
             self._unread.popleft()
-        Resolver(self._read_chunk, list(page.values()), self._add, self._on_page_read).run(ctx)
+        Resolver(self._read_chunk, list(page.values()), self._add, self._ask).run(ctx)
 
     def _read_chunk(self, ctx: Context, command: Command, then: Then) -> None:
         """Ask the replica of the page. If it fails or lacks the chunk, ask the slot's leader from then on."""
@@ -154,10 +157,6 @@ class SplitReader:
             self.read_bytes += len(self._buffer)
             self._scratch.append(self._name, bytes(self._buffer))
             self._buffer.clear()
-
-    def _on_page_read(self, ctx: Context) -> None:
-        self._flush()
-        self._ask(ctx)
 
 
 def _framed(value: bytes) -> bytes:

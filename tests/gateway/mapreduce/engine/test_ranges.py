@@ -159,6 +159,21 @@ def test_a_split_whose_slots_scatter_stays_one_task(tmp_path: Path) -> None:
     assert scene.result(job).data == sequential(BY_KIND, given, tmp_path).data
 
 
+def test_whole_slots_that_move_after_their_map_are_counted_once(tmp_path: Path) -> None:
+    """Reducers hold the first output of a map, which is repeated because its worker died."""
+    scene = Scene(worker=WorkerConfig("", record_cost_s=0.2))
+    scene.store(given := observations(1, devices=60, each=10))
+    job = scene.ask(Submit(0, BY_KIND, trace=True)).state.id
+    while sum(task.state == "completed" for task in scene.state(job).tasks) < 9:
+        scene.run(1.0)
+    scene.run(1.0)
+    scene.world.apply(Crash("store1"))
+    for first in range(0, 16_384, 2048):
+        scene.do((b"BH.MOVE", b"%d-%d" % (first, first + 1023), b"g%d" % (1 + first % 3)))
+    assert scene.finished(job).records == len(given)
+    assert scene.result(job).data == sequential(BY_KIND, given, tmp_path).data
+
+
 def test_a_join_reads_only_its_two_kinds(tmp_path: Path) -> None:
     scene, given, source = Scene(), observations(1, devices=2), ready_made("nearest", HOUR)
     given += [msgspec.structs.replace(each, kind="wind") for each in given]
