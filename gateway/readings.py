@@ -14,6 +14,7 @@ from edge.observation import Observation
 from underlay.data.meaning import looks_like_a_time, value_fields
 
 JPEG_START = b"\xff\xd8"
+_EVENT_START = b"\x81\xa6$event"
 _JSON_CELL = re.compile(r'[{\["]|(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$')
 
 
@@ -45,11 +46,22 @@ def from_cell(cell: str) -> Any:
     return msgspec.json.decode(cell) if _JSON_CELL.match(cell) else cell
 
 
+def event_payload(fields: dict[str, Any]) -> bytes:
+    """Encode a row of an event log as `{"$event": fields}`, so that no field is taken for a sensor's."""
+    return _EVENT_START + msgspec.msgpack.encode(fields)
+
+
+def is_event(payload: bytes) -> bool:
+    return payload.startswith(_EVENT_START)
+
+
 def decode_reading(kind: str, payload: bytes) -> Any:
     """Decode a built-in reading to named units (`{"celsius": 3.9}`), and others with `json_value`.
 
     In an object, the field with the kind's value comes first, which is where jobs look for it.
     """
+    if is_event(payload):
+        return json_value(payload.removeprefix(_EVENT_START))
     try:
         match kind:
             case "temperature" | "humidity":

@@ -19,6 +19,7 @@ from gateway.service.ports import check_free, chosen_ports
 from gateway.service.supervisor import MachineSupervisor
 from kv.service.service import is_served
 from underlay.errors import InputError
+from underlay.hosting.preload import preload
 from underlay.kernel.processes import handling
 from underlay.kernel.sockets import require_loopback
 from underlay.support.packages import require
@@ -84,6 +85,7 @@ def serve(
         supervisor = MachineSupervisor(machine, options, say, ready or (lambda _: None))
         supervisor.check_ports()
         with machine.claim():
+            preload(["duckdb"])  # every task is a fork, and would import it again
             supervisor.run()
 
 

@@ -97,14 +97,18 @@ class _SkipScan:
         space, began = self._space, self.start
         work_max = space.records.work + PAGE_WORK
         position = max((self._first, self._prefix), (slot_of(began), began))
+        selected_to = (0, b"")  # the end of the current series' range: keys before it need no test
         while position[0] <= self._last:
             for number, key, newest in space.walk(*position, self._last, revision=self.revision):
                 self.start = key
                 if not self.keys_left or (space.records.work > work_max and key not in (began, b"")):
                     return
-                if target := self._skip_to(number, key):
-                    position = target
-                    break
+                if (number, key) >= selected_to:
+                    if target := self._skip_to(number, key):
+                        position = target
+                        break
+                    if (series := self._matched).startswith(self._prefix):
+                        selected_to = number, series + self._high if self._high else series[:-1] + b";"
                 self.keys_left -= 1
                 yield number, key, newest
             else:

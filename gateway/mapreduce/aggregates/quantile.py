@@ -13,7 +13,6 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Hashable, Iterable
-from contextlib import suppress
 from dataclasses import dataclass, field
 from math import ceil, floor, log, log2, log10
 
@@ -71,15 +70,9 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
         return state
 
     def add_many(self, state: Sketch, values: Iterable[Number]) -> Sketch:
-        given = list(values)
-        with suppress(OverflowError):
-            if set(map(type, given)) <= {int, float} and np.isfinite(points := _points(given)).all():
-                return self._compact(state, points)
-        return super().add_many(state, given)
-
-    def state_of(self, values: ArrayLike, counts: ArrayLike | None = None) -> Sketch:
-        """Return the state of finite values in any order, which occur `counts` times or else once."""
-        return self._compact(self.zero(), _points(values, counts))
+        if isinstance(values, np.ndarray) and values.dtype == float and np.isfinite(values).all():
+            return self._compact(state, _points(values))
+        return super().add_many(state, values)
 
     def merge(self, a: Sketch, b: Sketch) -> Sketch:
         a.dropped_bits = max(a.dropped_bits, b.dropped_bits)
@@ -176,7 +169,7 @@ def _roundest(low: float, high: float) -> float:
     return next(each for each in rounded if low <= each <= high)
 
 
-def _points(values: ArrayLike, counts: ArrayLike | None = None) -> NDArray[np.float64]:
+def _points(values: ArrayLike) -> NDArray[np.float64]:
     """One bucket for each value."""
     floats = np.asarray(values, float) + 0.0  # -0.0 has other bits than 0.0
-    return np.array([floats, floats, np.ones(len(floats)) if counts is None else counts], float)
+    return np.array([floats, floats, np.ones(len(floats))])

@@ -24,7 +24,7 @@ SHAPES = {
 
 def results(values):
     """Yield each quantile's rank error and the reported bound, which is 0 for an exact result."""
-    values, state = np.sort(values), Quantile(0).state_of(values)
+    values, state = np.sort(values), Quantile(0).add_many(Quantile(0).zero(), values)
     for q in np.linspace(0, 1, 101):
         with Counters() as counters:
             found = Quantile(q).finish(state)
@@ -65,7 +65,7 @@ def test_estimates_are_bounded_and_independent_of_splits(parts, q, error, exact_
     values = sorted(value for part in parts for value in part)
     packed = [quantile.pack(reduce(quantile.add, part, quantile.zero())) for part in parts]
     merged = reduce(quantile.merge, map(quantile.unpack, packed))
-    assert quantile.pack(merged) == quantile.pack(quantile.add_many(quantile.zero(), values))
+    assert quantile.pack(merged) == quantile.pack(quantile.add_many(quantile.zero(), np.array(values)))
     found, exact = quantile.finish(merged), np.quantile(values, q, method="lower")
     assert values[0] <= found <= values[-1]
     assert found == pytest.approx(exact, rel=error + 1e-15, abs=0)
@@ -74,4 +74,4 @@ def test_estimates_are_bounded_and_independent_of_splits(parts, q, error, exact_
 @pytest.mark.parametrize("value", ["1", None, float("nan"), 10**400], ids=lambda value: type(value).__name__)
 def test_add_many_rejects_what_add_rejects(value):
     with pytest.raises(Unsuitable):
-        Quantile(0.5).add_many(Quantile(0.5).zero(), [1.0, value])
+        Quantile(0.5).add_many(Quantile(0.5).zero(), np.array([1.0, value]))

@@ -1,0 +1,128 @@
+"""Reads a split of the store as batches.
+
+`Record` defines what a payload means, and is asked once for each distinct payload of a series. A series
+becomes columns if it consists of events, or of single numbers under one name. Any other stays a list of
+records, because the rules for mixed series must see all its fields.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from itertools import groupby
+from math import isfinite
+from operator import attrgetter
+from typing import Any, BinaryIO, NamedTuple
+
+import numpy as np
+
+from edge.observation import Observation
+from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Texts, Values
+from gateway.mapreduce.columnar.readings import VALUE, Wanted
+from gateway.mapreduce.model.records import Record
+from gateway.readings import is_event
+from underlay.data.meaning import is_guess
+
+_EXPANSION = 16
+"""About how much more memory an observation takes when it is decoded."""
+
+
+class StoredPiece(NamedTuple):
+    """Selected records, in the order of the store."""
+
+    batch: Batch
+    value_field: str
+    """The name of the number in the batch's payloads. Empty for events."""
+    others: list[Record]
+
+
+def scan_stored(file: BinaryIO, wanted: Wanted, budget_bytes: int) -> Iterator[StoredPiece]:
+    """Read a file of `SplitReader`."""
+    selection = wanted.selection
+    takes, since_s, until_s = selection.takes(), selection.since_s, selection.until_s
+    while chunk := _read(file, budget_bytes // _EXPANSION):
+        builders = defaultdict[str, _Builder](_Builder)
+        others: list[Record] = []
+        decoded = defaultdict[str, dict[bytes, _Payload]](dict)
+        for (_, kind), found in groupby(chunk, attrgetter("id.device", "kind")):
+            series = [each for each in found if since_s <= each.t_event < until_s]
+            if not (series and takes(Record.of(series[0]))):
+                continue
+            known = decoded[kind]
+            for each in series:
+                if each.payload not in known:
+                    known[each.payload] = _payload(Record.of(each), wanted)
+            payloads = [known[each.payload] for each in series]
+            name, *other_names = dict.fromkeys([each.value_field for each in payloads])
+            if name is None or other_names:
+                others += map(Record.of, series)
+            else:
+                builders[name].add(series, payloads)
+        for name, builder in builders.items():
+            yield StoredPiece(builder.batch(wanted.fields), name, [])
+        yield StoredPiece(Batch.empty(wanted.fields), "", others)
+
+
+def _read(file: BinaryIO, limit_bytes: int) -> list[Observation]:
+    found = []
+    while limit_bytes >= 0 and (size_bytes := int.from_bytes(file.read(4))):
+        found.append(Observation.decode(file.read(size_bytes)))
+        limit_bytes -= size_bytes
+    return found
+
+
+class _Payload(NamedTuple):
+    value_field: str | None
+    """None if a batch cannot hold the record."""
+    cells: tuple[Any, ...] = ()
+    """The value, then the wanted fields."""
+
+
+def _payload(record: Record, wanted: Wanted) -> _Payload:
+    fields = record.fields
+    if fields and is_event(record.payload):
+        name, value = "", record.value
+    elif len(fields) == 1:
+        ((name, value),) = fields.items()
+        is_named = name == "value" or (name and isinstance(name, str) and not is_guess(record.kind, name))
+        if not (is_named and _is_number(value)):
+            return _Payload(None)
+    else:
+        return _Payload(None)
+    cells = (value, *map(fields.get, wanted.fields))
+    for column, cell in zip((VALUE, *wanted.fields), cells, strict=True):
+        if not (cell is None or _is_number(cell) or (type(cell) is str and column not in wanted.numeric)):
+            return _Payload(None)
+    return _Payload(name, cells)
+
+
+def _is_number(cell: Any) -> bool:
+    return isfinite(cell) if type(cell) is float else type(cell) is int and abs(cell) < WHOLE_LIMIT
+
+
+class _Builder:
+    """Joins whole series into one batch."""
+
+    def __init__(self) -> None:
+        self._series: list[list[Observation]] = []
+        self._payloads: list[_Payload] = []
+
+    def add(self, series: list[Observation], payloads: list[_Payload]) -> None:
+        self._series.append(series)
+        self._payloads += payloads
+
+    def batch(self, fields: tuple[str, ...]) -> Batch:
+        rows = [each for series in self._series for each in series]
+        of_row = np.arange(len(self._series)).repeat(list(map(len, self._series)))
+        columns = [Values.of([each.cells[at] for each in self._payloads]) for at in range(1 + len(fields))]
+        return Batch(
+            device=Texts.of(series[0].id.device for series in self._series).take(of_row),
+            kind=Texts.of(series[0].kind for series in self._series).take(of_row),
+            t_event=np.array([each.t_event for each in rows], np.float64),
+            t_gen=np.array([each.t_gen for each in rows], np.float64),
+            sequence=np.array([each.id.sequence for each in rows], np.int64),
+            value=columns[0],
+            fields=dict(zip(fields, columns[1:], strict=True)),
+            file=np.zeros(len(rows), np.int32),
+            line=np.arange(len(rows)),
+        )

@@ -1,0 +1,69 @@
+"""A split of the store gives the same rows and warnings through DuckDB as record by record."""
+
+from io import BytesIO
+from math import inf, nan
+
+import pytest
+from msgspec.msgpack import encode
+
+from edge.datasets import Measurement
+from edge.observation import Observation, ObservationId
+from gateway.mapreduce import JobSource
+from gateway.mapreduce.columnar.readings import Wanted
+from gateway.mapreduce.columnar.stored import scan_stored
+from gateway.mapreduce.compute import map_attempt
+from gateway.mapreduce.compute.scratch import DiskScratch
+from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
+from gateway.readings import event_payload
+from tests.gateway.mapreduce.scene import IMPORT
+
+PLAIN = {
+    "numbers": [encode(each) for each in (1, 1.0, -0.0, 0.1, -9999, 0.1)],
+    "built-in": [Measurement(n, "Cel").encode() for n in (390, 391, 390)],
+    "events": [
+        event_payload({"h": n, "u": "Cel", "Tag": tag}) for n, tag in ((1, "007"), (None, 7), (2, None))
+    ],
+}
+UNUSUAL = {
+    "odd values": [encode(each) for each in (1, True, 2**60, None, {"value": "ERR"}, {"value": nan}, [1])],
+    "two units": [encode({"celsius": 1}), encode({"fahrenheit": 50})],
+    "guessed": [encode({"battery": 3})],
+}
+SPLIT = b"".join(
+    len(data).to_bytes(4) + data
+    for device, payloads in (PLAIN | UNUSUAL).items()
+    for n, payload in enumerate(payloads)
+    for data in [Observation(ObservationId(device, 2 * n), "temperature", 1000.0 * n, n, payload).encode()]
+)
+
+
+def test_plain_series_and_events_become_columns():
+    pieces = list(scan_stored(BytesIO(SPLIT), Wanted(), 1 << 20))
+    assert {device for piece in pieces for device in piece.batch.device.values} == PLAIN.keys()
+    assert {record.device for piece in pieces for record in piece.others} == UNUSUAL.keys()
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        "Observations().key('device').window('1h').aggregate(m=Mean(), low=Min(), q=Quantile(0.5))",
+        "Observations().key('Tag', 'kind').aggregate(n=Count(), c=('celsius', Sum()), t=('t_gen', Max()))",
+        "Observations(device='[nbe]*', since=1000, until=4000).key('value', 'sequence').aggregate(n=Count())",
+    ],
+)
+def test_columns_give_the_result_of_records(job, tmp_path, monkeypatch):
+    source = JobSource("j", "j.py", f"{IMPORT}job = {job}")
+
+    def outcome(threshold):
+        monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", threshold)
+        scratch = DiskScratch(tmp_path / str(threshold), isolated=False)
+        scratch.append("split", SPLIT)
+        mapped = map_with_retries(MapRequest(source, "split", "m"), scratch)
+        runs = tuple(f"m.{part}" for part in range(len(mapped.sizes)))
+        assert reduce_task(ReduceRequest(source, runs, "r"), scratch).rows
+        rows = scratch.piece("r", 0, 1 << 20)
+        return rows, mapped.records, mapped.bad_count, mapped.watermark_s, mapped.counters
+
+    expected = outcome(inf)
+    monkeypatch.delattr(map_attempt.MapAttempt, "_by_records")
+    assert outcome(0) == expected
