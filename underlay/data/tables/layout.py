@@ -90,13 +90,6 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
         kept = [each for each in self.diagnostics if not replacing or each.code != replacing.code]
         return msgspec.structs.replace(self, diagnostics=tuple(dict.fromkeys((*kept, *found))))
 
-    def is_plain(self) -> bool:
-        """Whether cells can be taken as they are. If not, only `rows.readings` knows what a row means.
-
-        A reader of plain tables must still leave short rows, and times outside `time_range_s`, to it.
-        """
-        return not (self.tags or self.device_prefix or self.units or self.sections or self.named)
-
     @property
     def value(self) -> Field | None:
         """The field `value`, or else the first one."""

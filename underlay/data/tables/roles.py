@@ -120,7 +120,7 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
         raise InputError(f"found no column of numbers among {_listed(layout.names)}", hint=hint)
     if table.wide and shape == "readings":
         notes += table.other_times(fields)
-    distinct = _distinct(fields)
+    distinct = distinct_fields(fields)
     if table.wide and len({field.name for field in fields}) < len(fields):
         same = [each for each in distinct if each not in fields][:3]
         listed = ", ".join(f"column {each.at + 1} is {each.name!r}" for each in same)
@@ -253,7 +253,7 @@ class _Table:
                 self._field(name, at), numeric=each.has_numbers and not text, text=text
             )
             found.append(replace(field, name=name))
-        return _distinct(found)
+        return distinct_fields(found)
 
     def possible_device(self) -> str:
         """The name or number of the first free column of varying text, or an empty string."""
@@ -463,7 +463,7 @@ def _refines(stamps: Sequence[str], dates: Sequence[str]) -> bool:
     return 2 * agreeing > len(dates)
 
 
-def _distinct(fields: Sequence[Field]) -> tuple[Field, ...]:
+def distinct_fields(fields: Sequence[Field]) -> tuple[Field, ...]:
     found: dict[str | int, Field] = {}
     for field in fields:
         name, number = field.name, 1
