@@ -41,6 +41,8 @@ nav:
       - Measure traffic flows: traffic.md
       - Use your own readings: tables.md
       - Run a job: jobs.md
+      - Count events: events.md
+      - Read folders and S3: inputs.md
       - Use Python: python.md
       - Write your own protocol: guides/own-protocol.md
       - Run your own program: guides/own-program.md
@@ -70,6 +72,7 @@ nav:
       - Processors and disks: processors-and-disks.md
       - Gateway: gateway.md
       - Storage internals: storage-internals.md
+      - Series: series.md
       - The job engine: job-engine.md
       - Emulation: emulation.md
       - Time dilation: dilation.md

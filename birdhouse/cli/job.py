@@ -133,10 +133,13 @@ def run(
         from topologies.running import job_outputs, job_runs
         from underlay.data.tables.locations import input_files
 
+    job_outputs.check_output(out, form.value, [Path(job)])  # before the job's code runs
     job_outputs.check_plot(plot, plot_column, plot_unit)
-    source = job_runs.source_of(job, _parameters(settings, since=since, until=until), table)
+    source = job_runs.source_of(
+        job, _parameters(settings, since=since, until=until), table, reads_files=bool(inputs)
+    )
     paths = input_files(inputs or [], text=not expected_input(source).records)
-    job_outputs.check_output(out, form.value, [*paths, Path(job)])
+    job_outputs.check_output(out, form.value, paths)
     kind = executor or (Executor.local if paths else Executor.birdhouse)
     api = api_client(at, directory, token, token_file, ca, Role.ADMIN) if kind is Executor.birdhouse else ""
     with live_progress(quiet=not api or not sys.stderr.isatty()) as on_progress:
@@ -304,7 +307,9 @@ def explain(
     from birdhouse.cli.job_tables import print_plan
     from topologies.running import job_plans, job_runs
 
-    source = job_runs.source_of(job, _parameters(settings, since=since, until=until), table)
+    source = job_runs.source_of(
+        job, _parameters(settings, since=since, until=until), table, reads_files=bool(inputs)
+    )
     api = "" if inputs else api_client(at, directory, token, token_file, ca, Role.ADMIN)
     plan = job_plans.explain_job(source, inputs or [], api)
     print_plan(plan, as_json=as_json)

@@ -21,6 +21,7 @@ from topologies.notebook_view import ROWS_MAX, Displayed, View
 from topologies.running import job_frames, job_outputs, job_runs
 from topologies.running.job_runs import Outcome
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.schema import embedded
 from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic, collecting, report, visible
 from underlay.errors import BirdhouseError, InputError, unknown
@@ -65,7 +66,7 @@ def query(
         raise InputError(f"cannot run an object of type {type(job).__name__}", key="job", hint=hint)
     if executor not in ("local", "dask"):
         raise unknown("executor", executor, ("local", "dask"), "executor")
-    table, executor = table or TableOptions(), "dask" if scheduler else executor
+    table, executor = embedded(table or TableOptions()), "dask" if scheduler else executor
     bounds = {name: str(time) for name, time in (("since", since), ("until", until)) if time is not None}
     with explaining_imports(), tempfile.TemporaryDirectory(prefix="birdhouse-query-") as folder:
         if job_frames.is_frame(data):
@@ -81,7 +82,7 @@ def query(
 
             run = partial(run_sql, job, names, table, **bounds)
         else:
-            source = job_runs.source_of(job, {**(parameters or {}), **bounds}, table)
+            source = job_runs.source_of(job, {**(parameters or {}), **bounds}, table, reads_files=bool(names))
             where = executor if names or executor != "local" else "birdhouse"
             run = partial(job_runs.run, source, where, names, workers=workers, scheduler=scheduler)
         outcome = _in_new_process(run, folder) if names else run(at=client or "")
@@ -202,6 +203,8 @@ def _in_new_process(run: Callable[[], Outcome], folder: str) -> Outcome:
                 with suppress(OSError):
                     os.killpg(group, signal.SIGKILL)
             raise
+    if isinstance(outcome, InputError) and str(outcome.file).startswith(folder):
+        raise type(outcome)(outcome.problem, file="DataFrame", key=outcome.key, hint=outcome.hint)
     if isinstance(outcome, BirdhouseError):
         raise outcome
     return outcome

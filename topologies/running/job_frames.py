@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime, tzinfo
 from pathlib import Path
 from typing import Any
@@ -58,10 +59,12 @@ def polars_frame(columns: Columns, zone: tzinfo) -> Any:
             return pl.Series(microseconds, dtype=pl.Int64).cast(pl.Datetime("us", name))
         if kind is float or all(cell is None for cell in cells):
             return pl.Series(cells, dtype=None if kind is object else kind)
-        try:
-            return pl.Series(cells, dtype=pl.Object if kind in (object, dict) else None)
-        except (TypeError, OverflowError, pl.exceptions.PolarsError):  # such as lists of text and numbers
-            return pl.Series(cells, dtype=pl.Object)
+        if kind not in (object, dict, list):
+            return pl.Series(cells)
+        with suppress(TypeError, OverflowError, pl.exceptions.PolarsError):
+            if (nested := pl.Series(cells)).to_list() == cells:
+                return nested
+        return pl.Series(cells, dtype=pl.Object)  # such as lists of text and numbers
 
     return pl.DataFrame({name: series(*column) for name, column in columns.items()})
 

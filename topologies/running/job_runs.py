@@ -15,9 +15,10 @@ import msgspec
 
 from gateway.mapreduce import jobs as ready
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.model.inputs import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.model.job import (
+    SOURCE_BYTES_MAX,
     Job,
     JobSource,
     Plain,
@@ -31,6 +32,7 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from underlay.data.tables import times
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.schema import embedded
 from underlay.data.tables.series import summary
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -58,11 +60,18 @@ class Outcome(msgspec.Struct, frozen=True):
 
 
 def source_of(
-    job: str | Path | Job, parameters: Mapping[str, Plain] | None = None, table: TableOptions | None = None
+    job: str | Path | Job,
+    parameters: Mapping[str, Plain] | None = None,
+    table: TableOptions | None = None,
+    *,
+    reads_files: bool = True,
 ) -> JobSource:
-    """Load a job file, the ready-made job of that name, or a `Job` object. Raises InputError."""
+    """Load a job file, the ready-made job of that name, or a `Job` object. Raises InputError.
+
+    If it `reads_files`, a schema that it names is read from its folder and travels with it.
+    """
     path = Path() if isinstance(job, Job) else Path(job)
-    given, table = dict(parameters or {}), table or TableOptions()
+    given, table = dict(parameters or {}), embedded(table or TableOptions())
     try:
         if isinstance(job, Job):
             from gateway.mapreduce.model.objects import object_source
@@ -74,8 +83,10 @@ def source_of(
             if times.table_zone(table.timezone) is not UTC and job in ready.WINDOWED:
                 given.setdefault("timezone", table.timezone)  # local times should get local days
             source = ready.ready_made(str(job), given)
+        own = load(with_table(source, table)).table
+        if own.schema and not table.schema and reads_files:
+            table = embedded(own, path.parent)
         source = with_table(source, table)
-        load(source)
     except OSError as error:
         raise InputError(f"cannot be read: {error.strerror}", file=path) from error
     except UnicodeDecodeError as error:
@@ -135,6 +146,9 @@ def run(
         if executor == "birdhouse":
             from gateway.mapreduce.executors.deployed import run_deployed
 
+            if source.file == OBJECT_FILE and len(msgspec.msgpack.encode(source)) > SOURCE_BYTES_MAX:
+                problem = f"a gateway takes at most {SOURCE_BYTES_MAX} bytes"
+                raise InputError(problem, key="job", hint="its functions refer to large variables")
             state, result = run_deployed(gateway(at), source, paths, on_progress)
         elif executor == "local":
             result = run_local(source, plan)

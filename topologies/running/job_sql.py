@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from gateway import rules
 from gateway.mapreduce.columnar.scan import obstacle
 from gateway.mapreduce.model.bounds import check_bound
-from gateway.mapreduce.model.inputs import InputPlan, plan_inputs
+from gateway.mapreduce.model.inputs import BadFile, InputPlan, plan_inputs
 from gateway.mapreduce.model.job import JobSource, expected_input, with_table
 from gateway.mapreduce.model.query import select
 from gateway.mapreduce.output.results import Result
@@ -24,6 +24,8 @@ from gateway.mapreduce.sql.usage import QueryUsage, without_comments
 from topologies.running.job_runs import Outcome, outcome_of, run
 from underlay.data.tables.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.roles import NoTimeColumn
+from underlay.data.tables.schema import embedded
 from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
@@ -42,6 +44,7 @@ def run_sql(
     at: str | ApiClient = "",
 ) -> Outcome:
     """Query files, or without `inputs` a snapshot of the store. Raises InputError or JobFailed."""
+    table = embedded(table)
     try:
         zone_of(table.timezone)
         selection = select("*", "*", since, until, table.timezone)
@@ -58,7 +61,7 @@ def run_sql(
         _needs_source(usage),
     )
     has_readings = (not has_source or usage.reads_from("readings")) if paths else needs_data(query)
-    plan = plan_inputs(paths, expected_input(export)) if has_readings else plan_source(paths, table)
+    plan = _plan_readings(paths, export) if has_readings else plan_source(paths, table)
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(table.timezone) as (database, folder):
         if has_readings:
@@ -93,6 +96,16 @@ def _needs_source(usage: QueryUsage) -> bool:
 
 def _headings(plan: InputPlan) -> Iterator[str]:
     return (name for each in plan.files if each.layout for name in each.layout.names)
+
+
+def _plan_readings(paths: Sequence[Path], export: JobSource) -> InputPlan:
+    try:
+        return plan_inputs(paths, expected_input(export))
+    except BadFile as error:
+        if not isinstance(error.__cause__, NoTimeColumn):
+            raise
+        hint = f"{error.hint}; the table source needs no times"
+        raise BadFile(error.problem, file=error.file, key=error.key, hint=hint) from error
 
 
 def _load_readings(

@@ -31,7 +31,7 @@ def describe_error(error: BaseException, file: str, where: str = "", record: str
     line, is_object = 0, file == OBJECT_FILE
     for frame, number in traceback.walk_tb(error.__traceback__):
         if frame.f_code.co_filename == file or (is_object and frame.f_globals.get("__name__") == "__main__"):
-            file, line = frame.f_code.co_filename, number
+            line = number
     if isinstance(error, SyntaxError) and error.filename == file:
         line = error.lineno or 0
     text = str(error.msg if isinstance(error, SyntaxError) else error)

@@ -48,7 +48,7 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
         raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error
     text = f"from {__name__} import job\nreads = lambda record: [{', '.join(sorted(pickler.reads))}]\n"
     pickled = b64encode(zlib.compress(data.getvalue())).decode()
-    return JobSource("job", OBJECT_FILE, text, {**parameters, "pickled": pickled, "python": _PYTHON})
+    return JobSource("query", OBJECT_FILE, text, {**parameters, "pickled": pickled, "python": _PYTHON})
 
 
 def job(pickled: str, python: str) -> Any:

@@ -52,7 +52,9 @@ _FLAGS = ("true", "false", "yes", "no")
 _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
 
 
-def diagnose(source: JobSource, inputs: Inputs, result: Result) -> tuple[Diagnostic, ...]:
+def diagnose(
+    source: JobSource, inputs: Inputs, result: Result, keep_flag: str = "--set input.same_instant=keep"
+) -> tuple[Diagnostic, ...]:
     """Return the diagnostics of a result. `inputs` is empty if the job read the store.
 
     Raises InputError if the job groups by a field that no record has, or if its files mix two series.
@@ -60,7 +62,9 @@ def diagnose(source: JobSource, inputs: Inputs, result: Result) -> tuple[Diagnos
     plan = plan_inputs(inputs, expected_input(source))
     tables = plan.tables
     sampled = list(_about_tables(tables))
-    checked = list(check_input(source, result.findings or examine(source, plan.splits()))) if tables else []
+    checked: list[Diagnostic] = []
+    if tables:
+        checked += check_input(source, result.findings or examine(source, plan.splits()), keep_flag)
     if any(each.code == SENTINEL_VALUE.code for each in sampled):
         checked = [each for each in checked if each.code != SENTINEL_VALUE.code]
     return (
@@ -93,6 +97,8 @@ def explaining_no_output(source: JobSource, plan: InputPlan) -> Iterator[None]:
         yield
     except NoOutput as error:
         selection, sample = load(source).source, list(_sample(plan.tables))
+        if plan.tables and not sample:
+            raise BadFile(str(error)) from error
         if sample and not any(map(selection.takes(), sample)):
             raise BadFile(f"{error}; {_no_match(selection, plan.tables, _kind_parameter(source))}") from error
         for each in _about_tables(plan.tables):

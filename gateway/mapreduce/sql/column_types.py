@@ -81,7 +81,8 @@ class TypedColumns:
                 and not self._distinct(cell, f"NOT {fits} AND {cell} != 'NA'", 1)
             ):
                 return f"try_cast({cell} AS {name})"
-        if not sample and not self._distinct(f"{cell}::VARCHAR", f"{cell}::VARCHAR ILIKE 'unknown'", 1):
+        is_word = f"lower({cell}) IN ('none', 'unknown', 'missing', 'unavailable')" if is_text else "true"
+        if not sample and not self._distinct(cell, is_word, 1):
             return "NULL"  # it takes the type that other files give the column
         return (is_text and self._as_number(at, sample)) or cell
 

@@ -29,7 +29,7 @@ from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import QUANTITY
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import _is_filler, aligned_cells, fitted
+from underlay.data.tables.rows import aligned_cells, fitted, is_filler
 from underlay.data.tables.sniffing import outline
 from underlay.data.tables.times import is_date
 from underlay.diagnostics import Diagnostic
@@ -75,7 +75,9 @@ def _outline(path: Path, options: TableOptions) -> Layout:
         is_full = 2 * len(filled) > width or (filled and len(cells) == width == 2)
         if is_full and not filled[0].startswith("# "):
             is_data = any(map(is_date, filled)) or all(map(QUANTITY.fullmatch, filled))
-            return numbered if is_data else outline(path, replace(options, header_line=line))
+            if is_data:
+                return replace(numbered, first_line=line)
+            return outline(path, replace(options, header_line=line))
     return numbered
 
 
@@ -202,7 +204,7 @@ def _irregular_rows(stretch: Stretch, layout: Layout, bad: list[str]) -> Iterato
     for block in stretch.blocks(np.zeros(len(taken), bool)):
         for line, cells in aligned_cells(block, layout, on_bad):
             try:
-                if line not in taken and not _is_filler(cells, layout):
+                if line not in taken and not is_filler(cells, layout):
                     "".join(cells).encode()
                     yield [*(cell or None for cell in fitted(cells, layout)), stretch.table.number, line]
             except UnicodeError:

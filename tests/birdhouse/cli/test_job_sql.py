@@ -15,6 +15,7 @@ from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.sql.database import open_database, run_query
 from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.readings import readings_of_export
+from gateway.mapreduce.sql.source import source_of_store
 from tests.gateway.mapreduce.scene import Scene, observations
 
 AUTUMN = """device;kind;t_event;value
@@ -75,6 +76,10 @@ def test_a_snapshot_has_every_stored_observation():
         found = run_query(
             database, "select device, sequence, kind, t_event, t_gen from readings order by all", exported
         )
+        source_of_store(database, "")
+        assert database.sql("select count(*), count(celsius) from source").fetchall() == [
+            (len(given), sum(o.kind == "temperature" for o in given))
+        ]
     assert list(found.table().rows) == sorted(
         (o.id.device, o.id.sequence, o.kind, o.t_event, o.t_gen) for o in given
     )

@@ -97,6 +97,8 @@ def test_errors_and_counts_of_readings_point_to_source():
         InputError, match="'Confidence' is a heading of the file: select it from the table source"
     ):
         run("select confidence from readings", SONGS)
+    with pytest.raises(InputError, match="source needs no times"):
+        run("from readings", "bird,eggs\nwren,4\n")
     assert "mixed-kinds" in warnings(run("select count(*) from readings", SONGS))
 
 
