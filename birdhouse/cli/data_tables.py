@@ -74,6 +74,7 @@ def print_look(
     else:
         for schema, paths in schemas:
             layout = files[paths[0]]
+            layout = as_rows(layout) if layout.shape == "events" else layout
             print(f"{abridged_list([labels[path] for path in paths], 2)}: {summary([layout])}")
             print(f"\n{indent(schema.toml(), '  ')}")
         _print_survey(found, wide=layout.wide)

@@ -9,7 +9,10 @@ from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
 from tests.underlay.data.diagnosed import text_of
+from topologies.planning.replays import load_replay
 from topologies.running import job_runs
+from topologies.spec.model import SensorSettings
+from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
 
 EXPORT = (
@@ -87,3 +90,33 @@ def test_a_job_warns_of_doubtful_cells_far_into_a_file():
     assert "--missing=-999" in text_of(outcome, "sentinel-value")
     assert "'Temperature' and 'temperature'" in text_of(outcome, "similar-names")
     assert "--time-format excel" in text_of(outcome, "ambiguous-time")
+
+
+def test_a_saved_schema_serves_commands_job_files_and_sensors():
+    Path("own").mkdir()
+    options = "--missing -999 --timezone +02:00 --columns temperature=2"
+    birdhouse(f"data look garden.csv {options} --save-schema own/s.toml")
+    hourly = "job run hourly --input garden.csv --format csv"
+    assert birdhouse(f"{hourly} --schema own/s.toml") == birdhouse(f"{hourly} {options}")
+    assert "exists already" in CliRunner().invoke(app, "data look garden.csv --save-schema own/s.toml").output
+
+    Path("own/low.py").write_text(
+        "from gateway.mapreduce import Job, TableOptions\n"
+        "job = Job(lambda r: [(r.kind, r.value)], lambda _, v: min(v), table=TableOptions(schema='s.toml'))\n"
+    )
+    source = job_runs.source_of("own/low.py")
+    sensor = SensorSettings(period_s=1, file="../garden.csv", table=TableOptions(schema="s.toml"))
+    (series,) = load_replay(sensor, "sensor[0]", Path("own")).series["temperature"]
+    Path("own/s.toml").unlink()  # its content has travelled
+    assert "temperature,12.5" in job_runs.run(source, "local", [Path("garden.csv")]).result.table().csv()
+    assert [value for _, value in series.recording.series()["temperature"]["garden"]] == [12.5, 13.5, 20]
+
+
+def test_look_counts_the_events_of_a_folder():
+    Path("logs").mkdir()
+    for name, rows in ("a", 2), ("b", 1), ("c", 0):
+        Path(f"logs/{name}.csv").write_text("time,species\n" + "2025-04-01T05:00Z,wren\n" * rows)
+    found = json.loads(birdhouse("data look logs --json"))
+    assert [(len(each["files"]), each["schema"]["shape"]) for each in found["schemas"]] == [(3, "events")]
+    assert (found["events"]["fields"][0]["frequent"], found["warnings"]) == ([["wren", 3]], [])
+    assert "events: 3 from 2 devices" in birdhouse("data look 'logs/*.csv'")

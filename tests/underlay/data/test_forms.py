@@ -26,6 +26,7 @@ from tests.underlay.data.forms import (
     workbook,
     zipped,
 )
+from tests.underlay.data.round_trip import checked_layouts
 from underlay.data.tables.blocks import blocks, parts
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
@@ -42,7 +43,7 @@ def read(data, part_bytes=1 << 20, **options):
     """The readings, followed by the rows that were left out."""
     path, bad = Path("garden.CSV"), []
     path.write_bytes(data if isinstance(data, bytes) else data.encode())
-    layout = sniff(path, TableOptions(**options))
+    (layout,) = checked_layouts([path], TableOptions(**options), missed="leave")
     found = (
         block for part in parts(path, layout, part_bytes) for block in blocks(path, layout, *part, part_bytes)
     )

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from tests.underlay.data.diagnosed import text_of
 from tests.underlay.data.forms import T
+from tests.underlay.data.round_trip import checked_layouts
 from underlay.data.tables.blocks import blocks, parts
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
@@ -33,7 +34,7 @@ def read(files, part_bytes=1 << 20, **options):
     with TemporaryDirectory() as folder:
         paths = written(folder, files if isinstance(files, dict) else {"a.csv": files})
         for path, layout in zip(
-            paths, layouts_of(paths, TableOptions(**options), "temperature"), strict=True
+            paths, checked_layouts(paths, TableOptions(**options), "temperature"), strict=True
         ):
             data = (
                 block for part in parts(path, layout, part_bytes) for block in blocks(path, layout, *part)

@@ -9,8 +9,7 @@ from typing import Any
 
 import msgspec
 
-from underlay.data.tables.blocks import json_value
-from underlay.data.tables.blocks import json_objects, text_blocks
+from underlay.data.tables.blocks import json_objects, json_value, text_blocks
 from underlay.data.tables.containers import flattened
 from underlay.data.tables.layout import Layout
 from underlay.errors import InputError

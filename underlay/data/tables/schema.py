@@ -26,9 +26,10 @@ Role = Literal[
     "t_event", "device", "kind", "value", "reading", "unit", "sequence", "t_gen", "payload", "field", "other"
 ]
 CellType = Literal["text", "number", "digits", "mixed"]
+Prefix = Literal["", "folder", "file", "folder/file"]
 SINGLE_ROLES: tuple[Role, ...] = ("kind", "unit", "sequence", "t_gen", "payload")
 """The roles that at most one column has, and that are attributes of a `Layout`."""
-_CHOICES = {"role": Role, "type": CellType, "format": Container, "shape": Shape}
+_CHOICES = {"role": Role, "type": CellType, "format": Container, "shape": Shape, "device_prefix": Prefix}
 
 
 class Column(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -64,6 +65,8 @@ class Schema(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     """Whether Unix times may lie before April 1970, as they do if they count from a logger's start."""
     timezone: str = ""
     device: str = ""
+    device_prefix: Prefix = ""
+    """The part of a file's path that precedes the names in its column of devices."""
     kind: str = ""
     columns: tuple[Column, ...]
     units: dict[str, list[str]] = {}
@@ -148,7 +151,7 @@ def _converted(raw: dict[str, Any]) -> Schema:
         elif "missing required" in problem:
             problem = f"the key {word!r} is required"
         elif choices := get_args(_CHOICES.get(key.rpartition(".")[2])):
-            problem = f"must be one of {', '.join(choices)}"
+            problem = f"must be one of {', '.join(filter(None, choices))}"
         raise InputError(problem, key=key, hint=hint) from error
 
 
@@ -165,6 +168,8 @@ def _check_roles(schema: Schema) -> None:
         raise InputError("the role reading excludes kind, value, payload and field", key="columns", hint=hint)
     if counts["field"] and not (counts["value"] or counts["payload"] or schema.shape == "events"):
         raise InputError("no column has the role value", key="columns")
+    if schema.device_prefix and not counts["device"]:
+        raise InputError("needs a column with the role device", key="device_prefix")
     if schema.device and counts["device"]:
         raise InputError("a column of the schema gives it already", key="--device")
     if schema.kind and (counts["kind"] or counts["reading"]):

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
+from typing import get_args
 
 from msgspec.structs import replace
 
@@ -14,10 +16,10 @@ from underlay.data.tables.headers import below_units, first_rows, header_line_of
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.notations import shown_day_order, shown_decimal, time_heading
 from underlay.data.tables.options import TableOptions, mismatch
-from underlay.data.tables.roles import EVENT_KIND, _distinct as distinct_fields, heading_of
+from underlay.data.tables.roles import EVENT_KIND, distinct_fields, heading_of
 from underlay.data.tables.rows import time_cell
-from underlay.data.tables.schema import SINGLE_ROLES, VERSION, CellType, Column, Role, Schema
-from underlay.data.tables.sniffing import blaming, device_of_file, partition_roles
+from underlay.data.tables.schema import SINGLE_ROLES, VERSION, CellType, Column, Prefix, Role, Schema
+from underlay.data.tables.sniffing import SUFFIXES, blaming, device_of_file, partition_roles
 from underlay.errors import InputError
 from underlay.wording import abridged_list
 
@@ -25,7 +27,7 @@ _ERROR_WORDS_MAX = 2
 """A column of numbers may consist mostly of this many different words, such as a failing sensor's `ERR`."""
 
 
-def schema_of(layout: Layout, options: TableOptions) -> Schema:
+def schema_of(path: Path, layout: Layout, options: TableOptions) -> Schema:
     """The schema of a layout that was found with `options`."""
     is_text, is_unix = layout.container == "text", layout.time_format in times.PER_SECOND
     return Schema(
@@ -44,9 +46,18 @@ def schema_of(layout: Layout, options: TableOptions) -> Schema:
         early_times=is_unix and not layout.time_range_s,
         timezone=options.timezone or ("" if layout.timezone or is_unix else "UTC"),
         device=options.device if layout.device < 0 else "",
+        device_prefix=next(
+            (each for each in get_args(Prefix) if prefix_of(path, each) == layout.device_prefix), ""
+        ),
         kind="" if layout.wide or layout.kind >= 0 or layout.kind_name == "value" else layout.kind_name,
         columns=tuple(_column_of(layout, at) for at in range(len(layout.names))),
     )
+
+
+def prefix_of(path: Path, prefix: Prefix) -> str:
+    """What `Schema.device_prefix` means for a file."""
+    parts = {"folder": Path(os.path.abspath(path)).parent.name, "file": SUFFIXES.sub("", path.name)}
+    return "".join(f"{parts[each]}/" for each in prefix.split("/") if each)
 
 
 def pinned(schema: Schema, path: Path, outline: Layout, options: TableOptions, wanted_kind: str) -> Layout:

@@ -27,7 +27,7 @@ def schemas_of(files: dict[Path, Layout], options: TableOptions) -> list[tuple[S
     listed = {kind: sorted(units[kind]) for kind in sorted(units)}
     found: dict[str, tuple[Schema, list[Path]]] = {}
     for path, layout in files.items():
-        schema = replace(schema_of(layout, options), units=listed if layout.unit >= 0 else {})
+        schema = replace(schema_of(path, layout, options), units=listed if layout.unit >= 0 else {})
         found.setdefault(repr(schema), (schema, []))[1].append(path)
     return list(found.values())
 
@@ -43,7 +43,7 @@ def common_schema(files: dict[Path, Layout], options: TableOptions) -> Schema:
             again = layouts_of(list(files), TableOptions(schema=schema.toml()))
             for (path, layout), other in zip(files.items(), again, strict=True):
                 if _meaning(layout, len(layout.names)) != _meaning(other, len(layout.names)):
-                    raise InputError("its columns have other roles, or one has two", file=path)
+                    raise InputError("it would get other devices, kinds, times or fields", file=path)
         except InputError as error:
             problems.append(f"the schema of {source} is not saved: {error.file}: {error.problem}")
         else:
@@ -65,13 +65,5 @@ def save(schema: Schema, target: Path) -> None:
 
 def _meaning(layout: Layout, width: int) -> object:
     fields = {(field.name, field.at) for field in layout.fields if field.at < width}
-    return (
-        layout.device,
-        layout.tags,
-        layout.kind,
-        layout.kind_name,
-        layout.time,
-        layout.sequence,
-        layout.t_gen,
-        fields,
-    )
+    device = layout.device, layout.tags, layout.device_name, layout.device_prefix
+    return device, layout.kind, layout.kind_name, layout.time, layout.sequence, layout.t_gen, fields

@@ -9,7 +9,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import chain, islice
+from functools import partial
+from itertools import islice
 from operator import itemgetter
 from pathlib import Path
 
@@ -33,9 +34,10 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import has_local_times
 from underlay.data.tables.options import MissedKeys, TableOptions, mismatch
 from underlay.data.tables.repeated_hours import with_second_pass
+from underlay.data.tables.roles import EVENT_KIND
 from underlay.data.tables.rows import aligned_cells, time_cell
 from underlay.data.tables.schema import Schema, stated
-from underlay.data.tables.schema_layouts import check_cells
+from underlay.data.tables.schema_layouts import check_cells, prefix_of
 from underlay.data.tables.series_rules import Rows, series_keys, with_keys
 from underlay.data.tables.sniffing import blaming, search
 from underlay.data.tables.styles import Alike, grouped
@@ -45,6 +47,7 @@ from underlay.data.tables.units import Usage, units_in, with_one_unit
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
+_SAMPLED_FILES_MAX = 32
 _LIST = re.compile(r"\d{3}(,\d{3}){2,}")
 
 
@@ -57,25 +60,31 @@ def layouts_of(
     paths: Sequence[Path], options: TableOptions, wanted_kind: str = "", missed: MissedKeys = "add-or-stop"
 ) -> list[Layout]:
     """The layouts of tables that are read together. Raises InputError."""
-    schema, options = stated(options)
+    if not paths:
+        return []
+    with blaming(paths[0]):
+        schema, options = stated(options)
     found: dict[Path, Layout] = {}
     groups = grouped(paths, options, wanted_kind)
-    empty = [group for group in groups if len(groups) > 1 and not any(map(_has_rows, group))]
-    for group in [group for group in groups if group not in empty] or groups[:1]:
+    filled = [list(filter(_has_rows, group)) for group in groups] if len(paths) > 1 else []
+    for group in list(filter(None, filled)) or groups[:1]:
         found |= _completed(
             decided(group, options, wanted_kind, schema), options, "leave" if schema else missed
         )
-    for each in chain.from_iterable(empty):  # a logger that saw nothing may not even write its header
+    # A logger that saw nothing may not even write its header.
+    for each in [each for group in groups for each in group if each.paths[0] not in found]:
         source, model = next(iter(found.items()))
         layout = stored_as(each.layout, replace(model, diagnostics=()))
         found |= {path: renamed(layout, source, path, options) for path in each.paths}
     layouts = [found[path] for path in paths]
+    if schema and schema.device_prefix:
+        layouts = [
+            replace(found[path], device_prefix=prefix_of(path, schema.device_prefix)) for path in paths
+        ]
     if len(paths) > 1:
         layouts = apart(paths, layouts, options, missed)
     used = [_units(path, layout, schema) for path, layout in zip(paths, layouts, strict=True)]
-    if (
-        schema and schema.units and paths
-    ):  # as a further file, so that the target does not depend on the input
+    if schema and schema.units:  # as a further file, so that the target does not depend on the input
         listed = frozenset(
             (unit, kind, unit_name(unit)) for kind, units in schema.units.items() for unit in units
         )
@@ -98,17 +107,20 @@ def _summary(layout: Layout) -> str:
     device = [at for at in (layout.device, *layout.tags) if at >= 0]
     values = [field.at for field in (layout.fields if layout.wide else filter(None, [layout.value]))]
     prefix = f"{layout.device_prefix!r} and " if layout.device_prefix else ""
+    by_row = layout.shape == "events" and layout.kind_name in (EVENT_KIND, "row")
     parts = [
         f"device from {prefix}{named(device, '+')}" if device else f"device is {layout.device_name!r}",
         f"time from {named(layout.time, '+')}",
-        "value from 'payload'"
+        "one event per row"
+        if by_row
+        else "value from 'payload'"
         if layout.native and all(layout.names[at].startswith("payload.") for at in values)
         else f"value from {named([layout.payload] if layout.payload >= 0 else values)}",
         *([f"kind from {named([layout.kind])}"] if layout.kind >= 0 else []),
         *([f"sequence from {named([layout.sequence])}"] if layout.sequence >= 0 else []),
         *(f"{a} converted to {b}" for units in layout.units.values() for a, b in units.items()),
     ]
-    used = {*device, *layout.time, *(field.at for field in layout.fields)}
+    used = {*device, *layout.time, *(field.at for field in (*layout.fields, *layout.named))}
     used |= {layout.kind, layout.unit, layout.sequence, layout.t_gen, layout.payload}
     if unused := [at for at, name in enumerate(layout.names) if name and at not in used]:
         parts.append(f"not used: {named(unused)}")
@@ -135,14 +147,17 @@ def _completed(group: list[Alike], options: TableOptions, missed: MissedKeys) ->
             for path in others:
                 with blaming(path):
                     files[path], _ = _searched(path, renamed(model, first, path, options), options)
-            if missed != "leave" and not layout.has_payloads:
-                strict = missed == "add-or-stop"
-                own, doubts = series_keys(
-                    list(files.items()), rows, whole=whole and not others, stated=is_stated, strict=strict
-                )
+        if missed != "leave" and not layout.has_payloads:
+            find = partial(series_keys, stated=is_stated, strict=missed == "add-or-stop")
+            for path in (first, *others[:: -(len(others) // _SAMPLED_FILES_MAX + 1)]):
+                with blaming(path):
+                    if path is first:
+                        own, doubts = find(list(files.items()), rows, whole=whole and not others)
+                    else:  # a sensor may have been added since
+                        own, doubts = find([(path, files[path])], first_rows(path, files[path]), whole=True)
                 keys.update(own)
                 if doubts:
-                    files[first] = layout.noting(*doubts, replacing=rules.SINGLE_DEVICE)
+                    files[path] = files[path].noting(*doubts, replacing=rules.SINGLE_DEVICE)
         found |= files
         if layout.timezone and (not rows or has_local_times(layout, rows[:: len(rows) // SAMPLE_ROWS + 1])):
             local += files

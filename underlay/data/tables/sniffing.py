@@ -153,6 +153,8 @@ def search(path: Path, layout: Layout, options: TableOptions, word: bytes = b"")
 
 
 def _format_of(path: Path, options: TableOptions) -> Layout:
+    if options.schema:
+        raise InputError("applies only to tables of readings or events", key="--schema")
     layout = container_of(path, *head_of(path), options)
     return search(path, layout, options)[0] if layout.container == "text" else layout
 

@@ -16,8 +16,7 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from underlay.data import rules
-from underlay.data.tables.blocks import BLOCK_BYTES
-from underlay.data.tables.blocks import json_value
+from underlay.data.tables.blocks import BLOCK_BYTES, json_value
 from underlay.data.tables.cells import QUANTITY
 from underlay.data.tables.containers import flattened
 from underlay.data.tables.encodings import disputed, foreign_cells

@@ -1,0 +1,36 @@
+"""Holds every table case to one law: its saved schema gives the same records as its detection."""
+
+from underlay.data.tables.blocks import BLOCK_BYTES, blocks
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.schema_saving import schemas_of
+from underlay.data.tables.series import layouts_of
+from underlay.data.tables.views import as_rows
+from underlay.errors import InputError
+
+
+def checked_layouts(paths, options, kind="", missed="add-or-stop"):
+    """`layouts_of`. The law is checked for small files that have one schema."""
+    layouts = layouts_of(paths, options, kind, missed)
+    if any(path.stat().st_size > BLOCK_BYTES for path in paths):
+        return layouts
+    schemas = schemas_of(dict(zip(paths, layouts, strict=True)), options)
+    changes_columns = any(
+        -1 in places or width != len(places) for each in layouts for _, width, places in each.sections
+    )
+    if len(schemas) == 1 and not changes_columns:
+        try:
+            pinned = layouts_of(paths, TableOptions(schema=schemas[0][0].toml()), kind, missed)
+        except InputError as error:  # it must not pass for the error that a case expects
+            raise AssertionError(error) from error
+        expected, found = (list(map(_records, paths, each)) for each in (layouts, pinned))
+        assert found == expected, f"{found!s:.400} != {expected!s:.400}"
+    return layouts
+
+
+def _records(path, layout):
+    found = []
+    for view in [layout, as_rows(layout)] if layout.shape == "events" else [layout]:
+        rows = readings(view, blocks(path, view), Reading, lambda line, _: found.append(line))
+        found += [repr((*row[:-1], row.value, sorted(row.fields.items()))) for row in rows]
+    return found

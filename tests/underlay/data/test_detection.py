@@ -1,0 +1,109 @@
+"""Files with one header share their detection, but never a notation that one of them contradicts."""
+
+import json
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+
+from tests.underlay.data.forms import T
+from underlay.data.tables import detection
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.series import layouts_of
+from underlay.errors import InputError
+
+DAY_S = 86_400
+
+
+@pytest.fixture(autouse=True)
+def in_a_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+def read(files, **options):
+    paths, found = [Path(f"{n}.csv") for n in range(len(files))], []
+    for path, data in zip(paths, files, strict=True):
+        path.write_bytes(data if isinstance(data, bytes) else data.encode())
+    for path, layout in zip(paths, layouts_of(paths, TableOptions(**options)), strict=True):
+        found += readings(layout, blocks(path, layout), Reading, lambda _, why: pytest.fail(why))
+    return found
+
+
+def log(time=T, value=1):
+    return f"time;t\n{time};{value}\n"
+
+
+def test_few_of_many_daily_files_are_examined(monkeypatch):
+    monkeypatch.setattr(detection, "first_rows", examined := Mock(wraps=detection.first_rows))
+    found = read([f"Export {day}\n" + log(f"6/{day}/2024 13:30", f"{day},5") for day in range(1, 31)])
+    expected = [(str(n), T + (n - 14) * DAY_S, n + 1.5) for n in range(30)]
+    assert [(row.device, row.t_event, row.value) for row in found] == expected
+    assert examined.call_count == 3  # ambiguous dates, 6/6, and clear dates
+
+
+@pytest.mark.parametrize("odd", ["06/15/2024 13:30", "2024-06-15 13:30", f"{T}000", "20240615133000"])
+@pytest.mark.parametrize("usual", ["15/06/2024 13:30", T])
+def test_one_file_may_have_other_times(usual, odd):
+    assert [row.t_event for row in read([log(usual), log(usual), log(odd), log(usual)])] == [T] * 4
+
+
+@pytest.mark.parametrize(
+    ("cells", "values"),
+    [
+        (["1", "1.234", "1.234", "1.5"], [1, 1.234, 1.234, 1.5]),
+        (["1,5", "1,5", "1,234.5"], [1.5, 1.5, 1234.5]),
+        (["1 °C", "1 °C", "50 °F"], [1, 1, 10]),
+        (["ERR", "2", "3"], ["ERR", 2, 3]),
+    ],
+)
+def test_numbers_across_files(cells, values):
+    assert [row.value for row in read([log(value=cell) for cell in cells])] == values
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        [log("15/06/2024"), log("06/15/2024"), log("01/06/2024")],
+        [log("01/01/2024"), log("02/02/2024"), log("01/06/2024")],
+        [log(value="1.5"), log(value="1,5"), log(value="1,234")],
+    ],
+)
+def test_an_ambiguous_file_is_an_error_unless_the_others_settle_it(files):
+    with pytest.raises(InputError, match=r"2\.csv: .* can be"):
+        read(files)
+
+
+def test_a_name_is_the_same_in_all_files_and_encodings():
+    files = [("Plzeň", "cp1250"), ("Plzeň Łódź", "cp1250"), ("Plzeň", "utf-8"), ("Plzeň", "utf-16")]
+    found = read(
+        [
+            ("device,time,t\n" + "".join(f"{name},{T},1\n" for name in names.split())).encode(code)
+            for names, code in files
+        ]
+    )
+    assert {row.device for row in found} == {"Plzeň", "Łódź"}
+
+
+def test_later_headers_and_repeated_hours_belong_to_one_file():
+    usual = "time,a,b\n2024-10-20 02:30,1,2\n2024-10-20 02:31,1,2\n"
+    odd = "time,a,b\n2024-10-27 02:30,1,2\ntime,b,a\n2024-10-27 02:30,2,1\n"
+    found = read([usual, odd, "time,a,b\n", "BOX7\n"], timezone="Europe/Berlin")
+    assert {(row.kind, row.value) for row in found} == {("a", 1), ("b", 2)}
+    assert found[-1].t_event - found[-3].t_event == 3600
+
+
+@pytest.mark.parametrize(
+    ("late", "kind"), [({"u": 7}, "u"), ({"at": {"y": 7}}, "at.y"), ({"t": {"z": 7}}, "t.z")]
+)
+def test_a_json_key_that_appears_once_and_late_is_read(late, kind):
+    rows = [{"time": T + n, "t": 1, "at": {"x": 1}, "note": "x" * 9000} for n in range(90)]
+    rows[70] |= late
+    assert [row.kind for row in read(["\n".join(map(json.dumps, rows))]) if row.value == 7] == [kind]
+
+
+@pytest.mark.parametrize("options", [{}, {"header_line": 2}])
+def test_a_line_of_json_above_the_header_is_a_title(options):
+    text = f'{{"site": "a", "date": "b", "kind": "c"}}\ntime,pdr\n{T},0.5\n'
+    assert [row.value for row in read([text], **options)] == [0.5]
