@@ -6,7 +6,6 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
@@ -29,8 +28,8 @@ LOG_INTERVAL_S = 10.0
 @with_table_options
 def import_(
     files: Annotated[
-        list[Path],
-        typer.Argument(metavar="FILES", help="CSV, Excel, JSON or Parquet files, or folders of Parquet."),
+        list[str],
+        typer.Argument(metavar="FILES", help="CSV, Excel, JSON or Parquet files, folders or globs."),
     ],
     directory: DirOption = None,
     at: AtOption = "",
@@ -48,16 +47,17 @@ def import_(
     *,
     table: TableOptions,
 ) -> None:
-    """Load tables of readings into the running store.
+    """Load tables of readings or events into the running store.
 
     Repeating an import adds only what is missing. For example: birdhouse import garden.csv
     """
     with loading():
-        from gateway.importing.files import input_files, run_import
+        from gateway.importing.checking import InputFiles
+        from gateway.importing.files import run_import
         from underlay.security.credentials import Role
 
     client = None if dry_run else api_client(at, directory, token, token_file, ca, Role.ADMIN)
-    inputs = input_files(files, table, keep_conflicts=keep_conflicts)
+    inputs = InputFiles(files, table, keep_conflicts=keep_conflicts)
     with _progress() as on_progress:
         result = run_import(inputs, client, bad_rows_max, on_progress)
     if as_json:

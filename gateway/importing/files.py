@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import tempfile
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from contextlib import closing
 from pathlib import Path
 
@@ -20,11 +20,9 @@ from gateway.importing.upload import check_access, upload
 from gateway.mapreduce.model.job import BAD_RECORDS_MAX
 from gateway.service.client import client_of
 from gateway.service.cluster import DEFAULT_FOLDER
-from underlay.data.tables.containers import table_files
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.series import summary
 from underlay.diagnostics import Diagnostic, report
-from underlay.errors import InputError
 from underlay.security.credentials import Role
 from underlay.wording import counted
 
@@ -50,7 +48,7 @@ def import_files(
     Raises InputError before anything is stored, or ImportFailed.
 
     Args:
-        files: tables, or folders of Parquet.
+        files: tables, folders, globs or `s3://` URLs.
         directory: the folder of `birdhouse serve` or of a cluster. Default: `birdhouse-data`.
         at, token, ca: instead of the folder, a gateway's URL, the admin token and the CA certificate.
         table: how to read the tables.
@@ -59,7 +57,7 @@ def import_files(
         dry_run: only read and check. This needs no store.
         on_progress: called with an object that has `phase`, `done` and `total`.
     """
-    paths = [Path(files)] if isinstance(files, str | os.PathLike) else list(map(Path, files))
+    names = [files] if isinstance(files, str | os.PathLike) else list(files)
     authority = Path(ca) if ca else None
     if dry_run:
         client = None
@@ -67,19 +65,8 @@ def import_files(
         client = ApiClient([at], token, authority)
     else:
         client = client_of(Path(directory or DEFAULT_FOLDER), Role.ADMIN, at=at, token=token, ca=authority)
-    inputs = input_files(paths, table or TableOptions(), keep_conflicts=keep_conflicts)
+    inputs = InputFiles(names, table or TableOptions(), keep_conflicts=keep_conflicts)
     return run_import(inputs, client, bad_rows_max, on_progress or (lambda _: None))
-
-
-def input_files(paths: Sequence[Path], table: TableOptions, *, keep_conflicts: bool) -> InputFiles:
-    """Find the files and detect their layouts. Raises InputError."""
-    if not paths:
-        raise InputError("there are no files to import")
-    paths = table_files(paths)
-    for path in paths:
-        if not path.is_file():
-            raise InputError("is not a regular file" if path.exists() else "there is no such file", file=path)
-    return InputFiles(paths, table, keep_conflicts=keep_conflicts)
 
 
 def run_import(

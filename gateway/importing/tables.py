@@ -15,10 +15,11 @@ from gateway.importing.results import BadRow
 from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.model.records import Record, Row
-from gateway.readings import decode_reading
+from gateway.readings import decode_reading, event_payload
 from gateway.validation import UNNUMBERED
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import readings
+from underlay.data.tables.views import as_rows
 from underlay.errors import InputError
 from underlay.wording import counted
 
@@ -41,8 +42,11 @@ class TableReader:
             return iter(())
         if layout.has_payloads:
             return self._exported(table)
+        is_log = layout.shape == "events"
+        if is_log:
+            layout = as_rows(layout)
         _check_kinds(table, layout)
-        make = partial(_of_row, layout.sequence >= 0)
+        make = partial(_of_row, layout.sequence >= 0, is_event=is_log)
         return readings(
             layout, blocks_of(table), make, lambda line, why: self._on_bad(f"{table.name} line {line}", why)
         )
@@ -85,16 +89,19 @@ def _of_row(
     t_event: float,
     t_gen: float,
     value: dict[str, Any] | bytes,
+    *,
+    is_event: bool = False,
 ) -> Observation:
     """Raises ValueError. A line number is not stored, because it changes with the order of the rows."""
     try:
-        payload = value if isinstance(value, bytes) else _payload(kind, value)
+        if not isinstance(value, bytes):
+            value = event_payload(value) if is_event else _payload(kind, value)
     except OverflowError:
         raise ValueError("it has a whole number of more than 64 bits") from None
     except UnicodeEncodeError:
         raise ValueError("it is not in the encoding of the lines above; use --encoding") from None
     id_ = ObservationId(device, sequence if numbered else UNNUMBERED)
-    observation = Observation(id_, kind, t_event + 0.0, t_gen, payload)  # -0.0 would have another key
+    observation = Observation(id_, kind, t_event + 0.0, t_gen, value)  # -0.0 would have another key
     if problem := storage_problem(observation):
         raise ValueError(problem)
     return observation

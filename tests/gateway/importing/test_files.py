@@ -77,7 +77,7 @@ def test_a_job_sees_the_same_records_in_the_store_as_in_the_files(service, tmp_p
     assert "same Küche/50%41:[a]" in [each["name"] for each in json.loads(service.request("/api/v1/devices"))]
 
 
-@pytest.mark.parametrize("job", sorted(set(names()) - {"wordcount", "index"}))
+@pytest.mark.parametrize("job", sorted(set(names()) - {"wordcount", "index", "count"}))
 def test_a_ready_made_job_gives_the_same_result_over_the_store(service, tmp_path, job):
     cells = ("1,20,50,2", "2,,51,", "4,21.5,52,3", "4,22,53,1", "5,23,,")
     text = "".join(f"wide,2010-01-01T0{hour}:00Z,{each}\n" for hour, each in enumerate(cells))
@@ -99,6 +99,51 @@ def test_the_time_zone_applies_to_a_job_over_the_store(service, tmp_path, job, r
     _, found = CliRunner().invoke(app, command).stdout.splitlines()
     assert row in found
     assert "need a file" in CliRunner().invoke(app, [*command, "--decimal", ","]).stderr
+
+
+LOGS = {
+    "several numbers": (
+        "Date,Time,Com_Name,Confidence,Week",
+        [
+            "2001-05-01,06:00:00,Great Tit,0.9,18",
+            "2001-05-01,06:00:00,Robin,,18",
+            "2001-05-02,07:00:00,,0.5,18",
+        ],
+    ),
+    "no number": (
+        "time,box,Tag ID",
+        [
+            "2002-05-01T06:00Z,b,0041000012",
+            "2002-05-01T06:00Z,b,41000012E3",
+            "2002-05-02T06:00Z,c,01101775FA",
+        ],
+    ),
+}
+
+
+@pytest.mark.parametrize("log", LOGS)
+def test_events_keep_their_rows_headings_and_types(service, tmp_path, log):
+    header, lines = LOGS[log]
+    path = write(tmp_path / "log.csv", "\n".join([header, *lines, lines[0], ""]))
+    write(tmp_path / "empty.csv", "")
+    assert import_files(tmp_path, service.folder).new == 4
+    write(path, "\n".join([header, *lines[::-1], lines[0], lines[0], ""]))
+    again = import_files(f"{tmp_path}/l*.csv", service.folder)
+    assert (again.new, again.known) == (1, 4)
+    year = {"since": f"{lines[0][:4]}-01-01", "until": f"{lines[0][:4]}-12-31"}
+    source = ready_made("count", {"by": f"device,value,{header}", "window": "1d", **year})
+    _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
+    assert result.data == run_local(source, [path]).data
+    assert (result.records, result.counters) == (5, {})
+
+
+def test_a_file_must_match_the_schema(tmp_path):
+    path, schema = write(tmp_path / "a.csv", HEADER + rows("a", range(3))), str(tmp_path / "schema.toml")
+    CliRunner().invoke(app, ["data", "look", str(path), "--save-schema", schema])
+    assert import_files(path, table=TableOptions(schema=schema), dry_run=True).readings == 3
+    write(path, HEADER.replace("value", "celsius") + rows("a", range(3)))
+    with pytest.raises(InputError, match="schema"):
+        import_files(path, table=TableOptions(schema=schema), dry_run=True)
 
 
 def test_overlapping_reordered_and_exported_files_add_no_duplicates(service, tmp_path, caplog):
