@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache
-from itertools import chain, pairwise
+from itertools import chain, pairwise, repeat
 from math import frexp
 from typing import Any
 
@@ -140,13 +140,13 @@ class _Groups:
         for start in range(0, self._count, step):
             page = f"FROM key_groups WHERE rowid >= {start} AND rowid < {start + step}"
             found = self._database.sql(f"SELECT COLUMNS('^(example|m[0-9]+)$') {page}").fetchnumpy()
-            states = States(self._grouping, self._key_prefixes(found["example"]), self._measures(found))
-            groups, packed_keys = self._in_windows(states.keys, self._panes[found["example"]])
+            examples = found["example"]
+            states = States(self._grouping, examples, self._measures(found))
+            groups, packed_keys = self._keys(examples)
             if self._listed:
                 yield sorted(zip(packed_keys, self._packed(states, page)[groups], strict=True))
             else:
-                unsorted = States(self._grouping, packed_keys, states.take(groups).measures)
-                yield States.merged(self._grouping, [unsorted])
+                yield States.merged(self._grouping, [replace(states.take(groups), keys=packed_keys)])
 
     def _named(self, array: NDArray[Any]) -> str:
         """Show an array to DuckDB, and return its name there. NaN becomes NULL."""
@@ -196,22 +196,18 @@ class _Groups:
             measures[measure] = measures.get(measure, 0) + column
         return measures
 
-    def _key_prefixes(self, rows: Integers) -> NDArray[np.object_]:
-        """The packed keys of some records, up to their window."""
-        prefixes = np.full(len(rows), keys.TUPLE_START, object)
-        for getter in self._grouping.key_parts:
-            values = _objects(_cells_of(self._batch, getter).take(rows))
-            prefixes += np.array(keys.pack_all(values.tolist()), object)
-        return prefixes
-
-    def _in_windows(self, prefixes: NDArray[Any], panes: Integers) -> tuple[Integers, NDArray[np.object_]]:
-        """Repeat each group for each window of its pane. Returns the groups and their complete keys."""
-        ends = list(map(self._key_ends.__getitem__, panes.tolist()))
-        groups = np.repeat(np.arange(len(ends)), list(map(len, ends)))
-        packed = prefixes[groups] + np.fromiter(chain.from_iterable(ends), object)
+    def _keys(self, examples: Integers) -> tuple[Integers, NDArray[np.object_]]:
+        """Repeat each group for each window of its pane. Returns the groups and their packed keys."""
+        ends = list(map(self._key_ends.__getitem__, self._panes[examples].tolist()))
+        groups = np.repeat(np.arange(len(ends)), np.fromiter(map(len, ends), np.intp))
+        parts = [
+            _packed_cells(_cells_of(self._batch, each).take(examples[groups]))
+            for each in self._grouping.key_parts
+        ]
+        packed = list(map(b"".join, zip(repeat(keys.TUPLE_START), *parts, chain.from_iterable(ends))))
         if max(map(len, packed), default=0) > keys.KEY_BYTES_MAX:
             raise keys.BadKey("a key is too long")
-        return groups, packed
+        return groups, np.fromiter(packed, object)
 
     def _packed(self, states: States, page: str) -> NDArray[np.object_]:
         """Each group's states in the form of the row path."""
@@ -283,6 +279,12 @@ def _objects(cells: Cells) -> NDArray[np.object_]:
     values[numeric] = cells.numbers[numeric]
     values[numeric & cells.whole] = cells.numbers[numeric & cells.whole].astype(np.int64)
     return values
+
+
+def _packed_cells(cells: Cells) -> Iterable[bytes]:
+    if isinstance(cells, Texts) and len(cells.values) <= len(cells.codes):
+        return map([*keys.pack_all(cells.values), keys.pack(None)].__getitem__, cells.codes.tolist())
+    return keys.pack_all(_objects(cells).tolist())
 
 
 def _exponents(numbers: Doubles) -> tuple[int, int]:

@@ -24,7 +24,7 @@ from numpy.typing import NDArray
 from gateway.mapreduce.aggregates import Count, Max, Mean, Min, MinMax, Sum, Variance
 from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.moments import Moments
-from gateway.mapreduce.model.operators import Column, Grouping, Operator
+from gateway.mapreduce.model.operators import Column, Grouping, Operator, pack_row
 from gateway.mapreduce.model.sorted_runs import Pair
 
 DIGIT_BITS = 32
@@ -117,7 +117,7 @@ class States:
         names = [column.name for column in self.grouping.columns]
         results = zip(*map(self._results, self.grouping.columns), strict=True)
         rows = map(dict, map(zip, repeat(names), results))
-        return list(zip(self.keys.tolist(), map(_encode, rows), strict=True))
+        return list(zip(self.keys.tolist(), map(pack_row, rows), strict=True))
 
     def of_column(self, column: Column) -> Iterable[Any]:
         """Each key's state in the form that the column's aggregate uses."""

@@ -1,4 +1,4 @@
-"""One attempt at a map task: reading a split, spilling, and leaving out bad records.
+"""One attempt at a map task: reading a split by columns or by rows, and leaving out bad records.
 
 One bad record should not fail a job over millions. But a record that raises may already have changed some of
 its key's aggregates, and its failure may be a passing one. So an attempt with new failures is discarded, and
@@ -22,6 +22,7 @@ from gateway.mapreduce.aggregates import Unsuitable
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.columnar.grouping import aggregated, job_obstacle, wanted_by, without_fields
 from gateway.mapreduce.columnar.scan import obstacle, scan
+from gateway.mapreduce.columnar.stored import scan_stored
 from gateway.mapreduce.compute.check import SAMPLE_RECORDS, find_violation
 from gateway.mapreduce.compute.files import OnSkipped, records_of_file
 from gateway.mapreduce.compute.job_globals import JobGlobals
@@ -36,6 +37,7 @@ from gateway.mapreduce.model.inputs import FOLLOWING, FileSplit, Selection, reco
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
+from gateway.mapreduce.model.query import TIMED, VALUE, reading
 from gateway.mapreduce.model.records import AnyRecord
 from underlay.data.database import connect, has_duckdb
 
@@ -144,7 +146,15 @@ class MapAttempt:
     ) -> Iterator[tuple[Batch, Iterable[AnyRecord], str]]:
         """Yield batches of the selected records, those that no batch can hold, and why these are many."""
         given, wanted = self._order.given, wanted_by(grouping, self._job.source)
-        assert isinstance(given, FileSplit)
+        if isinstance(given, str):
+            getters = {*grouping.key_parts, *(column.value for column in grouping.columns)}
+            uses_value = grouping.where or getters & {VALUE, TIMED, reading}
+            with self._scratch.reading(given) as stored:
+                for batch, value_field, records in scan_stored(stored, wanted, self._budget_bytes):
+                    if uses_value and value_field:
+                        self._series.add(batch, value_field)
+                    yield batch, self._series.watched(records), ""
+            return
         takes = wanted.selection.takes()
         for piece in scan(database, [given], wanted, self._on_skipped, self._budget_bytes):
             if profiler:
@@ -183,6 +193,7 @@ class MapAttempt:
                 self._order.output,
                 failure=f"job {self._order.job.name}: {worst.error} ({share} records fail)",
                 fatal=True,
+                bad_file=worst.index < 0,
                 records=self._records,
                 bad=tuple(self._failing[:SAMPLES_MAX]),
                 bad_count=failed,
@@ -315,8 +326,10 @@ def input_obstacle(given: str | FileSplit) -> str:
 
 def is_worth_duckdb(given: str | FileSplit, scratch: Scratch) -> bool:
     """Never in the simulation (scratch in memory), whose traces must not depend on what is installed."""
-    if scratch.path("") is None or isinstance(given, str):
+    if scratch.path("") is None:
         return False
+    if isinstance(given, str):
+        return scratch.piece(given, 0, 0)[1] >= 2 * COLUMNAR_BYTES_MIN  # twice the size of a row of CSV
     return sum(file.size * _expansion(file) for file in given.files) >= COLUMNAR_BYTES_MIN
 
 

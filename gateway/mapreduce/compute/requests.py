@@ -39,7 +39,7 @@ class MapRequest(msgspec.Struct, frozen=True):
     checks: bool = False
     """Whether to check the combiner or aggregates on a sample first."""
     fingerprints: bool = False
-    """Whether to write a table's fingerprints to `<output>.prints`, and their tally to `<output>.tally`."""
+    """Whether to write a table's profile; see `profiling`."""
 
 
 class Mapped(Message, frozen=True, array_like=True, tag=370):

@@ -19,6 +19,7 @@ from typing import Any, Protocol
 import msgspec
 
 from gateway.mapreduce.aggregates import Aggregate, Quantile
+from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.model import keys
@@ -107,6 +108,15 @@ def pack_value(value: object) -> bytes:
             f"a value of {len(data)} bytes ({_short(value)}) exceeds the limit of {VALUE_BYTES_MAX}"
         )
     return data
+
+
+def pack_row(row: dict[str, Any]) -> bytes:
+    """Like `pack_value`, but a whole sum beyond 64 bits becomes the nearest double."""
+    try:
+        return pack_value(row)
+    except BadValue:
+        large = [name for name, cell in row.items() if type(cell) is int and not -(1 << 63) <= cell < 1 << 64]
+        return pack_value(row | {name: Exact(row[name]).divided_by(1) for name in large})
 
 
 def unpack_value(data: bytes) -> Any:
@@ -347,7 +357,7 @@ class Grouping:
             column.name: column.aggregate.finish(states[at])
             for column, at in zip(self.columns, self._state_indexes, strict=True)
         }
-        return (pack_value(row),)
+        return (pack_row(row),)
 
     def is_open(self, key: bytes, watermark_s: float) -> bool:
         """Whether the key's window still waits for late records, and so has no row."""
@@ -360,17 +370,6 @@ class Grouping:
     def source_of(self, column: Column) -> int:
         """The index of the first column that aggregates the same values."""
         return [each.value for each in self.columns].index(column.value)
-
-    def one_per_key(self, pairs: Iterable[Pair]) -> Iterator[Pair]:
-        """Like `combined`, but faster if most keys occur once."""
-        last, values = b"", list[bytes]()
-        for key, value in chain(pairs, [(b"", b"")]):  # no packed key is empty
-            if key == last:
-                values.append(value)
-                continue
-            if values:
-                yield last, values[0] if len(values) == 1 else self.pack(self._merged(iter(values)))
-            last, values = key, [value]
 
     def pack(self, states: Sequence[Any]) -> bytes:
         """Pack the states of the `stateful` columns into one value. Raises BadValue if it is too large."""

@@ -1,13 +1,18 @@
 """Results keep their values in Parquet, and their text in CSV."""
 
+import csv
+import io
 from datetime import datetime
-from math import inf
+from math import inf, nan
 
 import duckdb
 import pytest
 
+from gateway.mapreduce.model import keys
+from gateway.mapreduce.model.operators import pack_value
+from gateway.mapreduce.model.sorted_runs import frame
 from gateway.mapreduce.output.parquet import write_parquet
-from gateway.mapreduce.output.results import Table
+from gateway.mapreduce.output.results import Result, Table
 
 
 def through_parquet(table, folder, **types):
@@ -49,3 +54,32 @@ def test_blanks_do_not_hide_a_formula():
 def test_text_is_no_formula_in_csv_and_numbers_stay_numbers():
     table = Table(("=a", "b", "c"), (("=1+2", "+49", -1.5), ("-x", "@y", "a=b")), 1)
     assert table.csv().splitlines() == ["'=a,b,c", "'=1+2,'+49,-1.5", "'-x,'@y,a=b"]
+
+
+@pytest.mark.parametrize("width", [1, 2])
+def test_csv_is_that_of_the_standard_library(width):
+    numbers = [
+        1,
+        1.0,
+        -0.0,
+        2**70,
+        inf,
+        nan,
+        None,
+        *(n * 10.0**e for n in (1, -1 / 3) for e in range(-9, 24)),
+    ]
+    for cell in [*numbers, "", " a", "a,b", 'a"b', "a\nb", "a\rb", "庭"]:
+        table, expected = Table(("a,", "b")[:width], ((cell,) * width,) * 2, 1), io.StringIO()
+        csv.writer(expected).writerows([table.columns, *table.rows])
+        assert table.csv() == expected.getvalue()
+
+
+def test_infinity_and_none_stay_apart_in_parquet(tmp_path):
+    table = Table(("a", "b"), (("x", inf), ("y", None)), 1)
+    assert through_parquet(table, tmp_path)[1] == table.rows
+
+
+def test_a_missing_dict_adds_no_empty_column():
+    rows = {"a": {"numbers": None}, "b": {"numbers": {"seen": 2}}}
+    part = b"".join(frame(keys.pack((key,)), pack_value(row)) for key, row in rows.items())
+    assert Result(("device",), 0.0, (part,)).table().csv() == "device,numbers.seen\r\na,\r\nb,2\r\n"
