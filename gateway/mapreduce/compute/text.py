@@ -13,7 +13,8 @@ from gateway.mapreduce.model.line import Line
 from underlay.data.tables.blocks import BLOCK_BYTES
 from underlay.data.tables.containers import packing_of, unpacked
 from underlay.data.tables.encodings import encoding_of, unicode_form
-from underlay.data.tables.sniffing import ENCODING_BYTES, SAMPLE_ROWS
+from underlay.data.tables.headers import SAMPLE_ROWS
+from underlay.data.tables.sniffing import ENCODING_BYTES
 
 _GARBLED = "lines that are not UTF-8"
 """The counter of lines in which bytes were replaced."""

@@ -13,16 +13,20 @@ import traceback
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from importlib import import_module
 from itertools import islice
 from typing import Any, TypeVar
 
+from gateway.mapreduce.columnar.grouping import is_vectorizable
 from gateway.mapreduce.compute.files import records_of_file
 from gateway.mapreduce.compute.isolation import tune_memory
+from gateway.mapreduce.compute.map_attempt import COLUMNAR_BYTES_MIN
 from gateway.mapreduce.compute.scratch import Scratch, read_progress
 from gateway.mapreduce.compute.tasks import Mapped, MapRequest, Reduced, ReduceRequest
 from gateway.mapreduce.model.errors import JobFailed, raise_for_bad_records
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import JobSource, load
+from underlay.data.tables.s3 import S3Path
 from underlay.kernel.system import DEADLINE_STATUS, cores, limit_memory, set_deadline
 from underlay.support.pool import WorkerDied, process_pool
 
@@ -46,6 +50,8 @@ def run_limited(
     done: list[Done] = []
     if not orders:
         return done
+    if isinstance(orders[0], MapRequest):
+        _import_libraries(orders[0])
     _flush()
     try:
         with process_pool(processes, after_fork=partial(_prepare, scratch)) as pool:
@@ -73,6 +79,16 @@ def check_bad_records(source: JobSource, maps: Sequence[Mapped]) -> None:
         next((mapped.bad[0].error for mapped in maps if mapped.bad), ""),
         no_output=not any(any(mapped.sizes) for mapped in maps),
     )
+
+
+def _import_libraries(order: MapRequest) -> None:
+    """Import before the fork what each child would import again. The task deals with a missing library."""
+    if isinstance(split := order.given, FileSplit):
+        with suppress(ImportError):
+            if isinstance(split.file, S3Path):
+                import_module("s3fs")
+            if split.size >= COLUMNAR_BYTES_MIN and is_vectorizable(load(order.job).does):
+                import_module("duckdb")
 
 
 def _prepare(scratch: Scratch) -> None:

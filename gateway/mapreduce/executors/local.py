@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from gateway.mapreduce.compute.columns import is_vectorizable
+from gateway.mapreduce.columnar.grouping import is_vectorizable
 from gateway.mapreduce.compute.examination import findings_in
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import (

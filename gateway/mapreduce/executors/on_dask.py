@@ -13,6 +13,9 @@ from math import inf
 from operator import getitem
 from pathlib import Path
 
+import msgspec
+
+from gateway.mapreduce.compute.examination import findings_from
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import (
     Mapped,
@@ -40,7 +43,8 @@ from underlay.data.tables.s3 import S3Path
 from underlay.errors import Unavailable
 from underlay.support.dask_cluster import ClusterFailed, DaskCluster, dask_cluster
 
-Runs = tuple[Mapped, tuple[bytes, ...]]
+Runs = tuple[Mapped, tuple[bytes, ...], bytes]
+"""The outcome of a map task, its runs, and the profile of its tables."""
 
 
 def run_on_dask(
@@ -104,7 +108,10 @@ def run_with(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes
     reduces = [each for each, _ in done]
     for each in reduces:
         check_outcome(each)
-    return Result.of(job, [data for _, data in done], heads, reduces)
+    profiles = [cluster.start(getitem, each, 2) for each in mapped]
+    findings = cluster.submit(findings_from, source, splits, profiles).result()
+    result = Result.of(job, [data for _, data in done], heads, reduces)
+    return msgspec.structs.replace(result, findings=findings)
 
 
 # --------------------------------------------------------------------------------------------- on the workers
@@ -116,11 +123,12 @@ def _map(source: JobSource, split: FileSplit, checks: bool) -> Runs:
         try:
             load(source)  # before the fork, so that a worker imports the job's modules once
             (mapped,) = run_limited(
-                map_with_retries, [MapRequest(source, split, "m", checks=checks)], scratch
+                map_with_retries, [MapRequest(source, split, "m", checks=checks, fingerprints=True)], scratch
             )
         except JobFailed as error:
-            return Mapped("m", failure=str(error), bad_file=isinstance(error, BadFile)), ()
-        return mapped, tuple(Path(folder, f"m.{part}").read_bytes() for part in range(len(mapped.sizes)))
+            return Mapped("m", failure=str(error), bad_file=isinstance(error, BadFile)), (), b""
+        runs = tuple(Path(folder, f"m.{part}").read_bytes() for part in range(len(mapped.sizes)))
+        return mapped, runs, Path(folder, "m.profile").read_bytes() if split.layout else b""
 
 
 def _part(runs: Runs, part: int) -> bytes:

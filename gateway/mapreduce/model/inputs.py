@@ -118,7 +118,8 @@ class StoreSplit(msgspec.Struct, frozen=True, array_like=True, tag=1):
 class RangeSplit(StoreSplit, frozen=True, array_like=True, tag=3):
     """The keys of these slots that lie in `ranges`."""
 
-    ranges: KeyRanges
+    ranges: KeyRanges | None
+    """None for whole slots that have moved."""
     start: bytes = b""
     end: bytes = b""
     """A piece of one slot has the keys with `start <= key < end`. An empty key is no bound."""
@@ -288,7 +289,7 @@ class InputPlan(msgspec.Struct, frozen=True):
                 work_bytes = max(
                     work_bytes, split_bytes * len(msgspec.msgpack.encode(whole)) // message_bytes
                 )
-            if _GROUPING and work_bytes <= room_bytes and bool(whole.layout) == bool(groups[-1][0].layout):
+            if work_bytes <= room_bytes and bool(whole.layout) == bool(groups[-1][0].layout):
                 groups[-1].append(whole)
                 room_bytes -= work_bytes
             else:
@@ -301,7 +302,6 @@ class InputPlan(msgspec.Struct, frozen=True):
 
 
 Inputs = InputPlan | Sequence[InputName]
-_GROUPING = False
 
 
 def plan_inputs(inputs: Inputs, expected: ExpectedInput | None = None) -> InputPlan:

@@ -12,7 +12,7 @@ import shutil
 import tempfile
 import zipfile
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext
 from functools import cache
 from io import BytesIO
@@ -160,28 +160,6 @@ class ParquetRows(NamedTuple):
         return self.whole.filter(rows).project("* exclude (file_row_number)")
 
 
-def table_files(paths: Iterable[Path]) -> list[Path]:
-    """Replace each folder by the Parquet files in it and below it. Raises InputError.
-
-    As in Hive and Spark, names that begin with a dot or an underscore are not data.
-    """
-    found = []
-    for path in paths:
-        if not path.is_dir():
-            found.append(path)
-            continue
-        files = sorted(_data_files(path))
-        for file in files:
-            with unpacked(file, "") as content:
-                if content.read(4) != b"PAR1":
-                    problem = f"is not Parquet, but is in the folder {path}"
-                    raise InputError(problem, file=file, hint="pass each file with its own --input")
-        if not files:
-            raise InputError("the folder holds no Parquet files", file=path)
-        found += files
-    return found
-
-
 def partitions_of(path: Path) -> dict[str, str]:
     """The Hive partitions that a file lies in.
 
@@ -242,15 +220,6 @@ def parquet_text(rows: ParquetRows) -> Iterator[tuple[int, IO[bytes]]]:
         with open(rows.folder / "part.csv", "rb") as file:
             yield left.start + 1, file
         left, step = left[step:], min(3 * step, PARQUET_ROWS)
-
-
-def _data_files(folder: Path) -> Iterator[Path]:
-    try:
-        entries = [each for each in folder.iterdir() if not each.name.startswith((".", "_"))]
-    except OSError as error:
-        raise InputError(f"cannot be read: {error.strerror}", file=folder) from error
-    for entry in entries:
-        yield from _data_files(entry) if entry.is_dir() else (entry,)
 
 
 def _indexed_rows(document: dict[str, Any]) -> list[dict[str, Any]]:

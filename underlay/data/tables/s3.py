@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 else:
     _SystemPath = type(Path())  # Python 3.11 cannot subclass Path itself
 
-_REQUEST_BYTES_MIN, _REQUEST_BYTES_MAX = 1 << 18, 4 << 20
+_REQUEST_BYTES_MIN, _REQUEST_BYTES_MAX = 64 << 10, 4 << 20
 _LIBRARY_MB = 384
 """Address space for s3fs and its threads, which does not count towards a job's `memory_mb`."""
 _DUCKDB_SCHEME = "birdhouse-s3"

@@ -1,0 +1,83 @@
+"""A real S3 server on the loopback interface: SeaweedFS, which `tools/setup.sh dev` installs."""
+
+import json
+import os
+import shutil
+import socket
+import subprocess
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+import httpx
+import pytest
+
+from tests.needs import skip_or_fail
+from tests.waiting import until
+
+KEY_ID, SECRET = "test-key-id", "test-secret"
+
+
+@contextmanager
+def s3_server(folder: Path):
+    """Start a server and point all AWS settings of this process and its children at it.
+
+    Yields a function that stores up to 4 MB under `bucket/key`. It writes to the server's metadata store,
+    because a write through S3 needs a volume, which SeaweedFS 4.18 refuses in its first 15 s.
+    """
+    weed = shutil.which(Path(__file__).parents[1] / ".venv/seaweedfs/bin/weed") or shutil.which("weed")
+    if not weed:
+        if not shutil.which("micromamba"):
+            pytest.skip("needs SeaweedFS, and there is no micromamba to install it")
+        skip_or_fail("SeaweedFS (`make dev` installs it)")
+    user = {"name": "test", "credentials": [{"accessKey": KEY_ID, "secretKey": SECRET}], "actions": ["Admin"]}
+    (folder / "users.json").write_text(json.dumps({"identities": [user]}))
+    with ExitStack() as held:
+        ports = {
+            f"{service}.{port}": held.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1]
+            for service in ("master", "volume", "filer", "s3")
+            for port in ("port", "port.grpc")
+        }
+    flags = ports | {
+        "ip": "127.0.0.1",
+        "ip.bind": "127.0.0.1",
+        "master.telemetry": "false",
+        "master.peers": "none",  # no election to wait for
+        "filer.saveToFilerLimit": 4 << 20,
+        "dir": ".",
+        "filer.localSocket": "filer.sock",
+        "s3.localSocket": "s3.sock",
+        "s3.config": "users.json",
+        "s3.port.iceberg": 0,
+    }
+    settings = {
+        "AWS_ENDPOINT_URL": f"http://127.0.0.1:{ports['s3.port']}",
+        "AWS_EC2_METADATA_DISABLED": "true",
+        "AWS_ACCESS_KEY_ID": KEY_ID,
+        "AWS_SECRET_ACCESS_KEY": SECRET,
+        **dict.fromkeys(("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE", "BOTO_CONFIG"), os.devnull),
+        "no_proxy": "127.0.0.1",
+    }
+    command = [weed, "-logtostderr", "server", "-s3", *(f"-{name}={value}" for name, value in flags.items())]
+    with pytest.MonkeyPatch.context() as patch, (folder / "log").open("w") as log:
+        for name in [name for name in os.environ if name.startswith(("AWS_", "FSSPEC_"))]:
+            patch.delenv(name)
+        server = subprocess.Popen(command, cwd=folder, stdout=log, stderr=log)
+        try:
+            for name, value in settings.items():
+                patch.setenv(name, value)
+
+            def listens():
+                assert server.poll() is None, (folder / "log").read_text()
+                with socket.socket() as probe:
+                    return probe.connect_ex(("127.0.0.1", ports["s3.port"])) == 0
+
+            until(listens)
+            with httpx.Client(trust_env=False, timeout=None) as client:
+                filer = f"http://127.0.0.1:{ports['filer.port']}/buckets"
+                yield lambda key, data: client.post(f"{filer}/{key}", files={"file": data}).raise_for_status()
+        finally:
+            server.kill()
+            server.wait()
+            for port in ports.values():
+                for left in Path("/tmp").glob(f"seaweedfs-*-{port}.sock"):  # no flag moves these
+                    left.unlink()
