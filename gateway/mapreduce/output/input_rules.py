@@ -70,7 +70,7 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
         f"the series {record.device!r}, {record.kind!r} has two values at {time} (in all, {count}):\n"
         f"  {_row(pair[0])}\n  {_row(pair[1])}"
     )
-    if not (hint := _candidates(*pair)):
+    if not (hint := _candidates(*pair, pinned=bool(job.table.schema))):
         return CONFLICTS(problem, "No column separates the rows, so all count. The times may be too coarse.")
     if "fields" in usage_of(source).attributes:  # the job's own code may separate the rows
         return CONFLICTS(problem, hint)
@@ -129,7 +129,7 @@ def _row(place: Place) -> str:
     return f"{place.split.name} line {place.line}: {row[:_ROW_CHARACTERS_MAX]!r}"
 
 
-def _candidates(one: Place, other: Place) -> str:
+def _candidates(one: Place, other: Place, *, pinned: bool) -> str:
     """Name what differs between two rows, apart from their values and the spelling of their times."""
     layout = other.split.layout
     assert layout is not None
@@ -147,9 +147,9 @@ def _candidates(one: Place, other: Place) -> str:
     found = []
     if columns:
         option = shlex.quote(device_option(layout, [layout.names.index(columns[0])]))
+        remedy = "give it the role `device` in the schema" if pinned else f"use --columns {option}"
         found.append(
-            f"The rows differ in {', '.join(map(repr, columns))}. "
-            f"If that identifies devices, use --columns {option}."
+            f"The rows differ in {', '.join(map(repr, columns))}. If that identifies devices, {remedy}."
         )
     if one.split.path != other.split.path:
         common = os.path.commonpath([one.split.path, other.split.path])

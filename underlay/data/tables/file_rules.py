@@ -49,7 +49,7 @@ def apart(
                 layouts[n] = replace(layout, device_name=(folder / name).as_posix())
     if missed == "leave" or options.schema:
         return layouts
-    samples = _first_readings(whole, layouts)
+    samples = _first_readings(paths, layouts)
     if not (pairs := _rivals(whole, samples)):
         for n, warning in _taking_turns(paths, samples):
             layouts[n] = layouts[n].noting(warning)

@@ -79,7 +79,7 @@ class Profile:
             if low <= sentinel <= high:
                 found = np.flatnonzero(numbers == sentinel)
                 sentinels[found], numbers[found] = 1 << bit, nan
-        columns = {"first_s": times_s, "last_s": times_s, "low": numbers, "high": numbers}
+        columns: dict[str, Any] = {"first_s": times_s, "last_s": times_s, "low": numbers, "high": numbers}
         batch = np.zeros(len(present), ROW)
         batch["readings"] = counts[present]
         for name, column in {**columns, "sentinels": sentinels, "suspect": steps_back}.items():

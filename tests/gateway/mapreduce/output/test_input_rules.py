@@ -19,6 +19,8 @@ from gateway.mapreduce.model.job import expected_input, with_table
 from gateway.mapreduce.output.diagnosis import diagnose
 from tests.gateway.mapreduce.scene import IMPORT, Scene, observations
 from underlay.data.tables.options import TableOptions
+from underlay.data.tables.schema_saving import schemas_of
+from underlay.data.tables.series import layout_of
 from underlay.errors import InputError
 
 START_S = 1_717_200_000
@@ -73,7 +75,7 @@ def test_counts_are_those_of_a_plain_comparison_of_all_rows(seed, tmp_path, monk
 def test_readings_in_order_are_not_compared(tmp_path, monkeypatch):
     monkeypatch.delattr(findings.InputProfile, "_compare")
     assert not warnings(
-        job(), write(tmp_path / "a.csv", CLEAN[1000:]), write(tmp_path / "b.csv", CLEAN[:1000])
+        job(), write(tmp_path / "a.csv", CLEAN[:1000]), write(tmp_path / "b.csv", CLEAN[1000:])
     )
 
 
@@ -218,3 +220,12 @@ def test_leaving_out_empty_values_keeps_the_path_by_column(tmp_path, monkeypatch
     monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
     monkeypatch.delattr(MapAttempt, "_by_records")
     assert run_local(ready_made("devices"), [path]).table().rows == (("t", 3000, 4),)
+
+
+def test_with_a_saved_schema_a_second_sensor_is_an_error_and_no_new_device(tmp_path):
+    header = "device,time,sensor,t\n"
+    path = write(tmp_path / "a.csv", [f"a,{START_S + n},air,{n}.5" for n in range(4)], header)
+    ((schema, _),) = schemas_of({path: layout_of(path, TableOptions())}, TableOptions())
+    write(path, [f"a,{START_S + n // 2},{('air', 'soil')[n % 2]},{n}.5" for n in range(4)], header)
+    with pytest.raises(InputError, match=r"The rows differ in 'sensor'.*in the schema"):
+        warnings(with_table(job(), TableOptions(schema=schema.toml())), path)
