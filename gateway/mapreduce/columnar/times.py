@@ -88,11 +88,12 @@ def _of_microseconds(times_us: Doubles, first_us: int) -> Doubles:
 
 def _of_text(heads: Texts, tails: Texts, fractions_us: Doubles, later: Mask, parse: Parser) -> Doubles:
     clocks = list(map(_CLOCK.match, tails.values))
-    has_fractions = any(clock and clock[3] for clock in clocks)
-    if heads.values == [""] or (len(clocks) <= _FEW_CLOCKS and not has_fractions):
+    is_zeroed = np.array([clock and clock[3] for clock in clocks], bool)
+    has_colons = heads.test(bool).mean() > 0.5
+    if not has_colons or (len(clocks) <= _FEW_CLOCKS and not is_zeroed.any()):
         found, codes = combinations([heads, tails])
         moments_s = np.array([parse(head + tail) for head, tail in found])
-        return moments_s.take(2 * codes + later)
+        return np.where(is_zeroed[tails.codes], nan, moments_s.take(2 * codes + later))
     seconds = np.array([60 * int(clock[1]) + int(clock[2] or 0) if clock else 0 for clock in clocks])
     on_the_hour = Texts.of(_with_clock(tail, "00:00.000000") for tail in tails.values)
     found, codes = combinations([heads, on_the_hour.take(tails.codes)])
