@@ -10,7 +10,7 @@ from contextlib import suppress
 from datetime import date, datetime
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any
+from typing import Any, cast
 
 from msgspec.structs import replace
 
@@ -61,7 +61,7 @@ def query(
         workers, scheduler: the size of a local Dask cluster, or the address of a running one.
         token, ca: the gateway's admin token and CA certificate, unless its folder has them.
     """
-    if not isinstance(job, str | os.PathLike | Job):
+    if not isinstance(cast("object", job), str | os.PathLike | Job):
         hint = "give a name, a file, SQL, or the Job that .aggregate(), .join() or .map() returns"
         raise InputError(f"cannot run an object of type {type(job).__name__}", key="job", hint=hint)
     if executor not in ("local", "dask"):
@@ -150,7 +150,7 @@ class QueryResult(Displayed):
         is_number = kinds == {int, float} or (kinds == {int} and declared == "DOUBLE")
         if is_number and all(float(cell) == cell for cell in cells if type(cell) is int):
             return float, [None if cell is None else float(cell) for cell in cells]
-        return min(kinds, key=str) if len(kinds) == 1 else object, cells
+        return sorted(kinds, key=str)[0] if len(kinds) == 1 else object, cells
 
     def _view(self) -> View:
         table = self._outcome.result.table()

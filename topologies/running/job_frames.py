@@ -52,7 +52,7 @@ def pandas_frame(columns: Columns, zone: tzinfo) -> Any:
 def polars_frame(columns: Columns, zone: tzinfo) -> Any:
     import polars as pl
 
-    def series(kind: type, cells: list[Any]) -> Any:
+    def series(kind: Any, cells: list[Any]) -> Any:
         if kind is datetime and _is_aware(cells):
             microseconds = [cell and round(cell.timestamp() * 1e6) for cell in cells]
             name = str(zone) if str(zone) in zone_names() else "UTC"  # Polars has no fixed offsets

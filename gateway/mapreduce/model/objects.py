@@ -14,6 +14,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Iterator
 from functools import partial
 from io import BytesIO
+from operator import attrgetter
 from types import CodeType, FunctionType
 from typing import Any
 
@@ -31,7 +32,7 @@ _NAMES_MAX = 200
 _NAME_LENGTH_MAX = 100
 _GETTERS = {**query.ATTRIBUTES, "timed": query.TIMED}
 """Tasks recognize these by identity, so they must not be copied."""
-_GETTER_NAMES = {id(getter): name for name, getter in _GETTERS.items()}
+_GETTER_NAMES = {getter: name for name, getter in _GETTERS.items()}
 
 
 def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
@@ -62,7 +63,7 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         super().__init__(file)
         self.reads: set[str] = set()
 
-    def persistent_id(self, value: object) -> str | None:
+    def persistent_id(self, value: Any) -> str | None:
         if callable(value) and not str(getattr(value, "__module__", "")).startswith(_OWN_MODULES):
             if isinstance(value, FunctionType):
                 self.reads.update(_reads(value.__code__, value.__globals__))
@@ -75,7 +76,7 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
             else:
                 bound = [] if isinstance(value, type) else list(getattr(value, "__dict__", {}).values())
             self.reads.update(_strings(bound))
-        return _GETTER_NAMES.get(id(value))
+        return _GETTER_NAMES.get(value) if type(value) in (attrgetter, FunctionType) else None
 
 
 class _Unpickler(pickle.Unpickler):

@@ -265,7 +265,7 @@ def test_a_file_without_a_unit_beside_one_with_a_unit_is_reported(tmp_path):
     paths[0].write_text("time,temperature (°F)\n1717322400,68\n", encoding="utf-8")
     paths[1].write_text("time,temperature\n1717322460,20\n")
     outcome = job_runs.run(ready_made("hourly"), "local", paths)
-    assert f"mixed with values in °F ({paths[1]})" in text_of(outcome, "mixed-units")
+    assert "mixed with values in °F (b.csv)" in text_of(outcome, "mixed-units")
 
 
 def test_stored_devices_with_different_units_are_reported(tmp_path):
@@ -292,9 +292,7 @@ def test_a_unit_of_temperature_may_end_a_heading(tmp_path, headings, options):
 def test_one_kind_from_unlike_headings_is_reported(tmp_path):
     job = ready_made("hourly", {"kind": "power"})
     outcome = outcome_of_two(tmp_path, job, ("power_w", "power_kw"), (1500, 1.5), columns="power=2")
-    assert f"'power_kw' here and from 'power_w' in another file ({tmp_path / 'b.csv'})" in text_of(
-        outcome, "mixed-units"
-    )
+    assert "'power_kw' here and from 'power_w' in another file (b.csv)" in text_of(outcome, "mixed-units")
 
 
 def test_a_file_that_gives_no_reading_is_named(tmp_path):

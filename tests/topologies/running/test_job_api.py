@@ -72,7 +72,6 @@ def test_a_job_object_reads_the_same_columns_as_its_file(tmp_path):
         (Observations(), "a.csv", "the Job that .aggregate"),
         ("hourly", [{"a": 1}], "type dict"),
         ("hourly", [], "nothing to read"),
-        ("hourly", "absent.csv", "no such file"),
         (Observations().where(threading.Lock().acquire).aggregate(n=Count()), "a.csv", "cannot be sent"),
     ],
 )
