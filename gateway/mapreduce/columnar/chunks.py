@@ -21,9 +21,8 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from gateway.mapreduce.columnar.batch import Integers, Mask
-from gateway.mapreduce.compute.files import blocks_of
 from gateway.mapreduce.model.inputs import FileSplit, as_bad_file
-from underlay.data.tables.blocks import BLOCK_BYTES, Block, parquet_blocks
+from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, parquet_blocks
 from underlay.data.tables.containers import ParquetRows, parquet_errors, parquet_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import aligned_cells, fitted
@@ -66,7 +65,7 @@ def text_chunks(database: Any, tables: Sequence[Table], rows_max: int, bytes_max
     layout = tables[0].layout
     separator = layout.separator if layout.separator in ",;\t|" else ","
     columns = {f"c{at}": "varchar" for at in range(len(layout.names))}
-    found = ((table, block) for table in tables for block in blocks_of(table.split))
+    found = ((table, block) for table in tables for block in _blocks_of(table))
     for first in found:
         with tempfile.NamedTemporaryFile(prefix="birdhouse-chunk-", suffix=".csv") as file:
             file.write(separator.join(columns).encode() + b"\n")
@@ -110,6 +109,12 @@ def reading_errors(table: Table) -> Iterator[None]:
             yield
     else:
         yield
+
+
+def _blocks_of(table: Table) -> Iterator[Block]:
+    split = table.split
+    with as_bad_file():
+        yield from blocks(split.file, table.layout, split.start, split.end, split.line)
 
 
 def _whole_block(block: Block, _: Mask) -> list[Block]:

@@ -6,7 +6,8 @@ under their own line numbers. Together they give exactly the records and bad row
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from itertools import groupby
 from typing import Any, NamedTuple
 
@@ -16,13 +17,15 @@ from msgspec.structs import replace
 from gateway.mapreduce.columnar.batch import Batch, Mask
 from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, text_chunks
 from gateway.mapreduce.columnar.readings import Readings, Wanted, sources_of
-from gateway.mapreduce.compute.files import OnSkipped, layout_of, records_of_block
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.model.records import Record, Row, UnnumberedRow
+from underlay.data.tables import rows
 from underlay.data.tables.layout import Layout
 
 __all__ = ["Piece", "Wanted", "obstacle", "scan"]
 
+OnSkipped = Callable[[str, str], None]
+"""Called with the location and the reason for each bad row."""
 _CELL_BYTES = 16
 """The size of a cell in DuckDB."""
 _ROWS_MIN = 64
@@ -47,7 +50,7 @@ class Piece(NamedTuple):
 
 def obstacle(split: FileSplit) -> str:
     """Why a split cannot be scanned, or an empty string."""
-    for layout in map(layout_of, split.files):
+    for layout in (file.layout for file in split.files):
         if layout is None:
             return "the file is not a table"
         if layout.has_payloads:
@@ -71,7 +74,7 @@ def scan(
 
 def _chunks(database: Any, splits: Sequence[FileSplit], wanted: Wanted, budget_bytes: int) -> Iterator[Chunk]:
     files = [file for split in splits for file in split.files]
-    tables = [Table(n, file, layout) for n, file in enumerate(files) if (layout := layout_of(file))]
+    tables = [Table(n, file, file.layout) for n, file in enumerate(files) if file.layout]
     for layout, alike in groupby(tables, _shared_layout):
         fields = {field for _, sources in sources_of(layout, wanted) for field in sources.values()}
         columns = len((layout.device, layout.kind, *layout.time, *layout.tags)) + len(fields)
@@ -107,13 +110,20 @@ def _pieces(database: Any, chunk: Chunk, wanted: Wanted, left_out: OnSkipped) ->
 
 def _others(chunk: Chunk, usual: Mask, left_out: OnSkipped) -> Iterator[tuple[int, Record]]:
     """The row reader gets whole blocks, because the lines around a row decide where its quotes end."""
+
+    def on_bad(table: Table, line: int, why: str) -> None:
+        left_out(f"{table.split.name} line {line}", why)
+
     for table, lines, is_complete, blocks in chunk.stretches:
         taken, usual = np.split(usual, [len(lines)])
         if is_complete and taken.all():
             continue
+        make = Row if table.layout.sequence >= 0 else UnnumberedRow
         for first, data in blocks(~taken):
             inside = slice(*np.searchsorted(lines, [first, first + data.count(b"\n")]))
             if not (is_complete and taken[inside].all()):
                 skipped = set(lines[inside][taken[inside]].tolist())
-                for record in records_of_block(table.split, first, data, left_out, skipped):
+                for record in rows.readings(
+                    table.layout, [(first, data)], make, partial(on_bad, table), skipped
+                ):
                     yield table.number, record

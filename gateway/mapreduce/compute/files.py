@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from base64 import b64decode
-from collections.abc import Callable, Container, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from itertools import chain
 from typing import Any
@@ -52,13 +52,11 @@ def blocks_of(split: FileSplit, size_bytes: int = BLOCK_BYTES) -> Iterator[Block
         yield from blocks(split.file, layout, *_extent(split), size_bytes)
 
 
-def records_of_block(
-    split: FileSplit, line: int, data: bytes, left_out: OnSkipped, skipped: Container[int] = ()
-) -> Iterator[Record]:
-    """Return all records in some rows from `blocks_of`, except those of the lines in `skipped`."""
+def records_of_block(split: FileSplit, line: int, data: bytes, left_out: OnSkipped) -> Iterator[Record]:
+    """Return all records in some rows from `blocks_of`."""
     layout = layout_of(split)
     assert layout is not None
-    return _rows(split, layout, [(line, data)], left_out, skipped)
+    return _rows(split, layout, [(line, data)], left_out)
 
 
 def _extent(split: FileSplit) -> tuple[int, int, int]:
@@ -70,20 +68,12 @@ def _extent(split: FileSplit) -> tuple[int, int, int]:
     return start, end, split.line + (start > split.start)
 
 
-def _rows(
-    split: FileSplit,
-    layout: Layout,
-    found: Iterable[Block],
-    left_out: OnSkipped,
-    skipped: Container[int] = (),
-) -> Iterator[Record]:
+def _rows(split: FileSplit, layout: Layout, found: Iterable[Block], left_out: OnSkipped) -> Iterator[Record]:
     numbered = layout.sequence >= 0
     make: Callable[..., Record] = Row if numbered else UnnumberedRow
     if layout.payload >= 0 and layout.container not in ("json", "jsonl"):
         make = partial(_with_payload, numbered)
-    return readings(
-        layout, found, make, lambda line, why: left_out(f"{split.name} line {line}", why), skipped
-    )
+    return readings(layout, found, make, lambda line, why: left_out(f"{split.name} line {line}", why))
 
 
 def _with_payload(
