@@ -146,11 +146,12 @@ class QueryResult(Displayed):
         if time := _TIMES.get(declared):
             cells = [time.fromisoformat(cell) if isinstance(cell, str) else cell for cell in cells]
             return time, cells
-        kinds = {type(cell) for cell in cells if cell is not None} or {_TYPES.get(declared, object)}
-        is_number = kinds == {int, float} or (kinds == {int} and declared == "DOUBLE")
+        kinds = list(dict.fromkeys(type(cell) for cell in cells if cell is not None))
+        kinds = kinds or [_TYPES.get(declared, object)]
+        is_number = set(kinds) == {int, float} or (kinds == [int] and declared == "DOUBLE")
         if is_number and all(float(cell) == cell for cell in cells if type(cell) is int):
             return float, [None if cell is None else float(cell) for cell in cells]
-        return sorted(kinds, key=str)[0] if len(kinds) == 1 else object, cells
+        return kinds[0] if len(kinds) == 1 else object, cells
 
     def _view(self) -> View:
         table = self._outcome.result.table()

@@ -102,7 +102,10 @@ def _plan_readings(paths: Sequence[Path], export: JobSource) -> InputPlan:
     try:
         return plan_inputs(paths, expected_input(export))
     except BadFile as error:
-        if not isinstance(error.__cause__, NoTimeColumn):
+        cause = error.__cause__
+        while cause and not isinstance(cause, NoTimeColumn):
+            cause = cause.__cause__
+        if not cause:
             raise
         hint = f"{error.hint}; the table source needs no times"
         raise BadFile(error.problem, file=error.file, key=error.key, hint=hint) from error
