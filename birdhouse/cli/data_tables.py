@@ -65,7 +65,11 @@ def print_look(
     if as_json:
         layout = next(iter(files.values()))
         columns = [dict(zip(("name", "meaning", "type"), row, strict=True)) for row in _columns(layout)]
-        about = {"format": layout.container, "options": _settings(layout), "columns": columns}
+        about: dict[str, object] = {
+            "format": layout.container,
+            "options": _settings(layout),
+            "columns": columns,
+        }
         about["schemas"] = [
             {"files": [labels[path] for path in paths], "schema": each} for each, paths in schemas
         ]

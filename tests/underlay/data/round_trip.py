@@ -29,8 +29,8 @@ def checked_layouts(paths, options, kind="", missed="add-or-stop"):
 
 
 def _records(path, layout):
-    found = []
+    found, bad = [], []
     for view in [layout, as_rows(layout)] if layout.shape == "events" else [layout]:
-        rows = readings(view, blocks(path, view), Reading, lambda line, _: found.append(line))
+        rows = readings(view, blocks(path, view), Reading, lambda line, _: bad.append(line))
         found += [repr((*row[:-1], row.value, sorted(row.fields.items()))) for row in rows]
-    return found
+    return found + bad

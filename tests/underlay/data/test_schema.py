@@ -101,7 +101,7 @@ def test_a_file_that_differs_is_an_error(old, new, cause):
 @pytest.mark.parametrize(
     ("old", "new", "cause"),
     [
-        ("version = 1", "version = 2", "version: must be 1"),
+        ("version = 1", "version = 2", "version: must be the number 1"),
         ("timezone", "timzone", "did you mean 'timezone'"),
         ('"UTC"', '"Mars"', "timezone: "),
         ('"reading"', '"measure"', r"columns\[1\].role: must be one of"),

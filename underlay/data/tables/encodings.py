@@ -49,7 +49,9 @@ def unicode_form(head: bytes) -> str:
 
 def foreign_cells(data: bytes) -> list[bytes]:
     """The first distinct cells that are not ASCII."""
-    lines = b"\n".join(filterfalse(bytes.isascii, data.split(b"\n")))
+    header, _, rows = data.partition(b"\n")
+    data = header if rows.isascii() else data  # often only a unit such as °C is foreign
+    lines = b"\n".join([line for line in data.split(b"\n") if not line.isascii()])
     cells = filterfalse(bytes.isascii, lines.translate(_CELL_ENDS).split(b"\n"))
     return list(islice(dict.fromkeys(cells), _CELLS_MAX))
 

@@ -127,7 +127,7 @@ def read_schema(source: str, folder: Path = Path()) -> Schema:
         raise InputError(f"is not valid TOML: {error}", file=file, hint=hint) from error
     try:
         if raw.get("version") != VERSION:
-            raise InputError(f"must be {VERSION} for this release of Birdhouse", key="version")
+            raise InputError(f"must be the number {VERSION} for this release of Birdhouse", key="version")
         schema = _converted(raw)
         checked(schema.options())
         _check_roles(schema)

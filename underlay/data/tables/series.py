@@ -47,7 +47,7 @@ from underlay.data.tables.units import Usage, units_in, with_one_unit
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
-_SAMPLED_FILES_MAX = 32
+_SAMPLED_FILES_MAX = 16
 _LIST = re.compile(r"\d{3}(,\d{3}){2,}")
 
 
@@ -139,6 +139,7 @@ def _completed(group: list[Alike], options: TableOptions, missed: MissedKeys) ->
     keys: set[int] = set()
     local: list[Path] = []
     is_stated = bool(options.device) or "device" in options.column_map()
+    step = sum(len(each.paths) for each in group) // _SAMPLED_FILES_MAX + 1
     for (first, *others), shared, _ in group:
         with blaming(first):
             layout, rows, whole = _examined(first, shared, options)
@@ -149,7 +150,7 @@ def _completed(group: list[Alike], options: TableOptions, missed: MissedKeys) ->
                     files[path], _ = _searched(path, renamed(model, first, path, options), options)
         if missed != "leave" and not layout.has_payloads:
             find = partial(series_keys, stated=is_stated, strict=missed == "add-or-stop")
-            for path in (first, *others[:: -(len(others) // _SAMPLED_FILES_MAX + 1)]):
+            for path in (first, *others[::-step]):
                 with blaming(path):
                     if path is first:
                         own, doubts = find(list(files.items()), rows, whole=whole and not others)
