@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
 from typing import NamedTuple
@@ -242,5 +243,15 @@ def convert(value: float, unit: str, target: str) -> float:
     """
     if unit == target or not abs(value) < 1e290:
         return value
-    base = (Fraction(str(value)) - _ZEROS.get(unit, 0)) * _SIZES[unit]
-    return float(base / _SIZES[target] + _ZEROS.get(target, 0))
+    numerator, denominator = Decimal(str(value)).as_integer_ratio()
+    factor, offset, divisor = _conversion(unit, target)
+    return (numerator * factor + denominator * offset) / (denominator * divisor)
+
+
+@lru_cache(1024)
+def _conversion(unit: str, target: str) -> tuple[int, int, int]:
+    """The integers in `(value * factor + offset) / divisor`. They are several times faster than fractions."""
+    factor = _SIZES[unit] / _SIZES[target]
+    offset = _ZEROS.get(target, 0) - _ZEROS.get(unit, 0) * factor
+    divisor = factor.denominator * offset.denominator
+    return int(factor * divisor), int(offset * divisor), divisor

@@ -14,21 +14,23 @@ import tempfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from functools import cache, partial
-from io import StringIO
-from itertools import chain
+from io import BytesIO, StringIO
+from itertools import chain, compress
 from typing import Any, NamedTuple
 
 import numpy as np
 
 from gateway.mapreduce.columnar.batch import Integers, Mask
 from gateway.mapreduce.model.inputs import FileSplit, as_bad_file
-from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, parquet_blocks
+from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks, count_lines, parquet_blocks
 from underlay.data.tables.containers import ParquetRows, parquet_errors, parquet_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import aligned_cells, fitted
 
 _TEXT_BYTES_MAX = 1 << 22
 """DuckDB's buffer must hold a row. A block that is longer than this goes to the row reader."""
+_REGULAR_SHARE_MIN = 0.9
+"""With fewer regular lines, writing a block again is faster than leaving the others to the row reader."""
 _UNREADABLE = re.compile("[\0\r\udc80-\udcff]")
 
 
@@ -129,29 +131,32 @@ def _parquet_text(table: Table, rows: ParquetRows, marked: Mask) -> Iterator[Blo
 
 def _as_regular(block: Block, layout: Layout, separator: str) -> tuple[bytes, Integers, bool]:
     """Return the text for DuckDB, the lines of its rows, and whether the block has no other rows."""
-    first, data = block
-    text = data.replace(b"\r\n", b"\n") if b"\r" in data else data
-    as_it_is = separator == layout.separator and not layout.sections
-    if as_it_is and (rows := _count_regular(text, separator.encode(), len(layout.names))):
-        found = text, np.arange(first, first + rows), True
-    else:
-        found = _rewritten(block, layout, separator)
+    found = None
+    if separator == layout.separator and not layout.sections:
+        found = _regular_lines(block, separator.encode(), len(layout.names))
+    found = found or _rewritten(block, layout, separator)
     return found if len(found[0]) < _TEXT_BYTES_MAX else (b"", np.arange(0), False)
 
 
-def _count_regular(text: bytes, separator: bytes, width: int) -> int:
-    """The number of lines if each is a valid row of full width with quotes only around cells, or 0."""
+def _regular_lines(block: Block, separator: bytes, width: int) -> tuple[bytes, Integers, bool] | None:
+    """Pick the lines that are rows of full width. None if many are not, or if a quote is inside a cell."""
+    first, data = block
+    text = data.replace(b"\r\n", b"\n") if b"\r" in data else data
     if not text.isascii():
         try:
             text.decode()
         except UnicodeDecodeError:
-            return 0
+            return None
     plain_bytes, quoted_rows = _syntax(separator, width)
     if b'"' in text:
-        return text.count(b"\n") if quoted_rows.fullmatch(text) else 0
-    signs = text.translate(None, plain_bytes)
-    rows = len(signs) // width
-    return rows if signs == (separator * (width - 1) + b"\n") * rows else 0
+        return (text, first + np.arange(count_lines(text)), True) if quoted_rows.fullmatch(text) else None
+    signs, of_row = text.translate(None, plain_bytes), separator * (width - 1) + b"\n"
+    if signs == of_row * (rows := len(signs) // width):
+        return text, first + np.arange(rows), True
+    are_rows = list(map(of_row.__eq__, BytesIO(signs)))
+    if sum(are_rows) < _REGULAR_SHARE_MIN * len(are_rows):
+        return None
+    return b"".join(compress(BytesIO(text), are_rows)), first + np.flatnonzero(are_rows), False
 
 
 @cache

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import partial
 from math import inf, isfinite, nan
 from typing import Any, NamedTuple
 
@@ -26,7 +26,6 @@ from underlay.data.tables.rows import sequence_of, units_of
 
 VALUE = ""
 """Stands for `Record.value` among the names of fields."""
-_convert = lru_cache(1 << 16)(convert)
 
 
 class Wanted(NamedTuple):
@@ -170,7 +169,7 @@ class Readings:
         for pair in dict.fromkeys(each for each in units if each[0] != each[1]):
             rows = np.flatnonzero(np.array([each == pair for each in units])[codes] & ~np.isnan(numbers))
             distinct, places = np.unique(numbers[rows], return_inverse=True)
-            numbers[rows] = np.array([_convert(number, *pair) for number in distinct.tolist()])[places]
+            numbers[rows] = np.array([convert(number, *pair) for number in distinct.tolist()])[places]
             whole[rows] = False
         return Values(numbers, whole, values.texts)
 

@@ -8,18 +8,20 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
+from io import BytesIO
 from itertools import groupby
 from typing import Any, NamedTuple
 
 import numpy as np
 from msgspec.structs import replace
 
-from gateway.mapreduce.columnar.batch import Batch, Mask
+from gateway.mapreduce.columnar.batch import Batch, Integers, Mask
 from gateway.mapreduce.columnar.chunks import Chunk, Table, parquet_chunks, text_chunks
 from gateway.mapreduce.columnar.readings import Readings, Wanted, sources_of
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.records import Record, Row, UnnumberedRow
 from underlay.data.tables import rows
+from underlay.data.tables.blocks import Block
 from underlay.data.tables.layout import Layout
 
 __all__ = ["Piece", "Wanted", "obstacle", "scan"]
@@ -109,7 +111,6 @@ def _pieces(database: Any, chunk: Chunk, wanted: Wanted, left_out: OnSkipped) ->
 
 
 def _others(chunk: Chunk, usual: Mask, left_out: OnSkipped) -> Iterator[tuple[int, Record]]:
-    """The row reader gets whole blocks, because the lines around a row decide where its quotes end."""
 
     def on_bad(table: Table, line: int, why: str) -> None:
         left_out(f"{table.split.name} line {line}", why)
@@ -119,11 +120,21 @@ def _others(chunk: Chunk, usual: Mask, left_out: OnSkipped) -> Iterator[tuple[in
         if is_complete and taken.all():
             continue
         make = Row if table.layout.sequence >= 0 else UnnumberedRow
-        for first, data in blocks(~taken):
-            inside = slice(*np.searchsorted(lines, [first, first + data.count(b"\n")]))
-            if not (is_complete and taken[inside].all()):
-                skipped = set(lines[inside][taken[inside]].tolist())
-                for record in rows.readings(
-                    table.layout, [(first, data)], make, partial(on_bad, table), skipped
-                ):
-                    yield table.number, record
+        taken_lines = lines[taken]
+        for block in blocks(~taken):
+            found, skipped = _without(block, taken_lines)
+            for record in rows.readings(table.layout, found, make, partial(on_bad, table), skipped):
+                yield table.number, record
+
+
+def _without(block: Block, taken: Integers) -> tuple[list[Block], set[int]]:
+    """The text for the row reader, and the lines that it must skip.
+
+    A block with quotes stays whole, because the lines around a row decide where its quotes end.
+    """
+    first, data = block
+    texts = BytesIO(data).readlines()
+    taken = taken[slice(*np.searchsorted(taken, [first, first + len(texts)]))]
+    if b'"' in data or 2 * len(taken) < len(texts):
+        return [block], set(taken.tolist())
+    return [(first + at, texts[at]) for at in np.delete(np.arange(len(texts)), taken - first).tolist()], set()

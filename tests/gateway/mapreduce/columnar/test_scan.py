@@ -161,6 +161,13 @@ def test_every_short_spelling_of_a_number_means_the_same(decimal, database, tmp_
     assert compare(database, [whole(path, replace(TIME_AND_VALUE, decimal=decimal))]) > 0.9
 
 
+def test_damaged_lines_among_plain_ones_keep_their_numbers(database, tmp_path):
+    path = tmp_path / "a.csv"
+    damaged = [b"", b"1", b"1;2;3", b"1;2;", b"x;2", b"1;\0", b"1\r;2", b"t;v", b"1;inf", b"# note"]
+    path.write_bytes(b"".join(b"1;2\r\n" * 20 + line + b"\n" for line in damaged))
+    assert 0.9 < compare(database, divided([whole(path, TIME_AND_VALUE)], 500)) < 1
+
+
 @pytest.mark.parametrize("zone", ["Europe/Berlin", "Australia/Lord_Howe"])
 @pytest.mark.parametrize(
     ("pattern", "form", "is_fast"),
