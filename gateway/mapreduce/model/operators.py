@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from inspect import isgenerator
 from itertools import chain, islice, repeat
-from math import isclose
+from math import ceil, isclose, log10
 from operator import call
 from typing import Any, Protocol
 
@@ -23,7 +23,7 @@ from gateway.mapreduce.aggregates.exact import Exact
 from gateway.mapreduce.aggregates.gaps import SharedGaps
 from gateway.mapreduce.aggregates.windows import Windows
 from gateway.mapreduce.model import keys
-from gateway.mapreduce.model.counters import MISUSE, Counters, count
+from gateway.mapreduce.model.counters import ESTIMATED, MISUSE, Counters, count
 from gateway.mapreduce.model.errors import describe_error
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.records import AnyRecord
@@ -353,10 +353,11 @@ class Grouping:
         if self.is_open(key, watermark_s):
             return ()
         states = self._merged(values)
-        row = {
-            column.name: column.aggregate.finish(states[at])
-            for column, at in zip(self.columns, self._state_indexes, strict=True)
-        }
+        row = {}
+        for column, at in zip(self.columns, self._state_indexes, strict=True):
+            row[column.name] = column.aggregate.finish(states[at])
+            if isinstance(column.aggregate, Quantile) and (error := column.aggregate.rank_error(states[at])):
+                count(f"{ESTIMATED}{10.0 ** ceil(log10(error))}")  # rounded up, so that counters are few
         return (pack_row(row),)
 
     def is_open(self, key: bytes, watermark_s: float) -> bool:
