@@ -14,14 +14,13 @@ from __future__ import annotations
 from array import array
 from collections.abc import Hashable, Iterable
 from dataclasses import dataclass, field
-from math import ceil, floor, log, log2, log10
+from math import ceil, floor, log, log2
 
 import numpy as np
 from msgspec.msgpack import Decoder
 from numpy.typing import ArrayLike, NDArray
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, Unsuitable, decode, encode, number
-from gateway.mapreduce.model.counters import ESTIMATED, count
 
 EXACT_MAX = 65_536
 _FRACTION_BITS = 52
@@ -46,7 +45,7 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
             raise ValueError(f"Quantile: q must be from 0 to 1, got {q}")
         if not 0 < relative_error < 1:
             raise ValueError(f"Quantile: relative_error must be above 0 and below 1, got {relative_error}")
-        if not isinstance(exact_max, int) or exact_max < 2:
+        if type(exact_max) is not int or exact_max < 2:
             raise ValueError(f"Quantile: exact_max must be a whole number from 2, got {exact_max}")
         self.q = q
         self.relative_error = relative_error
@@ -83,14 +82,10 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
         buckets = self._compact(state).buckets
         if not buckets.size:
             return None
-        ends = buckets[2].cumsum()
-        rank = int(self.q * (ends[-1] - 1))
-        at = ends.searchsorted(rank, "right")
+        at, below = self._position(state)
         low, high, held = map(float, buckets[:, at])
-        below = rank - (int(ends[at]) - held)
-        if low == high or below in (0, held - 1):
+        if not self.rank_error(state):
             return high if below else low
-        count(f"{ESTIMATED}{10.0 ** ceil(log10(held / ends[-1]))}")
         estimate = low + (high - low) * (below / (held - 1))
         if 2 * held > buckets[2, max(0, at - 1) : at + 2].sum():
             estimate = _roundest(low, high)  # a spike is usually one repeated value, such as a set point
@@ -98,6 +93,14 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
         return min(
             max(estimate, high - abs(high) * self.relative_error), low + abs(low) * self.relative_error
         )
+
+    def rank_error(self, state: Sketch) -> float:
+        """Bound the error of the result's rank, as a share of all values. It is 0 for an exact result."""
+        if not self._compact(state).dropped_bits:
+            return 0.0
+        at, below = self._position(state)
+        low, high, held = state.buckets[:, at]
+        return 0.0 if low == high or below in (0, held - 1) else float(held / state.buckets[2].sum())
 
     def pack(self, state: Sketch) -> bytes:
         lows, highs, counts = self._compact(state).buckets
@@ -124,6 +127,14 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
     def _dropped_bits_max(self) -> int:
         """A bucket may be twice as wide as the relative error."""
         return max(0, _FRACTION_BITS + floor(log2(2 * self.relative_error)))
+
+    def _position(self, state: Sketch) -> tuple[int, int]:
+        """The bucket that holds the wanted rank, and the number of its values below that rank."""
+        counts = state.buckets[2]
+        ends = counts.cumsum()
+        rank = int(self.q * (ends[-1] - 1))
+        at = int(ends.searchsorted(rank, "right"))
+        return at, rank - int(ends[at] - counts[at])
 
     def _compact(self, state: Sketch, more: NDArray[np.float64] = _NO_BUCKETS) -> Sketch:
         """Sort the unsorted values and `more` into the buckets, and drop further bits if they do not fit."""

@@ -84,7 +84,7 @@ def _payload(record: Record, wanted: Wanted) -> _Payload:
         name, value = "", record.value
     elif len(fields) == 1:
         ((name, value),) = fields.items()
-        is_named = name == "value" or (name and isinstance(name, str) and not is_guess(record.kind, name))
+        is_named = name == "value" or (name and type(name) is str and not is_guess(record.kind, name))
         if not (is_named and _is_number(value)):
             return _Payload(None)
     else:

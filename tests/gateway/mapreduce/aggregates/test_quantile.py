@@ -9,7 +9,9 @@ from hypothesis import strategies as st
 
 from gateway.mapreduce.aggregates import Quantile, Unsuitable
 from gateway.mapreduce.aggregates.quantile import EXACT_MAX
-from gateway.mapreduce.model.counters import ESTIMATED, Counters
+from gateway.mapreduce.executors.local import run_local
+from gateway.mapreduce.model.job import JobSource
+from gateway.mapreduce.output.diagnosis import diagnose
 
 N = 100_000
 SHAPES = {
@@ -26,11 +28,10 @@ def results(values):
     """Yield each quantile's rank error and the reported bound, which is 0 for an exact result."""
     values, state = np.sort(values), Quantile(0).add_many(Quantile(0).zero(), values)
     for q in np.linspace(0, 1, 101):
-        with Counters() as counters:
-            found = Quantile(q).finish(state)
+        found = Quantile(q).finish(state)
         rank = int(q * (len(values) - 1))
         error = max(0, values.searchsorted(found) - rank, rank + 1 - values.searchsorted(found, "right"))
-        yield error / len(values), sum(float(name.removeprefix(ESTIMATED)) for name in counters.now)
+        yield error / len(values), Quantile(q).rank_error(state)
 
 
 def test_results_are_exact_up_to_the_limit():
@@ -75,3 +76,15 @@ def test_estimates_are_bounded_and_independent_of_splits(parts, q, error, exact_
 def test_add_many_rejects_what_add_rejects(value):
     with pytest.raises(Unsuitable):
         Quantile(0.5).add_many(Quantile(0.5).zero(), np.array([1.0, value]))
+
+
+@pytest.mark.parametrize(("exact_max", "is_noted"), [(100, False), (10, True)])
+def test_only_an_estimate_gets_a_note(tmp_path, exact_max, is_noted):
+    path = tmp_path / "a.csv"
+    path.write_text(
+        "device,time,pressure\n" + "".join(f"a,{1_700_000_000 + n},1013.{n:02}\n" for n in range(100))
+    )
+    job = f"job = Observations().key('device').aggregate(p=Quantile(0.6, exact_max={exact_max}))"
+    source = JobSource("j", "j.py", f"from gateway.mapreduce import *\n{job}")
+    found = diagnose(source, [path], run_local(source, [path]))
+    assert any(each.code == "approximate-result" for each in found) == is_noted
