@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from msgspec.structs import replace
+
 from gateway import rules
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
-from gateway.mapreduce.model.inputs import BadFile, plan_inputs
+from gateway.mapreduce.model.inputs import BadFile, FileSplit, plan_inputs
 from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, expected_input, with_table
 from gateway.mapreduce.model.query import Observations
 from gateway.mapreduce.output.diagnosis import diagnose
@@ -18,6 +20,7 @@ from underlay.data.tables.locations import InputName
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
 from underlay.data.tables.survey import about_duplicates
+from underlay.data.tables.views import as_rows
 from underlay.diagnostics import Diagnostic
 
 
@@ -38,7 +41,8 @@ class InputFiles:
         )
         self._source = with_table(source, embedded(options))
         self._options = options
-        self._plan = plan_inputs(names, expected_input(self._source))
+        plan = plan_inputs(names, expected_input(self._source))
+        self._plan = replace(plan, files=tuple(map(_as_stored, plan.files)))
         self.tables = self._plan.tables
 
     def diagnostics(self, readings: int) -> Iterator[Diagnostic]:
@@ -46,6 +50,9 @@ class InputFiles:
         findings = examine(self._source, self._plan.splits())
         result = Result((), 0.0, (), readings, findings=findings)
         found = diagnose(self._source, self._plan, result, keep_flag="--keep-conflicts")
+        if all(table.layout and table.layout.shape == "events" for table in self.tables):
+            yield from (each for each in found if each.code not in (DUPLICATES.code, NON_NUMERIC.code))
+            return
         yield from (each for each in found if each.code != DUPLICATES.code)
         if findings.repeated_within_files:  # the overlap between files is stored once
             yield about_duplicates(findings.repeated_within_files)
@@ -63,3 +70,9 @@ class InputFiles:
             if kind and not is_one_of(kind, QUANTITIES):
                 problem = f"there is no kind column, so the readings get the kind {kind!r}"
                 yield rules.UNNAMED_KIND(problem, "Name it, as with --kind temperature.", file=table.name)
+
+
+def _as_stored(table: FileSplit) -> FileSplit:
+    """An event log is stored by row, with all its columns."""
+    layout = table.layout
+    return replace(table, layout=as_rows(layout)) if layout and layout.shape == "events" else table

@@ -19,7 +19,6 @@ from gateway.readings import decode_reading, event_payload
 from gateway.validation import UNNUMBERED
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import readings
-from underlay.data.tables.views import as_rows
 from underlay.errors import InputError
 from underlay.wording import counted
 
@@ -42,11 +41,8 @@ class TableReader:
             return iter(())
         if layout.has_payloads:
             return self._exported(table)
-        is_log = layout.shape == "events"
-        if is_log:
-            layout = as_rows(layout)
         _check_kinds(table, layout)
-        make = partial(_of_row, layout.sequence >= 0, is_event=is_log)
+        make = partial(_of_row, layout.sequence >= 0, is_event=layout.shape == "events")
         return readings(
             layout, blocks_of(table), make, lambda line, why: self._on_bad(f"{table.name} line {line}", why)
         )
