@@ -13,9 +13,11 @@ import msgspec
 from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.engine.messages import JobState, SplitPlan
 from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.output.results import Result
+from underlay.messages import MESSAGE_BYTES_MAX
 
 POLL_INTERVAL_S = 0.3
 """The longest pause between polls. A job that has just started is polled more often."""
@@ -38,6 +40,9 @@ class JobApiClient:
             "parameters": source.parameters,
             "paths": [str(path.absolute()) for path in paths],
         }
+        if len(msgspec.msgpack.encode(document["paths"])) > MESSAGE_BYTES_MAX:
+            problem = f"the names of {len(paths)} files exceed the {MESSAGE_BYTES_MAX} bytes of a submission"
+            raise BadFile(problem, key="--input", hint="use --executor local or dask, or import the files")
         return _state(self._request("POST", "/jobs", msgspec.json.encode(document)))
 
     def job(self, id_: str) -> JobState:

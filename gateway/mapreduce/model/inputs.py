@@ -275,16 +275,16 @@ class InputPlan(msgspec.Struct, frozen=True):
         Dividing text takes a pass over it, for quotes and line numbers. `mapping` can run that elsewhere.
         If `message_bytes` is given, a group's names and layouts must fit into it.
         """
-        large = [each for each in self.files if _work_bytes(each) > split_bytes]
+        large = [each for each in self.files if _is_large(each, split_bytes)]
         divided = iter(mapping(partial(_divided, split_bytes), large))
         groups: list[list[FileSplit]] = []
         room_bytes = 0
         for whole in self.files:
-            work_bytes = _work_bytes(whole)
-            if work_bytes > split_bytes:
+            if _is_large(whole, split_bytes):
                 groups += [[part] for part in next(divided)]
                 room_bytes = 0
                 continue
+            work_bytes = _work_bytes(whole)
             if message_bytes:
                 work_bytes = max(
                     work_bytes, split_bytes * len(msgspec.msgpack.encode(whole)) // message_bytes
@@ -387,8 +387,16 @@ def _work_bytes(whole: FileSplit) -> int:
     return max(FILE_BYTES_MIN, whole.size if is_plain else whole.size * PACKING_RATIO)
 
 
+def _is_large(whole: FileSplit, split_bytes: int) -> bool:
+    """Parquet can hold millions of rows in a megabyte, so its rows must be counted."""
+    is_parquet = whole.layout is not None and whole.layout.container == "parquet"
+    return _work_bytes(whole) > split_bytes or (is_parquet and whole.size > BLOCK_BYTES)
+
+
 def _divided(split_bytes: int, whole: FileSplit) -> list[FileSplit]:
     with as_bad_file():
+        if not whole.file.is_file():
+            return [whole]  # on a worker without the file; its task reports that
         if whole.layout:
             extents = parts(whole.file, whole.layout, split_bytes)
         else:

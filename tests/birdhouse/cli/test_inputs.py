@@ -8,9 +8,11 @@ import pytest
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
+from gateway.mapreduce.executors.deployed import JobApiClient
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import ExpectedInput, Split, plan_inputs, split_files
+from underlay.errors import InputError
 from underlay.messages import MESSAGE_BYTES_MAX
 
 HEADER = b"device,time,temperature\n"
@@ -81,3 +83,9 @@ def test_a_group_fits_in_a_message():
     assert max(map(len, encoded)) < MESSAGE_BYTES_MAX
     assert sum(len(msgspec.msgpack.decode(each, type=Split).files) for each in encoded) == 200
     assert run_local(ready_made("wordcount"), ["*.txt"]).records == 200
+
+
+def test_too_many_names_for_a_gateway_are_refused_before_the_request(monkeypatch):
+    monkeypatch.delattr(JobApiClient, "_request")
+    with pytest.raises(InputError, match=r"9000 files.*--executor local"):
+        JobApiClient("http://127.0.0.1:1").submit(ready_made("hourly"), [Path("logs/a.csv")] * 9000)

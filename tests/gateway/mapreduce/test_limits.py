@@ -11,7 +11,7 @@ from distributed import LocalCluster
 from gateway.mapreduce import JobFailed, JobSource
 from gateway.mapreduce.executors import on_dask
 from gateway.mapreduce.executors.local import run_local
-from gateway.mapreduce.model.inputs import FileSplit
+from gateway.mapreduce.model.inputs import FileSplit, InputPlan
 from tests.gateway.mapreduce.scene import HOURLY, IMPORT
 from underlay.support.pool import LOCAL_SCHEDULER
 
@@ -49,11 +49,11 @@ def test_a_job_ends_with_the_reason(dask, tmp_path, job, problem):
             run(JobSource("j", "j.py", f"{IMPORT}import os\njob = Job({job})"), [path])
 
 
-def test_a_file_that_a_dask_worker_lacks_is_named(dask, tmp_path, monkeypatch):
+def test_a_file_that_a_dask_worker_lacks_is_named(dask, tmp_path):
     path = tmp_path / "only-on-the-client.csv"
-    monkeypatch.setattr(on_dask, "split_files", lambda *_: [FileSplit(str(path), 0, 10)])
+    plan = InputPlan((path,), (FileSplit(str(path), 0, 1 << 30),))
     with pytest.raises(JobFailed, match=r"client\.csv: a worker cannot read this file"):
-        dask(HOURLY, [path])
+        dask(HOURLY, plan)
 
 
 def test_breakpoints_take_turns_at_the_terminal(tmp_path):
@@ -65,7 +65,7 @@ def test_breakpoints_take_turns_at_the_terminal(tmp_path):
         "from pathlib import Path; from gateway.mapreduce import JobSource\n"
         "from gateway.mapreduce.executors.local import run_local\n"
         f"paths = sorted(Path({str(tmp_path)!r}).iterdir())\n"
-        f"print(list(run_local(JobSource('j', 'j.py', {job!r}), paths).rows()))"
+        f"print(list(run_local(JobSource('j', 'j.py', {job!r}), paths, split_bytes=100).rows()))"
     )
     with subprocess.Popen(
         [sys.executable, "-u", "-c", script], stdin=PIPE, stdout=PIPE, text=True, bufsize=1
