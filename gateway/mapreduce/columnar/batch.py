@@ -39,6 +39,17 @@ class Texts(NamedTuple):
         codes = [found.setdefault(cell, len(found)) if isinstance(cell, str) else -1 for cell in cells]
         return cls(list(found), np.array(codes, np.int32))
 
+    @classmethod
+    def joined(cls, parts: Sequence[Texts]) -> Texts:
+        if all(part.values == parts[0].values for part in parts):
+            return cls(parts[0].values, np.concatenate([part.codes for part in parts]))
+        found: dict[str, int] = {}
+        codes = []
+        for part in parts:
+            renumbered = [found.setdefault(text, len(found)) for text in part.values]
+            codes.append(np.array([*renumbered, -1], np.int32)[part.codes])
+        return cls(list(found), np.concatenate(codes))
+
     def take(self, rows: Integers | Mask) -> Texts:
         return Texts(self.values, self.codes[rows])
 
@@ -61,6 +72,11 @@ class Values(NamedTuple):
         numbers = [cell if isinstance(cell, int | float) else nan for cell in cells]
         whole = [isinstance(cell, int) for cell in cells]
         return cls(np.array(numbers, np.float64), np.array(whole, bool), Texts.of(cells))
+
+    @classmethod
+    def joined(cls, parts: Sequence[Values]) -> Values:
+        numbers, whole, texts = zip(*parts, strict=True)
+        return cls(np.concatenate(numbers), np.concatenate(whole), Texts.joined(texts))
 
     def take(self, rows: Integers | Mask) -> Values:
         return Values(self.numbers[rows], self.whole[rows], self.texts.take(rows))
@@ -91,6 +107,22 @@ class Batch:
         texts, values, times, numbers = Texts.of([]), Values.of([]), np.zeros(0), np.arange(0)
         return cls(
             texts, texts, times, times, numbers, values, dict.fromkeys(fields, values), numbers, numbers
+        )
+
+    @classmethod
+    def joined(cls, parts: Sequence[Batch]) -> Batch:
+        if len(parts) == 1:
+            return parts[0]
+        return cls(
+            Texts.joined([each.device for each in parts]),
+            Texts.joined([each.kind for each in parts]),
+            np.concatenate([each.t_event for each in parts]),
+            np.concatenate([each.t_gen for each in parts]),
+            np.concatenate([each.sequence for each in parts]),
+            Values.joined([each.value for each in parts]),
+            {name: Values.joined([each.fields[name] for each in parts]) for name in parts[0].fields},
+            np.concatenate([each.file for each in parts]),
+            np.concatenate([each.line for each in parts]),
         )
 
     def __len__(self) -> int:

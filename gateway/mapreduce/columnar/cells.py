@@ -8,7 +8,7 @@ file becomes SQL.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import partial
+from functools import cached_property, partial
 from math import nan
 from typing import Any
 
@@ -17,6 +17,7 @@ import numpy as np
 from gateway.mapreduce.columnar.batch import Integers, Texts, Values
 
 INTEGERS = ("TINYINT", "SMALLINT", "INTEGER", "BIGINT", "UTINYINT", "USMALLINT", "UINTEGER", "UBIGINT")
+_WHOLE, _TEXT = 1, 2
 
 
 class Cells:
@@ -26,6 +27,7 @@ class Cells:
         self._database, self._rows, self.size = database, rows, size
         self.types = list(map(str, rows.types))
         self._names: dict[str, str] = {}
+        self._types_of_cells: dict[str, str] = {}
         self._texts: dict[str, Texts] = {}
 
     def ask(self, expression: str) -> str:
@@ -40,10 +42,10 @@ class Cells:
         column = f"#{at + 1}"
         if self.types[at] in INTEGERS:
             number = self.ask(f"{column}::double")
-            return partial(self._values, number, "true", "''", "false")
+            return self._ask_values(number, f"{number} is not null", "''", "false")
         if self.types[at] == "DOUBLE" and decimal == ".":
             number = self.ask(column)
-            return partial(self._values, number, "false", f"{number}::varchar", f"not isfinite({number})")
+            return self._ask_values(number, "false", f"{number}::varchar", f"not isfinite({number})")
         text = self.ask(f"{column}::varchar")
         sign, pointed = (
             (",", f"replace({column}::varchar, ',', '.')") if decimal == "," else (".", f"{column}::varchar")
@@ -60,7 +62,7 @@ class Cells:
         ]
         if decimal == ",":
             doubts.append(f"contains({text}, '.')")
-        return partial(self._values, number, whole, text, " or ".join(doubts))
+        return self._ask_values(number, whole, text, " or ".join(doubts))
 
     def load(self) -> None:
         self._rows.create_view("chunk_rows")
@@ -88,28 +90,36 @@ class Cells:
                 self._texts[name] = Texts([first or ""], constant(0, self.size))
         return self._texts[name]
 
-    def _values(self, number: str, is_whole: str, text: str, is_text: str) -> Values:
-        numbers, whole = np.ma.filled(self.array(number), nan), np.zeros(self.size, bool)
-        whole[self.array("rowid", f"chunk_cells where {is_whole} and {number} is not null")] = True
-        texts = self._encoded(text, is_text)
-        if texts.values:
-            numbers[texts.codes >= 0], whole[texts.codes >= 0] = nan, False
-        return Values(numbers, whole, texts)
+    def _ask_values(self, number: str, is_whole: str, text: str, is_text: str) -> Callable[[], Values]:
+        self._types_of_cells[number] = (
+            f"case when {is_text} then {_TEXT} when {is_whole} then {_WHOLE} else 0 end"
+        )
+        return partial(self._values, number, text, is_text)
+
+    def _values(self, number: str, text: str, is_text: str) -> Values:
+        numbers, types = np.ma.filled(self._numbers[number], nan), self._numbers[f"{number}_type"]
+        if (are_texts := types == _TEXT).any():
+            return Values(np.where(are_texts, nan, numbers), types == _WHOLE, self._encoded(text, is_text))
+        return Values(numbers, types == _WHOLE, Texts([], constant(-1, self.size)))
+
+    @cached_property
+    def _numbers(self) -> Any:
+        """One query fetches them all, because a table may have hundreds of columns."""
+        columns = [
+            f"{name}, ({type_})::tinyint as {name}_type" for name, type_ in self._types_of_cells.items()
+        ]
+        return self._database.sql(f"select {', '.join(columns)} from chunk_cells").fetchnumpy()
 
     def _encoded(self, text: str, where: str) -> Texts:
         self._run(f"""
             create or replace temp table chunk_texts as
             select {text} as cell, list(rowid::integer) as places from chunk_cells where {where} group by 1
         """)
-        values, codes = (
-            [cell for (cell,) in self._run("select cell from chunk_texts")],
-            constant(-1, self.size),
+        values = [cell for (cell,) in self._run("select cell from chunk_texts")]
+        codes, counts = constant(-1, self.size), self.array("len(places)", "chunk_texts")
+        codes[self.array("unnest(places)", "chunk_texts")] = np.arange(len(values), dtype=np.int32).repeat(
+            counts
         )
-        if values:
-            in_groups = np.arange(len(values), dtype=np.int32).repeat(
-                self.array("len(places)", "chunk_texts")
-            )
-            codes[self.array("unnest(places)", "chunk_texts")] = in_groups
         return Texts(values, codes)
 
     def _run(self, statement: str, *parameters: str | None) -> Any:

@@ -182,7 +182,7 @@ class Readings:
             with suppress(ValueError, OverflowError):
                 if (marker := number_of(word)) == float(marker):
                     rows = values.numbers == float(marker)
-                    values.numbers[rows], values.whole[rows] = nan, False
+                    values = Values(np.where(rows, nan, values.numbers), values.whole & ~rows, values.texts)
         return values
 
     def _numbers(self, at: int, parse: Callable[[str], Any]) -> Values:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from io import BytesIO
-from itertools import groupby
+from itertools import groupby, islice
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -31,6 +31,8 @@ OnSkipped = Callable[[str, str], None]
 _CELL_BYTES = 16
 """The size of a cell in DuckDB."""
 _ROWS_MIN = 64
+_JOINED_RECORDS = 1 << 19
+"""The kinds of a wide table share batches up to this size, because each batch has a fixed cost."""
 _UNUSUAL_SHARE, _UNUSUAL_ROWS = 0.02, 100
 """Unusual rows are worth a notice if they exceed both."""
 
@@ -101,8 +103,9 @@ def _pieces(database: Any, chunk: Chunk, wanted: Wanted, left_out: OnSkipped) ->
     if any(len(each.lines) for each in chunk.stretches):
         readings = Readings(database, chunk, wanted)
         usual = readings.usual
-        for batch in readings.batches():
-            yield Piece(layout, batch, iter(()), 0 if layout.wide else readings.unselected)
+        batches = readings.batches()
+        while some := list(islice(batches, max(1, _JOINED_RECORDS // len(usual)))):
+            yield Piece(layout, Batch.joined(some), iter(()), 0 if layout.wide else readings.unselected)
     unusual = np.count_nonzero(~usual)
     if unusual or not all(each.is_complete for each in chunk.stretches):
         are_many = unusual > max(_UNUSUAL_SHARE * len(usual), _UNUSUAL_ROWS)
