@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from gateway import rules
+from gateway.importing.losses import check_losses
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, plan_inputs
@@ -15,7 +16,7 @@ from gateway.mapreduce.model.query import Observations
 from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result
 from underlay.data.meaning import QUANTITIES, is_one_of
-from underlay.data.rules import DUPLICATES, NON_NUMERIC
+from underlay.data.rules import COLUMN_GUESSED, DUPLICATES, NON_NUMERIC
 from underlay.data.tables.locations import InputName
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
@@ -44,6 +45,7 @@ class InputFiles:
         plan = plan_inputs(names, expected_input(self._source))
         self._plan = replace(plan, files=tuple(map(_as_stored, plan.files)))
         self.tables = self._plan.tables
+        check_losses(self.tables, options)
 
     def diagnostics(self, readings: int) -> Iterator[Diagnostic]:
         """Examine all rows. Raises BadFile if the files mix two series."""
@@ -73,6 +75,8 @@ class InputFiles:
 
 
 def _as_stored(table: FileSplit) -> FileSplit:
-    """An event log is stored by row, with all its columns."""
+    """An event log is stored by row, with all its columns, so it does not matter which is its value."""
     layout = table.layout
-    return replace(table, layout=as_rows(layout)) if layout and layout.shape == "events" else table
+    if not layout or layout.shape != "events":
+        return table
+    return replace(table, layout=as_rows(layout).noting(replacing=COLUMN_GUESSED))

@@ -19,10 +19,13 @@ WEEK_S = 7 * 86_400
 _FIRST_MONDAY_S = 4 * 86_400
 
 
-def bounds(zone: str, size_s: int, months: int, t_s: int) -> tuple[int, int]:
-    """The start and end of the window that contains `t_s`. `months`, if not 0, replaces `size_s`."""
+def bounds(zone: str, size_s: int, months: int, t_s: int, shift_s: int = 0) -> tuple[int, int]:
+    """The start and end of the window that contains `t_s`. `months`, if not 0, replaces `size_s`.
+
+    `shift_s` moves every boundary to a later wall time.
+    """
     offset_s = _offset_s(zone, t_s)
-    wall_s = t_s + offset_s
+    wall_s = t_s + offset_s - shift_s
     if size_s <= 3600:
         start = t_s - wall_s % size_s
         end = start + size_s
@@ -35,19 +38,21 @@ def bounds(zone: str, size_s: int, months: int, t_s: int) -> tuple[int, int]:
         index = (wall.year * 12 + wall.month - 1) // months
     else:
         index = (wall_s - _origin_s(size_s)) // size_s
-    while (end := _start(zone, size_s, months, index + 1)) <= t_s:  # the clock went back over a boundary
+    while (
+        end := _start(zone, size_s, months, index + 1, shift_s)
+    ) <= t_s:  # the clock went back over a boundary
         index += 1
-    return _start(zone, size_s, months, index), end
+    return _start(zone, size_s, months, index, shift_s), end
 
 
 @lru_cache(maxsize=4096)
-def _start(zone: str, size_s: int, months: int, index: int) -> int:
+def _start(zone: str, size_s: int, months: int, index: int, shift_s: int) -> int:
     if months:
         year, month = divmod(index * months, 12)
         wall_s = timegm((year, month + 1, 1, 0, 0, 0))
     else:
         wall_s = _origin_s(size_s) + index * size_s
-    wall = datetime.fromtimestamp(wall_s, UTC).replace(tzinfo=zone_of(zone))
+    wall = datetime.fromtimestamp(wall_s + shift_s, UTC).replace(tzinfo=zone_of(zone))
     first, second = int(wall.timestamp()), int(wall.replace(fold=1).timestamp())
     # The two are reversed for a wall time that the clock skips (PEP 495).
     return first if first <= second else _clock_change(zone, second, first)

@@ -32,6 +32,8 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
     """The time zone whose calendar the windows follow. `size_s` is then only their usual length."""
     months: int = 0
     """The length in calendar months, or 0."""
+    offset_s: int = 0
+    """How much later the windows start on the zone's clock."""
 
     @classmethod
     def of(
@@ -40,6 +42,7 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
         slide: str | float | None = None,
         lateness: str | float | None = None,
         zone: str = "",
+        offset: str | float = 0,
     ) -> Windows:
         """Create windows from durations such as "15min". The size may also be months ("3mo") or years ("1y").
 
@@ -62,13 +65,20 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
             raise ValueError(
                 f"{size_s / slide_s:.0f} windows would overlap (at most {_OVERLAP_MAX}); use a longer slide"
             )
+        if offset_s := duration_s(offset):
+            zone = zone or "UTC"
+            if not (0 < offset_s < size_s and offset_s.is_integer()):
+                raise ValueError(f"window offset ({offset}) must be whole seconds from 0 to below {size}")
         if zone:
             zone_of(zone)
             if slide_s != size_s:
-                raise ValueError("a sliding window cannot have a time zone, or a size in w, mo or y")
+                raise ValueError(
+                    "a sliding window cannot have a time zone, an offset, or a size in w, mo or y"
+                )
             if not size_s.is_integer():
                 raise ValueError(f"a window in a time zone must be whole seconds long, not {size}")
-        return cls(size_s, slide_s, None if lateness is None else duration_s(lateness), zone, months)
+        lateness_s = None if lateness is None else duration_s(lateness)
+        return cls(size_s, slide_s, lateness_s, zone, months, int(offset_s))
 
     def starts(self, t_s: float) -> tuple[float, ...]:
         """Return the starts of the windows that contain `t_s`, latest first. Whole seconds are ints.
@@ -77,7 +87,7 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
         ((3600,), (10, 5))
         """
         if self.zone:
-            return bounds(self.zone, int(self.size_s), self.months, floor(t_s))[:1]
+            return bounds(self.zone, int(self.size_s), self.months, floor(t_s), self.offset_s)[:1]
         index = floor(t_s / self.slide_s)
         while index * self.slide_s > t_s:  # the division may have rounded up
             index -= 1
@@ -90,7 +100,7 @@ class Windows(msgspec.Struct, frozen=True, repr_omit_defaults=True):
     def end(self, start_s: float) -> float:
         """The end of the window that starts at `start_s`."""
         if self.zone:
-            return bounds(self.zone, int(self.size_s), self.months, floor(start_s))[1]
+            return bounds(self.zone, int(self.size_s), self.months, floor(start_s), self.offset_s)[1]
         return start_s + self.size_s
 
     def next_start(self, start_s: float) -> float:

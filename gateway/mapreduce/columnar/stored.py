@@ -20,6 +20,7 @@ from edge.observation import Observation
 from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Texts, Values
 from gateway.mapreduce.columnar.readings import VALUE, Wanted
 from gateway.mapreduce.model.records import Record
+from gateway.mapreduce.model.stored_view import StoredView
 from gateway.readings import is_event
 from underlay.data.meaning import is_guess
 
@@ -36,7 +37,7 @@ class StoredPiece(NamedTuple):
     others: list[Record]
 
 
-def scan_stored(file: BinaryIO, wanted: Wanted, budget_bytes: int) -> Iterator[StoredPiece]:
+def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: int) -> Iterator[StoredPiece]:
     """Read a file of `SplitReader`."""
     selection = wanted.selection
     takes, since_s, until_s = selection.takes(), selection.since_s, selection.until_s
@@ -46,18 +47,18 @@ def scan_stored(file: BinaryIO, wanted: Wanted, budget_bytes: int) -> Iterator[S
         decoded = defaultdict[str, dict[bytes, _Payload]](dict)
         for (_, kind), found in groupby(chunk, attrgetter("id.device", "kind")):
             series = [each for each in found if since_s <= each.t_event < until_s]
-            if not (series and takes(Record.of(series[0]))):
+            if not (series and takes(first := view.record(series[0]))):
                 continue
             known = decoded[kind]
             for each in series:
                 if each.payload not in known:
-                    known[each.payload] = _payload(Record.of(each), wanted)
+                    known[each.payload] = _payload(view.record(each), wanted, view)
             payloads = [known[each.payload] for each in series]
             name, *other_names = dict.fromkeys([each.value_field for each in payloads])
             if name is None or other_names:
-                others += map(Record.of, series)
+                others += (view.with_columns(view.record(each)) for each in series)
             else:
-                builders[name].add(series, payloads)
+                builders[name].add(first.kind, series, payloads)
         for name, builder in builders.items():
             yield StoredPiece(builder.batch(wanted.fields), name, [])
         yield StoredPiece(Batch.empty(wanted.fields), "", others)
@@ -78,7 +79,7 @@ class _Payload(NamedTuple):
     """The value, then the wanted fields."""
 
 
-def _payload(record: Record, wanted: Wanted) -> _Payload:
+def _payload(record: Record, wanted: Wanted, view: StoredView) -> _Payload:
     fields = record.fields
     if fields and is_event(record.payload):
         name, value = "", record.value
@@ -89,7 +90,7 @@ def _payload(record: Record, wanted: Wanted) -> _Payload:
             return _Payload(None)
     else:
         return _Payload(None)
-    cells = (value, *map(fields.get, wanted.fields))
+    cells = (value, *map(view.with_columns(record).fields.get, wanted.fields))
     for column, cell in zip((VALUE, *wanted.fields), cells, strict=True):
         if not (cell is None or _is_number(cell) or (type(cell) is str and column not in wanted.numeric)):
             return _Payload(None)
@@ -104,10 +105,12 @@ class _Builder:
     """Joins whole series into one batch."""
 
     def __init__(self) -> None:
+        self._kinds: list[str] = []
         self._series: list[list[Observation]] = []
         self._payloads: list[_Payload] = []
 
-    def add(self, series: list[Observation], payloads: list[_Payload]) -> None:
+    def add(self, kind: str, series: list[Observation], payloads: list[_Payload]) -> None:
+        self._kinds.append(kind)
         self._series.append(series)
         self._payloads += payloads
 
@@ -117,7 +120,7 @@ class _Builder:
         columns = [Values.of([each.cells[at] for each in self._payloads]) for at in range(1 + len(fields))]
         return Batch(
             device=Texts.of(series[0].id.device for series in self._series).take(of_row),
-            kind=Texts.of(series[0].kind for series in self._series).take(of_row),
+            kind=Texts.of(self._kinds).take(of_row),
             t_event=np.array([each.t_event for each in rows], np.float64),
             t_gen=np.array([each.t_gen for each in rows], np.float64),
             sequence=np.array([each.id.sequence for each in rows], np.int64),

@@ -33,12 +33,13 @@ from gateway.mapreduce.compute.scratch import NO_RECORD, Scratch
 from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.model.counters import SLOW, Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
-from gateway.mapreduce.model.inputs import FOLLOWING, FileSplit, Selection, records_of
-from gateway.mapreduce.model.job import Job
+from gateway.mapreduce.model.inputs import FOLLOWING, FileSplit, Selection
+from gateway.mapreduce.model.job import Job, wanted_of
 from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
 from gateway.mapreduce.model.records import AnyRecord
+from gateway.mapreduce.model.stored_view import StoredView
 from underlay.data.database import connect, has_duckdb
 
 COLUMNAR_BYTES_MIN: float = 1 << 17
@@ -61,6 +62,7 @@ class MapAttempt:
         self._job = job
         self._operator = job.does
         self._globals = JobGlobals(order.job)
+        self._view = StoredView(wanted_of(order.job))
         self._scratch = scratch
         self._progress = progress
         self._budget_bytes = budget_of(order, job)
@@ -150,7 +152,9 @@ class MapAttempt:
             getters = {*grouping.key_parts, *(column.value for column in grouping.columns)}
             uses_value = grouping.where or getters & {VALUE, TIMED, reading}
             with self._scratch.reading(given) as stored:
-                for batch, value_field, records in scan_stored(stored, wanted, self._budget_bytes):
+                for batch, value_field, records in scan_stored(
+                    stored, wanted, self._view, self._budget_bytes
+                ):
                     if uses_value and value_field:
                         self._series.add(batch, value_field)
                     yield batch, self._series.watched(records), ""
@@ -183,7 +187,7 @@ class MapAttempt:
     def _outcome(self, collector: Collector, counters: Counters) -> Mapped:
         if isinstance(given := self._order.given, str):
             with suppress(FileNotFoundError), Counters(), self._scratch.reading(given + FOLLOWING) as file:
-                self._series.end_piece(records_of(file, self._job.source))
+                self._series.end_piece(self._view.records(file, self._job.source))
         self._records += sum(bad.index < 0 for bad in self._bad)
         failed = len(self._failing) + len(self._bad)
         if failed > self._job.bad_records_max:
@@ -294,7 +298,7 @@ class MapAttempt:
             )
         else:
             with self._scratch.reading(given) as file:
-                yield records_of(file, selection)
+                yield self._view.records(file, selection)
 
     def _checked(self) -> str:
         """Check the job on a sample. Progress is recorded, since a record may kill the process here too."""

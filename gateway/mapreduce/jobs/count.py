@@ -15,14 +15,15 @@ def job(
     device: str = "*",
     timezone: str = "",
     fill: str | None = None,
+    offset: str = "0h",
 ) -> Job:
     """`by` has headings with commas between them. `sum` names a column to add up as well."""
     keys = column_list(by)
     rows = Observations(kind, device).key(*keys)
     if window:
-        rows = rows.window(window, timezone=timezone, fill=fill)
-    elif fill is not None:
-        raise ValueError("fill needs a window, such as window=1d")
+        rows = rows.window(window, timezone=timezone, offset=offset, fill=fill)
+    elif fill is not None or offset != "0h":
+        raise ValueError("fill and offset need a window, such as window=1d")
     columns: dict[str, Any] = {"rows" if "n" in keys else "n": Count()}
     if sum:
         columns["sum"] = (sum, Sum())

@@ -5,15 +5,16 @@ from gateway.mapreduce.model.query import reading, series
 
 
 def job(
-    kind: str = "temperature",
+    kind: str = "",
     device: str = "*",
     window: str = "1h",
     timezone: str = "",
     fill: str | None = None,
     by: str = "device",
     value: str = "",
+    offset: str = "0h",
 ) -> Job:
-    if value and kind == "temperature":  # the default kind does not restrict a column that is named
-        kind = "*"
-    readings = series(Observations(kind, device), by, value).window(window, timezone=timezone, fill=fill)
-    return readings.aggregate(n=(value or reading, Count()), mean=Mean(), min=Min(), max=Max())
+    kind = kind or ("*" if value else "temperature")
+    readings = series(Observations(kind, device), by, value)
+    windows = readings.window(window, timezone=timezone, offset=offset, fill=fill)
+    return windows.aggregate(n=(value or reading, Count()), mean=Mean(), min=Min(), max=Max())

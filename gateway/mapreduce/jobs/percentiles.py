@@ -4,9 +4,8 @@ from gateway.mapreduce import Count, Job, Observations, Quantile
 from gateway.mapreduce.model.query import reading, series
 
 
-def job(kind: str = "temperature", error: float = 0.01, by: str = "device", value: str = "") -> Job:
-    if value and kind == "temperature":  # the default kind does not restrict a column that is named
-        kind = "*"
+def job(kind: str = "", error: float = 0.01, by: str = "device", value: str = "") -> Job:
+    kind = kind or ("*" if value else "temperature")
     readings = series(Observations(kind), by, value)
     return readings.aggregate(
         n=(value or reading, Count()),

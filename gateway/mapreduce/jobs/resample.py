@@ -18,9 +18,10 @@ def job(
     until: str | None = None,
     by: str = "device",
     value: str = "",
+    offset: str = "0h",
 ) -> Job:
     if how not in METHODS:
         raise ValueError(f"how must be one of {', '.join(METHODS)}, not {how!r}")
     readings = series(Observations(kind, device, since=since, until=until), by, value)
-    windows = readings.window(window, timezone=timezone, fill=fill, gap_max=gap_max)
+    windows = readings.window(window, timezone=timezone, offset=offset, fill=fill, gap_max=gap_max)
     return windows.aggregate(n=(value or "value", Count()), value=METHODS[how])

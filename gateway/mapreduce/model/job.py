@@ -26,8 +26,10 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
+from gateway.mapreduce.model.stored_view import stored_kind
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted
 from underlay.data.tables.options import MissedKeys, TableOptions
+from underlay.data.tables.views import Wanted
 from underlay.errors import suggestion
 from underlay.support.bounded import BoundedMap
 
@@ -120,8 +122,9 @@ class Job:
         """The stored keys that the job needs. A join needs those of both its sides."""
         join, source = self.mapper, self.source
         sides = (join.left.selection, join.right.selection) if isinstance(join, NearestJoin) else (source,)
+        imported = (Selection(stored_kind(side.kind), side.device) for side in sides)
         return KeyRanges.of(
-            (side.unicode_pattern for side in sides),
+            (side.unicode_pattern for side in (*sides, *imported)),
             max(source.since_s, min(side.since_s for side in sides)),
             min(source.until_s, max(side.until_s for side in sides)),
         )
@@ -190,6 +193,13 @@ def usage_of(source: JobSource) -> Usage:
     return find_usage(load(source).does, source.text)
 
 
+def wanted_of(source: JobSource) -> Wanted:
+    """The kinds and columns that a job names."""
+    job = load(source)
+    given = () if source.file == OBJECT_FILE else source.parameters.values()  # an object's hold its pickle
+    return find_wanted(job.does, job.source, source.text, given)
+
+
 def takes_parameter(source: JobSource, name: str) -> bool:
     """Whether the file's `job` is a function with this parameter."""
     load(source)
@@ -215,9 +225,7 @@ def expected_input(source: JobSource) -> ExpectedInput:
     if records is False and any(is_added_bound(source, name) for name in BOUNDS):
         raise JobFailed(f"job {source.name}: since and until do not apply, because it reads lines of text")
     kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
-    given = () if source.file == OBJECT_FILE else source.parameters.values()  # an object's hold its pickle
-    wanted = find_wanted(job.does, job.source, source.text, given)
-    missed = _missed_keys(source, job)
+    wanted, missed = wanted_of(source), _missed_keys(source, job)
     if job.counts_rows and isinstance(job.does, Grouping) and not job.needs_sequence:
         by_kind = bool(wanted.kinds) or "kind" in wanted.attributes
         wanted, missed = msgspec.structs.replace(wanted, rows=not by_kind, counts=True), "leave"

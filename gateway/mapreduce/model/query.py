@@ -95,6 +95,7 @@ class Observations:
         timezone: str = "",
         fill: str | float | None = None,
         gap_max: str | float | None = None,
+        offset: str | float = 0,
     ) -> Observations:
         """Also group by windows of `t_event`.
 
@@ -106,8 +107,9 @@ class Observations:
             timezone: follow the clock of this zone, such as `"Europe/Berlin"`, instead of UTC.
             fill: give windows without readings a row: `"empty"`, `"previous"`, `"linear"` or a number.
             gap_max: the windows of a longer gap stay empty.
+            offset: start the windows this much later. With `"12h"`, days run from noon to noon.
         """
-        windows = Windows.of(size, slide, lateness, timezone)
+        windows = Windows.of(size, slide, lateness, timezone, offset)
         selection = select(self.selection.kind, self.selection.device, *self._span, timezone)
         filling = None
         if fill is not None:

@@ -98,6 +98,7 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         kinds += given
     aggregated = operator.columns if isinstance(operator, Grouping) else ()
     operands = (column.value for column in aggregated if isinstance(column.aggregate, _NUMERIC))
+    values = (each for column in aggregated for each in _unwrapped(column.value))
     return Wanted(
         kinds=tuple(kind for kind in kinds if kind != "*"),
         columns=tuple(sorted(columns - {"value"})),
@@ -106,9 +107,7 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         attributes=tuple(name for name in Wanted().attributes if name in read),
         counts=bool(columns and aggregated)
         and all(isinstance(each.aggregate, _COUNTING) for each in aggregated),
-        aggregates_field=any(
-            isinstance(each, Field) for column in aggregated for each in _unwrapped(column.value)
-        ),
+        aggregated=tuple(each.name for each in values if isinstance(each, Field)),
     )
 
 

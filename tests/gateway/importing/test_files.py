@@ -137,6 +137,43 @@ def test_events_keep_their_rows_headings_and_types(service, tmp_path, log):
     assert (result.records, result.counters) == (5, {})
 
 
+LOGGER = '"Water Temp, °C",PM1.0,PM10', "19.5,1,10", ",2,20", "18,3,"
+SONGS = "Common name,Confidence,Bearing (°)", "Wren,0.5,045", "Robin,0.75,180", "Wren,1,090"
+
+
+@pytest.mark.parametrize(
+    ("table", "job", "parameters", "last"),
+    [
+        (LOGGER, "hourly", {"value": "water temp"}, ("water_temp", 18.75)),
+        (LOGGER, "hourly", {"kind": "Water Temp"}, ("Water Temp", 18.75)),
+        (LOGGER, "resample", {"value": "PM10", "how": "last", "by": ""}, ("pm10", 20)),
+        (SONGS, "count", {"by": "common_name", "sum": "bearing"}, ("Wren", 135)),
+    ],
+)
+def test_a_job_names_imported_columns_as_in_the_file(service, tmp_path, table, job, parameters, last):
+    device = "logger" if table is LOGGER else "songs"
+    lines = [f"time,{table[0]}", *(f"2003-05-01T06:0{n}Z,{row}" for n, row in enumerate(table[1:]))]
+    path = write(tmp_path / f"{device}.csv", "\n".join([*lines, ""]))
+    import_files(path, service.folder)
+    source = ready_made(job, {"device": device, **parameters})
+    _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
+    assert result.data == run_local(source, [path]).data
+    assert set(last) <= set(result.table().rows[-1])
+
+
+@pytest.mark.parametrize(
+    ("header", "usual", "last", "problem"),
+    [("depth,weather", "1,dry", "1,rain", "'weather'"), ("Temp (°C),Temp (°F)", "0,32", "5,41", "both mean")],
+)
+def test_a_guess_does_not_lose_a_column(tmp_path, header, usual, last, problem):
+    lines = (f"{1_700_000_000 + n},{row}\n" for n, row in enumerate([usual] * 1100 + [last]))
+    path = write(tmp_path / "a.csv", f"time,{header}\n" + "".join(lines))
+    with pytest.raises(InputError, match=problem):
+        import_files(path, dry_run=True)
+    for stated in (TableOptions(shape="events"), TableOptions(columns="level=2")):
+        assert import_files(path, table=stated, dry_run=True).readings == 1101
+
+
 def test_a_file_must_match_the_schema(tmp_path):
     path, schema = write(tmp_path / "a.csv", HEADER + rows("a", range(3))), str(tmp_path / "schema.toml")
     CliRunner().invoke(app, ["data", "look", str(path), "--save-schema", schema])

@@ -39,6 +39,8 @@ PANELS_MAX = 6
 _NAME_LENGTH_MAX = 40
 _VECTOR_CELLS_MAX = 5000
 _DAY_S = 86_400
+_PERIODS = {1 / 24: "hourly", 1: "daily", 7: "weekly", 365.25 / 12: "monthly", 365.25: "yearly"}
+"""The title of the job `hourly`, by the days in its window."""
 _READING_COLUMNS = {
     "hourly": ("mean", "min", "max"),
     "percentiles": ("p50", "p90", "p99"),
@@ -59,6 +61,7 @@ def job_figure(
     reading_columns: Sequence[str] = (),
     unit: str = "",
     timezone: str = "",
+    heading: str = "",
 ) -> Figure | None:
     """Plot a result. Returns None if it has no numbers. Raises InputError if one of `columns` has none.
 
@@ -67,6 +70,7 @@ def job_figure(
         units: the units of the readings, by kind or field.
         reading_columns: the columns that have the unit of the readings. Known for ready-made jobs.
         unit: overrides all units.
+        heading: the input column that was aggregated. It labels the axis if there is only one kind.
     """
     layout = Layout(table, window_s, zone_of(timezone or ""), columns)
     if not layout.drawn:
@@ -77,12 +81,16 @@ def job_figure(
     reading_columns = reading_columns or _READING_COLUMNS.get(name, ())
     for axes, (kind, at) in zip(figure.axes, panels, strict=True):
         column = table.columns[at]
-        known = (units.get(kind) or units.get("value")) if column in reading_columns else units.get(column)
-        notes += _panel(axes, layout, kind, at, _quantity(kind, column, unit or known or ""))
+        subject = heading if heading and len(layout.rows) == 1 and column in reading_columns else kind
+        of_readings = units.get(heading) if heading else units.get(kind) or units.get("value")
+        known = of_readings if column in reading_columns else units.get(column)
+        notes += _panel(axes, layout, kind, at, _quantity(subject, column, unit or known or ""))
     if layout.time is not None:
         _time_axis(
             figure.axes[-1], "start of window" if window_s else table.columns[layout.time], layout.zone
         )
+    if name == "hourly":
+        name = _PERIODS.get(window_s / _DAY_S, "windows")
     title = f"{name}: {layout.title}" + (f"  ({'; '.join(dict.fromkeys(notes))})" if notes else "")
     figure.axes[0].set_title(title, loc="left", color=INK, fontsize=11, fontweight="bold")
     _add_fallback_fonts(figure)

@@ -7,6 +7,7 @@ one that groups by `species` wants rows. The table's shape decides only if the j
 
 from __future__ import annotations
 
+import re
 from fnmatch import fnmatchcase
 
 import msgspec
@@ -16,6 +17,8 @@ from underlay.data import rules
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.roles import EVENT_KIND, heading_of, places_of
 from underlay.errors import InputError
+
+_DIGITS = re.compile(r"\d+")
 
 
 class Wanted(msgspec.Struct, frozen=True):
@@ -31,7 +34,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """Strings that it may use as names of fields. They count only if they are headings."""
     attributes: tuple[str, ...] = ("device", "kind", "value")
     """Which of these three it depends on."""
-    aggregates_field: bool = False
+    aggregated: tuple[str, ...] = ()
+    """The fields that it aggregates."""
     rows: bool = False
     """Whether it needs one record for each row in any case."""
     counts: bool = False
@@ -48,14 +52,7 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
         for pattern in wanted.kinds:
             layout = _with_kind(layout, pattern)
     elif layout.wide:
-        layout = as_rows(layout)
-        if (
-            "value" in wanted.attributes
-            and sum(field.numeric for field in layout.fields) > 1
-            and not wanted.rows
-        ):
-            guess = f"the value is the column {layout.names[layout.fields[0].at]!r}"
-            layout = layout.noting(rules.COLUMN_GUESSED(guess, "Change that with --columns value=NAME."))
+        layout = _by_row(layout, wanted, named)
     if wanted.counts:
         layout = replace(layout, shape="events")
     if (named or wanted.counts) and "device" not in wanted.attributes:
@@ -84,6 +81,23 @@ def as_rows(layout: Layout) -> Layout:
     return replace(layout, fields=(*layout.fields, *others))
 
 
+def _by_row(layout: Layout, wanted: Wanted, named: dict[str, Field]) -> Layout:
+    """A wide table by row. Readings have the kind of the one column that is aggregated, as in the store."""
+    rows = as_rows(layout)
+    if "value" in wanted.attributes:
+        if wanted.rows or sum(field.numeric for field in rows.fields) < 2:
+            return rows
+        guess = f"the value is the column {rows.names[rows.fields[0].at]!r}"
+        return rows.noting(rules.COLUMN_GUESSED(guess, "Change that with --columns value=NAME."))
+    places = {named[name].at for name in wanted.aggregated if name in named}
+    kind = next((field for field in layout.fields if places == {field.at}), None)
+    if not kind or layout.shape == "events" or "kind" not in wanted.attributes:
+        return rows
+    value = replace(layout.columns[kind.at], unit=kind.unit)
+    others = (field for field in rows.fields if field.at != kind.at)
+    return replace(rows, kind_name=kind.name, fields=(value, *others))
+
+
 def _needs_rows(layout: Layout, wanted: Wanted, *, names_columns: bool) -> bool:
     """Whether a job reads a wide table by row."""
     if wanted.rows:
@@ -91,7 +105,7 @@ def _needs_rows(layout: Layout, wanted: Wanted, *, names_columns: bool) -> bool:
     if wanted.kinds:
         return layout.shape == "events" and wanted.kinds == (EVENT_KIND,)
     if "kind" in wanted.attributes:
-        return wanted.aggregates_field and "value" not in wanted.attributes
+        return bool(wanted.aggregated) and "value" not in wanted.attributes
     return layout.shape == "events" or (names_columns and "value" not in wanted.attributes)
 
 
@@ -101,7 +115,7 @@ def _column(layout: Layout, name: str) -> Field | None:
     if own and not layout.wide:
         return own
     headings = [column.name for column in layout.columns]
-    places = [own.at] if own and name not in headings else _places(name, headings)
+    places = [own.at] if own and name not in headings else columns_called(name, headings)
     if len(places) != 1:
         return None
     for field in layout.fields if layout.wide else filter(None, [layout.value]):
@@ -115,10 +129,18 @@ def _column(layout: Layout, name: str) -> Field | None:
     return replace(layout.columns[places[0]], name=name)
 
 
-def _places(name: str, headings: list[str]) -> list[int]:
-    """The columns with a heading. `Temp` may mean `Temp (°F)`, but `Temp (°C)` may not."""
-    unit = heading_of(name)[1].casefold()
-    return [at for at in places_of(name, headings) if unit in ("", heading_of(headings[at])[1].casefold())]
+def columns_called(name: str, headings: list[str]) -> list[int]:
+    """The columns with a heading. `Temp` may mean `Temp (°F)`, but `Temp (°C)` may not.
+
+    Punctuation within a number counts: `PM10` is not `PM1.0`.
+    """
+    kind, unit = heading_of(name)
+    found = {at: heading_of(headings[at]) for at in places_of(name, headings)}
+    return [
+        at
+        for at, (its_kind, its_unit) in found.items()
+        if unit.casefold() in ("", its_unit.casefold()) and _DIGITS.findall(kind) == _DIGITS.findall(its_kind)
+    ]
 
 
 def _with_kind(layout: Layout, pattern: str) -> Layout:
@@ -127,7 +149,7 @@ def _with_kind(layout: Layout, pattern: str) -> Layout:
         return layout
     headings = [layout.names[field.at] for field in layout.fields]
     spelled = {n: each for n, each in enumerate(headings) if each == pattern or fnmatchcase(each, pattern)}
-    if not spelled and len(places := _places(pattern, headings)) == 1:
+    if not spelled and len(places := columns_called(pattern, headings)) == 1:
         spelled = {places[0]: pattern}
     if len(set(spelled.values())) < len(spelled):
         return layout  # two columns must not become one kind

@@ -14,8 +14,10 @@ from gateway.mapreduce.columnar.stored import scan_stored
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
+from gateway.mapreduce.model.stored_view import StoredView
 from gateway.readings import event_payload
 from tests.gateway.mapreduce.scene import IMPORT
+from underlay.data.tables import views
 
 PLAIN = {
     "numbers": [encode(each) for each in (1, 1.0, -0.0, 0.1, -9999, 0.1)],
@@ -38,7 +40,7 @@ SPLIT = b"".join(
 
 
 def test_plain_series_and_events_become_columns():
-    pieces = list(scan_stored(BytesIO(SPLIT), Wanted(), 1 << 20))
+    pieces = list(scan_stored(BytesIO(SPLIT), Wanted(), StoredView(views.Wanted()), 1 << 20))
     assert {device for piece in pieces for device in piece.batch.device.values} == PLAIN.keys()
     assert {record.device for piece in pieces for record in piece.others} == UNUSUAL.keys()
 
@@ -48,6 +50,7 @@ def test_plain_series_and_events_become_columns():
     [
         "Observations().key('device').window('1h').aggregate(m=Mean(), low=Min(), q=Quantile(0.5))",
         "Observations().key('Tag', 'kind').aggregate(n=Count(), c=('celsius', Sum()), t=('t_gen', Max()))",
+        "Observations().key('tag').aggregate(t=('Temperature', Max()), s=('TAG', Sum()))",
         "Observations(device='[nbe]*', since=1000, until=4000).key('value', 'sequence').aggregate(n=Count())",
     ],
 )
