@@ -1,6 +1,8 @@
 """Files with one header share their detection, but never a notation that one of them contradicts."""
 
 import json
+import subprocess
+import sys
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -29,6 +31,10 @@ def read(files, **options):
     for path, layout in zip(paths, layouts_of(paths, TableOptions(**options)), strict=True):
         found += readings(layout, blocks(path, layout), Reading, lambda _, why: pytest.fail(why))
     return found
+
+
+def detected(name="0.csv", **options):
+    return layouts_of([Path(name)], TableOptions(**options))[0]
 
 
 def log(time=T, value=1):
@@ -67,7 +73,7 @@ def test_numbers_across_files(cells, values):
     [
         [log("15/06/2024"), log("06/15/2024"), log("01/06/2024")],
         [log("01/01/2024"), log("02/02/2024"), log("01/06/2024")],
-        [log(value="1.5"), log(value="1,5"), log(value="1,234")],
+        [log(value="1.5"), log(value="1,5"), log(value="1.234")],
     ],
 )
 def test_an_ambiguous_file_is_an_error_unless_the_others_settle_it(files):
@@ -107,3 +113,73 @@ def test_a_json_key_that_appears_once_and_late_is_read(late, kind):
 def test_a_line_of_json_above_the_header_is_a_title(options):
     text = f'{{"site": "a", "date": "b", "kind": "c"}}\ntime,pdr\n{T},0.5\n'
     assert [row.value for row in read([text], **options)] == [0.5]
+
+
+def test_a_fraction_keeps_its_meaning_beside_files_with_another_decimal_sign():
+    assert [row.value for row in read([log(value="1.5"), log(value="1,234")])] == [1.5, 1.234]
+    assert [
+        each.code for each in layouts_of([Path("0.csv"), Path("1.csv")], TableOptions())[1].diagnostics
+    ] == ["ambiguous-number"]
+
+
+def test_a_buoy_has_its_time_in_five_columns_above_a_line_of_units():
+    text = "#YY MM DD hh mm WVHT VIS TIDE\n#yr mo dy hr mn m nmi ft\n" + "2024 06 15 13 30 1.5 MM MM\n" * 2
+    assert [(row.kind, row.t_event, row.value) for row in read([text])] == [("wvht", T, 1.5)] * 2
+    assert [each.code for each in detected().diagnostics] == ["utc-assumed"]
+
+
+def test_a_minimum_is_no_minute():
+    found = read(["year,month,day,hour,min,max\n2024,6,15,13,3,9\n"])
+    assert [(row.kind, row.t_event) for row in found] == [("min", T - 1800), ("max", T - 1800)]
+
+
+def test_row_names_need_no_heading():
+    found = read(['"date","t"\n"1","2024-06-15 13:30",5\n', '"date","t"\n"2024-06-15 13:30",6\n'])
+    assert [(row.kind, row.t_event, row.value) for row in found] == [("t", T, 5), ("t", T, 6)]
+
+
+def test_a_decimal_comma_is_not_taken_for_row_names():
+    Path("0.csv").write_text(f"id,time,t\n1,{T},21,5\n")
+    assert detected().names == ("id", "time", "t")
+
+
+@pytest.mark.parametrize(
+    ("header", "shape"),
+    [
+        ("Date_Time.Captured,Species,Number.of.Animals", "events"),
+        ("detection_timestamp_utc,animal_id,length", "events"),
+        ("time,species,Project.ID", "events"),
+        ("time,animal_id,temperature", "readings"),
+        ("time,species,detection_limit", "readings"),
+    ],
+)
+def test_headings_show_the_shape(header, shape):
+    Path("0.csv").write_text(f"{header}\n{T},x,1\n")
+    assert detected().shape == shape
+
+
+def test_a_stated_time_is_not_ambiguous():
+    Path("0.csv").write_text(f"time,a,since,b\n{T},1,2020-01-01,2\n")
+    assert [each.code for each in detected().diagnostics] == ["ambiguous-time"]
+    assert not detected(columns="t_event=time").diagnostics
+
+
+@pytest.mark.parametrize(
+    ("reader", "device"), [({}, 1), ({"missed": "add"}, -1), ({"wanted_kind": "confidence"}, -1)]
+)
+def test_only_the_rows_of_a_log_have_the_detector_as_their_device(reader, device):
+    Path("0.csv").write_text(f"time,site,species,confidence\n{T},oak,wren,0.5\n")
+    assert layouts_of([Path("0.csv")], TableOptions(), **reader)[0].device == device
+
+
+def test_parquet_states_its_zone_and_which_digits_are_text():
+    script = """import polars as pl
+time = pl.Series([1_718_000_000_000], dtype=pl.Datetime("ms", "Asia/Tokyo"))
+pl.DataFrame({"time": time, "plot": ["1"], "Poland": [1], "t": ["1.5"]}).write_parquet("0.parquet")"""
+    subprocess.run([sys.executable, "-c", script], check=True)  # Polars starts threads, and other tests fork
+    layout = detected("0.parquet")
+    assert (layout.timezone, [each.text for each in layout.columns[1:]]) == (
+        "Asia/Tokyo",
+        [True, False, False],
+    )
+    assert detected("0.parquet", timezone="UTC").timezone == "UTC"

@@ -17,7 +17,7 @@ from typing import IO, Any
 import msgspec
 
 from underlay.data.tables import containers
-from underlay.data.tables.json_lines import flat_rows, plain_text
+from underlay.data.tables.json_lines import plain_text
 from underlay.data.tables.layout import Layout
 from underlay.errors import InputError
 
@@ -48,8 +48,7 @@ def blocks(
             lines = text_blocks(path, layout, start, end, line, size_bytes)
             found = (_of_json_lines(path, layout, block) for block in lines)
         case _:
-            objects = json_objects(path, layout, start, end, line)
-            rows = (map(row.get, layout.names) for row in objects)
+            rows = (map(row.get, layout.names) for row in json_objects(path, layout))
             found = _numbered_by_row(_delimited(rows, line, size_bytes), line)
     for first, data in found:
         above = layout.first_line - first
@@ -102,11 +101,9 @@ def text_blocks(
             yield first, data.removeprefix(codecs.BOM_UTF8) if first == 1 else data
 
 
-def json_objects(
-    path: Path, layout: Layout, start: int = 0, end: int = END, line: int = 1
-) -> Iterator[dict[str, Any]]:
+def json_objects(path: Path, layout: Layout) -> Iterator[dict[str, Any]]:
     """Yield the flattened objects of JSON or JSON lines. A blank line gives an empty one."""
-    return _objects(path, layout, text_blocks(path, layout, start, end, line), line)
+    return _objects(path, layout, text_blocks(path, layout), 1)
 
 
 def _objects(path: Path, layout: Layout, found: Iterable[Block], line: int) -> Iterator[dict[str, Any]]:
@@ -142,7 +139,7 @@ def _parquet_part(path: Path, layout: Layout, start: int, end: int, size_bytes: 
 
 def _of_json_lines(path: Path, layout: Layout, block: Block) -> Block:
     first, data = block
-    if text := plain_text(data, layout) or _as_csv(flat_rows(data, layout.names)):
+    if text := plain_text(data, layout):
         return first, text
     return first, _as_csv(map(row.get, layout.names) for row in _objects(path, layout, [block], first))
 

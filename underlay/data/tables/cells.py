@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 
 from underlay.data.tables.layout import Field, Layout
 from underlay.errors import InputError
@@ -29,6 +30,10 @@ _GROUPED = {
 }
 """Numbers with thousands separators, by decimal sign."""
 _AMBIGUOUS = re.compile(r"[-+−]?[1-9]\d{0,2}[.,]\d{3}")
+
+
+class AmbiguousNumber(InputError):
+    """Nothing shows what a number such as `1,234` means."""
 
 
 def name_of(cell: str) -> str:
@@ -58,24 +63,18 @@ def value_parser(layout: Layout, field: Field) -> Callable[[str], Value]:
     words = {"", *(word.casefold() for word in layout.missing), *(MISSING_WORDS if numeric else ())}
     numbers = set()
     for word in layout.missing:
-        try:
+        with suppress(ValueError):
             numbers.add(number_of(word))
-        except ValueError:
-            continue
 
     def unusual(cell: str) -> Value:
         text = name_of(cell)
         if text.casefold() in words:
             return None
-        try:
-            number = number_of(text.removesuffix(field.unit), decimal) if numeric else None
-        except ValueError:
-            return text
-        return text if number is None else None if number in numbers else number
-
-    def as_text(cell: str) -> Value:
-        text = name_of(cell)
-        return None if text.casefold() in words else text
+        if numeric and not field.text:
+            with suppress(ValueError):
+                number = number_of(text.removesuffix(field.unit), decimal)
+                return None if number in numbers else number
+        return text
 
     def parse(cell: str) -> Value:
         text = cell
@@ -98,7 +97,7 @@ def value_parser(layout: Layout, field: Field) -> Callable[[str], Value]:
             return cell.strip()  # such as a SIM's number, which neither a key nor SQL could hold
         return None if numbers and number in numbers else number
 
-    return as_text if field.text else parse
+    return unusual if field.text else parse
 
 
 def may_identify(layout: Layout, field: Field) -> bool:
@@ -128,22 +127,26 @@ def doubtful_thousands(cells: Iterable[str], decimal: str) -> str:
     return unclear if shown != {decimal} else ""
 
 
-def decimal_sign(cells: Iterable[str], separator: str) -> str:
-    """Find the decimal sign. Raises InputError if numbers such as 1,234 are the only evidence."""
-    votes = {".": 0, ",": 0}
-    unclear = ""
+def decimal_evidence(cells: Iterable[str]) -> tuple[str, str]:
+    """The decimal sign that most numbers show and one of them, or else "" and any ambiguous number."""
+    shown: dict[str, list[str]] = {".": [], ",": [], "": []}
     for match in filter(None, (QUANTITY.fullmatch(cell.strip()) for cell in cells)):
         signs = re.findall("[.,]", match[1])
-        if _AMBIGUOUS.fullmatch(match[1]):
-            unclear = unclear or match[1]
-        elif signs and signs.count(signs[-1]) == 1:
-            votes[signs[-1]] += 1
-    if any(votes.values()) or not unclear:
-        return max(votes, key=votes.__getitem__)
+        if signs and signs.count(signs[-1]) == 1:
+            shown["" if _AMBIGUOUS.fullmatch(match[1]) else signs[-1]].append(match[1])
+    sign = max(".,", key=lambda each: len(shown[each]))
+    return (sign, shown[sign][0]) if shown[sign] else ("", next(iter(shown[""]), ""))
+
+
+def decimal_sign(cells: Iterable[str], separator: str) -> str:
+    """Find the decimal sign. Raises InputError if numbers such as 1,234 are the only evidence."""
+    sign, unclear = decimal_evidence(cells)
+    if sign or not unclear:
+        return sign or "."
     usual = "," if separator == ";" else "."
     if usual in unclear:
         return usual
-    raise InputError(
+    raise AmbiguousNumber(
         f"{unclear!r} can be {number_of(unclear, '.')} or {number_of(unclear, ',')}",
         hint="use --decimal . for the first or --decimal , for the second",
     )

@@ -55,13 +55,23 @@ def type_of(heading: str, cells: Iterable[str]) -> ColumnType:
     words = sum(not QUANTITY.fullmatch(cell) for cell in distinct)
     has_numbers = words < len(distinct) and (numeric or words <= 2)
     if not values:
-        return ColumnType(numeric, unit, has_numbers, bool(_NAME_WORDS.intersection(_words(heading)[-1:])))
+        return ColumnType(numeric, unit, has_numbers, is_identifier(heading))
     return ColumnType(numeric, unit, has_numbers, not has_numbers or _may_be_names(heading, distinct))
+
+
+def is_identifier(heading: str) -> bool:
+    """Whether a heading such as `animal_id` or `Ring No.` announces names."""
+    return bool(_NAME_WORDS.intersection(_words(heading)[-1:]))
+
+
+def has_fractions(cells: Iterable[str]) -> bool:
+    """Whether a cell has a decimal point, which names rarely do."""
+    return any(re.fullmatch(r"[-+]?\d+\.\d+", cell) for cell in cells)
 
 
 def _are_names(heading: str, cells: Sequence[str]) -> bool:
     """Whether a column cannot hold measurements."""
-    if any(re.fullmatch(r"[-+]?\d+\.\d+", cell) for cell in cells):
+    if has_fractions(cells):
         return False
     if 4 * sum(map(_is_list, cells)) > len(cells):
         return True
@@ -70,7 +80,7 @@ def _are_names(heading: str, cells: Sequence[str]) -> bool:
     if 2 * len(codes) > len(cells):
         are_long = 2 * sum(len(code) >= _CODE_LENGTH_MIN for code in codes) > len(cells)
         has_letters = not all(map(str.isdecimal, codes))
-        if _NAME_WORDS.intersection(words[-1:]):
+        if is_identifier(heading):
             return are_long or has_letters or any(map(_PADDED.fullmatch, codes))
         return are_long and has_letters and not _NUMBER_WORDS.intersection(words)
     return False

@@ -12,8 +12,9 @@ import shutil
 import tempfile
 import zipfile
 import zlib
+from base64 import b64decode
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import contextmanager, nullcontext, suppress
 from functools import cache
 from io import BytesIO
 from itertools import takewhile
@@ -22,11 +23,13 @@ from typing import IO, Any, NamedTuple
 from urllib.parse import unquote
 
 from underlay.data.tables.s3 import S3Path
+from underlay.data.times import OFFSET, zone_names
 from underlay.errors import InputError, RunFailed, unknown
 from underlay.kernel.system import before_fork
 
 PARQUET_ROWS = 491_520
 """Rows converted at a time: four row groups of the usual size."""
+_UNPACKED = "whole.parquet"
 _EMPTY_BYTES_MAX = 1024
 _BYTE_ORDER_MARKS = b"\xef\xbb\xbf\xff\xfe"
 _INDEX = re.compile(r"\d+|\d{4}-\d\d-\d\d.*")
@@ -190,10 +193,30 @@ def parquet_device(path: Path) -> str:
     return "/".join(names) or Path(os.path.abspath(path)).parents[len(partitions)].name
 
 
-def parquet_names(path: Path, packing: str) -> tuple[str, ...]:
-    """The column names of a Parquet file, followed by those of its partitions."""
+def parquet_types(path: Path, packing: str) -> dict[str, str]:
+    """DuckDB's type of each column of a Parquet file. Its partitions follow, without a type."""
     with parquet_rows(path, packing) as rows:
-        return tuple(rows.whole.columns[:-1])
+        columns = zip(rows.whole.columns[:-1], rows.whole.types, strict=False)
+        return {name: "" if name in partitions_of(path) else str(type_) for name, type_ in columns}
+
+
+def parquet_zone(path: Path, packing: str, at: int) -> str:
+    """The local zone of a column of instants, or "" unless the file names exactly one.
+
+    Parquet itself has only UTC. Writers add the zone to pandas' JSON or to Arrow's binary schema, in which a
+    string lies between zero bytes. It never changes an instant, so a search can stand in for Arrow's parser.
+    """
+    with parquet_rows(path, packing) as rows:
+        if "ZONE" not in str(rows.whole.types[at]):
+            return ""
+        name = duckdb_name(rows.database, rows.folder / _UNPACKED if packing else path).replace("'", "''")
+        stored = dict(rows.database.sql(f"select key, value from parquet_kv_metadata('{name}')").fetchall())
+        words = re.findall(rb'"timezone": ?"([-+:/\w]+)"', stored.get(b"pandas", b""))
+        with suppress(ValueError):
+            words += re.findall(rb"\0([-+:/\w]{3,})\0", b64decode(stored.get(b"ARROW:schema", b"")))
+        names = sorted(set(map(bytes.decode, words)) - {"UTC", "Etc/UTC", "+00:00", *rows.whole.columns})
+    zones = [each for each in names if OFFSET.fullmatch(each) or each in zone_names()]
+    return zones[0] if len(zones) == 1 else ""
 
 
 @contextmanager
@@ -291,7 +314,7 @@ before_fork(_database.cache_clear)  # a child that closed its parent's database 
 @contextmanager
 def _parquet(path: Path, packing: str, given: Any) -> Iterator[tuple[Any, Any, Path]]:
     with tempfile.TemporaryDirectory(prefix="birdhouse-table-") as folder:
-        plain = Path(folder, "whole.parquet") if packing else path
+        plain = Path(folder, _UNPACKED) if packing else path
         if packing:
             with unpacked(path, packing) as file, open(plain, "wb") as copy:
                 shutil.copyfileobj(file, copy)

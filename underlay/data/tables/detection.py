@@ -10,10 +10,10 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from underlay.data.rules import SINGLE_DEVICE
-from underlay.data.tables.cells import quantities
+from underlay.data.tables.cells import AmbiguousNumber, quantities
 from underlay.data.tables.headers import SAMPLE_ROWS, below_units, first_rows
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.notations import AmbiguousNumber, evidence_in, with_notations
+from underlay.data.tables.notations import evidence_in, with_notations
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.roles import is_known
 from underlay.data.tables.schema import Schema

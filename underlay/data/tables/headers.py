@@ -107,5 +107,6 @@ def with_sections(path: Path, layout: Layout) -> Layout:
 def _is_other_header(cells: list[str], layout: Layout) -> bool:
     """Whether other columns begin here. `with_sections` follows them later."""
     names = tuple(filter(None, map(name_of, cells)))
-    shared = [name for name in names if name in layout.names and not name.isdecimal()]
+    # A set, because a buoy writes `MM` both above its months and for each missing value.
+    shared = {name for name in names if name in layout.names and not name.isdecimal()}
     return len(shared) > 1 and names != tuple(filter(None, layout.names))

@@ -14,13 +14,8 @@ _NOT_BRACES = bytes(range(256)).translate(None, b"{}\n")
 _encode_lines = msgspec.json.Encoder().encode_lines
 
 
-def flat_rows(data: bytes, names: tuple[str, ...]) -> list[tuple[Any, ...]]:
-    """The cells of each line. Empty unless all lines are objects with known keys and nothing nested."""
-    return _rows(data, names, (str | int | float | bool | None,) * len(names))
-
-
 def plain_text(data: bytes, layout: Layout) -> bytes:
-    """Like `flat_rows`, as CSV. It is also empty if a cell needs quotes, or JSON spells it unlike Python.
+    """The lines as CSV. Empty if a cell is nested or needs quotes, or if JSON spells it unlike Python.
 
     They differ in `true`, `null` and `1e22`. The last does not matter in a column of numbers.
     """
@@ -28,18 +23,14 @@ def plain_text(data: bytes, layout: Layout) -> bytes:
     numeric = {*layout.time, layout.t_gen, *(field.at for field in fields)}
     numeric -= {layout.device, layout.kind, *layout.tags, *(each.at for each in fields if not each.numeric)}
     types = tuple(str | int | float if at in numeric else str | int for at in range(len(layout.names)))
-    rows = _rows(data, layout.names, types)
+    try:
+        rows = list(map(msgspec.structs.astuple, _decoder(layout.names, types).decode_lines(data)))
+    except ValueError:
+        return b""
+    if data.translate(None, _NOT_BRACES) != b"{}\n" * len(rows):  # not one object in each line
+        return b""
     text, signs = _encode_lines(rows), b"[%b]\n" % (b"," * (len(types) - 1))
     return text.translate(None, b'[]"') if text.translate(None, _PLAIN_BYTES) == signs * len(rows) else b""
-
-
-def _rows(data: bytes, names: tuple[str, ...], types: tuple[Any, ...]) -> list[tuple[Any, ...]]:
-    try:
-        rows = _decoder(names, types).decode_lines(data)
-    except ValueError:
-        return []
-    is_one_per_line = data.translate(None, _NOT_BRACES) == b"{}\n" * len(rows)
-    return list(map(msgspec.structs.astuple, rows)) if is_one_per_line else []
 
 
 @lru_cache(16)

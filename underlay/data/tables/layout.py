@@ -84,6 +84,8 @@ class Layout(msgspec.Struct, frozen=True, omit_defaults=True):
     """Every column with its type, whatever its role. The names are the headings, made distinct."""
     named: tuple[Field, ...] = ()
     """Further fields of every record, because a job names them. See `views`."""
+    detector: int = -1
+    """The column that becomes the device of a log's rows. Its numbers get devices as any readings do."""
 
     def noting(self, *found: Diagnostic, replacing: Rule | None = None) -> Layout:
         """A copy with further diagnostics, and without the earlier ones of the rule `replacing`."""

@@ -2,7 +2,7 @@
 
 A cell alone is often ambiguous: `1,234` is about one or about a thousand, and `03/04/2024` is in March or
 April. A file's own evidence, such as a `13/04/2024`, always wins. A file without any follows the other files
-with its header, if they agree. Otherwise the error names the option that decides.
+with its header, if they agree. Otherwise it is read as it would be alone.
 """
 
 from __future__ import annotations
@@ -19,20 +19,15 @@ from msgspec.structs import replace
 from underlay.data import rules
 from underlay.data.tables import times
 from underlay.data.tables.blocks import blocks
-from underlay.data.tables.cells import QUANTITY, decimal_sign, number_of
+from underlay.data.tables.cells import decimal_evidence, decimal_sign
+from underlay.data.tables.containers import parquet_zone
 from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import cells_of, time_cell
 from underlay.diagnostics import Diagnostic
-from underlay.errors import InputError
 
 _DECIMAL_BLOCKS_MAX = 32
-_MAY_BE_WHOLE = re.compile(r"[-+−]?[1-9]\d{0,2}([.,])\d{3}(\1\d{3})*")
-
-
-class AmbiguousNumber(InputError):
-    """The examined files do not show what a number such as `1,234` means."""
 
 
 class Evidence(NamedTuple):
@@ -42,6 +37,7 @@ class Evidence(NamedTuple):
     number: str
     time_format: str
     date: str
+    zone: str
 
 
 def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: TableOptions) -> Evidence:
@@ -54,7 +50,7 @@ def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: Tabl
         )
     if not form:
         form, date = shown_day_order(path, layout)
-    return Evidence(decimal, number, form, date)
+    return Evidence(decimal, number, form, date, zone_of_times(path, layout, options))
 
 
 def shown_decimal(path: Path, layout: Layout, rows: list[list[str]]) -> tuple[str, str]:
@@ -67,20 +63,21 @@ def shown_decimal(path: Path, layout: Layout, rows: list[list[str]]) -> tuple[st
     if layout.separator != "," and not re.search("[.,]", "".join(cells)):
         # Whole numbers show nothing, and a rain gauge can report 0 for weeks.
         cells |= dict.fromkeys(islice(_later_fractions(path, layout, rows, places), SAMPLE_ROWS))
-    matches = filter(None, map(QUANTITY.fullmatch, map(str.strip, cells)))
-    numbers = [match[1] for match in matches if "." in match[1] or "," in match[1]]
-    if clear := [
-        each for each in numbers if not _MAY_BE_WHOLE.fullmatch(each) and 1 in map(each.count, ".,")
-    ]:
-        sign = decimal_sign(clear, layout.separator)
-        return sign, next((each for each in clear if sign in each), "")
-    return "", next((each for each in numbers if each.count(".") + each.count(",") == 1), "")
+    return decimal_evidence(cells)
 
 
 def shown_day_order(path: Path, layout: Layout) -> tuple[str, str]:
     """`times.day_order` of a file."""
     rows = (cells for _, cells in filled_rows(path, layout) if len(cells) > max(layout.time))
     return times.day_order(time_cell(cells, layout) for cells in rows)
+
+
+def zone_of_times(path: Path, layout: Layout, options: TableOptions) -> str:
+    """The zone that the heading, the options or a Parquet file's metadata state, in this order."""
+    zone = times.zone_in_heading(time_heading(layout)) or options.timezone
+    return zone or (
+        parquet_zone(path, layout.packing, layout.time[0]) if layout.container == "parquet" else ""
+    )
 
 
 def time_heading(layout: Layout) -> str:
@@ -95,8 +92,8 @@ def with_notations(
     group: Collection[Evidence] = (),
 ) -> Layout:
     """Fill in the notations and the zone. `group` is of all files with this header. Raises InputError."""
-    decimal = own.decimal or _shared_decimal(own.number, {each.decimal for each in group} - {""}, layout)
-    if not options.decimal and decimal == "," and (number := _with_point(layout, rows)):
+    layout = _with_decimal(layout, own, {each.decimal for each in group} - {""})
+    if not options.decimal and layout.decimal == "," and (number := _with_point(layout, rows)):
         problem = f"the comma is read as the decimal separator, but {number!r} has a point"
         layout = layout.noting(rules.AMBIGUOUS_NUMBER(problem, "Use --decimal . to change that."))
     forms = {each.time_format for each in group} - {""}
@@ -104,9 +101,8 @@ def with_notations(
         times.assumed_order(own.date, forms & {"dmy", "mdy"}) if rows else min(forms, default="s")
     )
     heading, sample = time_heading(layout), [time_cell(row, layout) for row in rows]
-    zone = times.zone_in_heading(heading) or options.timezone
-    missing = tuple(map(str, options.missing))
-    layout = replace(layout, decimal=decimal, missing=missing, time_format=form, timezone=zone)
+    zone, missing = own.zone, tuple(map(str, options.missing))
+    layout = replace(layout, missing=missing, time_format=form, timezone=zone)
     if options.timezone and times.table_zone(options.timezone) != times.table_zone(zone):
         problem = f"the times are read in {zone}, as their heading says, not in {options.timezone}"
         layout = layout.noting(rules.OPTION_IGNORED(problem))
@@ -126,19 +122,15 @@ def has_local_times(layout: Layout, rows: list[list[str]]) -> bool:
     return False
 
 
-def _shared_decimal(number: str, signs: set[str], layout: Layout) -> str:
+def _with_decimal(layout: Layout, own: Evidence, signs: set[str]) -> Layout:
     """Another file's `1.5` does not make `1,234` a thousand: the logger's language may have changed."""
-    if not number:
-        return min(signs, default=".")
-    likely = signs or {"," if layout.separator == ";" else "."}
-    if len(likely) == 1 and min(likely) in number:
-        return min(likely)
-    hint = "use --decimal . for the first or --decimal , for the second"
+    if own.decimal or not own.number or (len(signs) == 1 and min(signs) in own.number):
+        return replace(layout, decimal=own.decimal or min(signs, default="."))
+    decimal = decimal_sign([own.number], layout.separator)
     if signs:
-        hint = f"other files have another decimal sign; {hint}, and read it separately if they differ"
-    raise AmbiguousNumber(
-        f"{number!r} can be {number_of(number, '.')} or {number_of(number, ',')}", hint=hint
-    )
+        problem = f"{own.number!r} is read as a fraction, but other files have another decimal sign"
+        layout = layout.noting(rules.AMBIGUOUS_NUMBER(problem, "Set one for all with --decimal."))
+    return replace(layout, decimal=decimal)
 
 
 def _later_fractions(path: Path, layout: Layout, rows: list[list[str]], places: list[int]) -> Iterator[str]:

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from difflib import get_close_matches
-from itertools import chain
+from itertools import chain, compress
 
 from msgspec.structs import replace
 
 from underlay.data import meaning, rules
 from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
 from underlay.data.tables.cells import name_of
-from underlay.data.tables.column_types import type_of
+from underlay.data.tables.column_types import has_fractions, is_identifier, type_of
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.times import ZONE_COLUMN, is_date
@@ -38,12 +38,25 @@ _HOUR = re.compile(r"(?<![\d:])(\d\d?):\d\d(:\d\d)?\s*$")
 _OF_HANDLING = re.compile(r"receiv|insert|upload|ingest|updat|stored|export", re.IGNORECASE)
 """Such a column says when a reading was handled, not when it was taken."""
 _UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
-_SUBJECT = re.compile(
-    r"species(name|code)?|(sci(entific)?|com(mon)?|vernacular)name|taxon|(pit|rfid)(tag)?(id)?"
+_TIME_PARTS = (
+    "year yr yy yyyy",
+    "month mon mo mm",
+    "day dy dd",
+    "hour hr hh",
+    "minute min mn mm",
+    "second sec ss",
 )
-_OF_DETECTION = re.compile(r"confidence|(classification)?probability|observationtype")
+_SUBJECT = re.compile(
+    r"species(name|code)?|(species)?(sci(entific)?|com(mon)?|vernacular)name|.*taxon|(pit|rfid)(tag)?(id)?"
+)
+_INDIVIDUAL = re.compile(r"(animal|transmitter)id")
+_OF_DETECTION = re.compile(
+    r"confidence|.*probabilit[yeé]|observationtype|detection(date|time).*|.*(date|time)(captured|detected)"
+)
 _POSITION = re.compile(r"(decimal)?(lat(itude)?|lon(g|gitude)?|lng)")
-_DETECTOR = re.compile(r"(deployment|logger|feeder|reader|camera|recorder|(nest)?box|site|location)(id)?")
+_DETECTOR = re.compile(
+    r"(deployment(location)?|logger|feeder|reader|camera|recorder|(nest)?box|site|location)(id)?"
+)
 EVENT_KIND = "event"
 """The kind of an event log's rows, unless a column or an option gives one."""
 
@@ -89,8 +102,17 @@ def platform_of(names: Sequence[str]) -> Platform | None:
     return None
 
 
-def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wanted_kind: str) -> Layout:
+def assign(
+    layout: Layout,
+    sample: Columns,
+    options: TableOptions,
+    stem: str,
+    wanted_kind: str,
+    strings: Container[str],
+) -> Layout:
     """Fill in the meaning of the columns. `sample` has some cells of each. Raises InputError.
+
+    `strings` has the headings of the columns that the file itself types as text.
 
     A table is *long* if each row is one reading, as in `time,device,kind,value`. It is *wide* if each column
     of numbers is a kind, as in `time,temperature,humidity`. A table is wide unless something names the
@@ -107,6 +129,7 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
         table.take_plain_payload(is_json=layout.container in ("json", "jsonl"))
     roles, notes = table.roles, list(layout.diagnostics)
     shape = options.shape or ("events" if not layout.native and table.has_events() else "readings")
+    table.keep_names_as_text(strings, is_log=shape == "events")
     lacks_device = "device" not in roles and not options.device
     if lacks_device and shape == "events":
         table.take_detector()
@@ -118,7 +141,7 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
     if only_text and (shape != "events" or wanted_kind not in ("", EVENT_KIND)):
         hint = "use --columns value=NAME, or count the rows with the job `count`"
         raise InputError(f"found no column of numbers among {_listed(layout.names)}", hint=hint)
-    if table.wide and shape == "readings":
+    if table.wide and shape == "readings" and "t_event" not in options.column_map():
         notes += table.other_times(fields)
     distinct = distinct_fields(fields)
     if table.wide and len({field.name for field in fields}) < len(fields):
@@ -139,6 +162,7 @@ def assign(layout: Layout, sample: Columns, options: TableOptions, stem: str, wa
         time=table.time,
         tags=table.tags,
         unit=table.unit,
+        detector=table.detector,
         fields=distinct,
         wide=table.wide and not only_text,
         device_name="" if "device" in roles else options.device or stem,
@@ -154,6 +178,7 @@ class _Table:
         time: the columns that hold the time.
         tags: further columns that the user has joined to the device.
         unit: the column of units, or -1.
+        detector: see `Layout.detector`.
         roles: the column of each other role.
         kinds: the column of each kind that the user has stated.
         free: the columns that have no meaning yet.
@@ -171,7 +196,7 @@ class _Table:
         time = _joined(stated.pop("t_event"), names) if "t_event" in stated else ()
         self.roles = {role: _find(column, names) for role, column in stated.items()}
         self.roles |= {"device": device[0]} if device else {}
-        self.tags = device[1:]
+        self.tags, self.detector = device[1:], -1
         self.kinds = {kind: self.roles.pop(kind) for kind in stated if kind not in _SPELLINGS}
         present = ([cell for cell in column if cell.strip() not in options.missing] for column in sample)
         self._types = list(map(type_of, names, present))
@@ -222,10 +247,12 @@ class _Table:
     def has_events(self) -> bool:
         """Whether rows are detections. `species` alone does not show that: a measured tree has one too."""
         keys = list(map(_key, self._names))
-        measured = [keys[at] for at in self.free if keys[at] and self._types[at].has_numbers]
-        measured = [key for key in measured if not ROW_COUNTER.fullmatch(key)]
+        numbers = (self._names[at] for at in self.free if keys[at] and self._types[at].has_numbers)
+        measured = [
+            _key(name) for name in numbers if not (ROW_COUNTER.fullmatch(name) or is_identifier(name))
+        ]
         has_subject = any(map(_SUBJECT.fullmatch, keys))
-        if has_subject and any(map(_OF_DETECTION.fullmatch, keys)):
+        if (has_subject or any(map(_INDIVIDUAL.fullmatch, keys))) and any(map(_OF_DETECTION.fullmatch, keys)):
             return True
         if self.kinds or self.roles.keys() & {"kind", "value", "payload"}:
             return False
@@ -233,18 +260,31 @@ class _Table:
             return all(_POSITION.fullmatch(key) or _DETECTOR.fullmatch(key) for key in measured)
         return not self.wide_fields()
 
+    def keep_names_as_text(self, strings: Container[str], *, is_log: bool) -> None:
+        """Digits are names if the file types them as text, or under a log's heading such as `animal_id`."""
+        if "value" in self.roles and self._names[self.roles["value"]] in strings:
+            return  # the file types its numbers as text too
+        for at in self.free:
+            name = self._names[at]
+            is_typed = name in strings and not has_fractions(self._sample[at])
+            if is_typed or (is_log and self.wide and is_identifier(name)):
+                self._types[at] = self._types[at]._replace(text=True)
+
     def take_detector(self) -> None:
         """The device of an event is what detected it, such as a camera, and never the animal."""
         found = {at: match for at in self.free if (match := _DETECTOR.fullmatch(_key(self._names[at])))}
         for at in sorted(found, key=lambda at: found[at][1] in ("site", "location")):
-            if any(self._sample[at]):
-                self.roles["device"] = at
-                self.free.remove(at)
+            if self.wide and any(self._sample[at]):
+                if any(field.at != at for field in self.wide_fields()):
+                    self.detector = at
+                else:
+                    self.roles["device"] = at
+                    self.free.remove(at)
                 return
 
     def columns(self, fields: Sequence[Field]) -> tuple[Field, ...]:
         """Every column under its heading. Without a number in the sample, `unknown` may be a real value."""
-        labels = (self.roles.get("device"), self.roles.get("kind"), *self.tags)
+        labels = (self.roles.get("device"), self.roles.get("kind"), self.detector, *self.tags)
         own = {} if self.wide else {field.at: field for field in fields}
         found = []
         for at, (name, each) in enumerate(zip(self._names, self._types, strict=True)):
@@ -259,7 +299,14 @@ class _Table:
         """The name or number of the first free column of varying text, or an empty string."""
         texts = (at for at in self.free if not self._has_readings(at) and at != self.unit)
         texts = (at for at in texts if not ZONE_COLUMN.fullmatch(self._names[at]))
-        counts = {at: len(set(self._sample[at]) - {""}) for at in texts if not _has_dates(self._sample[at])}
+        timed = [
+            bool(re.search(r"\d", cell)) for cell in self._sample[self.time[0]]
+        ]  # unlike a line of units
+        counts = {
+            at: len(set(compress(self._sample[at], timed)) - {""})
+            for at in texts
+            if not _has_dates(self._sample[at])
+        }
         varying = sorted(
             (at for at in counts if counts[at] > 1), key=lambda at: counts[at] == len(self._sample[at])
         )
@@ -428,6 +475,8 @@ def _time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) ->
     dates.sort(key=lambda at: bool(_OF_HANDLING.search(names[at])))
     unix = [at for at in free if _UNIX_TIME.search(names[at]) and _has_unix_times(cells[at])]
     at = named if named >= 0 else next(iter(dates + compact + unix + clocks), -1)
+    if (at < 0 or at in clocks) and (parts := _time_parts(names, free)):
+        return parts if at < 0 else (*parts[:3], at)
     if at < 0:
         close = nearest("t_event", names) or nearest("time", names) or "NAME"
         hint = f"use --columns t_event={close}"
@@ -443,6 +492,20 @@ def _time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) ->
         )
         return (at, *([clock for clock in clocks if clock != at][:1] or (hour and hour + minute)))
     return (at,)
+
+
+def _time_parts(names: Sequence[str], free: Sequence[int]) -> tuple[int, ...]:
+    """The columns of year, month, day and any finer parts. Of two called `mm`, the first is the month."""
+    keys = {at: _key(names[at]) for at in free}
+    keys = {at: key for at, key in keys.items() if key != "min" or "max" not in keys.values()}
+    parts: list[int] = []
+    for words in _TIME_PARTS:
+        named = [at for at in keys if at not in parts and is_one_of(keys[at], words)]
+        # Away from the hour, `min` is a minimum and `mm` is rain.
+        if not named or (len(parts) > 3 and named[0] != parts[-1] + 1):
+            break
+        parts.append(named[0])
+    return tuple(parts) if len(parts) >= 3 else ()
 
 
 def _with_half_day(time: tuple[int, ...], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:

@@ -14,7 +14,7 @@ from underlay.data.tables import times
 from underlay.data.tables.cells import QUANTITY, name_of, value_parser
 from underlay.data.tables.headers import below_units, first_rows, header_line_of
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.notations import shown_day_order, shown_decimal, time_heading
+from underlay.data.tables.notations import shown_day_order, shown_decimal, zone_of_times
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.roles import EVENT_KIND, distinct_fields, heading_of
 from underlay.data.tables.rows import time_cell
@@ -83,7 +83,7 @@ def pinned(schema: Schema, path: Path, outline: Layout, options: TableOptions, w
             decimal=options.decimal,
             missing=tuple(map(str, options.missing)),
             time_format=options.time_format,
-            timezone=times.zone_in_heading(time_heading(layout)) or options.timezone or "UTC",
+            timezone=zone_of_times(path, layout, options) or "UTC",
             time_range_s=(times.WRONG_SCALE_S, UNIX_S_MAX) if has_range else None,
             strict_width=schema.skip_short_rows,
         )
@@ -186,11 +186,8 @@ def _placed(schema: Schema, names: tuple[str, ...]) -> dict[int, Column]:
         for what, found in differences.items()
         if found
     ]:
-        raise (
-            mismatch("; ".join(problems))
-            if placed
-            else mismatch("; ".join(problems), "check separator and header_line")
-        )
+        problem = "; ".join(problems)
+        raise mismatch(problem) if placed else mismatch(problem, "check separator and header_line")
     return placed | dict.fromkeys(free, Column("", "other", "mixed"))
 
 

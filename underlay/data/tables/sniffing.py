@@ -29,10 +29,11 @@ from underlay.data.tables.encodings import encoding_of, foreign_cells, unicode_f
 from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows, first_rows, header_line_of
 from underlay.data.tables.json_keys import objects_with_new_keys
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.notations import evidence_in, has_local_times, with_notations
+from underlay.data.tables.notations import evidence_in, with_notations
 from underlay.data.tables.options import TableOptions, mismatch
 from underlay.data.tables.repeated_hours import with_second_pass
 from underlay.data.tables.rows import cells_of
+from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 ENCODING_BYTES = 64 << 20
@@ -54,8 +55,7 @@ def sniff(path: Path, options: TableOptions, wanted_kind: str = "") -> Layout:
     with blaming(path):
         options = checked(options)
         layout = with_sheet(path, _format_of(path, options), options, wanted_kind)
-        layout, rows = _table(path, layout, options, wanted_kind)
-        return with_second_pass(path, layout) if has_local_times(layout, rows) else layout
+        return with_second_pass(path, _table(path, layout, options, wanted_kind))
 
 
 def outline(path: Path, options: TableOptions) -> Layout:
@@ -215,7 +215,7 @@ def with_sheet(path: Path, layout: Layout, options: TableOptions, wanted_kind: s
 def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
     """Find the headings. Raises InputError."""
     if layout.container == "parquet":
-        layout = replace(layout, names=containers.parquet_names(path, layout.packing))
+        layout = replace(layout, names=tuple(containers.parquet_types(path, layout.packing)))
     elif layout.container in ("json", "jsonl"):
         layout = _json_header(path, layout, options)
     else:
@@ -225,13 +225,11 @@ def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
     return layout
 
 
-def _table(
-    path: Path, layout: Layout, options: TableOptions, wanted_kind: str
-) -> tuple[Layout, list[list[str]]]:
+def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) -> Layout:
     layout = with_names(path, layout, options)
     rows = first_rows(path, layout)
     layout = with_roles(path, layout, rows, options, wanted_kind)
-    return with_notations(layout, rows, options, evidence_in(path, layout, rows, options)), rows
+    return with_notations(layout, rows, options, evidence_in(path, layout, rows, options))
 
 
 def with_roles(
@@ -240,7 +238,9 @@ def with_roles(
     """Give the columns their roles and types. Raises InputError."""
     options = replace(options, **partition_roles(path, layout, options))
     sample = [[row[at] for row in rows] for at in range(len(layout.names))]
-    layout = roles.assign(layout, sample, options, device_of_file(path, layout), wanted_kind)
+    types = containers.parquet_types(path, layout.packing) if layout.container == "parquet" else {}
+    strings = [name for name in types if types[name] == "VARCHAR"]
+    layout = roles.assign(layout, sample, options, device_of_file(path, layout), wanted_kind, strings)
     is_bare = layout.container in ("text", "workbook") and not header_line_of(layout)
     if is_bare and layout.shape != "events" and "t_event" not in options.column_map() and rows:
         raise _no_header(layout, rows[0])  # nothing says what the numbers are
@@ -286,10 +286,8 @@ def _json_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
         with suppress(msgspec.DecodeError, UnicodeError):
             exported = msgspec.json.Decoder(_Exported).decode_lines(head)
             if exported and exported[0].t_event < 1e11 and any(map(_has_payload, exported)):
-                layout, objects = (
-                    replace(layout, native=True),
-                    islice(json_objects(path, layout), SAMPLE_ROWS),
-                )
+                layout = replace(layout, native=True)
+                objects = islice(json_objects(path, layout), SAMPLE_ROWS)
     names: dict[str, object] = {}
     for row in objects:  # a key may first appear in the last object
         names |= row
@@ -326,22 +324,45 @@ def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
     header = dict(rows).get(line)
     if header is None:
         raise InputError(f"line {line} has no column names", key="--header-line")
-    above = [at for at, cells in rows if at < line and len(cells) > 1 and times.is_date(cells[0])]
-    if len(above) > 1 and options.header_line is None:
-        problem = f"{len(above)} rows with a time above the header in line {line} are not used"
-        layout = layout.noting(rules.DATA_SKIPPED(problem, "Choose another header with --header-line."))
-    if _is_upper_heading(upper := dict(rows).get(line - 1, []), header):
-        problem = f"line {line - 1}, {layout.separator.join(upper)!r:.60}, is not used"
-        hint = "If it is part of the header, name the columns with --columns KIND=NUMBER."
-        layout = layout.noting(rules.DATA_SKIPPED(problem, hint))
-    skipped = ((at, layout.separator.join(filter(None, cells))) for at, cells in rows if at < line)
-    if about_units := next((each for each in skipped if _ABOUT_UNITS.search(each[1])), None):
-        at, text = about_units
-        hint = "Put units in the column names, as in 'temperature (°F)'."
-        layout = layout.noting(rules.DATA_SKIPPED(f"line {at}, {text!r:.60}, is not used", hint))
+    if _has_row_names(header, [cells for at, cells in rows if at > line]):
+        header = ["", *header]
+    layout = layout.noting(*_about_lines_above(rows, line, layout.separator, options))
     return replace(
         layout, names=tuple(map(name_of, header)), first_line=line + 1 + "".join(header).count("\n")
     )
+
+
+def _has_row_names(header: list[str], rows: list[list[str]]) -> bool:
+    """Whether each row begins with a name that has no heading, as R's `write.table` writes it.
+
+    A decimal comma can also add a cell to each row. So the times must be one column right of their heading.
+    """
+    if {len(row) for row in rows} != {len(header) + 1} or not all(row[-1].strip() for row in rows):
+        return False
+    headed = [at + 1 for at, name in enumerate(header) if re.search("(?i)date|datum|time|t_event", name)]
+    timed = [at for at, cell in enumerate(rows[0]) if _is_time(cell)]
+    return bool(timed) and timed[:1] == headed[:1] and len({row[0] for row in rows}) == len(rows)
+
+
+def _is_time(cell: str) -> bool:
+    return times.is_date(cell) or bool(re.fullmatch(r"\d{9}[\d.]*", cell))
+
+
+def _about_lines_above(rows: Rows, line: int, separator: str, options: TableOptions) -> Iterator[Diagnostic]:
+    """Warn if the lines above the header seem to hold more than a title."""
+    above = {at: cells for at, cells in rows if at < line}
+    dated = sum(len(cells) > 1 and times.is_date(cells[0]) for cells in above.values())
+    if dated > 1 and options.header_line is None:
+        problem = f"{dated} rows with a time above the header in line {line} are not used"
+        yield rules.DATA_SKIPPED(problem, "Choose another header with --header-line.")
+    if _is_upper_heading(upper := above.get(line - 1, []), dict(rows)[line]):
+        hint = "If it is part of the header, name the columns with --columns KIND=NUMBER."
+        yield rules.DATA_SKIPPED(f"line {line - 1}, {separator.join(upper)!r:.60}, is not used", hint)
+    for at, cells in above.items():
+        if _ABOUT_UNITS.search(text := separator.join(filter(None, cells))):
+            hint = "Put units in the column names, as in 'temperature (°F)'."
+            yield rules.DATA_SKIPPED(f"line {at}, {text!r:.60}, is not used", hint)
+            return
 
 
 def _no_header(layout: Layout, row: list[str]) -> InputError:
@@ -384,7 +405,7 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
     for line, cells in (row for row in rows if not row[1][0].startswith('{"')):
         filled = [cell for cell in map(name_of, cells) if cell]
         known = sum(roles.is_known(cell) or cell.casefold() in stated for cell in filled)
-        dated = any(times.is_date(cell) or re.fullmatch(r"\d{9}[\d.]*", cell) for cell in filled)
+        dated = any(map(_is_time, filled))
         if dated or (not known and any(map(QUANTITY.fullmatch, filled))):
             data_rows = data_rows + 1 if len(filled) >= width else 0
             has_rows = has_rows or (best[0] > 0 and dated and 2 * len(filled) > len(header) > 1)

@@ -103,7 +103,9 @@ class _Outlines:
     def _with_names(self, path: Path, layout: Layout, head: bytes) -> tuple[Layout, bytes]:
         for first_line, headers in self._known.items():
             above, rows = _divided(head, first_line)
-            if known := headers.get(above):
+            # Only the width of a row shows whether it begins with a name that has no heading.
+            known, row = headers.get(above), rows.partition(b"\n")[0]
+            if known and (known.names[0] or row.count(known.separator.encode()) + 1 == len(known.names)):
                 return replace(
                     layout, separator=known.separator, names=known.names, first_line=first_line
                 ), rows

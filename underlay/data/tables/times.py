@@ -47,7 +47,9 @@ _FILLER = re.compile(
 )
 NUMERIC_DATE = re.compile(r"(?<![\d:./-])(\d\d?)([./-]) ?(\d\d?)\2 ?\d\d(?:\d\d)?(?!\d)")
 _COMPACT = re.compile(r"((?:19|20)\d\d[01]\d[0-3]\d)(\d\d|\d{4}|\d{6})?")
-_DATE_AND_HOUR = re.compile(r"(\d{8}|\d+[-./]\d+[-./]\d+) (\d\d?)(?: (\d\d?))?")
+_DATE_AND_HOUR = re.compile(
+    r"(\d{8}|\d+[-./]\d+[-./]\d+|\d{4} \d\d? \d\d?) (\d\d?)(?: (\d\d?))?(?: ([0-5]?\d))?"
+)
 ZONE_COLUMN = re.compile(r"tz(_cd)?|time[ _]?zone|utc[ _]?offset", re.IGNORECASE)
 _OFFSETS_H = {"Z": 0, "UTC": 0, "GMT": 0, "CET": 1, "CEST": 2, "EET": 2, "EEST": 3, "JST": 9}
 _OFFSETS_H |= {"EST": -5, "EDT": -4, "CDT": -5, "MST": -7, "MDT": -6, "PST": -8, "PDT": -7}
@@ -114,7 +116,9 @@ def moment_of(cell: str, form: str) -> datetime:
             raise ValueError(text)
         text = f"{compact[1]}T{compact[2] or '00'}"
     elif parts := _DATE_AND_HOUR.fullmatch(text):  # from separate columns
-        since_midnight = timedelta(hours=int(parts[2]), minutes=int(parts[3] or 0))
+        since_midnight = timedelta(
+            hours=int(parts[2]), minutes=int(parts[3] or 0), seconds=int(parts[4] or 0)
+        )
         if since_midnight > timedelta(days=1):
             raise ValueError(text)
         return moment_of(parts[1], form) + since_midnight
