@@ -23,7 +23,7 @@ from gateway.mapreduce.compute.isolation import tune_memory
 from gateway.mapreduce.compute.map_attempt import COLUMNAR_BYTES_MIN
 from gateway.mapreduce.compute.scratch import Scratch, read_progress
 from gateway.mapreduce.compute.tasks import Mapped, MapRequest, Reduced, ReduceRequest
-from gateway.mapreduce.model.errors import JobFailed, raise_for_bad_records
+from gateway.mapreduce.model.errors import JobFailed, NoOutput, bad_records_problem
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
 from gateway.mapreduce.model.job import JobSource, load
 from underlay.data.tables.s3 import S3Path
@@ -72,13 +72,16 @@ def check_outcome(outcome: Mapped | Reduced) -> None:
 
 def check_bad_records(source: JobSource, maps: Sequence[Mapped]) -> None:
     """Raises JobFailed where the bad records of all maps together fail the job."""
-    raise_for_bad_records(
-        source.name,
-        sum(mapped.bad_count for mapped in maps),
-        load(source).bad_records_max,
-        next((mapped.bad[0].error for mapped in maps if mapped.bad), ""),
-        no_output=not any(any(mapped.sizes) for mapped in maps),
-    )
+    first = next((mapped.bad[0] for mapped in maps if mapped.bad), None)
+    if first is None:
+        return
+    bad, bad_max = sum(mapped.bad_count for mapped in maps), load(source).bad_records_max
+    no_output = not any(any(mapped.sizes) for mapped in maps)
+    if problem := bad_records_problem(source.name, bad, bad_max, first.error, no_output=no_output):
+        if bad <= bad_max:
+            raise NoOutput(problem)
+        is_unreadable = first.index < 0  # the row never reached the job
+        raise BadFile(problem) if is_unreadable else JobFailed(problem)
 
 
 def _import_libraries(order: MapRequest) -> None:

@@ -62,7 +62,7 @@ def run_on_dask(
         workers: the number of single-threaded workers in the local cluster.
     """
     with _connected(scheduler, workers) as cluster:
-        return run_with(cluster, source, paths, split_bytes)
+        return _run(cluster, source, paths, split_bytes)
 
 
 def plan_on_dask(names: Sequence[InputName], expected: ExpectedInput, scheduler: str) -> InputPlan:
@@ -84,8 +84,7 @@ def _connected(scheduler: str, workers: int = 1) -> Iterator[DaskCluster]:
         raise JobFailed(str(error)) from error
 
 
-def run_with(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes: int) -> Result:
-    """Run a job on an existing cluster."""
+def _run(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes: int) -> Result:
     job = load(source)
 
     def on_workers(

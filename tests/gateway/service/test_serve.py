@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+import birdhouse
 from tests.gateway.service.served import BIRDHOUSE, descendants, served
 from tests.waiting import until
 from underlay.hosting.supervisor import LOG_BYTES_MAX
@@ -71,6 +72,19 @@ def test_accepts_coap_at_the_printed_url(service):
 def test_runs_a_job(service):
     service.patiently("/api/v1/topics/birdhouse/cellar/temperature", b"12")
     assert "cellar" in as_user(*BIRDHOUSE, "job", "run", "hourly", "--dir", service.folder)
+    job = birdhouse.Observations(device="cellar").key("device").aggregate(top=birdhouse.Max())
+    assert birdhouse.query(job, service.folder).rows == [{"device": "cellar", "top": 12}]
+    token = (service.folder / "tokens/admin.token").read_text().strip()
+    sql = "select max(value) as top from readings where device = 'cellar'"
+    assert birdhouse.query(sql, service.url, token=token).rows == [{"top": 12}]
+
+
+def test_a_file_that_fails_in_a_task_is_invalid_input(service):
+    path = service.folder.with_name("a.csv")
+    path.write_text("time,temperature\n" + "1,1\n" * 200 + "x,1\n" * 101)
+    command = ["job", "run", "hourly", "--executor", "birdhouse", "--input", path, "--dir", service.folder]
+    done = subprocess.run([*BIRDHOUSE, *command], capture_output=True, text=True, check=False)
+    assert (done.returncode, "a.csv line 202" in done.stderr) == (2, True), done.stderr
 
 
 def test_second_service_on_the_folder_is_refused(service):
