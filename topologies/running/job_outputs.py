@@ -7,9 +7,7 @@ from pathlib import Path
 
 from gateway import rules
 from gateway.mapreduce.aggregates import First, Last, Max, Mean, Min, Quantile, Sum
-from gateway.mapreduce.model.job import (
-    load,
-)
+from gateway.mapreduce.model.job import load
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.query import TIMED, VALUE
 from gateway.mapreduce.model.sorted_runs import pairs_of
@@ -128,6 +126,7 @@ def draw(outcome: Outcome, path: Path, columns: Sequence[str] = (), unit: str = 
         reading_columns=reading_columns,
         unit=unit,
         timezone=result.timezone,
+        heading=str(outcome.source.parameters.get("value", "")) if outcome.source else "",
     )
     if figure is None:
         raise InputError(f"the result of {outcome.name} has no numbers to plot", file=path)

@@ -27,7 +27,7 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
-from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, units_of
+from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, layouts_as_read, units_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from underlay.data.tables import times
@@ -169,7 +169,7 @@ def outcome_of(source: JobSource, plan: InputPlan, result: Result, state: JobSta
         units=units_of(plan),
         source=source,
         inputs=plan.paths,
-        columns=summary(each.layout for each in plan.files if each.layout),
+        columns=summary(layouts_as_read(source, plan.tables)),
     )
 
 

@@ -16,10 +16,11 @@ from gateway.mapreduce.model.inputs import BadFile, InputPlan, plan_inputs
 from gateway.mapreduce.model.job import JobSource, expected_input, with_table
 from gateway.mapreduce.model.query import select
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.sql.any_table import plan_source
 from gateway.mapreduce.sql.database import check_query, open_database, run_query, sql_zone
 from gateway.mapreduce.sql.export import export_source
 from gateway.mapreduce.sql.readings import readings_of_export, readings_of_files
-from gateway.mapreduce.sql.source import FILE_COLUMN, plan_source, source_of_files, source_of_store
+from gateway.mapreduce.sql.source import FILE_COLUMN, source_of_files, source_of_store
 from gateway.mapreduce.sql.usage import QueryUsage, without_comments
 from topologies.running.job_runs import Outcome, outcome_of, run
 from underlay.data.tables.locations import InputName, input_files
@@ -55,11 +56,8 @@ def run_sql(
     check_query(query)
     query = without_comments(query)
     usage = QueryUsage(query)
-    paths, export, has_source = (
-        input_files(inputs),
-        with_table(export_source(selection), table),
-        _needs_source(usage),
-    )
+    paths, export = input_files(inputs), with_table(export_source(selection), table)
+    has_source = _needs_source(usage)
     has_readings = (not has_source or usage.reads_from("readings")) if paths else needs_data(query)
     plan = _plan_readings(paths, export) if has_readings else plan_source(paths, table)
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
@@ -126,15 +124,12 @@ def _about_query(usage: QueryUsage, plan: InputPlan, exported: Result, timezone:
     if zone != "UTC" and usage.calls("time_bucket") and zone not in usage.strings:
         yield rules.UTC_WINDOWS("time_bucket follows UTC", f"Pass {zone!r} as its third argument.")
     kinds = exported.findings.kinds if exported.findings else []
+    if len(kinds) < 2 or "kind" in usage.names:
+        return
     is_wide = any(each.layout and each.layout.wide for each in plan.files)
-    if len(kinds) > 1 and "kind" not in usage.names and usage.computes_with("value"):
+    if usage.computes_with("value"):
         problem = f"`value` mixes several kinds, such as {kinds[0]!r} and {kinds[1]!r}"
         yield rules.MIXED_KINDS(problem, "Filter or group by `kind`.")
-    elif (
-        len(kinds) > 1
-        and is_wide
-        and usage.calls("count")
-        and not usage.names & {"kind", "source", "distinct"}
-    ):
+    elif is_wide and usage.calls("count") and not usage.names & {"source", "distinct"}:
         problem = f"`readings` repeats a row of the file for each kind, such as {kinds[0]!r} and {kinds[1]!r}"
         yield rules.MIXED_KINDS(problem, "To count rows, select from `source`.")

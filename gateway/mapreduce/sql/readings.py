@@ -8,16 +8,18 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
+from msgspec.structs import replace
+
 from gateway.mapreduce.columnar.scan import Piece, Wanted, scan
 from gateway.mapreduce.compute.examination import findings_in
 from gateway.mapreduce.compute.profiling import profiling
-from gateway.mapreduce.compute.requests import BUDGET_BYTES, SAMPLES_MAX, BadRecord, MapRequest
+from gateway.mapreduce.compute.requests import BUDGET_BYTES, MapRequest
 from gateway.mapreduce.compute.scratch import DiskScratch
-from gateway.mapreduce.model.errors import bad_records_problem
-from gateway.mapreduce.model.inputs import BadFile, InputPlan
+from gateway.mapreduce.model.inputs import InputPlan
 from gateway.mapreduce.model.job import JobSource, load
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.sql.bad_rows import BadRows
 from gateway.mapreduce.sql.export import json_line, write_export
 from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
 from underlay.data.tables.layout import Layout
@@ -50,21 +52,8 @@ def readings_of_export(database: Any, folder: Path, exported: Result) -> None:
 
 def readings_of_files(database: Any, folder: Path, source: JobSource, plan: InputPlan) -> Result:
     """Create `readings` from tables that `scan` can read. The result has no rows. Raises BadFile."""
-    job, splits, bad = load(source), plan.splits(4 * BUDGET_BYTES), list[BadRecord]()
+    job, splits, bad = load(source), plan.splits(4 * BUDGET_BYTES), BadRows()
     scratch = DiskScratch(folder / "profiles", isolated=False)
-
-    def check(*, no_output: bool) -> None:
-        if bad and (
-            problem := bad_records_problem(
-                "sql", len(bad), job.bad_records_max, bad[0].error, no_output=no_output
-            )
-        ):
-            raise BadFile(problem)
-
-    def left_out(where: str, why: str) -> None:
-        bad.append(BadRecord(-1, where, f"{where}: {why}"))
-        check(no_output=False)
-
     database.execute(_CREATE)
     with (lines := folder / "readings.jsonl").open("wb") as file:
         for n, split in enumerate(splits):
@@ -74,16 +63,14 @@ def readings_of_files(database: Any, folder: Path, source: JobSource, plan: Inpu
             with profiling(MapRequest(source, split, f"m{n}", fingerprints=True), job, scratch) as profiler:
                 assert profiler is not None
                 for piece in scan(
-                    database, [split], Wanted(job.source, tuple(fields)), left_out, BUDGET_BYTES
+                    database, [split], Wanted(job.source, tuple(fields)), bad.add, BUDGET_BYTES
                 ):
                     profiler.add(piece.batch, piece.unselected)
                     _insert(database, piece)
                     for number, others in groupby(piece.others, itemgetter(0)):
                         file.writelines(map(json_line, profiler.selected(map(itemgetter(1), others), number)))
-    records = _create_view(database, lines)
-    check(no_output=not records)
-    findings = findings_in(folder / "profiles", splits)
-    return Result((), 0.0, (), records + len(bad), len(bad), tuple(bad[:SAMPLES_MAX]), findings=findings)
+    loaded = bad.result(_create_view(database, lines))
+    return replace(loaded, findings=findings_in(folder / "profiles", splits))
 
 
 def field_columns(database: Any, rows: str) -> dict[str, str]:

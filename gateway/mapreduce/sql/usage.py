@@ -23,20 +23,8 @@ class _Token(NamedTuple):
 _OPEN = _Token("other", "(")
 _BEFORE_EXPRESSIONS = ("select", "where", "and", "or", "not", "by", "on", "when", "then", "else", "having")
 """A parenthesis after these keywords is not a call."""
-_BEFORE_TABLES = (
-    "from",
-    "join",
-    "pivot",
-    "unpivot",
-    "pivot_wider",
-    "pivot_longer",
-    "describe",
-    "desc",
-    "summarize",
-    "show",
-    "table",
-    "query_table",
-)
+_PIVOTS = ("pivot", "unpivot", "pivot_wider", "pivot_longer")
+_BEFORE_TABLES = ("from", "join", "describe", "desc", "summarize", "show", "table", "query_table", *_PIVOTS)
 _BEFORE_COLUMNS = ("select", "where", "by")
 
 
@@ -110,25 +98,25 @@ class QueryUsage:
 
 def without_comments(query: str) -> str:
     """Replace each comment by a space. DuckDB cannot build on a query that has one after its semicolon."""
-    data, found = query.encode(), duckdb.tokenize(query)
-    spans = pairwise([*(start for start, _ in found), len(data)])
-    return "".join(
-        " " if kind.name == "comment" else data[start:end].decode()
-        for (start, end), (_, kind) in zip(spans, found, strict=True)
-    )
+    return "".join(" " if kind == "comment" else text for kind, text in _pieces(query))
 
 
-def _tokens(query: str) -> Iterator[_Token]:
+def _pieces(query: str) -> Iterator[tuple[str, str]]:
+    """The kind of each token, and its text with the blanks after it."""
     data, found = query.encode(), duckdb.tokenize(query)  # the offsets count bytes
     spans = pairwise([*(start for start, _ in found), len(data)])
     for (start, end), (_, kind) in zip(spans, found, strict=True):
-        text = data[start:end].decode().strip()
-        if kind.name in ("identifier", "keyword"):
-            yield _Token("name", text.strip('"').lower())
-        elif kind.name == "string_const":
-            yield _Token("string", _unquoted(text))
-        elif kind.name != "comment":
-            yield _Token("other", text)
+        yield kind.name, data[start:end].decode()
+
+
+def _tokens(query: str) -> Iterator[_Token]:
+    for kind, text in _pieces(query):
+        if kind in ("identifier", "keyword"):
+            yield _Token("name", text.strip().strip('"').lower())
+        elif kind == "string_const":
+            yield _Token("string", _unquoted(text.strip()))
+        elif kind != "comment":
+            yield _Token("other", text.strip())
 
 
 def _unquoted(literal: str) -> str:

@@ -57,6 +57,19 @@ def test_a_table_without_times_is_read_except_for_its_bad_rows():
     assert "a.csv line 7: 4 columns" in outcome.diagnostics[0].message
 
 
+@pytest.mark.parametrize(("good", "bad", "problem"), [(200, 101, "more than 100"), (0, 2, "no other")])
+def test_source_has_the_limit_of_jobs_on_bad_rows(good, bad, problem):
+    text = "bird,eggs\n" + "wren,4\n" * good + "tit,1,2,3\n" * bad
+    with pytest.raises(InputError, match=problem):
+        run("select count(*) from source", text, header_line=1)
+
+
+@pytest.mark.parametrize(("line", "count"), [(",g", 2), ("name,[oz]", 2), ("jay,ERR", 3), ("jay,n/a", 3)])
+def test_a_line_of_units_is_no_row_of_a_table_without_times(line, count):
+    text = f"bird,mass\n{line}\nwren,9.5\ntit,18\n"
+    assert rows(run("select count(*), max(mass) from source", text)) == [(count, 18)]
+
+
 def test_a_table_of_words_has_its_first_line_as_the_header():
     assert rows(run("select species from source", "species,site\nwren,oak\ntit,ash\njay,elm\n")) == [
         ("wren",),
@@ -76,6 +89,11 @@ def test_a_late_cell_decides_the_type_of_its_column():
     text = f"time,ring,n,mass\n{lines}1700009000,012,1.5,ERR\n"
     outcome = run("select count(distinct ring), sum(n), count(mass), year(max(time)) from source", text)
     assert (rows(outcome), warnings(outcome)) == ([(2, 1501.5, 1500, 2023)], ["non-numeric-values"])
+
+
+def test_a_word_among_whole_readings_is_null_unless_it_may_be_a_name():
+    text = "time,wind,perch\n2024-01-01,90,12\n2024-01-02,MM,12b\n2024-01-03,120,13\n"
+    assert rows(run("select max(wind), count(perch) from source", text)) == [(120, 3)]
 
 
 def test_a_repeated_hour_and_a_row_without_a_time_are_kept():

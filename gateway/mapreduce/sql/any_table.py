@@ -1,0 +1,95 @@
+"""Plans the input of `source`, which also takes tables without clear roles, such as one without times."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from itertools import islice
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from gateway.mapreduce.model.inputs import (
+    BadFile,
+    ExpectedInput,
+    InputPlan,
+    as_bad_file,
+    plan_inputs,
+)
+from underlay.data import rules
+from underlay.data.tables.blocks import blocks
+from underlay.data.tables.cells import MISSING_WORDS, QUANTITY
+from underlay.data.tables.headers import UNIT_LINES_MAX, filled_rows
+from underlay.data.tables.layout import Field, Layout
+from underlay.data.tables.options import TableOptions
+from underlay.data.tables.rows import aligned_cells
+from underlay.data.tables.sniffing import outline
+from underlay.data.tables.times import is_date
+
+_UNIT = re.compile(r"[(\[].+[)\]]|.*[%°/].*|[dD]eg.*|[kcmhµu]?([gmsVWJ]|Pa|Hz|Wh|bar)|mA|pp[mbt]|lu?x|dBm?")
+
+
+def plan_source(paths: Sequence[Path], options: TableOptions) -> InputPlan:
+    """Plan the input of a query that does not use `readings`. Raises BadFile."""
+    return plan_inputs(paths, _AnyTable(options, records=True, missed_keys="leave"))
+
+
+class _AnyTable(ExpectedInput, frozen=True):
+    def layouts_of(self, paths: Sequence[Path]) -> list[Layout | None]:
+        try:
+            return ExpectedInput.layouts_of(self, paths)
+        except BadFile:
+            if self.options.schema or self.options.columns:
+                raise
+        if len(paths) > 1:
+            return [self.layouts_of([path])[0] for path in paths]
+        with as_bad_file():
+            layout = _below_units(paths[0], _outline(paths[0], self.options))
+        # The types stay open, so that the cells of all files decide them.
+        columns = tuple(Field(name, at, numeric=False) for at, name in enumerate(layout.names))
+        missing = tuple(map(str, self.options.missing))
+        return [replace(layout, columns=columns, missing=missing, timezone=self.options.timezone)]
+
+
+def _outline(path: Path, options: TableOptions) -> Layout:
+    """Without times, any row of words looks like a header. So the first row of full width is taken."""
+    if options.header_line:
+        return outline(path, options)
+    numbered = outline(path, replace(options, columns="t_event=1", header_line=0))
+    if numbered.container not in ("text", "workbook") or options.header_line == 0:
+        return numbered
+    if numbered.separator == " " and not options.separator and ".csv" in path.suffixes:
+        return _outline(path, replace(options, separator=","))  # one column, such as of species
+    width = len(numbered.names)
+    for line, cells in aligned_cells(next(blocks(path, numbered)), numbered):
+        filled = list(filter(str.strip, cells))
+        is_full = 2 * len(filled) > width or (filled and len(cells) == width == 2)
+        if is_full and not filled[0].startswith("# "):
+            is_data = any(map(is_date, filled)) or all(map(QUANTITY.fullmatch, filled))
+            if is_data:
+                return replace(numbered, first_line=line)
+            return outline(path, replace(options, header_line=line))
+    return numbered
+
+
+def _below_units(path: Path, layout: Layout) -> Layout:
+    """Skip the lines of units below the header. No column of times confirms that, so each is reported."""
+    if layout.container not in ("text", "workbook"):
+        return layout
+    rows = list(islice(filled_rows(path, layout), 20))
+    for n, (line, cells) in enumerate(rows[:UNIT_LINES_MAX]):
+        if not _are_units(cells, [below for _, below in rows[n + 1 :]], layout):
+            break
+        problem = f"line {line}, {layout.separator.join(cells)!r:.60}, is read as units and not as a row"
+        layout = replace(layout, first_line=line + 1).noting(rules.DATA_SKIPPED(problem))
+    return layout
+
+
+def _are_units(cells: list[str], below: list[list[str]], layout: Layout) -> bool:
+    """Words above numbers are not enough, because `wren,ERR` is a row. One of them must look like a unit."""
+    cells = [cell.strip() for cell in cells]
+    if len(cells) != len(layout.names) or any(QUANTITY.fullmatch(cell) or is_date(cell) for cell in cells):
+        return False
+    pairs = (pair for row in below for pair in zip(cells, row, strict=False))
+    words = [word for word, cell in pairs if QUANTITY.fullmatch(cell.strip())]
+    return any(_UNIT.fullmatch(word) for word in words if word.casefold() not in MISSING_WORDS)

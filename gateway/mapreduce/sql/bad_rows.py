@@ -1,0 +1,31 @@
+"""Applies the jobs' limit on bad records to the rows that a view leaves out."""
+
+from __future__ import annotations
+
+from gateway.mapreduce.compute.requests import SAMPLES_MAX, BadRecord
+from gateway.mapreduce.model.errors import bad_records_problem
+from gateway.mapreduce.model.inputs import BadFile
+from gateway.mapreduce.model.job import BAD_RECORDS_MAX
+from gateway.mapreduce.output.results import Result
+
+
+class BadRows:
+    """Raises BadFile if there are too many bad rows, or no others."""
+
+    def __init__(self) -> None:
+        self._found: list[BadRecord] = []
+
+    def add(self, where: str, why: str) -> None:
+        self._found.append(BadRecord(-1, where, f"{where}: {why}"))
+        self._check(no_output=False)
+
+    def result(self, good: int) -> Result:
+        """The counts of a view that has been loaded with `good` rows."""
+        self._check(no_output=not good)
+        bad = len(self._found)
+        return Result((), 0.0, (), good + bad, bad, tuple(self._found[:SAMPLES_MAX]))
+
+    def _check(self, *, no_output: bool) -> None:
+        bad, first = len(self._found), self._found[0].error if self._found else ""
+        if problem := bad_records_problem("sql", bad, BAD_RECORDS_MAX, first, no_output=no_output):
+            raise BadFile(problem)

@@ -1,0 +1,158 @@
+"""Holds the cells of files in DuckDB as they are written. `column_types` converts them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import numpy as np
+from msgspec.structs import replace
+
+from gateway.mapreduce.columnar.batch import Doubles
+from gateway.mapreduce.columnar.cells import Cells
+from gateway.mapreduce.columnar.chunks import Stretch, Table, parquet_chunks, reading_errors, text_chunks
+from gateway.mapreduce.columnar.scan import OnSkipped
+from gateway.mapreduce.columnar.times import ask_times
+from gateway.mapreduce.output.parquet import literal
+from underlay.data.tables.cells import MISSING_WORDS
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.rows import aligned_cells, fitted, is_filler
+from underlay.data.tables.times import RepeatedTime, time_parser
+
+_CHUNK_BYTES = 64 << 20
+_GIVEN_ROWS = """(SELECT unnest(from_json(?, '[["VARCHAR"]]')) AS cells)"""
+"""Rows that are passed as one JSON parameter."""
+
+
+class CellTable:
+    """A table with the columns `c0`, `c1`, ... and `later`, which marks the rows of `Layout.second_pass`."""
+
+    def __init__(self, database: Any, name: str) -> None:
+        self._database, self._name = database, name
+        self._joined = [name]
+        self.types = list(map(str, database.table(name).types))
+
+    def __len__(self) -> int:
+        return len(self._database.table(self._name))
+
+    def select(self, columns: list[str]) -> str:
+        return f"SELECT {', '.join(columns)} FROM {' POSITIONAL JOIN '.join(self._joined)}"
+
+    def distinct(self, cell: str, condition: str = "true", rows: int | None = None) -> list[str]:
+        """The distinct cells of all rows that meet a condition, or of the first `rows` that do."""
+        found = f"{cell} FROM {self._name} WHERE {cell} IS NOT NULL AND {condition}"
+        query = f"SELECT {found} LIMIT {rows}" if rows else f"SELECT DISTINCT {found} ORDER BY 1"
+        return list(dict.fromkeys(each for (each,) in self._database.execute(query).fetchall()))
+
+    def has(self, cell: str, condition: str) -> bool:
+        return bool(self.distinct(cell, condition, 1))
+
+    def replace(self, cell: str, replacements: Mapping[str, str | None]) -> None:
+        if pairs := [(old, new) for old, new in replacements.items() if old != new]:
+            update = f"UPDATE {self._name} SET {cell} = cells[2] FROM {_GIVEN_ROWS} WHERE {cell} = cells[1]"
+            self._database.execute(update, [json.dumps(pairs)])
+
+    def add_times(self, layout: Layout) -> tuple[str, list[str]]:
+        """Add a column with `layout.time` in Unix seconds. Returns its name, and the bad cells' errors."""
+        later = self._database.table(self._name).project("later").fetchnumpy()["later"]
+        times_s: Doubles = np.empty(0)
+        if len(later):
+            cells = Cells(self._database, self._database.table(self._name), len(later))
+            compute = ask_times(cells, layout)
+            cells.load()
+            times_s = np.array(compute(later))
+            cells.close()
+        parse, errors = time_parser(layout.time_format, layout.timezone), []
+        for row, cell in self._undecided(times_s, layout):
+            try:
+                times_s[row] = parse(cell)
+            except RepeatedTime as repeated:
+                times_s[row] = repeated.moments_s[int(later[row])]
+            except ValueError as error:
+                errors.append(str(error))
+        name = f"{self._name}_{len(self._joined)}"
+        self._database.register(name, {"time_s": times_s})  # NaN becomes NULL
+        self._joined.append(name)
+        return f"{name}.time_s", errors
+
+    def _undecided(self, times_s: Doubles, layout: Layout) -> list[tuple[int, str]]:
+        """The row and the text of each time that `ask_times` leaves to the row reader."""
+        self._database.register("undecided", {"place": np.flatnonzero(np.isnan(times_s))})
+        text = f"concat_ws(' ', {', '.join(f'c{at}' for at in layout.time)})"
+        query = f"SELECT rowid, {text} FROM {self._name} WHERE rowid IN (FROM undecided)"
+        return list(self._database.execute(f"{query} AND {is_present(text)}").fetchall())
+
+
+def is_present(cell: str) -> str:
+    """The condition that a cell is neither empty nor a word such as `NA`."""
+    return f"lower({cell}::VARCHAR) NOT IN ('', {', '.join(map(literal, sorted(MISSING_WORDS)))})"
+
+
+def load_cells(database: Any, name: str, tables: list[Table], left_out: OnSkipped) -> CellTable:
+    """Load files with the same columns in their order. The column `file` has their numbers, from 0."""
+    if irregular := _load_regular(database, name, tables, left_out):
+        columns = ", ".join(f"cells[{at + 1}]" for at in range(len(irregular[0])))
+        database.execute(f"INSERT INTO {name} SELECT {columns} FROM {_GIVEN_ROWS}", [json.dumps(irregular)])
+        database.execute(f"CREATE OR REPLACE TABLE {name} AS FROM {name} ORDER BY file, line")
+    database.execute(f"ALTER TABLE {name} ADD later BOOLEAN DEFAULT false")
+    for table in tables:
+        for lines in table.layout.second_pass:
+            update = f"UPDATE {name} SET later = true WHERE file = ? AND line BETWEEN ? AND ?"
+            database.execute(update, [table.number, *lines])
+    return CellTable(database, name)
+
+
+def _load_regular(database: Any, name: str, tables: list[Table], left_out: OnSkipped) -> list[list[Any]]:
+    """Create the table from the rows that DuckDB can read, and return the others."""
+    layout = tables[0].layout
+    cells = [f"c{at}" for at in range(len(layout.names))]
+    if layout.container == "parquet":
+        chunks, is_data = parquet_chunks(database, tables[0], _CHUNK_BYTES), "true"
+    else:
+        # Short rows may be comments, so they are left to the row reader.
+        strict = [each._replace(layout=replace(each.layout, strict_width=True)) for each in tables]
+        chunks, is_data = text_chunks(database, strict, _CHUNK_BYTES, _CHUNK_BYTES), _is_data(cells, layout)
+    database.execute(f"CREATE TABLE {name} ({' VARCHAR, '.join(cells)} VARCHAR, file INTEGER, line BIGINT)")
+    store = f"CREATE OR REPLACE TABLE {name} AS"  # the first chunk has Parquet's types
+    selected = f"FROM chunk_rows AS t({', '.join(cells)}) POSITIONAL JOIN chunk_places WHERE {is_data}"
+    irregular: list[list[Any]] = []
+    for rows, stretches in chunks:
+        lines = [each.lines for each in stretches]
+        files = np.repeat([each.table.number for each in stretches], list(map(len, lines)))
+        database.register("chunk_places", {"file": files, "line": np.concatenate(lines)})
+        rows.create_view("chunk_rows")
+        with reading_errors(tables[0]):
+            database.execute(f"{store} {selected}")
+        store = f"INSERT INTO {name}"
+        for each in stretches:
+            if not each.is_complete:
+                irregular += _irregular_rows(each, tables[each.table.number].layout, left_out)
+    return irregular
+
+
+def _is_data(cells: list[str], layout: Layout) -> str:
+    """The opposite of `is_filler`, for rows of full width."""
+    is_blank = rf"regexp_matches(concat({', '.join(cells)}), '^\s*($|#group|#datatype|#default)')"
+    headings = zip(cells, map(literal, layout.names), strict=True)
+    is_header = " AND ".join(f"coalesce(trim({cell}), '') = {heading}" for cell, heading in headings)
+    return f"NOT {is_blank} AND NOT ({is_header})"
+
+
+def _irregular_rows(stretch: Stretch, layout: Layout, left_out: OnSkipped) -> Iterator[list[Any]]:
+    """The cells, file and line of the rows that DuckDB did not get."""
+
+    def on_bad(line: int, why: str) -> None:
+        left_out(f"{stretch.table.split.name} line {line}", why)
+
+    taken = set(stretch.lines.tolist())
+    for block in stretch.blocks(np.zeros(len(taken), bool)):
+        for line, cells in aligned_cells(block, layout, on_bad):
+            try:
+                if line not in taken and not is_filler(cells, layout):
+                    "".join(cells).encode()
+                    yield [*(cell or None for cell in fitted(cells, layout)), stretch.table.number, line]
+            except UnicodeError:
+                on_bad(line, "it is not in the encoding of the lines above; use --encoding")
+            except ValueError as error:
+                on_bad(line, str(error))
