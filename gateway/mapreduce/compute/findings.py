@@ -20,11 +20,10 @@ from underlay.data.tables.profile import (
     Indexes,
     Profile,
     hashed,
-    sentinels_in,
+    outliers,
     shared_instants,
     text_hashes,
 )
-from underlay.data.tables.survey import outliers
 
 ERAS_S = (-inf, -5_364_662_400, 0, 31_536_000, 315_532_800, 4_102_444_800, inf)
 """Times are counted between the years 1800, 1970, 1971, 1980 and 2100."""
@@ -112,11 +111,8 @@ class InputProfile:
     def findings(self, points: Sequence[Path]) -> Findings:
         """`points` has the file of each split. They are needed only if the profile `has_suspects`."""
         table, kinds = self._profile.table, Coded.of([kind for _, kind in self._profile.rows])
-        odd: set[float] = set()
-        for kind in dict.fromkeys(kinds.codes[table["sentinels"] > 0].tolist()):
-            rows = table[kinds.codes == kind]
-            numbers = np.array([rows["low"].min(), rows["high"].max(), *sentinels_in(rows)])
-            odd.update(outliers(numbers[np.isfinite(numbers)]))
+        marked = dict.fromkeys(kinds.codes[table["sentinels"] > 0].tolist())
+        odd = {each for kind in marked for each in outliers(table[kinds.codes == kind])}
         steps = pairwise(sorted(self._tally.numbering))
         restarts = [(a, b) for a, b in steps if a[0] == b[0] and starts_again(a[2], b[2])]
         found = Findings(self._files, self._tally, sorted(kinds.values), sorted(odd), restarts)

@@ -57,9 +57,9 @@ class Profiler:
         self._value_fields = [each.name for each in operands if isinstance(each, Field)]
         self.fields = tuple(dict.fromkeys(self._key_fields + self._value_fields))
         self._takes_value, self._counts_sequence = VALUE in operands, SEQUENCE in operands
-        self._skips_texts = any(
-            each.value is VALUE and takes_numbers(each.aggregate) for each in grouping.columns
-        )
+        numeric = [each.value for each in grouping.columns if takes_numbers(each.aggregate)]
+        self._skips_texts = VALUE in numeric
+        self._measured = [each.name for each in numeric if isinstance(each, Field) and VALUE not in numeric]
         self._takes, self._points = job.source.takes(), points
         self._names = [each.name for each in split.files]
         self._layouts = layouts = [each.layout for each in split.files if each.layout]
@@ -93,7 +93,8 @@ class Profiler:
             return
         self._count(batch)
         points = np.empty(len(batch), POINT)
-        points["series"] = self._profile.add(series_of(batch), batch.t_event, batch.value.numbers)
+        value = batch.fields[self._measured[0]] if self._measured else batch.value
+        points["series"] = self._profile.add(series_of(batch), batch.t_event, value.numbers)
         points["instant"], points["content"], compared = self.identify(batch)
         points["file"] = batch.file
         self._points.write((points if compared.all() else points.compress(compared)).data)

@@ -31,8 +31,9 @@ from gateway.readings import JPEG_START, is_event, json_value
 from gateway.validation import UNNUMBERED_MIN
 from underlay.data import meaning
 from underlay.data.meaning import is_one_of, key_of, names_a_source
-from underlay.data.tables.profile import Coded, Profile, sentinels_in
-from underlay.data.tables.survey import SURE_SENTINEL_MAX
+from underlay.data.tables.profile import Coded, Profile, outliers
+from underlay.data.tables.units import may_differ_in_unit
+from underlay.wording import abridged_list
 
 _VALUES_MAX = 16
 """Of each field, only so many different values are followed."""
@@ -210,7 +211,7 @@ def _problems(kind: str, traits: _Traits, *, counted: bool) -> Iterator[str]:
             f"has payloads of plain bytes{tally(_Trait.BYTES)}, which count as readings but give no value; "
             "a payload in quotes is taken for base64"
         )
-    if odd := [each for row in fields.values() for each in sentinels_in(row) if each <= SURE_SENTINEL_MAX]:
+    if odd := [each for row in fields.values() for each in outliers(row)]:
         yield f"has the value {odd[-1]:g}, which often means no reading; it counts as one"
     if guessed := [name for name in fields if meaning.is_guess(kind, name)]:
         yield f"takes a value from the field {guessed[-1]!r:.40}, which may be something else"
@@ -223,8 +224,7 @@ def _problems(kind: str, traits: _Traits, *, counted: bool) -> Iterator[str]:
         yield f"mixes the units {_listed(units)}; their values are taken as they are"
     elif kind == "temperature" and units.keys() & {"°F", "K"}:
         yield f"is in {_listed(units)} and is not converted; most stored temperatures are in °C"
-    names = set(map(key_of, fields))
-    if len(units) == 1 and len(names) > 1 and not names <= meaning.plain_names(kind):
+    if len(units) == 1 and may_differ_in_unit(kind, fields):
         yield f"takes its values from the fields {_listed(fields)}, which may differ in unit"
     others = sorted((name for name in traits if isinstance(name, str)), key=names_a_source, reverse=True)
     for name in others:
@@ -264,5 +264,4 @@ def _total(rows: dict[Any, Any]) -> int:
 
 
 def _listed(names: Iterable[Any]) -> str:
-    shown = [f"{name!r:.40}" if name != "" else "none" for name in names]
-    return ", ".join(shown[:_SHOWN_MAX]) + (", ..." if len(shown) > _SHOWN_MAX else "")
+    return abridged_list([f"{name!r:.40}" if name != "" else "none" for name in names], _SHOWN_MAX)

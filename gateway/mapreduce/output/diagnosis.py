@@ -37,6 +37,7 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import EVENT_S_MAX
 from underlay.data.rules import NON_NUMERIC, SENTINEL_VALUE
+from underlay.data.tables.layout import Layout
 from underlay.data.tables.survey import sample_blocks, survey, without_zone
 from underlay.data.tables.times import table_zone
 from underlay.diagnostics import Diagnostic
@@ -61,7 +62,7 @@ def diagnose(
     """
     plan = plan_inputs(inputs, expected_input(source))
     tables = plan.tables
-    sampled = list(_about_tables(tables))
+    sampled = list(_about_tables(source, tables))
     checked: list[Diagnostic] = []
     if tables:
         checked += check_input(source, result.findings or examine(source, plan.splits()), keep_flag)
@@ -74,16 +75,33 @@ def diagnose(
         *task_diagnostics(result),
         *_about_names(source, tables, result),
         *_about_asked_fields(source, tables),
-        *_about_flags(source, tables),
         *checked,
     )
+
+
+def layouts_as_read(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Layout]:
+    """The layouts with only the values that a job reads, and no diagnostics about other columns."""
+    wanted, kind = expected_input(source).wanted, load(source).source.kind
+    for layout in filter(None, (table.layout for table in tables)):
+        fields = (*layout.named, *layout.fields)
+        named = {each.at: each for each in fields if each.name in (*wanted.columns, *wanted.words)}
+        if wanted.numbers and "value" not in wanted.attributes:
+            values = tuple(each for each in named.values() if each.name in wanted.numbers)
+        else:
+            values = tuple(each for each in layout.fields if layout.wide and fnmatchcase(each.name, kind))
+        if values and not layout.has_payloads:
+            read = {*named, *(each.at for each in values)}
+            unread = {layout.names[each.at] for each in fields if each.at not in read} - {""}
+            kept = tuple(each for each in layout.diagnostics if each.key not in unread)
+            layout = replace(layout, wide=True, fields=values, named=tuple(named.values()), diagnostics=kept)
+        yield layout
 
 
 def units_of(plan: InputPlan) -> dict[str, str]:
     """The units on which the files agree, by kind or field."""
     found: dict[str, set[str]] = {}
     for layout in filter(None, (table.layout for table in plan.tables)):
-        for field in layout.fields:
+        for field in (*layout.fields, *layout.named):
             is_value = field is layout.value and not layout.wide
             for name in (field.name, "value", layout.kind_name) if is_value else (field.name,):
                 found.setdefault(name, set()).add(field.unit)
@@ -101,21 +119,19 @@ def explaining_no_output(source: JobSource, plan: InputPlan) -> Iterator[None]:
             raise BadFile(str(error)) from error
         if sample and not any(map(selection.takes(), sample)):
             raise BadFile(f"{error}; {_no_match(selection, plan.tables, _kind_parameter(source))}") from error
-        for each in _about_tables(plan.tables):
+        for each in _about_tables(source, plan.tables):
             if each.code == NON_NUMERIC.code:
                 raise BadFile(f"{error}; {each}") from error
         raise
 
 
-def _about_tables(tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
+def _about_tables(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
     """The files are subjects, so that a problem of many files is shown once."""
     sampled = {table.path for table in _sample_files(tables)}
-    for table in tables:
-        layout = table.layout
-        assert layout is not None
+    for table, layout in zip(tables, layouts_as_read(source, tables), strict=True):
         found = list(layout.diagnostics)
         if table.path in sampled and not layout.has_payloads:
-            sample, _ = sample_blocks(table.file, layout)
+            sample, _ = sample_blocks(table.file, table.layout or layout)
             found += [*survey(layout, sample).diagnostics, *without_zone(layout, sample)]
         yield from (replace(each, subjects=(table.name,)) for each in found)
 
@@ -164,57 +180,55 @@ def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result)
     elif isinstance(grouping := job.operator, Grouping):
         _check_key(source, grouping, tables, result)
         yield from (rules.UNRELIABLE_GAPS(each) for each in _sequence_problems(grouping, tables, result))
-        yield from _missing_fields(grouping, tables, result)
+        yield from _missing_fields(source, grouping, tables, result)
 
 
 def _check_key(source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> None:
     for at, part in enumerate(grouping.key_parts):
         if not isinstance(part, Field) or not any(result.parts):
             continue
-        name = part.name
-        if all(key[at] is None for key, _ in result.rows()) and name not in (known := _names(tables)):
-            problem = f"no record has the field {name!r}"
-            raise InputError(problem, file=source.file, key="key", hint=_field_hint(name, tables, known))
+        if all(key[at] is None for key, _ in result.rows()) and (hint := _hint_if_unknown(part.name, tables)):
+            raise InputError(f"no record has the field {part.name!r}", file=source.file, key="key", hint=hint)
 
 
 def _about_asked_fields(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
-    """`record.fields.get("status")` silently returns None, so a filter on it does nothing."""
-    asked = usage_of(source).optional_fields
-    known = _names(tables) if asked and tables else asked
-    for name in (name for name in asked if name not in known):
-        hint = _field_hint(name, tables, known)
-        yield rules.FIELD_MISSING(f"the job reads the field {name!r}, which was not found ({hint})")
-
-
-def _about_flags(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Diagnostic]:
-    """A table's cells are numbers or text, and to Python the text "false" is true."""
+    """A filter does nothing if `record.fields.get("ok")` is None, or the text "false", which is true."""
     usage = usage_of(source)
-    if any(string.lower() in _FLAGS for string in usage.strings):
-        return  # the job compares the text
-    asked = (*usage.required_fields, *usage.optional_fields)
-    flags: dict[str, str] = {}
-    for record in _sample(tables) if asked else ():
-        for name in asked:
-            cell = record.fields.get(name)
-            if isinstance(cell, str) and cell.lower() in _FLAGS:
-                flags.setdefault(name, cell)
-    for name, cell in flags.items():
-        hint = f"Write record.fields[{name!r}].lower() == {cell.lower()!r}."
-        yield rules.TEXT_FLAG(f"the field {name!r} is text such as {cell!r}, which is always true", hint)
+    compares_flags = any(string.lower() in _FLAGS for string in usage.strings)
+    asked = dict.fromkeys((*usage.required_fields, *usage.optional_fields))
+    sample = [record.fields for record in _sample(tables)] if asked else []
+    for name in asked if sample else ():
+        cells = [fields[name] for fields in sample if name in fields]
+        flag = next((cell for cell in cells if isinstance(cell, str) and cell.lower() in _FLAGS), "")
+        if not cells and name in usage.optional_fields and (hint := _hint_if_unknown(name, tables)):
+            yield rules.FIELD_MISSING(f"the job reads the field {name!r}, which was not found ({hint})")
+        elif flag and not compares_flags:
+            hint = f"Write record.fields[{name!r}].lower() == {flag.lower()!r}."
+            yield rules.TEXT_FLAG(f"the field {name!r} is text such as {flag!r}, which is always true", hint)
 
 
-def _missing_fields(grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> Iterator[Diagnostic]:
+def _missing_fields(
+    source: JobSource, grouping: Grouping, tables: Sequence[FileSplit], result: Result
+) -> Iterator[Diagnostic]:
     """A sum or a count of nothing is 0. The store's fields are not known, so a 0 there may be correct."""
+    columns: dict[str, list[str]] = {}
     for column in grouping.columns:
-        if not isinstance(column.value, Field):
+        if isinstance(column.value, Field):
+            columns.setdefault(column.value.name, []).append(column.name)
+    for field, names in columns.items():
+        cells = (row[name] for _, row in result.rows() for name in names)
+        if any(map(_is_something, cells)) or not (hint := _hint_if_unknown(field, tables)):
             continue
-        name, cells = column.value.name, (row[column.name] for _, row in result.rows())
-        if any(map(_is_something, cells)) or name in (known := _names(tables)):
-            continue
-        cause = f"check that the readings have the field {name!r}"
+        problem = f"every row is empty or 0 in {', '.join(names)}"
         if tables:
-            cause = f"the field {name!r} was not found ({_field_hint(name, tables, known)})"
-        yield rules.FIELD_MISSING(f"the column {column.name} is empty or 0 in every row: {cause}")
+            yield rules.FIELD_MISSING(f"{problem}: the field {field!r} was not found ({hint})")
+        else:
+            option = "--set kind=NAME" if _kind_parameter(source) else "Observations(KIND)"
+            yield rules.FIELD_MISSING(
+                f"{problem}: check that the readings have the field {field!r}",
+                f"An imported column of readings is a kind. Use {option} instead of naming the field; "
+                "the job `devices` lists the kinds.",
+            )
 
 
 def _is_something(cell: Any) -> bool:
@@ -222,7 +236,11 @@ def _is_something(cell: Any) -> bool:
     return any(map(_is_something, cell)) if isinstance(cell, list | tuple) else bool(cell)
 
 
-def _field_hint(name: str, tables: Sequence[FileSplit], known: Collection[str]) -> str:
+def _hint_if_unknown(name: str, tables: Sequence[FileSplit]) -> str:
+    """Empty if a sampled record has the field."""
+    known = dict.fromkeys(chain((each for record in _sample(tables) for each in record.fields), _ATTRIBUTES))
+    if name in known:
+        return ""
     headings = [each for table in tables if table.layout for each in table.layout.names if each != name]
     names = list(filter(None, (*headings, *known)))
     return suggestion(name, names, f"records have {_listed(names)}")
@@ -278,10 +296,6 @@ def _sample(tables: Sequence[FileSplit]) -> Iterator[Record]:
     for table in _sample_files(tables):
         records = records_of_file(table, Selection())
         yield from (record for record in islice(records, SAMPLE_RECORDS) if isinstance(record, Record))
-
-
-def _names(tables: Sequence[FileSplit]) -> Collection[str]:
-    return dict.fromkeys(chain((name for record in _sample(tables) for name in record.fields), _ATTRIBUTES))
 
 
 def _listed(names: Collection[str]) -> str:

@@ -19,7 +19,6 @@ from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.usage import Usage, is_same_code
 from gateway.mapreduce.output.results import iso_time
-from underlay.data.meaning import QUANTITIES, is_one_of
 from underlay.data.rules import CONFLICTS, NON_NUMERIC
 from underlay.data.tables.series_rules import device_option, names_nothing
 from underlay.data.tables.survey import about_duplicates, about_outliers
@@ -133,12 +132,8 @@ def _candidates(one: Place, other: Place, *, pinned: bool) -> str:
     """Name what differs between two rows, apart from their values and the spelling of their times."""
     layout = other.split.layout
     assert layout is not None
-    values = (
-        [field for field in layout.fields if field.name == other.record.kind]
-        if layout.wide
-        else [layout.value]
-    )
-    measured = [field for field in layout.fields if field in values or is_one_of(field.name, QUANTITIES)]
+    value = other.record.kind if layout.wide else layout.value and layout.value.name
+    measured = [field for field in layout.fields if field.name == value or names_nothing(field.name)]
     places = (*layout.time, layout.sequence, layout.t_gen, layout.payload, *(field.at for field in measured))
     taken = {layout.names[at] for at in places if at >= 0} | set(filter(names_nothing, layout.names))
     columns = [

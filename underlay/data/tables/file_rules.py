@@ -24,7 +24,6 @@ from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.profile import Coded, Profile
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.sniffing import SUFFIXES
-from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 _Point = tuple[str, str, float, object]
@@ -49,10 +48,12 @@ def apart(
                 layouts[n] = replace(layout, device_name=(folder / name).as_posix())
     if missed == "leave" or options.schema:
         return layouts
-    samples = _first_readings(paths, layouts)
-    if not (pairs := _rivals(whole, samples)):
-        for n, warning in _taking_turns(paths, samples):
-            layouts[n] = layouts[n].noting(warning)
+    pairs, interleaved = _compared(whole, _first_readings(paths, layouts))
+    if not pairs:
+        for earlier, n, device in interleaved[:1]:
+            problem = f"its readings of {device!r} are interleaved with those of {paths[earlier]}"
+            hint = "They form one series. If the files hold different devices, run the job on each."
+            layouts[n] = layouts[n].noting(rules.MIXED_SERIES(problem, hint))
         return layouts
     if options.device:
         one, other = (paths[n] for n in pairs[0])
@@ -112,32 +113,23 @@ def _points(layout: Layout, found: Iterable[Block]) -> Iterator[_Point]:
     return ((row.device, row.kind, row.t_event, row.value) for row in rows if row.value is not None)
 
 
-def _taking_turns(
+def _compared(
     paths: Sequence[Path], samples: dict[int, list[_Point]]
-) -> Iterator[tuple[int, Diagnostic]]:
-    """The first file that has a series in the same period as another file, but at instants of its own."""
-    first: dict[tuple[str, str], tuple[int, set[float]]] = {}
+) -> tuple[list[tuple[int, int]], list[tuple[int, int, str]]]:
+    """The pairs of files that meet rule 2, and those that meet rule 3, with the device."""
+    first_value: dict[tuple[str, str, float], tuple[int, object]] = {}
+    first_times: dict[tuple[str, str], tuple[int, set[float]]] = {}
+    votes, interleaved = Counter[tuple[int, int]](), []
     for n, points in samples.items():
         times_s: dict[tuple[str, str], set[float]] = {}
-        for device, kind, time_s, _ in points:
-            times_s.setdefault((device, kind), set()).add(time_s)
-        for series, own_s in times_s.items():
-            other, others_s = first.setdefault(series, (n, own_s))
-            start_s, end_s = min(others_s), max(others_s)
-            if sum(start_s < each < end_s for each in own_s - others_s) > len(own_s & others_s):
-                problem = f"its readings of {series[0]!r} are interleaved with those of {paths[other]}"
-                hint = "They form one series. If the files hold different devices, run the job on each."
-                yield n, rules.MIXED_SERIES(problem, hint)
-                return
-
-
-def _rivals(paths: Sequence[Path], samples: dict[int, list[_Point]]) -> list[tuple[int, int]]:
-    """The pairs of files that mostly disagree where they share a series and an instant."""
-    first: dict[tuple[str, str, float], tuple[int, object]] = {}
-    votes: Counter[tuple[int, int]] = Counter()
-    for n, points in samples.items():
         for device, kind, time_s, own in points:
-            other, value = first.setdefault((device, kind, time_s), (n, own))
+            times_s.setdefault((device, kind), set()).add(time_s)
+            other, value = first_value.setdefault((device, kind, time_s), (n, own))
             if other != n and paths[other] != paths[n]:
                 votes[other, n] += 1 if value != own else -1
-    return [pair for pair, vote in votes.items() if vote > 0]
+        for series, own_s in times_s.items():
+            other, others_s = first_times.setdefault(series, (n, own_s))
+            start_s, end_s = min(others_s), max(others_s)
+            if sum(start_s < each < end_s for each in own_s - others_s) > len(own_s & others_s):
+                interleaved.append((other, n, series[0]))
+    return [pair for pair, vote in votes.items() if vote > 0], interleaved

@@ -15,7 +15,11 @@ import numpy as np
 from numpy.typing import NDArray
 from xxhash import xxh3_64_intdigest
 
-from underlay.data.tables.survey import SENTINELS
+_LOW = (-99999, -32768, -9999, -7999, -6999, -999.9, -999, -200, -127, -99.9, -99)
+SENTINELS = (*_LOW, 999, 999.9, 6999, 7999, 9999, 9999.9, 32767, 65535, 99999)
+"""Numbers that loggers commonly write for "no reading"."""
+_SURE_SENTINEL_MAX = -127
+"""Those up to this one are suspect even without other values to compare."""
 
 Floats = NDArray[np.float64]
 Hashes = NDArray[np.uint64]
@@ -95,7 +99,7 @@ class Profile:
 
     def _merge_rows(self, rows: Indexes, other: NDArray[Any]) -> None:
         own = self._buffer.take(rows)
-        own["suspect"] |= overlap(own, other)
+        own["suspect"] |= (own["first_s"] <= other["last_s"]) & (other["first_s"] <= own["last_s"])
         for name, (merge, _) in _COLUMNS.items():
             self._buffer[name][rows] = merge(own[name], other[name])
 
@@ -107,9 +111,16 @@ class Profile:
         return rows
 
 
-def overlap(one: NDArray[Any], other: NDArray[Any]) -> NDArray[np.bool_]:
-    """Whether the spans in rows of two profiles have a time in common."""
-    return np.asarray((one["first_s"] <= other["last_s"]) & (other["first_s"] <= one["last_s"]))
+def outliers(table: NDArray[Any]) -> list[float]:
+    """The sentinels in a profile's rows that lie far from other values, or are the only negative ones."""
+    present, low, high = sentinels_in(table), float(table["low"].min()), float(table["high"].max())
+    if low > high:
+        return [each for each in present if each <= _SURE_SENTINEL_MAX]
+    return [
+        each
+        for each in present
+        if each < 0 <= low or max(low - each, each - high) > max(high - low, abs(each) / 2)
+    ]
 
 
 def sentinels_in(table: NDArray[Any]) -> list[float]:

@@ -69,7 +69,7 @@ def layouts_of(
     filled = [list(filter(_has_rows, group)) for group in groups] if len(paths) > 1 else []
     for group in list(filter(None, filled)) or groups[:1]:
         found |= _completed(
-            decided(group, options, wanted_kind, schema), options, "leave" if schema else missed
+            decided(group, options, wanted_kind, schema), options, wanted_kind, "leave" if schema else missed
         )
     # A logger that saw nothing may not even write its header.
     for each in [each for group in groups for each in group if each.paths[0] not in found]:
@@ -107,7 +107,9 @@ def _summary(layout: Layout) -> str:
     device = [at for at in (layout.device, *layout.tags) if at >= 0]
     values = [field.at for field in (layout.fields if layout.wide else filter(None, [layout.value]))]
     prefix = f"{layout.device_prefix!r} and " if layout.device_prefix else ""
-    by_row = layout.shape == "events" and layout.kind_name in (EVENT_KIND, "row")
+    by_row = (
+        layout.shape == "events" and not layout.wide and all(each.name != "value" for each in layout.fields)
+    )
     parts = [
         f"device from {prefix}{named(device, '+')}" if device else f"device is {layout.device_name!r}",
         f"time from {named(layout.time, '+')}",
@@ -133,11 +135,14 @@ def _has_rows(files: Alike) -> bool:
     return files.layout.container != "text" or any(filled_rows(files.paths[0], files.layout))
 
 
-def _completed(group: list[Alike], options: TableOptions, missed: MissedKeys) -> dict[Path, Layout]:
+def _completed(
+    group: list[Alike], options: TableOptions, wanted_kind: str, missed: MissedKeys
+) -> dict[Path, Layout]:
     """The layouts of files with one header. They name their devices alike."""
     found: dict[Path, Layout] = {}
     keys: set[int] = set()
     local: list[Path] = []
+    reads_numbers = missed == "add" or wanted_kind not in ("", EVENT_KIND)  # SQL's `readings`, or one kind
     is_stated = bool(options.device) or "device" in options.column_map()
     step = sum(len(each.paths) for each in group) // _SAMPLED_FILES_MAX + 1
     for (first, *others), shared, _ in group:
@@ -148,8 +153,11 @@ def _completed(group: list[Alike], options: TableOptions, missed: MissedKeys) ->
             for path in others:
                 with blaming(path):
                     files[path], _ = _searched(path, renamed(model, first, path, options), options)
-        if missed != "leave" and not layout.has_payloads:
-            find = partial(series_keys, stated=is_stated, strict=missed == "add-or-stop")
+        is_log = layout.shape == "events"
+        if is_log and (not reads_numbers or options.shape or layout.kind_name == EVENT_KIND):
+            keys |= {layout.detector} - {-1}
+        elif missed != "leave" and not layout.has_payloads:
+            find = partial(series_keys, stated=is_stated, strict=missed == "add-or-stop" and not is_log)
             for path in (first, *others[::-step]):
                 with blaming(path):
                     if path is first:
@@ -157,7 +165,7 @@ def _completed(group: list[Alike], options: TableOptions, missed: MissedKeys) ->
                     else:  # a sensor may have been added since
                         own, doubts = find([(path, files[path])], first_rows(path, files[path]), whole=True)
                 keys.update(own)
-                if doubts:
+                if doubts and not is_log:
                     files[path] = files[path].noting(*doubts, replacing=rules.SINGLE_DEVICE)
         found |= files
         if layout.timezone and (not rows or has_local_times(layout, rows[:: len(rows) // SAMPLE_ROWS + 1])):
@@ -251,7 +259,8 @@ def _about_thousands(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
         if other in "".join(cells) and (number := doubtful_thousands(cells, layout.decimal)):
             value = number_of(number, layout.decimal)
             problem = f"{number!r} in the column {layout.names[field.at]!r} is read as {value}"
-            yield rules.AMBIGUOUS_NUMBER(problem, f"Use --decimal {other} if it is a fraction.")
+            hint = f"Use --decimal {other} if it is a fraction."
+            yield rules.AMBIGUOUS_NUMBER(problem, hint, key=layout.names[field.at])
 
 
 def _about_spellings(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
@@ -260,8 +269,8 @@ def _about_spellings(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
         parse, first = value_parser(layout, field), dict[object, str]()
         for cell in islice(dict.fromkeys(row[field.at].strip() for row in rows), SAMPLE_ROWS):
             if isinstance(number := parse(cell), int | float) and first.setdefault(number, cell) != cell:
-                cells = f"{first[number]!r} and {cell!r} in the column {field.name!r}"
-                yield rules.AMBIGUOUS_NUMBER(f"{cells} are read as one number")
+                problem = f"{first[number]!r} and {cell!r} are read as one number"
+                yield rules.AMBIGUOUS_NUMBER(problem, key=layout.names[field.at])
                 break
 
 

@@ -13,7 +13,7 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import combinations, compress, islice, pairwise
+from itertools import combinations, islice, pairwise
 from pathlib import Path
 
 import numpy as np
@@ -37,9 +37,12 @@ _IDENTIFIERS = (
 )
 _ID_SUFFIX = re.compile(r"(?i:(location|feed|site|room|meter|logger|probe|sensor|device)[ _-]?(id|index))$")
 _ANY_ID = re.compile(
-    r"(?<!val)(?<!hum)(?<!gr)(?<!liqu)(?<!flu)(?<!ac)(?<!sol)id$|eui$|address$", re.IGNORECASE
+    r"(?<!val)(?<!hum)(?<!gr)(?<!liqu)(?<!flu)(?<!ac)(?<!sol)(?<!he)id$|eui$|address$", re.IGNORECASE
 )
-"""In a table without a column of devices, this is enough."""
+"""In a table without a column of devices, this is enough. Words such as `humid` and `snelheid` are not."""
+_AFFIXES = re.compile(r"(?i)^(mean|avg|min|max)_|_(dbm?|pct|m?v|k?wh?|hpa|ppm|lux)$")
+"""What may surround the name of a quantity, as in `mean_rssi` and `snr_db`."""
+_SENDERS, _RECEIVERS = "src source from sender", "dst dest destination target to receiver"
 _CANDIDATES_MAX, _KEYS_MAX, _ROWS_MAX = 12, 3, 1000
 _COUNTER_MIN = 20
 """Fewer numbers that follow each other may be sensors that report in turn."""
@@ -60,8 +63,6 @@ def series_keys(
         strict: whether an unclear choice raises InputError.
     """
     layout = files[0][1]
-    if layout.shape == "events":
-        return (), ()
     sample, keys = _Sample(layout, rows), list[int]()
     if platform := platform_of(layout.names):  # the other columns describe the radio
         found = [at for at, name in enumerate(layout.names) if name == platform.application]
@@ -70,8 +71,8 @@ def series_keys(
         if not stated and not {"device", "kind", "t_event"} <= set(layout.names):
             keys = _varying_identifiers(sample if whole else _with_rare_identifiers(sample, files))
         keys += _separating_columns(sample, keys, stated=stated, strict=strict)
-    doubts = list(islice(_alternating(with_keys(layout, keys), rows), 1))
-    if stated and not doubts and (unused := _varying_identifiers(sample)[:1]):
+    doubts = sorted(_alternating(with_keys(layout, keys), rows), key=lambda each: bool(each.key))[:1]
+    if stated and all(each.key for each in doubts) and (unused := _varying_identifiers(sample)[:1]):
         hint = f"To separate them, use --columns '{device_option(layout, unused)}'."
         doubts = [rules.MIXED_SERIES(f"a device has several values of {layout.names[unused[0]]!r}", hint)]
     return tuple(keys), tuple(doubts)
@@ -88,14 +89,17 @@ def with_keys(layout: Layout, keys: Sequence[int]) -> Layout:
 
 
 def device_option(layout: Layout, keys: Sequence[int]) -> str:
-    """The argument of `--columns` that adds columns to the device."""
-    places = (at for at in (layout.device, *layout.tags, *keys) if at >= 0)
+    """The argument of `--columns` that adds columns to the device. A link is named by both its ends."""
+    if any(is_one_of(layout.names[at], _RECEIVERS) for at in keys):
+        keys = sorted([*keys, *(at for at, name in enumerate(layout.names) if is_one_of(name, _SENDERS))])
+    places = dict.fromkeys(at for at in (layout.device, *layout.tags, *keys) if at >= 0)
     return "device=" + "+".join(layout.names[at] or str(at + 1) for at in places)
 
 
 def names_nothing(heading: str) -> bool:
     """Whether a column counts rows or holds a measurement, and so differs between any two rows."""
-    return bool(ROW_COUNTER.fullmatch(heading)) or is_one_of(heading_of(heading)[0], QUANTITIES)
+    quantity = _AFFIXES.sub("", heading_of(heading)[0])
+    return bool(ROW_COUNTER.fullmatch(heading)) or is_one_of(quantity, QUANTITIES)
 
 
 class _Sample:
@@ -126,14 +130,14 @@ class _Sample:
         """Whether a column varies within a series."""
         return self.distinct(*self.known, *keys, at) > self.distinct(*self.known, *keys)
 
-    def conflicts(self, keys: Sequence[int]) -> Iterator[list[bool]]:
-        """For each column with two values at one instant of a series: which rows are at such instants."""
-        instants = self.hashes(*self.known, *keys, *self.layout.time)
+    def conflicts(self, keys: Sequence[int]) -> Rows:
+        """The rows at instants where a series has two values."""
+        instants, found = self.hashes(*self.known, *keys, *self.layout.time), set[int]()
         for at in self.values if len(set(instants.tolist())) < len(instants) else ():
             cells, codes = self.column(at)
             filled = np.array([bool(cell.strip()) for cell in cells])[codes]
-            if len(found := shared_instants(instants[filled], self.hashes(at)[filled])[1]):
-                yield np.isin(instants, found).tolist()
+            found.update(shared_instants(instants[filled], self.hashes(at)[filled])[1].tolist())
+        return [row for row, instant in zip(self.rows, instants.tolist(), strict=True) if instant in found]
 
     def successive(self, *keys: int) -> list[tuple[int, list[str], list[str]]]:
         """The series and both rows of each pair that follow each other in a series."""
@@ -144,11 +148,17 @@ class _Sample:
 
     def is_identifier(self, at: int) -> bool:
         name = self.layout.names[at].rpartition(".")[2]
-        any_id = self.layout.device < 0 and _ANY_ID.search(name)
+        any_id = self.layout.device < 0 and bool(_ANY_ID.search(name))
+        if any_id and re.search("[a-z]id$", name):  # it may be a word of any language
+            any_id = self.has_text(at) or not self.has_fractions(at)
         return is_one_of(name, _IDENTIFIERS) or bool(any_id or _ID_SUFFIX.search(name))
 
     def has_text(self, at: int) -> bool:
         return not all(QUANTITY.fullmatch(cell.strip()) for cell in self.column(at).values if cell.strip())
+
+    def has_fractions(self, at: int) -> bool:
+        pattern = re.compile(re.escape(self.layout.decimal) + r"0*[1-9]")
+        return any(map(pattern.search, self.column(at).values))
 
     def is_label(self, at: int) -> bool:
         """Whether a column can name series: its cells vary and recur, unlike those of a row counter."""
@@ -194,31 +204,37 @@ def _with_rare_identifiers(sample: _Sample, files: Sequence[tuple[Path, Layout]]
 def _separating_columns(sample: _Sample, keys: list[int], *, stated: bool, strict: bool) -> tuple[int, ...]:
     """Rule 2. It is clear if most rows conflict, and all columns of names that resolve this are alike."""
     layout, free = sample.layout, [at for at in sample.free if at not in keys]
-    if not free or not (conflicts := list(sample.conflicts(keys))):
+    if not free or not (rows := [row for _, row in _timed(layout, sample.conflicts(keys))]):
         return ()
-    clashing = _Sample(
-        layout, [row for _, row in _timed(layout, list(compress(sample.rows, np.any(conflicts, 0))))]
-    )
+    clashing = _Sample(layout, rows)
     common = 2 * len(clashing.rows) >= len(sample.rows)
-    labels = list(islice(filter(sample.is_label, free), _CANDIDATES_MAX)) if clashing.rows else []
+    labels = list(islice(filter(sample.is_label, free), _CANDIDATES_MAX))
     names = [at for at in labels if sample.is_identifier(at) or sample.has_text(at)]
     # A depth recurs at most instants. A measurement recurs only by chance.
     labels = [at for at in labels if at in names or 2 * sample.distinct(at) <= len(sample.rows)]
-    by_preference = (
-        [each for each in combinations(candidates, size) if not any(clashing.conflicts([*keys, *each]))]
-        for candidates in (names, labels if common else [])
-        for size in range(1, _KEYS_MAX + 1)
-    )
-    if not (choices := next(filter(None, by_preference), None)):
-        return ()
+    choices = _resolving(clashing, keys, names)
     alike = not any(sample.varies(at, [*keys, *choices[0]]) for choice in choices for at in choice)
-    if common and alike and not stated and set(choices[0]) <= set(names):
+    if choices and common and alike and not stated:
         return choices[0]
-    if strict:
+    if strict and common and not choices:
+        # Names that resolve nearly all conflicts are better than numbers that happen to resolve the rest.
+        choices = _resolving(clashing, keys, names, len(rows) // 5) or _resolving(clashing, keys, labels)
+    if strict and choices:
         options = " or ".join(f"--columns '{device_option(layout, [*keys, *each])}'" for each in choices[:4])
         problem = f"a series has several values at {time_cell(clashing.rows[0], layout)}"
         raise InputError(problem, hint=f"to separate them, use {options}; for detections, use --shape events")
     return ()
+
+
+def _resolving(
+    sample: _Sample, keys: list[int], among: list[int], left_max: int = 0
+) -> list[tuple[int, ...]]:
+    """The smallest sets of columns that leave at most `left_max` rows in conflict."""
+    for size in range(1, _KEYS_MAX + 1):
+        choices = combinations(among, size)
+        if found := [each for each in choices if len(sample.conflicts([*keys, *each])) <= left_max]:
+            return found
+    return []
 
 
 def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
@@ -241,7 +257,10 @@ def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
         else:
             continue
         hint = f"If it identifies devices, use --columns '{device_option(layout, [at])}'."
-        yield rules.MIXED_SERIES(f"{sign} the column {layout.names[at]!r}", hint)
+        # A measurement that moves only one other, as occupancy does the light, says nothing about the rest.
+        is_local = at in values and len(jumping) == 1 < len(others)
+        key = layout.names[jumping[0]] if is_local else ""
+        yield rules.MIXED_SERIES(f"{sign} the column {layout.names[at]!r}", hint, key=key)
 
 
 def _smooths(sample: _Sample, at: int, value: int) -> bool:

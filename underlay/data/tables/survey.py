@@ -15,22 +15,17 @@ from unicodedata import normalize
 
 import msgspec
 import numpy as np
-from numpy.typing import NDArray
 
 from underlay.data import rules
 from underlay.data.tables.blocks import BLOCK_BYTES, Block, blocks
 from underlay.data.tables.cells import QUANTITY
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.profile import Coded, Floats, Profile, outliers, sentinels_in, shared_instants
 from underlay.data.tables.rows import Reading, aligned_cells, readings, time_cell
 from underlay.data.tables.times import PER_SECOND, moment_of
 from underlay.diagnostics import Diagnostic
 from underlay.wording import counted
 
-_LOW = (-99999, -32768, -9999, -7999, -6999, -999.9, -999, -200, -127, -99.9, -99)
-SENTINELS = (*_LOW, 999, 999.9, 6999, 7999, 9999, 9999.9, 32767, 65535, 99999)
-"""Numbers that loggers commonly write for "no reading"."""
-SURE_SENTINEL_MAX = -127
-"""Those up to this one are suspect even without other values to compare."""
 GAP_STEPS = 1.75
 """A pause is a gap if it is this many times as long as the usual one."""
 _ZONED = re.compile(r"(Z|:\d\d(\.\d+)?[-+]\d\d(:?\d\d)?)$")
@@ -134,11 +129,14 @@ def describe(read: Read, read_events: Read = lambda _: ()) -> Survey:
             text = text or str(value)
         else:
             points[reading.device, reading.kind].extend((reading.t_event, value))
-    columns = {key: np.frombuffer(points[key]) for key in sorted(points)}
-    warnings = list(_warnings(columns, text))
+    profile, series = Profile(), []
+    for key in sorted(points):
+        times_s, values = np.frombuffer(points[key]).reshape(-1, 2).T
+        profile.add(Coded([key], np.zeros(len(values), np.intp)), times_s, values)
+        series.append(_series(key, profile.table[-1], times_s, values))
+    warnings = list(_warnings(profile, text))
     if counts["unnamed"]:
         warnings.append(rules.MALFORMED_ROW("some rows have no device or kind", "Fill in any merged cells."))
-    series = [_series(*key, pairs[::2], pairs[1::2]) for key, pairs in columns.items()]
     events = _events(read_events(on_bad))
     return Survey(
         counts["readings"],
@@ -201,16 +199,16 @@ def _events(records: Iterable[Any]) -> Events | None:
     return Events(devices.total(), len(devices), first_s, last_s, fields) if devices else None
 
 
-def _warnings(columns: dict[tuple[str, str], NDArray[np.float64]], text: str) -> Iterator[Diagnostic]:
-    """`columns` holds time, value, time, value, ... of each series. `text` is a value that is no number."""
-    if odd := sorted({each for pairs in columns.values() for each in outliers(pairs[1::2])}):
+def _warnings(profile: Profile, text: str) -> Iterator[Diagnostic]:
+    """`text` is a value that is no number."""
+    if odd := sorted({each for row in profile.table if row["sentinels"] for each in outliers(row)}):
         yield about_outliers(odd)
     if QUANTITY.fullmatch(text):
         yield rules.NON_NUMERIC(f"values such as {text!r:.40} are not read, because their column mixes units")
-    elif text and columns:
+    elif text and profile.rows:
         hint = "If they mark missing readings, use --missing."
         yield rules.NON_NUMERIC(f"values such as {text!r:.40} are not numbers", hint)
-    for names in zip(*columns, strict=True):  # the devices, then the kinds
+    for names in zip(*profile.rows, strict=True):  # the devices, then the kinds
         spellings: dict[str, str] = {}
         for name in dict.fromkeys(names):
             other = spellings.setdefault(normalize("NFKC", name).casefold().rstrip("."), name)
@@ -230,38 +228,13 @@ def about_duplicates(count: int) -> Diagnostic:
     return rules.DUPLICATES(f"{readings} (same series, time and value); every copy counts")
 
 
-def _series(device: str, kind: str, times_s: NDArray[np.float64], values: NDArray[np.float64]) -> Series:
+def _series(key: tuple[str, str], row: Any, times_s: Floats, values: Floats) -> Series:
+    """Add the steps between a series' readings to its row of the profile."""
     steps_s = np.diff(np.unique(times_s))
     step_s = float(np.sort(steps_s)[(len(steps_s) - 1) // 2]) if len(steps_s) else 0.0
-    instants = len(steps_s) + 1
-    distinct = instants if instants == len(values) else len(np.unique(times_s + 1j * values))
     gaps_s = steps_s[steps_s > GAP_STEPS * step_s]
-    least, most, first_s, last_s = map(float, (values.min(), values.max(), times_s.min(), times_s.max()))
-    return Series(
-        device,
-        kind,
-        len(values),
-        least,
-        most,
-        first_s,
-        last_s,
-        step_s,
-        len(gaps_s),
-        float(gaps_s.max(initial=0)),
-        len(values) - distinct,
-        distinct - instants,
-    )
-
-
-def outliers(values: NDArray[np.float64]) -> list[float]:
-    """The sentinels that lie far outside the other values, or that are the only negative ones."""
-    suspect = np.isin(values, SENTINELS)
-    present = [each for each in SENTINELS if each in values[suspect]] if suspect.any() else []
-    if suspect.all():
-        return [each for each in present if each <= SURE_SENTINEL_MAX]
-    low, high = values[~suspect].min(), values[~suspect].max()
-    return [
-        each
-        for each in present
-        if each < 0 <= low or max(low - each, each - high) > max(high - low, abs(each) / 2)
-    ]
+    repeated, conflicts = shared_instants((times_s + 0.0).view(np.uint64), (values + 0.0).view(np.uint64))
+    least, most = min([row["low"], *sentinels_in(row)]), max([row["high"], *sentinels_in(row)])
+    ranges = float(least), float(most), float(row["first_s"]), float(row["last_s"])
+    gaps = len(gaps_s), float(gaps_s.max(initial=0))
+    return Series(*key, int(row["readings"]), *ranges, step_s, *gaps, repeated, len(conflicts))
