@@ -13,6 +13,7 @@ from underlay.data.tables import detection
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
+from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.series import layouts_of
 from underlay.errors import InputError
 
@@ -183,3 +184,8 @@ pl.DataFrame({"time": time, "plot": ["1"], "Poland": [1], "t": ["1.5"]}).write_p
         [True, False, False],
     )
     assert detected("0.parquet", timezone="UTC").timezone == "UTC"
+
+
+def test_the_schema_of_a_log_allows_late_text_in_an_empty_column():
+    Path("0.csv").write_text("time,species,confidence,note\n" + f"{T},a,1,\n" * 1000 + f"{T},a,1,wet\n")
+    assert common_schema({Path("0.csv"): detected()}, TableOptions()).columns[-1].type == "mixed"

@@ -154,6 +154,8 @@ def _column_of(layout: Layout, at: int) -> Column:
     cells: CellType = "text" if typed.text else "number" if typed.numeric else "mixed"
     if cells == "number" and layout.columns[at].text:
         cells = "digits"
+    elif cells == "number" and layout.shape == "events" and not layout.columns[at].numeric:
+        cells = "mixed"  # it is empty in the first rows
     column = Column(layout.names[at], role, cells, typed.unit, part=part)
     if field and (role == "reading" or field.name != _field_name(column, layout.kind_name)):
         return replace(column, name=field.name)
