@@ -54,9 +54,3 @@ def bad_records_problem(job: str, bad: int, bad_max: int, sample: str, *, no_out
     if bad and no_output:
         return f"job {job}: {sample} ({bad} records fail, and no other gives any output)"
     return ""
-
-
-def raise_for_bad_records(job: str, bad: int, bad_max: int, sample: str, *, no_output: bool) -> None:
-    """Raise JobFailed or NoOutput if there is a `bad_records_problem`."""
-    if problem := bad_records_problem(job, bad, bad_max, sample, no_output=no_output):
-        raise JobFailed(problem) if bad > bad_max else NoOutput(problem)

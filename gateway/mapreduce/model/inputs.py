@@ -15,11 +15,10 @@ from math import inf
 from pathlib import Path
 from re import ASCII, Match, Pattern, escape
 from re import compile as pattern_of
-from typing import IO, Any, BinaryIO
+from typing import IO, Any
 
 import msgspec
 
-from edge.observation import Observation
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
@@ -324,15 +323,6 @@ def split_files(
 ) -> list[FileSplit]:
     """Plan and split in one step, so that each split fits in a message of the engine. Raises BadFile."""
     return plan_inputs(paths, expected).splits(split_bytes, message_bytes=MESSAGE_BYTES_MAX // 2)
-
-
-def records_of(data: BinaryIO, selection: Selection) -> Iterator[Record]:
-    """Decode the selected observations from a file in which each has a 4-byte length prefix."""
-    takes = selection.takes()
-    while header := data.read(4):
-        record = Record.of(Observation.decode(data.read(int.from_bytes(header, "big"))))
-        if takes(record):
-            yield record
 
 
 def matcher(pattern: str) -> Callable[[str], Any] | None:

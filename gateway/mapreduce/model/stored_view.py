@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Any, BinaryIO
 
 from edge.observation import Observation
-from gateway.mapreduce.model.inputs import Selection, records_of
+from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
 from underlay.data.tables.cells import number_of
@@ -38,10 +38,10 @@ class StoredView:
         self._sources = lru_cache(maxsize=1024)(self._find_sources)
 
     def records(self, file: BinaryIO, selection: Selection) -> Iterator[Record]:
-        """The selected records in a file of `SplitReader`."""
+        """The selected records in a file of `SplitReader`, where each has a 4-byte length prefix."""
         takes = selection.takes()
-        for record in records_of(file, Selection()):
-            record.kind = self._kinds.get(record.kind, record.kind)
+        while size_bytes := int.from_bytes(file.read(4)):
+            record = self.record(Observation.decode(file.read(size_bytes)))
             if takes(record):
                 yield self.with_columns(record)
 

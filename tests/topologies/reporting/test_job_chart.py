@@ -71,3 +71,10 @@ def test_counts_of_many_keys_are_a_heat_map_that_names_each_key():
     names = [label.get_text() for label in axes.get_yticklabels()]
     assert (len(names), names[0], names[-1]) == (60, "bird 59 (120)", "(empty) (2)")
     assert list(axes.collections[0].get_array()[:3]) == [60, 60, 59]
+
+
+def test_the_title_names_the_window_and_the_axis_names_the_column():
+    table = Table(("kind", "window", "mean"), [("event", "2024-06-01T00:00:00Z", 18.5)], 2)
+    (axes,) = job_figure("hourly", table, 86_400, heading="Mass", units={"value": "mm", "Mass": "g"}).axes
+    assert axes.get_title("left").startswith("daily:")
+    assert axes.get_ylabel() == "Mass, mean (g)"

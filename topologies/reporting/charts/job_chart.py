@@ -193,7 +193,11 @@ def _quantity(kind: str, column: str, unit: str) -> str:
     """The label of the value axis, such as `temperature, mean (°C)`."""
     if column.endswith("_s"):
         column, unit = column.removesuffix("_s"), unit or "s"
-    return (f"{_short(kind)}, " if kind else "") + column + (f" ({unit})" if unit else "")
+    return (
+        (f"{_short(kind)}, " if kind else "")
+        + column
+        + (f" ({unit})" if unit and f"({unit})" not in kind else "")
+    )
 
 
 def _characters(figure: Figure) -> str:
