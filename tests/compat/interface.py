@@ -77,9 +77,12 @@ def _is_lower_minimum(fact, released):
 
 
 def released(part):
-    """The facts of all releases."""
+    """The facts of all releases. `corrected_jobs.txt` has pandas' percentiles in place of their estimates."""
+    corrections = RELEASED.with_name("corrected_jobs.txt").read_text(encoding="utf-8").splitlines()
+    corrected = {fact.partition(": ")[0]: fact for fact in corrections}
     files = RELEASED.rglob(f"{part}.txt")
-    return [fact for file in files for fact in file.read_text(encoding="utf-8").splitlines()]
+    facts = [fact for file in files for fact in file.read_text(encoding="utf-8").splitlines()]
+    return [corrected.get(fact.partition(": ")[0], fact) for fact in facts]
 
 
 def python_names():
