@@ -6,6 +6,7 @@ ENCODING_GUESSED = Rule("encoding-guessed", "assumption", "The file is not UTF-8
 COLUMN_GUESSED = Rule("column-guessed", "assumption", "The header does not identify the value or the kind.")
 TIME_FORMAT_GUESSED = Rule("time-format-guessed", "assumption", "Plain numbers are interpreted as times.")
 UTC_ASSUMED = Rule("utc-assumed", "assumption", "The times have no time zone and are read as UTC.")
+DATED_DEVICES = Rule("dated-devices", "assumption", "Files named after dates are read as different devices.")
 REPEATED_HOUR = Rule("repeated-hour", "assumption", "A local time occurs twice when the clocks go back.")
 
 AMBIGUOUS_ZONE = Rule("ambiguous-timezone", "warning", "The table names a zone, but times are read as UTC.")

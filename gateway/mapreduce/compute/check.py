@@ -26,7 +26,7 @@ def find_violation(job: Any, records: Iterator[AnyRecord], file: str) -> str:
 
     Pass at most `SAMPLE_RECORDS`, since each costs several calls. `file` names the job file in errors.
     """
-    operator = job.does
+    operator = job.operator or job.does
     if isinstance(operator, Grouping):
         built_in = all(is_built_in(column.aggregate) for column in operator.columns)
         return "" if built_in else _check_aggregates(operator, records)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
-from math import inf
+from math import ceil, inf
 from pathlib import Path
 from typing import Any
 
 import msgspec
 import numpy as np
+from numpy.typing import NDArray
 
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.validation import UNNUMBERED_MIN
@@ -19,6 +20,7 @@ from underlay.data.tables.profile import (
     Hashes,
     Indexes,
     Profile,
+    copies_between,
     hashed,
     outliers,
     shared_instants,
@@ -70,6 +72,7 @@ class SplitProfile(msgspec.Struct):
     series: list[tuple[str, str]]
     table: bytes
     tally: Tally
+    ignores_devices: bool = False
 
 
 class Findings(msgspec.Struct):
@@ -89,6 +92,8 @@ class Findings(msgspec.Struct):
     examples: list[int] = []
     """The hashes of such instants and their series. The readings are in `example_files`."""
     example_files: list[FileSplit] = []
+    repeated_across_devices: int = 0
+    """A lower bound on the copies in files whose names are their devices, if the job ignores devices."""
 
 
 class InputProfile:
@@ -102,11 +107,25 @@ class InputProfile:
             [bool(each.layout and each.layout.shape == "events") for each in self._files]
         )
         self._rows: list[Indexes] = []
+        ignores_devices = False
         for part in map(msgspec.msgpack.Decoder(SplitProfile).decode, encoded):
             self._rows.append(self._profile.merge(part.series, np.frombuffer(part.table, ROW)))
             self._tally.merge(part.tally)
+            ignores_devices |= part.ignores_devices
+        self._devices = Coded.of([file.layout and file.layout.device_name for file in self._files])
+        self._pooled = (
+            self._overlapping_files() if ignores_devices else np.zeros(len(self._profile.rows), bool)
+        )
         is_one_log = self._has_events.all() and not self._paths.any()
-        self.has_suspects = not is_one_log and bool(self._profile.table["suspect"].any())
+        self.has_suspects = not is_one_log and bool((self._profile.table["suspect"] | self._pooled).any())
+
+    def _overlapping_files(self) -> NDArray[np.bool_]:
+        """Mark the series that are named after a file, if two of their kind overlap in time."""
+        names, table = set(self._devices.values), self._profile.table
+        named = [(kind, row) for (device, kind), row in self._profile.rows.items() if device in names]
+        spans = sorted((kind, table["first_s"][row], table["last_s"][row]) for kind, row in named)
+        kinds = {one[0] for one, later in pairwise(spans) if one[0] == later[0] and later[1] <= one[2]}
+        return np.isin(np.arange(len(table)), [row for kind, row in named if kind in kinds])
 
     def findings(self, points: Sequence[Path]) -> Findings:
         """`points` has the file of each split. They are needed only if the profile `has_suspects`."""
@@ -118,16 +137,17 @@ class InputProfile:
         found = Findings(self._files, self._tally, sorted(kinds.values), sorted(odd), restarts)
         if self.has_suspects:
             self._compare(points, found)
+            for instants, contents, files in self._rounds(
+                points, self._pooled, kinds.codes.astype(np.uint64)
+            ):
+                devices = self._devices.codes[files].astype(np.uint64)
+                found.repeated_across_devices += copies_between(instants, contents, devices)
         return found
 
     def _compare(self, points: Sequence[Path], found: Findings) -> None:
-        """Each round takes a range of the hashes, so that memory does not grow with the input."""
-        table = self._profile.table
-        rounds = int(table["readings"][table["suspect"]].sum()) // _POINTS_MAX + 1
-        for start, end in pairwise((n << 64) // rounds for n in range(rounds + 1)):
-            instants, contents, files = map(
-                np.concatenate, zip(*self._read(points, start, end - 1), strict=True)
-            )
+        series = series_hashes(self._profile.rows)
+        for readings in self._rounds(points, self._profile.table["suspect"], series):
+            instants, contents, files = readings
             if (events := self._has_events[files]).any():
                 identities = hashed([instants[events], contents[events]])
                 found.repeated += len(shared_instants(identities, self._paths[files[events]])[1])
@@ -143,11 +163,22 @@ class InputProfile:
                 found.examples = examples.tolist()
                 found.example_files = [self._files[n] for n in np.unique(files[np.isin(instants, examples)])]
 
-    def _read(self, paths: Sequence[Path], low: int, high: int) -> Iterator[tuple[Hashes, Hashes, Indexes]]:
+    def _rounds(
+        self, paths: Sequence[Path], suspects: NDArray[np.bool_], series: Hashes
+    ) -> Iterator[tuple[NDArray[Any], ...]]:
+        """Each round takes a range of the hashes, so that memory does not grow with the input."""
+        rounds = ceil(self._profile.table["readings"][suspects].sum() / _POINTS_MAX)
+        for n in range(rounds):
+            parts = self._read(paths, suspects, series, (n << 64) // rounds, ((n + 1) << 64) // rounds - 1)
+            yield tuple(map(np.concatenate, zip(*parts, strict=True)))
+
+    def _read(
+        self, paths: Sequence[Path], suspects: NDArray[np.bool_], series: Hashes, low: int, high: int
+    ) -> Iterator[tuple[Hashes, Hashes, Indexes]]:
         """The suspects' readings with hashes in a range: hash, content, and index in `_files`."""
-        series, first_file = series_hashes(self._profile.rows), 0
+        first_file = 0
         for split, path, rows in zip(self._splits, paths, self._rows, strict=True):
-            suspect, hashes = self._profile.table["suspect"][rows], series[rows]
+            suspect, hashes = suspects[rows], series[rows]
             for offset in range(0, path.stat().st_size + 1, _CHUNK_POINTS * POINT.itemsize):
                 points = np.fromfile(path, POINT, _CHUNK_POINTS, offset=offset)
                 points = points.compress(suspect.take(points["series"]))

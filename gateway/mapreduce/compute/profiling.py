@@ -21,7 +21,7 @@ from gateway.mapreduce.compute.findings import ERAS_S, POINT, SplitProfile, Tall
 from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.model.inputs import FileSplit
-from gateway.mapreduce.model.job import Job
+from gateway.mapreduce.model.job import Job, wanted_of
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE
 from gateway.mapreduce.model.records import Record
@@ -43,6 +43,9 @@ def profiling(order: MapRequest, job: Job, scratch: Scratch) -> Iterator[Profile
         profiler = Profiler(job, order.given, file)
         yield profiler
         profile = profiler.finish()
+    profile.ignores_devices = (
+        isinstance(job.operator, Grouping) and "device" not in wanted_of(order.job).attributes
+    )
     with scratch.writing(f"{order.output}.profile") as file:
         file.write(msgspec.msgpack.encode(profile))
 

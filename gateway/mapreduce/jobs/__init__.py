@@ -12,7 +12,7 @@ from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import JobSource, Plain
 from underlay.errors import suggestion
 
-WINDOWED = ("count", "hourly", "motion", "resample")
+WINDOWED = ("count", "hourly", "motion", "percentiles", "resample")
 """The jobs that have the parameter `timezone`."""
 OF_EVENTS = ("busiest", "motion")
 """The jobs that take each reading as one event."""

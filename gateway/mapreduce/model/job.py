@@ -25,6 +25,7 @@ from gateway.mapreduce.model.inputs import ExpectedInput, Selection, as_bad_file
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.keys import Key
+from gateway.mapreduce.model.once import Once
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
 from gateway.mapreduce.model.stored_view import stored_kind
 from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted
@@ -40,7 +41,8 @@ BAD_RECORDS_MAX = 100
 TABLE_PARAMETER = "input.table"
 """The parameter that overrides `Job.table`, as JSON. No function can have a parameter of this name."""
 SAME_INSTANT_PARAMETER = "input.same_instant"
-"""With the value `keep`, a series in the input files may have several values at one instant."""
+"""With the value `keep`, a series in the input files may have several values at one instant.
+With `once`, the copies of a reading count once."""
 
 _LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
 _RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))
@@ -139,6 +141,13 @@ class Job:
         return part
 
 
+class _JobCountingOnce(Job):
+    @property
+    def does(self) -> Operator:
+        assert isinstance(self.operator, Grouping)
+        return Once(self.operator)
+
+
 class JobSource(msgspec.Struct, frozen=True, array_like=True):
     """A job file's text and parameters, as sent to workers."""
 
@@ -158,8 +167,8 @@ def load(source: JobSource) -> Job:
     job = _loaded.get(digest)
     if job is None:
         own = dict(source.parameters)
-        if own.pop(SAME_INSTANT_PARAMETER, "keep") != "keep":
-            raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER} can only be set to keep")
+        if (same_instant := own.pop(SAME_INSTANT_PARAMETER, "keep")) not in ("keep", "once"):
+            raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER} can only be set to keep or once")
         try:
             table = msgspec.json.decode(str(own.pop(TABLE_PARAMETER, "{}")), type=TableOptions)
         except msgspec.DecodeError as error:
@@ -171,6 +180,10 @@ def load(source: JobSource) -> Job:
             job = replace(job, table=TableOptions.updated(job.table, table))
         if bounds:
             job = _bounded(source, job, bounds)
+        if same_instant == "once":
+            if not isinstance(job.operator, Grouping):
+                raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER}=once needs .aggregate()")
+            job = _JobCountingOnce(**vars(job))
         _loaded.put(digest, job)
     return job
 
@@ -190,14 +203,15 @@ def has_file_options(source: JobSource) -> bool:
 
 def usage_of(source: JobSource) -> Usage:
     """What a job reads of its records or lines."""
-    return find_usage(load(source).does, source.text)
+    job = load(source)
+    return find_usage(job.operator or job.does, source.text)
 
 
 def wanted_of(source: JobSource) -> Wanted:
     """The kinds and columns that a job names."""
     job = load(source)
     given = () if source.file == OBJECT_FILE else source.parameters.values()  # an object's hold its pickle
-    return find_wanted(job.does, job.source, source.text, given)
+    return find_wanted(job.operator or job.does, job.source, source.text, given)
 
 
 def takes_parameter(source: JobSource, name: str) -> bool:
@@ -226,7 +240,7 @@ def expected_input(source: JobSource) -> ExpectedInput:
         raise JobFailed(f"job {source.name}: since and until do not apply, because it reads lines of text")
     kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
     wanted, missed = wanted_of(source), _missed_keys(source, job)
-    if job.counts_rows and isinstance(job.does, Grouping) and not job.needs_sequence:
+    if job.counts_rows and isinstance(job.operator, Grouping) and not job.needs_sequence:
         by_kind = bool(wanted.kinds) or "kind" in wanted.attributes
         wanted, missed = msgspec.structs.replace(wanted, rows=not by_kind, counts=True), "leave"
     elif job.counts_rows:
@@ -237,10 +251,12 @@ def expected_input(source: JobSource) -> ExpectedInput:
 def _missed_keys(source: JobSource, job: Job) -> MissedKeys:
     """A job that groups by a field or reads `record.fields` gets its devices as the file names them."""
     reads_fields = "fields" in usage_of(source).attributes
-    if not isinstance(job.does, Grouping) and job.operator is not None and reads_fields:
+    if not isinstance(job.operator, Grouping) and job.operator is not None and reads_fields:
         return "add"  # SQL, whose query may tell the other rows apart
-    by_field = isinstance(job.does, Grouping) and any(isinstance(each, Field) for each in job.does.key_parts)
-    own = by_field or reads_fields or SAME_INSTANT_PARAMETER in source.parameters
+    by_field = isinstance(job.operator, Grouping) and any(
+        isinstance(each, Field) for each in job.operator.key_parts
+    )
+    own = by_field or reads_fields or source.parameters.get(SAME_INSTANT_PARAMETER) == "keep"
     return "leave" if own else "add-or-stop"
 
 

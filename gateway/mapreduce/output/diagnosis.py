@@ -91,7 +91,7 @@ def layouts_as_read(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[
             values = tuple(each for each in layout.fields if layout.wide and fnmatchcase(each.name, kind))
         if values and not layout.has_payloads:
             read = {*named, *(each.at for each in values)}
-            unread = {layout.names[each.at] for each in fields if each.at not in read} - {""}
+            unread = {name for at, name in enumerate(layout.names) if at not in read} - {"", *wanted.columns}
             kept = tuple(each for each in layout.diagnostics if each.key not in unread)
             layout = replace(layout, wide=True, fields=values, named=tuple(named.values()), diagnostics=kept)
         yield layout

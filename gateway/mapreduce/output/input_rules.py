@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from gateway import rules
 from gateway.mapreduce.compute.conflicts import Place, conflicting_rows
@@ -14,18 +17,20 @@ from gateway.mapreduce.compute.findings import Findings
 from gateway.mapreduce.compute.stored_series import about_kinds, aggregates_across_kinds
 from gateway.mapreduce.jobs import OF_EVENTS, ready_made
 from gateway.mapreduce.model.inputs import BadFile
-from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, load, usage_of
+from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, load, usage_of, wanted_of
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.usage import Usage, is_same_code
 from gateway.mapreduce.output.results import iso_time
-from underlay.data.rules import CONFLICTS, NON_NUMERIC
+from underlay.data.rules import CONFLICTS, DATED_DEVICES, DUPLICATES, NON_NUMERIC
 from underlay.data.tables.series_rules import device_option, names_nothing
 from underlay.data.tables.survey import about_duplicates, about_outliers
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 
 _ROW_CHARACTERS_MAX = 200
+_DATE = re.compile(r"(?<!\d)(19|20)\d\d[-_./]?(0[1-9]|1[0-2])([-_./]?[0-3]\d)?(?!\d)")
+_DATED_FILES_MIN = 3
 
 
 def check_input(
@@ -35,8 +40,8 @@ def check_input(
     job, tally, selected = load(source), findings.tally, sum(findings.tally.eras)
     if findings.conflicting:
         yield _about_conflicts(source, findings, keep_flag)
-    if findings.repeated:
-        yield about_duplicates(findings.repeated)
+    yield from _about_copies(source, findings)
+    yield from _dated_devices(source, findings)
     if 0 < tally.empty < selected and not job.counts_rows:
         yield rules.ROWS_UNUSED(f"no value in {tally.empty:,} of {selected:,} rows")
     if tally.unselected and selected:
@@ -58,10 +63,44 @@ def check_input(
         yield rules.ZERO_EVENTS(problem, "Use --missing=0 if 0 means that nothing happened.")
 
 
+def _about_copies(source: JobSource, findings: Findings) -> Iterator[Diagnostic]:
+    option, once = (
+        f"--set {SAME_INSTANT_PARAMETER}=once",
+        source.parameters.get(SAME_INSTANT_PARAMETER) == "once",
+    )
+    events = next((each for each in findings.files if each.layout and each.layout.shape == "events"), None)
+    if once and events:
+        problem = f"{option} needs readings, but this job reads events, of which two may be equal"
+        raise BadFile(problem, file=events.name, hint="use SELECT DISTINCT in `birdhouse job sql`")
+    is_offered = isinstance(load(source).operator, Grouping) and not events
+    if findings.repeated and not once:
+        hint = f"To count each once in a job, use {option}."
+        yield replace(about_duplicates(findings.repeated), hint=hint if is_offered else "")
+    if copies := findings.repeated_across_devices:
+        remedy = f"--device NAME {option}" if is_offered else "SELECT DISTINCT in `birdhouse job sql`"
+        yield DUPLICATES(
+            f"the files overlap: at least {counted(copies, 'reading')} repeat those of another file; "
+            "every copy counts",
+            f"If they are exports from one source, use {remedy}.",
+        )
+
+
+def _dated_devices(source: JobSource, findings: Findings) -> Iterator[Diagnostic]:
+    names = sorted({each.layout.device_name for each in findings.files if each.layout})
+    undated = {_DATE.sub("", name) for name in names}
+    if len(names) >= _DATED_FILES_MIN and len(undated) == 1 and "device" in wanted_of(source).attributes:
+        yield DATED_DEVICES(
+            f"{len(names)} files became devices named after dates, such as {names[0]!r}",
+            "If they come from one device, use --device NAME.",
+        )
+
+
 def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> Diagnostic:
     job = load(source)
     count = f"{counted(findings.conflicting, 'reading')} at an instant that already has another value"
-    if source.parameters.get(SAME_INSTANT_PARAMETER) or not (pair := conflicting_rows(job, findings)):
+    if source.parameters.get(SAME_INSTANT_PARAMETER) == "keep" or not (
+        pair := conflicting_rows(job, findings)
+    ):
         return CONFLICTS(f"{count}; all of them count")
     record = pair[0].record
     time = iso_time(datetime.fromtimestamp(record.t_event, UTC), job.timezone)

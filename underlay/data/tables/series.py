@@ -245,7 +245,9 @@ def _without_lists(layout: Layout, rows: Rows) -> Layout:
         problem = f"{first!r:.40} in the column {layout.names[field.at]!r} can be a list or one number"
         if len(layout.fields) == 1 or (field is layout.value and not layout.wide):
             raise InputError(problem, hint="for one number, use --decimal .")
-        skipped = rules.DATA_SKIPPED(f"{problem} and is not used", "Use --decimal . to read one number.")
+        skipped = rules.DATA_SKIPPED(
+            f"{problem} and is not used", "Use --decimal . to read one number.", key=layout.names[field.at]
+        )
         fields = tuple(each for each in layout.fields if each is not field)
         layout = replace(layout, fields=fields).noting(skipped)
     return layout

@@ -1,0 +1,86 @@
+"""Overlapping exports, and other folders of files without a device column."""
+
+from collections.abc import Iterable
+from pathlib import Path
+
+import pytest
+
+from gateway.mapreduce.executors.local import run_local
+from topologies.running.job_runs import Outcome, run, source_of
+from underlay.data.tables.options import TableOptions
+from underlay.errors import InputError
+
+BY_SITE = {"by": "place", "value": "pm", "window": "1d"}
+ONCE = {**BY_SITE, "input.same_instant": "once"}
+
+
+def export(path: Path, values: Iterable[float], start: int = 0, place: str = "roof") -> Path:
+    rows = (f"2025-01-01T23:{n:02}:00Z,{place},{value},7.5\n" for n, value in enumerate(values, start))
+    path.write_text("time,place,pm,humidity\n" + "".join(rows))
+    return path
+
+
+def counts(outcome: Outcome) -> list[int]:
+    return [row["n"] for _, row in outcome.result.rows()]
+
+
+def hints(outcome: Outcome, code: str = "duplicate-readings") -> list[str]:
+    return [each.hint for each in outcome.diagnostics if each.code == code]
+
+
+def test_the_hint_for_overlapping_exports_gives_the_result_of_one_export(tmp_path: Path) -> None:
+    files = [export(tmp_path / "a.csv", range(30)), export(tmp_path / "b.csv", map(float, range(20, 50)), 20)]
+    twice = run(source_of("hourly", BY_SITE), "local", files)
+    assert counts(twice) == [60]
+    assert "--device NAME --set input.same_instant=once" in hints(twice)[0]
+
+    source = source_of("hourly", ONCE, TableOptions(device="monitor"))
+    once = run(source, "local", files)
+    assert [row for _, row in once.result.rows()] == [{"n": 50, "mean": 24.5, "min": 0, "max": 49}]
+    assert not hints(once)
+    assert run_local(source, files, split_bytes=400, budget_bytes=1000).parts == once.result.parts
+
+
+@pytest.mark.parametrize(
+    ("one", "other", "place"),
+    [
+        (range(40), [n + n % 2 for n in range(40)], "roof"),
+        ([0] * 39 + [1], [0] * 39 + [2], "roof"),
+        (range(40), range(40), "yard"),
+    ],
+    ids=["agree at times", "rain gauges", "other key"],
+)
+def test_two_loggers_are_not_copies(tmp_path: Path, one: list[int], other: list[int], place: str) -> None:
+    files = [export(tmp_path / "a.csv", one), export(tmp_path / "b.csv", other, place=place)]
+    outcome = run(source_of("hourly", ONCE), "local", files)
+    assert (sum(counts(outcome)), hints(outcome)) == (80, [])
+
+
+def test_once_keeps_devices_apart_that_the_job_ignores(tmp_path: Path) -> None:
+    (path := tmp_path / "a.csv").write_text(
+        "time,device,place,pm\n" + "".join(f"2025-01-01T00:00:00Z,{name},roof,1.5\n" for name in "aab")
+    )
+    assert counts(run(source_of("hourly", ONCE), "local", [path])) == [2]
+
+
+@pytest.mark.parametrize("job", ["count", "wordcount"])
+def test_once_is_refused_for_events_and_text(tmp_path: Path, job: str) -> None:
+    with pytest.raises(InputError, match="once needs"):
+        run(source_of(job, {"input.same_instant": "once"}), "local", [export(tmp_path / "a.csv", range(5))])
+
+
+def test_devices_named_after_dates_are_reported_once(tmp_path: Path) -> None:
+    files = [export(tmp_path / f"2025-01-0{n}.csv", range(5), 5 * n) for n in (1, 2, 3)]
+    assert len(hints(run(source_of("hourly", {"value": "pm"}), "local", files), "dated-devices")) == 1
+    assert not hints(run(source_of("hourly", BY_SITE), "local", files), "dated-devices")
+
+
+def test_percentiles_take_local_windows_with_an_offset(tmp_path: Path) -> None:
+    source = source_of("percentiles", {**BY_SITE, "offset": "30min"}, TableOptions(timezone="Europe/Berlin"))
+    assert counts(run(source, "local", [export(tmp_path / "a.csv", range(40))])) == [30, 10]
+
+
+def test_a_column_of_lists_that_the_job_does_not_read_is_not_reported(tmp_path: Path) -> None:
+    path = export(tmp_path / "a.csv", range(5))
+    path.write_text(path.read_text().replace("7.5", '"118,118,118,118"').replace("humidity", "status"))
+    assert not hints(run(source_of("hourly", BY_SITE), "local", [path]), "data-skipped")
