@@ -62,7 +62,7 @@ class MapAttempt:
         self._job = job
         self._operator = job.does
         self._globals = JobGlobals(order.job)
-        self._view = StoredView(wanted_of(order.job))
+        self._view = StoredView(wanted_of(order.job, job))
         self._scratch = scratch
         self._progress = progress
         self._budget_bytes = budget_of(order, job)

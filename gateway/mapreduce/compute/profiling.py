@@ -44,7 +44,7 @@ def profiling(order: MapRequest, job: Job, scratch: Scratch) -> Iterator[Profile
         yield profiler
         profile = profiler.finish()
     profile.ignores_devices = (
-        isinstance(job.operator, Grouping) and "device" not in wanted_of(order.job).attributes
+        isinstance(job.operator, Grouping) and "device" not in wanted_of(order.job, job).attributes
     )
     with scratch.writing(f"{order.output}.profile") as file:
         file.write(msgspec.msgpack.encode(profile))

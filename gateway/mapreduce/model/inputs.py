@@ -40,6 +40,8 @@ FILE_BYTES_MIN = 64 << 10
 """Opening a file is as much work as reading this much of it."""
 PACKING_RATIO = 8
 """A byte of a packed file, a workbook or Parquet is as much work as this many bytes of text."""
+CLUSTER_TASKS_MIN = 16
+"""Small files share tasks only as far as this many workers stay busy."""
 FOLLOWING = ".following"
 """The suffix of a scratch file beside a piece of a slot. It holds the next piece's first record, if any."""
 
@@ -268,12 +270,15 @@ class InputPlan(msgspec.Struct, frozen=True):
         split_bytes: int = SPLIT_BYTES,
         mapping: Callable[..., Iterable[list[FileSplit]]] = map,
         message_bytes: int = 0,
+        tasks_min: int = 1,
     ) -> list[FileSplit]:
         """Divide large files and group small ones, keeping their order. Raises BadFile.
 
         Dividing text takes a pass over it, for quotes and line numbers. `mapping` can run that elsewhere.
         If `message_bytes` is given, a group's names and layouts must fit into it.
+        Grouping leaves at least `tasks_min` splits, because a mapper may be slow even on a small file.
         """
+        files_max = len(self.files) // tasks_min
         large = [each for each in self.files if _is_large(each, split_bytes)]
         divided = iter(mapping(partial(_divided, split_bytes), large))
         groups: list[list[FileSplit]] = []
@@ -288,7 +293,8 @@ class InputPlan(msgspec.Struct, frozen=True):
                 work_bytes = max(
                     work_bytes, split_bytes * len(msgspec.msgpack.encode(whole)) // message_bytes
                 )
-            if work_bytes <= room_bytes and bool(whole.layout) == bool(groups[-1][0].layout):
+            has_room = work_bytes <= room_bytes and len(groups[-1]) < files_max
+            if has_room and bool(whole.layout) == bool(groups[-1][0].layout):
                 groups[-1].append(whole)
                 room_bytes -= work_bytes
             else:
@@ -322,7 +328,9 @@ def split_files(
     paths: Inputs, split_bytes: int = SPLIT_BYTES, expected: ExpectedInput | None = None
 ) -> list[FileSplit]:
     """Plan and split in one step, so that each split fits in a message of the engine. Raises BadFile."""
-    return plan_inputs(paths, expected).splits(split_bytes, message_bytes=MESSAGE_BYTES_MAX // 2)
+    return plan_inputs(paths, expected).splits(
+        split_bytes, message_bytes=MESSAGE_BYTES_MAX // 2, tasks_min=CLUSTER_TASKS_MIN
+    )
 
 
 def matcher(pattern: str) -> Callable[[str], Any] | None:

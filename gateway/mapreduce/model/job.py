@@ -207,9 +207,8 @@ def usage_of(source: JobSource) -> Usage:
     return find_usage(job.operator or job.does, source.text)
 
 
-def wanted_of(source: JobSource) -> Wanted:
+def wanted_of(source: JobSource, job: Job) -> Wanted:
     """The kinds and columns that a job names."""
-    job = load(source)
     given = () if source.file == OBJECT_FILE else source.parameters.values()  # an object's hold its pickle
     return find_wanted(job.operator or job.does, job.source, source.text, given)
 
@@ -239,7 +238,7 @@ def expected_input(source: JobSource) -> ExpectedInput:
     if records is False and any(is_added_bound(source, name) for name in BOUNDS):
         raise JobFailed(f"job {source.name}: since and until do not apply, because it reads lines of text")
     kind = "" if re.search(r"[*?[]", job.source.kind) else job.source.kind
-    wanted, missed = wanted_of(source), _missed_keys(source, job)
+    wanted, missed = wanted_of(source, job), _missed_keys(source, job)
     if job.counts_rows and isinstance(job.operator, Grouping) and not job.needs_sequence:
         by_kind = bool(wanted.kinds) or "kind" in wanted.attributes
         wanted, missed = msgspec.structs.replace(wanted, rows=not by_kind, counts=True), "leave"

@@ -88,7 +88,11 @@ def _about_copies(source: JobSource, findings: Findings) -> Iterator[Diagnostic]
 def _dated_devices(source: JobSource, findings: Findings) -> Iterator[Diagnostic]:
     names = sorted({each.layout.device_name for each in findings.files if each.layout})
     undated = {_DATE.sub("", name) for name in names}
-    if len(names) >= _DATED_FILES_MIN and len(undated) == 1 and "device" in wanted_of(source).attributes:
+    if (
+        len(names) >= _DATED_FILES_MIN
+        and len(undated) == 1
+        and "device" in wanted_of(source, load(source)).attributes
+    ):
         yield DATED_DEVICES(
             f"{len(names)} files became devices named after dates, such as {names[0]!r}",
             "If they come from one device, use --device NAME.",
