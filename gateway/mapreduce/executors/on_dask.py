@@ -27,7 +27,8 @@ from gateway.mapreduce.compute.tasks import (
 )
 from gateway.mapreduce.executors.limited import check_bad_records, check_outcome, run_limited
 from gateway.mapreduce.model.errors import JobFailed
-from gateway.mapreduce.model.inputs import CLUSTER_TASKS_MIN, (
+from gateway.mapreduce.model.inputs import (
+    CLUSTER_TASKS_MIN,
     SPLIT_BYTES,
     BadFile,
     ExpectedInput,
@@ -92,7 +93,9 @@ def _run(cluster: DaskCluster, source: JobSource, paths: Inputs, split_bytes: in
     ) -> list[list[FileSplit]]:
         return cluster.gather([cluster.start(divide, each) for each in files])
 
-    splits = plan_inputs(paths, expected_input(source)).splits(split_bytes, on_workers, tasks_min=CLUSTER_TASKS_MIN)
+    splits = plan_inputs(paths, expected_input(source)).splits(
+        split_bytes, on_workers, tasks_min=CLUSTER_TASKS_MIN
+    )
     mapped = [cluster.start(_map, source, split, number == 0) for number, split in enumerate(splits)]
     heads: list[Mapped] = cluster.gather([cluster.start(getitem, each, 0) for each in mapped])
     for head in heads:
