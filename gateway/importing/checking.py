@@ -66,12 +66,16 @@ class InputFiles:
 
     def _unnamed_kinds(self) -> Iterator[Diagnostic]:
         """A job takes such a table for the kind that it selects. An import cannot know that kind."""
+        files: dict[str, list[str]] = {}
         for table in () if self._options.kind else self.tables:
             layout = table.layout
             kind = layout.kind_name if layout and not layout.native and layout.shape == "readings" else ""
             if kind and not is_one_of(kind, QUANTITIES):
-                problem = f"there is no kind column, so the readings get the kind {kind!r}"
-                yield rules.UNNAMED_KIND(problem, "Name it, as with --kind temperature.", file=table.name)
+                files.setdefault(kind, []).append(table.name)
+        for kind, names in files.items():
+            others = f" in this file and {len(names) - 1:,} more" if names[1:] else ""
+            problem = f"there is no kind column{others}, so the readings get the kind {kind!r}"
+            yield rules.UNNAMED_KIND(problem, "Name it, as with --kind temperature.", file=names[0])
 
 
 def _as_stored(table: FileSplit) -> FileSplit:

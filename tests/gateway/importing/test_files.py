@@ -250,8 +250,8 @@ def test_a_table_without_a_kind_gets_a_warning(tmp_path, caplog):
     path = write(tmp_path / "a.csv", "time,value\n1700000000,1\n")
     assert import_files(path, table=TableOptions(kind="level"), dry_run=True).kinds == ("level",)
     assert "unnamed-kind" not in caplog.text
-    import_files(path, dry_run=True)
-    assert "unnamed-kind" in caplog.text
+    import_files([path, write(tmp_path / "b.csv", "time,value\n1700000060,2\n")], dry_run=True)
+    assert caplog.text.count("unnamed-kind") == 1
 
 
 def test_the_endpoint_refuses_bad_batches_and_the_ingest_token(service, tmp_path):

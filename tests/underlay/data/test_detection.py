@@ -186,6 +186,7 @@ pl.DataFrame({"time": time, "plot": ["1"], "Poland": [1], "t": ["1.5"]}).write_p
     assert detected("0.parquet", timezone="UTC").timezone == "UTC"
 
 
-def test_the_schema_of_a_log_allows_late_text_in_an_empty_column():
-    Path("0.csv").write_text("time,species,confidence,note\n" + f"{T},a,1,\n" * 1000 + f"{T},a,1,wet\n")
-    assert common_schema({Path("0.csv"): detected()}, TableOptions()).columns[-1].type == "mixed"
+@pytest.mark.parametrize(("last", "expected"), [("wet", "text"), ("", "mixed")])
+def test_the_schema_of_a_log_allows_late_text_in_an_empty_column(last, expected):
+    Path("0.csv").write_text("time,species,confidence,note\n" + f"{T},a,1,\n" * 1000 + f"{T},a,1,{last}\n")
+    assert common_schema({Path("0.csv"): detected()}, TableOptions()).columns[-1].type == expected

@@ -47,7 +47,7 @@ def type_of(heading: str, cells: Iterable[str]) -> ColumnType:
     >>> [type_of("x", cells).text for cells in (["4100001234", "41000012E3"], ["5,5,5"], ["045"], ["45"])]
     [True, True, True, False]
     """
-    values = [cell for cell in map(str.strip, cells) if cell and cell.casefold() not in MISSING_WORDS]
+    values = values_in(cells)
     distinct = list(dict.fromkeys(values))
     if _are_names(heading, distinct):
         return ColumnType(False, "", has_numbers=False, text=True, identifies=True)
@@ -57,6 +57,12 @@ def type_of(heading: str, cells: Iterable[str]) -> ColumnType:
     if not values:
         return ColumnType(numeric, unit, has_numbers, is_identifier(heading))
     return ColumnType(numeric, unit, has_numbers, not has_numbers or _may_be_names(heading, distinct))
+
+
+def values_in(cells: Iterable[str], missing: Sequence[object] = ()) -> list[str]:
+    """The cells that are neither empty nor a word for a missing value."""
+    filled = filter(None, map(str.strip, cells))
+    return [cell for cell in filled if cell not in missing and cell.casefold() not in MISSING_WORDS]
 
 
 def is_identifier(heading: str) -> bool:

@@ -88,17 +88,20 @@ def _with_shared_roles(
 ) -> list[Layout]:
     """Decide roles and types from the rows of all files. Only what a header leaves open sets files apart."""
     pools: dict[Hashable, dict[int, list[list[str]]]] = {}
+    share = min(SAMPLE_ROWS, max(_POOLED_ROWS_MIN, _POOLED_ROWS // len(files)))
     for n, ((path, *_), layout, _) in enumerate(files):
         rows = rows_of(n)
         traits = _traits(layout, rows) if len(files) > 1 else ()
         pool = pools.setdefault((traits, *partition_roles(path, layout, options).items()), {})
-        pool[n] = rows[: max(_POOLED_ROWS_MIN, _POOLED_ROWS // len(files))]
+        pool[n] = rows[:share]
     found = {}
     for pool in pools.values():
         (source, *_), first, _ = files[min(pool)]
+        longer = [(files[n].paths[0], files[n].layout) for n in pool if len(pool[n]) == share]
+        longer += [(path, files[n].layout) for n in pool for path in files[n].paths[1:]]
         with blaming(source):
             rows = [row for each in pool.values() for row in each]
-            shared = with_roles(source, replace(first, diagnostics=()), rows, options, wanted_kind)
+            shared = with_roles(source, replace(first, diagnostics=()), rows, options, wanted_kind, longer)
         for n in pool:
             found[n] = stored_as(files[n].layout, renamed(shared, source, files[n].paths[0], options))
     return [found[n] for n in range(len(files))]

@@ -5,17 +5,25 @@ from __future__ import annotations
 import glob
 import tempfile
 from collections.abc import Sequence
+from contextlib import suppress
 from operator import itemgetter
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from underlay.data.database import connect, has_duckdb
 from underlay.data.tables.blocks import blocks
+from underlay.data.tables.column_types import values_in
+from underlay.data.tables.headers import SAMPLE_ROWS, with_sections
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import aligned_cells
+from underlay.errors import InputError
 
 _BLOCK_BYTES = 16 << 20
 _CONDENSED_BYTES_MIN = 2 << 20
 """Python reads less than this in the time that DuckDB needs to start."""
+_VALUES_MIN = 5
+"""Fewer different values may all be a failing sensor's words."""
 
 
 def distinct_rows(
@@ -35,6 +43,26 @@ def distinct_rows(
         if len(found) > rows_max:
             break
     return [row for row in found.values() if row[needed] != layout.names[needed]]
+
+
+def later_values(
+    files: Sequence[tuple[Path, Layout]], missing: Sequence[object], time: int, places: list[int]
+) -> dict[int, list[str]]:
+    """Search files until each column has shown enough different values to give it a type."""
+    found: dict[int, list[str]] = {at: [] for at in places}
+    for path, layout in files:
+        if places and layout.container in ("text", "workbook"):
+            with suppress(InputError):  # it is raised again when this file's layout is completed
+                layout = with_sections(path, replace(layout, time=(time,)))
+        while searched := places:
+            rows = distinct_rows(path, layout, places, time, SAMPLE_ROWS)
+            timed = [row for row in rows if any(map(str.isdecimal, row[time]))]
+            for at in places:
+                found[at] = sorted(values_in({*found[at], *map(itemgetter(at), timed)}, missing))
+            places = [at for at in places if len(found[at]) < _VALUES_MIN]
+            if len(rows) < SAMPLE_ROWS or places == searched:
+                break
+    return found
 
 
 def _condensed(data: bytes, layout: Layout, places: Sequence[int], needed: int) -> list[list[str]] | None:

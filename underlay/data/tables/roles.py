@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from difflib import get_close_matches
 from itertools import chain, compress
 
@@ -11,8 +11,8 @@ from msgspec.structs import replace
 
 from underlay.data import meaning, rules
 from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
-from underlay.data.tables.cells import name_of
-from underlay.data.tables.column_types import has_fractions, is_identifier, type_of
+from underlay.data.tables.cells import name_of, quantities
+from underlay.data.tables.column_types import has_fractions, is_identifier, type_of, values_in
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.times import ZONE_COLUMN, is_date
@@ -54,6 +54,7 @@ _OF_DETECTION = re.compile(
     r"confidence|.*probabilit[yeé]|observationtype|detection(date|time).*|.*(date|time)(captured|detected)"
 )
 _POSITION = re.compile(r"(decimal)?(lat(itude)?|lon(g|gitude)?|lng)")
+_OF_TELEMETRY = re.compile(r"(transmitter|receiver|station)(name)?|sensor(value|precision)")
 _DETECTOR = re.compile(
     r"(deployment(location)?|logger|feeder|reader|camera|recorder|(nest)?box|site|location)(id)?"
 )
@@ -61,6 +62,8 @@ EVENT_KIND = "event"
 """The kind of an event log's rows, unless a column or an option gives one."""
 
 Columns = Sequence[Sequence[str]]
+LaterValues = Callable[[int, list[int]], dict[int, list[str]]]
+"""Given the column of times, finds values of other columns beyond the sample."""
 
 
 class NoTimeColumn(InputError):
@@ -109,6 +112,7 @@ def assign(
     stem: str,
     wanted_kind: str,
     strings: Container[str],
+    later: LaterValues,
 ) -> Layout:
     """Fill in the meaning of the columns. `sample` has some cells of each. Raises InputError.
 
@@ -123,7 +127,7 @@ def assign(
 
     An event log with numbers is wide too, so that each of them can be selected. `views` reads it by row.
     """
-    table = _Table(layout.names, sample, options, options.kind or wanted_kind)
+    table = _Table(layout.names, sample, options, options.kind or wanted_kind, later)
     table.take_usual_headings()
     if not layout.native:
         table.take_plain_payload(is_json=layout.container in ("json", "jsonl"))
@@ -184,7 +188,9 @@ class _Table:
         free: the columns that have no meaning yet.
     """
 
-    def __init__(self, names: Sequence[str], sample: Columns, options: TableOptions, kind: str) -> None:
+    def __init__(
+        self, names: Sequence[str], sample: Columns, options: TableOptions, kind: str, later: LaterValues
+    ) -> None:
         self._names, self._sample, self._options, self._kind = names, sample, options, kind
         stated = dict(options.column_map())
         self._platform = platform = platform_of(names)
@@ -198,15 +204,20 @@ class _Table:
         self.roles |= {"device": device[0]} if device else {}
         self.tags, self.detector = device[1:], -1
         self.kinds = {kind: self.roles.pop(kind) for kind in stated if kind not in _SPELLINGS}
-        present = ([cell for cell in column if cell.strip() not in options.missing] for column in sample)
-        self._types = list(map(type_of, names, present))
-        self._numeric = [each.numeric for each in self._types]
-        _check_kinds(self.kinds, self.roles, self._numeric)
+        _check_kinds(self.kinds, self.roles, sample, options)
         free = [at for at in range(len(names)) if at not in (*self.roles.values(), *self.kinds.values())]
         self.time = time or _with_half_day(_time_columns(names, sample, free), sample, free)
         self.free = [at for at in free if at not in (*self.time, *self.tags)]
         if platform:
             self.free = [at for at in self.free if names[at].startswith(platform.readings)]
+        # A row without a time, such as a line of units, says nothing about types.
+        self._timed = timed = [bool(re.search(r"\d", cell)) for cell in sample[self.time[0]]]
+        values = [
+            values_in(compress(each, timed) if any(timed) else each, options.missing) for each in sample
+        ]
+        found = later(self.time[0], [at for at, name in enumerate(names) if name and not values[at]])
+        self._types = [type_of(name, found.get(at, values[at])) for at, name in enumerate(names)]
+        self._numeric = [each.numeric for each in self._types]
         units = (at for at in self.free if is_one_of(names[at], UNIT_NAMES) and not self._numeric[at])
         self.unit = next(chain(units, (at for at in self.free if _has_units(sample[at]))), -1)
 
@@ -256,6 +267,8 @@ class _Table:
             return True
         if self.kinds or self.roles.keys() & {"kind", "value", "payload"}:
             return False
+        if {"transmitter", "receiver"} <= set(keys):  # tagged animals, unless it measures a radio link
+            has_subject, measured = True, [key for key in measured if not _OF_TELEMETRY.fullmatch(key)]
         if has_subject:
             return all(_POSITION.fullmatch(key) or _DETECTOR.fullmatch(key) for key in measured)
         return not self.wide_fields()
@@ -299,11 +312,8 @@ class _Table:
         """The name or number of the first free column of varying text, or an empty string."""
         texts = (at for at in self.free if not self._has_readings(at) and at != self.unit)
         texts = (at for at in texts if not ZONE_COLUMN.fullmatch(self._names[at]))
-        timed = [
-            bool(re.search(r"\d", cell)) for cell in self._sample[self.time[0]]
-        ]  # unlike a line of units
         counts = {
-            at: len(set(compress(self._sample[at], timed)) - {""})
+            at: len(set(compress(self._sample[at], self._timed)) - {""})
             for at in texts
             if not _has_dates(self._sample[at])
         }
@@ -445,10 +455,13 @@ def _joined(column: str, names: Sequence[str]) -> tuple[int, ...]:
     return tuple(_find(part, names) for part in ([column] if column in names else column.split("+")))
 
 
-def _check_kinds(kinds: dict[str, int], roles: dict[str, int], numeric: Sequence[bool]) -> None:
+def _check_kinds(
+    kinds: dict[str, int], roles: dict[str, int], sample: Columns, options: TableOptions
+) -> None:
     """Any name can be a kind, so a misspelled role must not pass as one."""
     for kind, at in kinds.items():
-        close = get_close_matches(kind.lower(), list(_SPELLINGS), 1, 0.8 if numeric[at] else 0.6)
+        numeric, _ = quantities(values_in(sample[at], options.missing))
+        close = get_close_matches(kind.lower(), list(_SPELLINGS), 1, 0.8 if numeric else 0.6)
         close += [role for role in ("t_event", "device") if kind.lower() in _SPELLINGS[role].split()]
         if close or roles.keys() & {"kind", "value"}:
             hint = f"did you mean {close[0]}?" if close else "use value=COLUMN, or KIND=COLUMN for each kind"

@@ -155,7 +155,7 @@ def _column_of(layout: Layout, at: int) -> Column:
     if cells == "number" and layout.columns[at].text:
         cells = "digits"
     elif cells == "number" and layout.shape == "events" and not layout.columns[at].numeric:
-        cells = "mixed"  # it is empty in the first rows
+        cells = "mixed"  # it is empty so far
     column = Column(layout.names[at], role, cells, typed.unit, part=part)
     if field and (role == "reading" or field.name != _field_name(column, layout.kind_name)):
         return replace(column, name=field.name)

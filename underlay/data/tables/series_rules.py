@@ -249,6 +249,8 @@ def _alternating(layout: Layout, rows: Rows) -> Iterator[Diagnostic]:
         at for at in sample.free if not any(layout.decimal in r[at] and r[at][-1].isdigit() for r in rows)
     )
     for at in islice(filter(sample.is_label, whole), _CANDIDATES_MAX):
+        if at in values and sum(one[at] != other[at] for _, one, other in sample.successive()) < _STEPS_MIN:
+            continue  # a state that lasts, such as occupancy
         others = [each for each in values if each != at][:_VALUES_MAX]
         if jumping := [each for each in others if _smooths(sample, at, each)]:
             sign = f"the values of {layout.names[jumping[0]]!r} jump back and forth with"

@@ -13,8 +13,9 @@ from __future__ import annotations
 import codecs
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from itertools import islice
 from pathlib import Path
 
@@ -25,6 +26,7 @@ from underlay.data import rules
 from underlay.data.tables import containers, roles, times
 from underlay.data.tables.blocks import BLOCK_BYTES, json_objects, text_blocks
 from underlay.data.tables.cells import QUANTITY, name_of
+from underlay.data.tables.distinct import later_values
 from underlay.data.tables.encodings import encoding_of, foreign_cells, unicode_form
 from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows, first_rows, header_line_of
 from underlay.data.tables.json_keys import objects_with_new_keys
@@ -228,19 +230,25 @@ def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
 def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) -> Layout:
     layout = with_names(path, layout, options)
     rows = first_rows(path, layout)
-    layout = with_roles(path, layout, rows, options, wanted_kind)
+    layout = with_roles(path, layout, rows, options, wanted_kind, [(path, layout)])
     return with_notations(layout, rows, options, evidence_in(path, layout, rows, options))
 
 
 def with_roles(
-    path: Path, layout: Layout, rows: list[list[str]], options: TableOptions, wanted_kind: str
+    path: Path,
+    layout: Layout,
+    rows: list[list[str]],
+    options: TableOptions,
+    wanted_kind: str,
+    longer: Sequence[tuple[Path, Layout]],
 ) -> Layout:
-    """Give the columns their roles and types. Raises InputError."""
+    """Give the columns their roles and types. The files `longer` have further rows. Raises InputError."""
     options = replace(options, **partition_roles(path, layout, options))
     sample = [[row[at] for row in rows] for at in range(len(layout.names))]
     types = containers.parquet_types(path, layout.packing) if layout.container == "parquet" else {}
     strings = [name for name in types if types[name] == "VARCHAR"]
-    layout = roles.assign(layout, sample, options, device_of_file(path, layout), wanted_kind, strings)
+    later = partial(later_values, () if types or layout.native else longer, options.missing)
+    layout = roles.assign(layout, sample, options, device_of_file(path, layout), wanted_kind, strings, later)
     is_bare = layout.container in ("text", "workbook") and not header_line_of(layout)
     if is_bare and layout.shape != "events" and "t_event" not in options.column_map() and rows:
         raise _no_header(layout, rows[0])  # nothing says what the numbers are
@@ -326,7 +334,8 @@ def _header(path: Path, layout: Layout, options: TableOptions) -> Layout:
         raise InputError(f"line {line} has no column names", key="--header-line")
     if _has_row_names(header, [cells for at, cells in rows if at > line]):
         header = ["", *header]
-    layout = layout.noting(*_about_lines_above(rows, line, layout.separator, options))
+    if not options.schema:  # which states the header and the units
+        layout = layout.noting(*_about_lines_above(rows, line, layout.separator, options))
     return replace(
         layout, names=tuple(map(name_of, header)), first_line=line + 1 + "".join(header).count("\n")
     )

@@ -266,6 +266,7 @@ def _number(cell: str) -> float:
 def _written(text: str, form: str) -> datetime:
     since_midnight, zone = timedelta(), None
     text = re.sub(r"(?<=GMT[-+]\d{4}) \(.*\)$", "", text)  # JavaScript adds the zone's name
+    text = re.sub(r"^(\d{4}):(\d\d):(?=\d\d\s)", r"\1-\2-", text)  # EXIF's date resembles a time of day
     if clock := _CLOCK.search(text):
         hour, minute, second = (int(part or 0) for part in clock.group(1, 2, 3))
         if (hour, minute, second) > (24, 0, 0) or minute > 59 or second > 60 or (clock[5] and hour > 12):
