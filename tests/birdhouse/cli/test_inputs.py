@@ -62,7 +62,7 @@ def test_the_other_commands_take_the_same_names():
     for view in ("readings", "source"):
         query = f"select count(*) as n from {view}"
         assert birdhouse("job", "sql", query, "--input", *FILES, "--format", "csv").split() == ["n", "3"]
-    assert "files from" in birdhouse("job", "explain", "hourly", "--input", *FILES)
+    assert "b.jsonl bytes 0-66" in birdhouse("job", "explain", "hourly", "--input", *FILES)
     assert "ash" in birdhouse("data", "look", "logs")
 
 
@@ -76,13 +76,13 @@ def test_files_that_share_a_task_keep_their_names_and_lines():
 
 
 def test_a_group_fits_in_a_message():
-    for number in range(200):
+    for number in range(4000):  # a sixteenth of these names would not fit
         Path(f"{number:0200}.txt").write_text("word\n")
     encoded = list(map(msgspec.msgpack.encode, split_files(["*.txt"])))
-    assert len(encoded) < 10
+    assert len(encoded) < 200
     assert max(map(len, encoded)) < MESSAGE_BYTES_MAX
-    assert sum(len(msgspec.msgpack.decode(each, type=Split).files) for each in encoded) == 200
-    assert run_local(ready_made("wordcount"), ["*.txt"]).records == 200
+    assert sum(len(msgspec.msgpack.decode(each, type=Split).files) for each in encoded) == 4000
+    assert run_local(ready_made("wordcount"), ["*0.txt"]).records == 400
 
 
 def test_too_many_names_for_a_gateway_are_refused_before_the_request(monkeypatch):
