@@ -22,6 +22,7 @@ from topologies.planning.experiment import Experiment, with_crashes
 from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.shown_runs import shown_runs
 from topologies.results import Comparison, write_csv
+from topologies.running.countdown import Countdown
 from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, keep_logs, new_folder
 from topologies.running.grid import Grid, Settings, check_sweep
@@ -123,6 +124,7 @@ def run_comparison(
     count = min(worker_count(workers), len(cases))
     simulated = chosen.fabric == "simulation"
     progress = Progress(say if simulated else quiet, (case.experiment.name for case in cases), count)
+    countdown = None if simulated else Countdown(say, (case.spec.duration_s for case in cases))
     preload = ["matplotlib.figure"] if first.job else []  # each run draws the results of its jobs
     many_seeds = len({case.spec.seed for case in cases}) > 1
     folder = new_folder(first.name, out)
@@ -134,7 +136,7 @@ def run_comparison(
     with atomic_folder(folder) as partial:
         try:
             with progress, prompt_workers(count if simulated else 1, progress.update, preload) as pool:
-                runner = _Runner(chosen, partial, command, repeat_late, many_seeds)
+                runner = _Runner(chosen, partial, command, repeat_late, many_seeds, countdown)
                 runner.run_all(cases, pool, records, heading, progress.update)
             _write_index(partial, records)
             if report:
@@ -225,6 +227,8 @@ class _Runner(msgspec.Struct, frozen=True):
     command: str
     repeat_late: bool
     many_seeds: bool
+    countdown: Countdown | None = None
+    """For emulations, which run in this process."""
 
     def run_all(
         self, cases: Sequence[Case], pool: Workers, records: list[CaseRecord], say: OnMessage, on_step: OnStep
@@ -252,6 +256,7 @@ class _Runner(msgspec.Struct, frozen=True):
         label = case.label(self.many_seeds)
         folder = self.partial / label
         fields: dict[str, Any] = {"command": self.command, "kills": case.kills, "weight": weight}
+        fields["countdown"] = self.countdown
         folder.mkdir()
         with watched(on_step, label, experiment) as pauses:
             manifest = run_experiment(
@@ -264,6 +269,8 @@ class _Runner(msgspec.Struct, frozen=True):
             folder.rename(self.partial / SET_ASIDE / label)
             folder.mkdir()
             run_experiment(experiment, self.chosen, folder, say, **fields, set_aside=(validity.reason,))
+        if self.countdown is not None:
+            self.countdown.next_run()
         return CaseRecord(label, experiment.name, case.spec.seed, case.settings, victims)
 
 

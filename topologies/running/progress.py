@@ -141,9 +141,9 @@ class Progress:
             if now_s + left_s <= LONG_S or now_s < _SETTLED_S or left_s < _SETTLED_S:
                 return
             self._said_s = now_s
-            self._say(f"simulating will take about {_roughly(now_s + left_s)}")
+            self._say(f"simulating will take about {roughly(now_s + left_s)}")
         done = (self._ended.total() + sum(pace.share for pace in self._running.values())) / self._planned
-        text = f"{int(100 * done)} % simulated, about {_roughly(left_s)} left"
+        text = f"{int(100 * done)} % simulated, about {roughly(left_s)} left"
         if self._line is not None:
             self._line.status(text if done < 1 else "writing the results")
         elif done < 1 and now_s - self._said_s >= max(PLAIN_INTERVAL_S, now_s / 5):
@@ -177,6 +177,6 @@ class _Pace:
             self.left_s = (1 - share) * (self.spent_s - then_s) / (share - then_share)
 
 
-def _roughly(time_s: float) -> str:
+def roughly(time_s: float) -> str:
     """A forecast deserves no more than two digits."""
     return f"{time_s / 60:.0f} min" if 100 <= time_s < 600 else seconds(max(round(time_s), 1))

@@ -28,6 +28,7 @@ from topologies.planning.periods import daylight_sources, periods_s, rare_events
 from topologies.planning.plan import build_plan
 from topologies.planning.run_schedule import schedule_of
 from topologies.rules import runs as rules
+from topologies.running.countdown import Countdown
 from topologies.running.dilation import Attempts, emulate
 from topologies.running.fabrics import enforcer_of
 from topologies.spec.inputs import digests, located, with_files
@@ -123,16 +124,25 @@ def record_run(
     pauses: Iterable[float] = (),
     *,
     repeat_late: bool = True,
+    countdown: Countdown | None = None,
     **fields: Any,
 ) -> Manifest:
-    """Run a plan and write only what metrics need: trace, schedule, and the manifest with `fields`."""
+    """Run a plan and write only what metrics need: trace, schedule, and the manifest with `fields`.
+
+    `countdown` is that of the comparison to which an emulation belongs.
+    """
     spec = experiment.spec
+    countdown = countdown or Countdown(say, [plan.duration_s])
 
     def attempt(factor: float, stop_if_late: bool) -> EmulationValidity:
         from underlay.emulation.run.fabric import Emulation
 
         timing: dict[str, Any] = {"dilation": factor, "stop_if_late": stop_if_late, "warmup_s": spec.warmup_s}
-        Emulation().run(plan, folder.absolute(), enforcer=enforcer_of(chosen), pcap=spec.pcap, **timing)
+        enforcer = enforcer_of(chosen)
+        with countdown.attempt(factor) as on_start:
+            Emulation().run(
+                plan, folder.absolute(), enforcer=enforcer, pcap=spec.pcap, on_start=on_start, **timing
+            )
         return _validity(folder, chosen)
 
     def tell(text: str) -> None:
