@@ -27,6 +27,7 @@ class MinMax(Aggregate[Extremes, Number, Any]):
     def add(self, state: Extremes, value: Number) -> Extremes:
         value = number(value)
         if abs(value) >= 1 << 53:
+            value = _packable(value)
             return self.merge(state, (value, value))
         if type(value) is float and value.is_integer():
             value = int(value)  # 1 and 1.0 must pack to the same bytes
@@ -49,16 +50,21 @@ class MinMax(Aggregate[Extremes, Number, Any]):
         return None if state is None else {"min": state[0], "max": state[1]}
 
     def pack(self, state: Extremes) -> bytes:
-        try:
-            return encode(state)
-        except OverflowError as error:
-            raise Unsuitable(f"{state} has more than 64 bits") from error
+        return encode(state)
 
     def unpack(self, data: bytes) -> Extremes:
         state: Extremes = decode(data, _PACKED_EXTREMES)
         if state is not None and state[0] > state[1]:
             raise Unsuitable(f"invalid packed state {state}: the minimum exceeds the maximum")
         return state
+
+
+def _packable(value: Number) -> Number:
+    """An integer beyond 64 bits becomes the nearest double, as such a sum does."""
+    try:
+        return value if -(1 << 63) <= value < 1 << 64 else float(value)
+    except OverflowError:
+        raise Unsuitable("the number is too large for a double") from None
 
 
 class Min(MinMax):

@@ -39,6 +39,7 @@ WINDOWS = [
 ]
 NAMES = ["cam10", " cam1 ", '"a,""b"""', "é", "e\u0301", "庭", "n" * 99, ""]
 ODD = ["", "-0", "-0.0", "1", "1.0", "1e3", "NaN", "inf", "on", 2**53 - 1, 2**53 + 1, 2**60, 2.0**60]
+ODD += [2**70 + 1, -(2**63) - 1]
 NUMBERS = [
     lambda rng: round(rng.uniform(-9, 9), rng.randrange(17)),
     lambda rng: rng.choice([rng.randrange(-3, 3), float(rng.randrange(3)), -0.0]),

@@ -263,9 +263,9 @@ def test_an_invalid_job_is_rejected_at_submission(text: str, problem: str) -> No
             id="a combiner that counts",
         ),
         pytest.param(
-            'job = Observations().key("kind").value(lambda r: 1 << 70).aggregate(lo=Min())',
-            "job bad: (1180591620717411303424, 1180591620717411303424) has more than 64 bits",
-            id="an aggregate that does not pack",
+            'job = Observations().key("kind").value(lambda r: 1 << 1100).aggregate(lo=Min())',
+            "the number is too large for a double",
+            id="a value that an aggregate cannot hold",
         ),
         pytest.param(
             'job = Observations().key("kind").value(lambda r: f"{r.sequence:09999}").aggregate(k=TopK(3))',
