@@ -69,6 +69,9 @@ class Values(NamedTuple):
 
     @classmethod
     def of(cls, cells: Sequence[Any]) -> Values:
+        if set(map(type, cells)) == {float}:  # the usual case, without a Python step for each cell
+            size = len(cells)
+            return cls(np.array(cells), np.zeros(size, bool), Texts([], np.full(size, -1, np.int32)))
         numbers = [cell if isinstance(cell, int | float) else nan for cell in cells]
         whole = [isinstance(cell, int) for cell in cells]
         return cls(np.array(numbers, np.float64), np.array(whole, bool), Texts.of(cells))

@@ -27,12 +27,13 @@ class Cells:
         self._database, self._rows, self.size = database, rows, size
         self.types = list(map(str, rows.types))
         self._names: dict[str, str] = {}
-        self._types_of_cells: dict[str, str] = {}
+        self._stored: dict[str, str] = {}
+        self._of_numbers: list[str] = []
         self._texts: dict[str, Texts] = {}
 
     def ask(self, expression: str) -> str:
         """Return the name under which an expression can be fetched."""
-        return self._names.setdefault(expression, f"e{len(self._names)}")
+        return self._store(self._named(expression))
 
     def ask_numbers(self, at: int, decimal: str) -> Callable[[], Values]:
         """Return a function that fetches a column's plain numbers, and the text of its other cells.
@@ -41,16 +42,16 @@ class Cells:
         """
         column = f"#{at + 1}"
         if self.types[at] in INTEGERS:
-            number = self.ask(f"{column}::double")
+            number = self._named(f"{column}::double")
             return self._ask_values(number, f"{number} is not null", "''", "false")
         if self.types[at] == "DOUBLE" and decimal == ".":
-            number = self.ask(column)
+            number = self._named(column)
             return self._ask_values(number, "false", f"{number}::varchar", f"not isfinite({number})")
-        text = self.ask(f"{column}::varchar")
+        text = self._named(f"{column}::varchar")
         sign, pointed = (
             (",", f"replace({column}::varchar, ',', '.')") if decimal == "," else (".", f"{column}::varchar")
         )
-        number = self.ask(f"try_cast({pointed} as double)")
+        number = self._named(f"try_cast({pointed} as double)")
         whole = f"{number} = trunc({number}) and not contains({text}, '{sign}')"
         # One regular expression for plain numbers would take as long as reading the file.
         doubts = [
@@ -67,8 +68,10 @@ class Cells:
     def load(self) -> None:
         self._rows.create_view("chunk_rows")
         columns = ", ".join(f"{expression} as {name}" for expression, name in self._names.items())
+        stored = ", ".join(f"{expression} as {name}" for expression, name in self._stored.items())
         ((size,),) = self._run(
-            f"create or replace temp table chunk_cells as select {columns} from chunk_rows"
+            f"create or replace temp table chunk_cells as select {stored} "
+            f"from (select {columns} from chunk_rows)"
         )
         assert size == self.size, "every row needs its line number"
 
@@ -90,37 +93,44 @@ class Cells:
                 self._texts[name] = Texts([first or ""], constant(0, self.size))
         return self._texts[name]
 
-    def _ask_values(self, number: str, is_whole: str, text: str, is_text: str) -> Callable[[], Values]:
-        self._types_of_cells[number] = (
-            f"case when {is_text} then {_TEXT} when {is_whole} then {_WHOLE} else 0 end"
-        )
-        return partial(self._values, number, text, is_text)
+    def _named(self, expression: str) -> str:
+        """Name an intermediate result. It is computed once, and not stored."""
+        return self._names.setdefault(expression, f"e{len(self._names)}")
 
-    def _values(self, number: str, text: str, is_text: str) -> Values:
-        numbers, types = np.ma.filled(self._numbers[number], nan), self._numbers[f"{number}_type"]
+    def _store(self, expression: str) -> str:
+        return self._stored.setdefault(expression, f"s{len(self._stored)}")
+
+    def _ask_values(self, number: str, is_whole: str, text: str, is_text: str) -> Callable[[], Values]:
+        type_ = f"(case when {is_text} then {_TEXT} when {is_whole} then {_WHOLE} else 0 end)::tinyint"
+        number, type_ = self._store(or_nan(number)), self._store(type_)
+        self._of_numbers += [number, type_]
+        return partial(self._values, number, type_, self._store(f"if({type_} = {_TEXT}, {text}, null)"))
+
+    def _values(self, number: str, type_: str, text: str) -> Values:
+        numbers, types = self._numbers[number], self._numbers[type_]
         if (are_texts := types == _TEXT).any():
-            return Values(np.where(are_texts, nan, numbers), types == _WHOLE, self._encoded(text, is_text))
+            texts = self._encoded(text, f"{type_} = {_TEXT}")
+            return Values(np.where(are_texts, nan, numbers), types == _WHOLE, texts)
         return Values(numbers, types == _WHOLE, Texts([], constant(-1, self.size)))
 
     @cached_property
     def _numbers(self) -> Any:
         """One query fetches them all, because a table may have hundreds of columns."""
-        columns = [
-            f"{name}, ({type_})::tinyint as {name}_type" for name, type_ in self._types_of_cells.items()
-        ]
-        return self._database.sql(f"select {', '.join(columns)} from chunk_cells").fetchnumpy()
+        return self._database.sql(
+            f"select {', '.join(dict.fromkeys(self._of_numbers))} from chunk_cells"
+        ).fetchnumpy()
 
     def _encoded(self, text: str, where: str) -> Texts:
         self._run(f"""
             create or replace temp table chunk_texts as
             select {text} as cell, list(rowid::integer) as places from chunk_cells where {where} group by 1
         """)
-        values = [cell for (cell,) in self._run("select cell from chunk_texts")]
-        codes, counts = constant(-1, self.size), self.array("len(places)", "chunk_texts")
+        values, counts = self._database.sql("select cell, len(places) from chunk_texts").fetchnumpy().values()
+        codes = constant(-1, self.size)
         codes[self.array("unnest(places)", "chunk_texts")] = np.arange(len(values), dtype=np.int32).repeat(
             counts
         )
-        return Texts(values, codes)
+        return Texts(values.tolist(), codes)
 
     def _run(self, statement: str, *parameters: str | None) -> Any:
         return self._database.execute(statement, parameters).fetchall()
@@ -129,6 +139,11 @@ class Cells:
 def text_of(at: int) -> str:
     """SQL for a column's cells as the row reader gets them."""
     return f"#{at + 1}::varchar"
+
+
+def or_nan(number: str) -> str:
+    """SQL for a double that is NaN in place of NULL."""
+    return f"coalesce({number}, 'nan'::double)"
 
 
 def constant(code: int, size: int) -> Integers:

@@ -62,7 +62,9 @@ class Chunk(NamedTuple):
     stretches: list[Stretch]
 
 
-def text_chunks(database: Any, tables: Sequence[Table], rows_max: int, bytes_max: int) -> Iterator[Chunk]:
+def text_chunks(
+    database: Any, tables: Sequence[Table], rows_max: Callable[[], int], bytes_max: int
+) -> Iterator[Chunk]:
     """Read tables other than Parquet. Raises BadFile."""
     layout = tables[0].layout
     separator = layout.separator if layout.separator in ",;\t|" else ","
@@ -78,7 +80,7 @@ def text_chunks(database: Any, tables: Sequence[Table], rows_max: int, bytes_max
                 stretches.append(Stretch(table, lines, is_complete, partial(_whole_block, block)))
                 rows += len(lines)
                 size_bytes += len(block[1])
-                if rows >= rows_max or size_bytes >= bytes_max:
+                if rows >= rows_max() or size_bytes >= bytes_max:
                     break
             file.flush()
             database.execute("set variable chunk_file = ?", [glob.escape(file.name)]).fetchall()
@@ -90,15 +92,17 @@ def text_chunks(database: Any, tables: Sequence[Table], rows_max: int, bytes_max
             yield Chunk(relation, stretches)
 
 
-def parquet_chunks(database: Any, table: Table, rows_max: int) -> Iterator[Chunk]:
+def parquet_chunks(database: Any, table: Table, rows_max: Callable[[], int]) -> Iterator[Chunk]:
     """Read Parquet in place. Raises BadFile."""
     split = table.split
     with (
         as_bad_file(),
         parquet_rows(split.file, table.layout.packing, split.start, split.end, database) as whole,
     ):
-        for at in range(0, len(whole.span), rows_max):
-            rows = whole._replace(span=whole.span[at : at + rows_max])
+        left = whole.span
+        while left:
+            rows = whole._replace(span=left[: rows_max()])
+            left = left[len(rows.span) :]
             lines = np.arange(rows.span.start + 1, rows.span.stop + 1)
             yield Chunk(rows.table(), [Stretch(table, lines, True, partial(_parquet_text, table, rows))])
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import lru_cache, partial
 from math import inf, isfinite, nan
 from typing import Any, NamedTuple
 
@@ -26,6 +26,8 @@ from underlay.data.tables.rows import sequence_of, units_of
 
 VALUE = ""
 """Stands for `Record.value` among the names of fields."""
+_convert = lru_cache(1 << 15)(convert)
+"""A sensor has few distinct values, which recur in every chunk."""
 
 
 class Wanted(NamedTuple):
@@ -169,7 +171,7 @@ class Readings:
         for pair in dict.fromkeys(each for each in units if each[0] != each[1]):
             rows = np.flatnonzero(np.array([each == pair for each in units])[codes] & ~np.isnan(numbers))
             distinct, places = np.unique(numbers[rows], return_inverse=True)
-            numbers[rows] = np.array([convert(number, *pair) for number in distinct.tolist()])[places]
+            numbers[rows] = np.array([_convert(number, *pair) for number in distinct.tolist()])[places]
             whole[rows] = False
         return Values(numbers, whole, values.texts)
 
@@ -240,6 +242,8 @@ def _fits(value: object) -> bool:
 
 def _in_second_pass(stretch: Stretch) -> Mask:
     found = np.zeros(len(stretch.lines), bool)
+    if not stretch.table.layout.second_pass:
+        return found
     ranges = np.array(stretch.table.layout.second_pass, np.int64).reshape(-1, 2)
     places = np.searchsorted(stretch.lines, ranges + np.array([0, 1]))
     for start, end in places[places[:, 0] < places[:, 1]]:

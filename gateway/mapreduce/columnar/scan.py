@@ -30,7 +30,7 @@ OnSkipped = Callable[[str, str], None]
 """Called with the location and the reason for each bad row."""
 _CELL_BYTES = 16
 """The size of a cell in DuckDB."""
-_ROWS_MIN = 64
+_ROWS_MIN, _USUAL_ROWS, _ROWS_PER_DEVICE = 64, 1 << 19, 100
 _JOINED_RECORDS = 1 << 19
 """The kinds of a wide table share batches up to this size, because each batch has a fixed cost."""
 _UNUSUAL_SHARE, _UNUSUAL_ROWS = 0.02, 100
@@ -71,18 +71,32 @@ def scan(
         database: a connection to DuckDB.
         budget_bytes: the size of the cells that are read at a time. A few copies of them exist at once.
     """
-    for chunk in _chunks(database, splits, wanted, budget_bytes):
-        yield from _pieces(database, chunk, wanted, left_out)
+    devices = 0
+
+    def chunk_rows(rows_max: int) -> int:
+        """Small chunks reuse memory, which saves page faults. But each repeats the work for every device."""
+        return min(rows_max, max(_USUAL_ROWS, _ROWS_PER_DEVICE * devices))
+
+    for chunk in _chunks(database, splits, wanted, budget_bytes, chunk_rows):
+        for piece in _pieces(database, chunk, wanted, left_out):
+            devices = max(devices, len(piece.batch.device.values))
+            yield piece
         chunk.stretches.clear()  # frees its text before the next is read
 
 
-def _chunks(database: Any, splits: Sequence[FileSplit], wanted: Wanted, budget_bytes: int) -> Iterator[Chunk]:
+def _chunks(
+    database: Any,
+    splits: Sequence[FileSplit],
+    wanted: Wanted,
+    budget_bytes: int,
+    chunk_rows: Callable[[int], int],
+) -> Iterator[Chunk]:
     files = [file for split in splits for file in split.files]
     tables = [Table(n, file, file.layout) for n, file in enumerate(files) if file.layout]
     for layout, alike in groupby(tables, _shared_layout):
         fields = {field for _, sources in sources_of(layout, wanted) for field in sources.values()}
         columns = len((layout.device, layout.kind, *layout.time, *layout.tags)) + len(fields)
-        rows_max = max(_ROWS_MIN, budget_bytes // (_CELL_BYTES * columns))
+        rows_max = partial(chunk_rows, max(_ROWS_MIN, budget_bytes // (_CELL_BYTES * columns)))
         if layout.container == "parquet":
             for table in alike:
                 yield from parquet_chunks(database, table, rows_max)

@@ -14,7 +14,7 @@ from math import nan
 import numpy as np
 
 from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Doubles, Mask, Texts
-from gateway.mapreduce.columnar.cells import INTEGERS, Cells, combinations, text_of
+from gateway.mapreduce.columnar.cells import INTEGERS, Cells, combinations, or_nan, text_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.times import LAST_S, PER_SECOND, RepeatedTime, time_parser
 
@@ -44,11 +44,11 @@ def ask_times(cells: Cells, layout: Layout) -> Callable[[Mask], Doubles]:
         cell = f"#{at + 1}" if type_ in ("DOUBLE", *INTEGERS) else text_of(at)
         if layout.decimal == ",":
             cell = rf"regexp_replace({text_of(at)}, '^(\d{{4,}}),(\d+)$', '\1.\2')"
-        name = cells.ask(f"try_cast({cell} as double)")
-        return lambda _: _of_numbers(np.ma.filled(cells.array(name), nan) / PER_SECOND[form])
+        name = cells.ask(or_nan(f"try_cast({cell} as double)"))
+        return lambda _: _of_numbers(cells.array(name) / PER_SECOND[form])
     if not more and form == "iso" and type_ in _MICROSECONDS and ("ZONE" in type_ or not layout.timezone):
-        name = cells.ask(_MICROSECONDS[type_].format(f"#{at + 1}"))
-        return lambda _: _of_microseconds(np.ma.filled(cells.array(name), -1), 0)
+        name = cells.ask(f"coalesce({_MICROSECONDS[type_]}, -1)".format(f"#{at + 1}"))
+        return lambda _: _of_microseconds(cells.array(name), 0)
     text = " || chr(0) || ".join(f"coalesce({text_of(each)}, '')" for each in layout.time)
     head, tail = f"left({text}, strpos({text}, ':'))", f"substr({text}, strpos({text}, ':') + 1)"
     # A fraction would make each tail distinct, so it is replaced by zeros. Further digits become one 9, which

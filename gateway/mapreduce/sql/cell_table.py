@@ -108,11 +108,14 @@ def _load_regular(database: Any, name: str, tables: list[Table], left_out: OnSki
     layout = tables[0].layout
     cells = [f"c{at}" for at in range(len(layout.names))]
     if layout.container == "parquet":
-        chunks, is_data = parquet_chunks(database, tables[0], _CHUNK_BYTES), "true"
+        chunks, is_data = parquet_chunks(database, tables[0], lambda: _CHUNK_BYTES), "true"
     else:
         # Short rows may be comments, so they are left to the row reader.
         strict = [each._replace(layout=replace(each.layout, strict_width=True)) for each in tables]
-        chunks, is_data = text_chunks(database, strict, _CHUNK_BYTES, _CHUNK_BYTES), _is_data(cells, layout)
+        chunks, is_data = (
+            text_chunks(database, strict, lambda: _CHUNK_BYTES, _CHUNK_BYTES),
+            _is_data(cells, layout),
+        )
     database.execute(f"CREATE TABLE {name} ({' VARCHAR, '.join(cells)} VARCHAR, file INTEGER, line BIGINT)")
     store = f"CREATE OR REPLACE TABLE {name} AS"  # the first chunk has Parquet's types
     selected = f"FROM chunk_rows AS t({', '.join(cells)}) POSITIONAL JOIN chunk_places WHERE {is_data}"
