@@ -120,6 +120,23 @@ install_s3_server() {
         say "SeaweedFS could not be installed, so the tests of s3:// will be skipped"
 }
 
+# For examples/micropython. Not every apt source has the package, and one unknown name would stop apt from installing
+# the others. So this follows install_system_packages, which also fetches apt's lists on a new system.
+install_micropython() {
+    [[ $audience == dev && ! -x .venv/bin/micropython ]] && ! is_installed micropython || return 0
+    if [[ $system == ready && -n $(apt-cache madison micropython) ]]; then
+        local install=(tools/system_packages.sh micropython)
+        ((EUID == 0)) || install=(sudo "${install[@]}")
+        say "installing the interpreter of an example: ${install[*]}"
+        "${install[@]}" && return
+    elif command -v micromamba >/dev/null; then
+        say "installing into .venv/micropython: the interpreter of an example"
+        micromamba create --quiet --yes --prefix "$PWD/.venv/micropython" --channel conda-forge micropython &&
+            ln -sf ../micropython/bin/micropython .venv/bin/micropython && return
+    fi
+    say "MicroPython could not be installed; examples/micropython and its test need it"
+}
+
 # Runs under sudo write no bytecode, so without this they would compile every module at each start. compileall skips
 # what is current, and ignores PYTHONDONTWRITEBYTECODE. A file that does not compile is reported when it is imported.
 compile_sources() {
@@ -133,5 +150,6 @@ command -v "$python" >/dev/null || die "$python was not found; install Python 3.
 install_system_packages
 install_python_packages
 install_s3_server
+install_micropython
 compile_sources
 if [[ $system == ready ]]; then say "ready"; else say "ready for the simulation; --fabric mininet will not work here"; fi

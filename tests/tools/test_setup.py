@@ -11,6 +11,7 @@ import pytest
 
 ROOT = Path(__file__).parents[2]
 MOCKS = {
+    "bin/apt-cache": "cat offered 2>/dev/null",
     "bin/dpkg-query": "exit 1",
     "bin/micromamba": 'echo "$@" >>asked',
     "bin/sudo": 'exec "$@"',
@@ -48,8 +49,15 @@ def set_up(checkout, *arguments):
 def test_a_user_gets_no_tools_for_tests(checkout):
     asked = set_up(checkout)
     assert {"mininet", "mosquitto", "requirements.lock"} <= asked
-    assert not {"chromium", "redis-tools", "seaweedfs", "requirements-dev.lock"} & asked
+    assert not {"chromium", "redis-tools", "seaweedfs", "micropython", "requirements-dev.lock"} & asked
     assert {"redis-tools", "seaweedfs", "requirements-dev.lock"} <= set_up(checkout, "dev")
+
+
+@pytest.mark.parametrize("offered", ["micropython | 1.19.1", ""], ids=["apt", "conda-forge"])
+def test_micropython_comes_from_apt_if_it_is_offered(checkout, offered):
+    (checkout / "offered").write_text(offered)
+    assert "micropython" in set_up(checkout, "dev")
+    assert (checkout / ".venv/bin/micropython").is_symlink() == (not offered)
 
 
 def test_the_venv_package_is_that_of_the_interpreter(checkout):
