@@ -5,6 +5,7 @@
   (docs/jobs.md).
 - Your own architecture: `Dissemination`, `Message`, `Options` (docs/guides/own-protocol.md).
 - Any other protocol in the simulation: `Node`, `Context`, `Simulation`, faults (docs/guides/own-nodes.md).
+- Tests of your own software: `live` starts a network and returns a handle on it (docs/testing.md).
 - Real sensors: `serve` runs the gateway and the store (docs/serve.md).
 - Storage: `kv` has the commands of `birdhouse kv` as functions; `Store` is the client (docs/storage.md).
 

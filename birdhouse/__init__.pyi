@@ -48,6 +48,7 @@ from topologies import check as check
 from topologies import compare as compare
 from topologies import diff as diff
 from topologies import fault as fault
+from topologies import live as live
 from topologies import load as load
 from topologies import load_spec as load_spec
 from topologies import new as new
@@ -64,6 +65,9 @@ from topologies.replay.api import Replay as Replay
 from topologies.replay.api import replay as replay
 from topologies.running.job_api import QueryResult as QueryResult
 from topologies.running.job_api import query as query
+from topologies.running.live_network import LiveNetwork as LiveNetwork
+from topologies.running.live_network import WaitTimeout as WaitTimeout
+from topologies.running.live_observations import StoredObservation as StoredObservation
 from topologies.spec.architectures import Options as Options
 from topologies.spec.model import Spec as Spec
 from topologies.studies.fixes.result import Fix as Fix

@@ -29,6 +29,7 @@ __all__ = [
     "compare",
     "diff",
     "fault",
+    "live",
     "load",
     "load_spec",
     "new",

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -31,7 +32,7 @@ from topologies.results import Comparison as Comparison
 from topologies.results import Run as Run
 from topologies.results import load as load
 from topologies.running.comparison import Case, plan_comparison, run_comparison, write_reports
-from topologies.running.fabrics import choose_fabric, enforcer_of
+from topologies.running.fabrics import choose_fabric
 from topologies.running.folders import atomic_folder, new_folder, writing
 from topologies.running.grid import Settings
 from topologies.running.progress import Progress, watched
@@ -49,9 +50,11 @@ from topologies.studies.robustness.study import RobustnessStudy
 from topologies.study_folders import is_campaign, is_study
 from underlay import diagnostics
 from underlay.errors import InputError
+from underlay.kernel.system import require_linux
 
 if TYPE_CHECKING:
     from topologies.planning.deployment import Endpoint
+    from topologies.running.live_network import LiveNetwork
     from underlay.emulation.run.control import Injected
 
 Result = Path | str | Run | Comparison | Campaign
@@ -232,7 +235,7 @@ def up(
     ready: Callable[[list[Endpoint]], None] = lambda _: None,
     say: OnMessage = quiet,
 ) -> None:
-    """Build the network on Mininet and keep it up until interrupted. Needs root.
+    """Build the network on Mininet and keep it up until interrupted. Tests use `live` instead.
 
     Args:
         spec: defaults to the bundled quickstart.
@@ -245,16 +248,15 @@ def up(
 
     Other arguments and errors are as in `run`.
     """
-    from topologies.running.live import keep_up
+    from topologies.running.live import keep_up, live_enforcer
 
     source = given(spec, architecture or ())
     experiment = _experiment(source, seed, settings, unending=True)
-    chosen = choose_fabric(experiment.spec, "mininet", len(experiment.topology.roles), [experiment.name])
     folder = None if keep is None else Path(keep)
     with warnings_to(say):
         keep_up(
             experiment,
-            enforcer_of(chosen),
+            live_enforcer(experiment),
             cli=cli,
             say=say,
             ports=ports,
@@ -263,6 +265,39 @@ def up(
             keep=folder,
             file=source.file.name,
         )
+
+
+def live(
+    spec: AnySpec | None = None,
+    architecture: Architecture | None = None,
+    *,
+    seed: int | None = None,
+    settings: Mapping[str, Any] | None = None,
+    ports: Mapping[str, int] | None = None,
+    token: str = "",
+    keep: Path | str | None = None,
+    timeout_s: float = 120.0,
+) -> LiveNetwork:
+    """A network on Mininet for a test to control: `with live(spec) as net`.
+
+    Entering returns when devices, programs, gateways and the store are ready. Leaving removes them.
+
+    Args:
+        ports: ports on 127.0.0.1 by endpoint name. All other endpoints get free ones.
+        keep: a folder that keeps the data and the logs. Without one they are always deleted.
+        timeout_s: entering raises RunFailed if the network is not ready by then.
+
+    Other arguments and errors are as in `up`.
+    """
+    require_linux("a live network")
+    from topologies.running.live_network import LiveNetwork
+    from topologies.running.live_process import Launch
+
+    source = given(spec, architecture or ())
+    build = partial(_experiment, source, whole(seed, "seed"), dict(single(settings)), unending=True)
+    chosen = {name: whole(port, f"ports.{name}") for name, port in (ports or {}).items()}
+    folder = None if keep is None else Path(keep).absolute()
+    return LiveNetwork(Launch(build, source.file.name, chosen, token, folder), timeout_s)
 
 
 def fault(kind: str, *, run: str | None = None, **keys: Any) -> Injected:

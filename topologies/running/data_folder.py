@@ -96,14 +96,19 @@ class DataFolder:
 
 
 @contextmanager
-def kept_folder(path: Path) -> Iterator[DataFolder]:
-    """Open a new or empty folder, or that of an earlier network. Raises InputError for any other."""
+def kept_folder(path: Path, *, advise: bool = True) -> Iterator[DataFolder]:
+    """Open a new or empty folder, or that of an earlier network. Raises InputError for any other.
+
+    With `advise`, the error of a failed run says how to continue from the folder.
+    """
     with _opened(path) as folder:
         (path / TEMPORARY).unlink(missing_ok=True)  # left by a killed network: `clean` must spare it now
         try:
             yield folder
         except RunFailed as error:
-            raise _with_advice(error, path) from error
+            if advise:
+                raise _with_advice(error, path) from error
+            raise
 
 
 @contextmanager

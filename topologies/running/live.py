@@ -14,6 +14,7 @@ from topologies.planning.commands import command_diagnostics
 from topologies.planning.experiment import Experiment
 from topologies.planning.factors import allowed_factors
 from topologies.planning.resumption import resume, resumed_plan
+from topologies.running.fabrics import choose_fabric, enforcer_of
 from topologies.running.runner import OnMessage
 from topologies.spec.reader import errors_in_file
 from underlay.diagnostics import report, visible
@@ -43,15 +44,20 @@ def keep_up(
     experiment: Experiment,
     enforcer: EnforcerName,
     *,
-    cli: bool,
+    cli: bool = False,
     say: OnMessage,
     ports: Mapping[str, int] | None = None,
     token: str = "",
     ready: Callable[[list[Endpoint]], None] = lambda _: None,
     keep: Path | None = None,
     file: str = "",
+    scratch: Path | None = None,
 ) -> None:
-    """Run the experiment until interrupted. The arguments are as in `topologies.up`."""
+    """Run the experiment until interrupted. The arguments are as in `topologies.up`.
+
+    A caller that gives `scratch` is a program: it gets free ports and no instructions for the terminal.
+    Without `keep` the data goes into that folder, which the caller removes.
+    """
     from topologies.planning import deployment  # imports FastAPI
     from topologies.running.data_folder import kept_folder, temporary_folder
     from underlay.emulation.run.fabric import Emulation
@@ -61,19 +67,26 @@ def keep_up(
     if keep is not None and experiment.spec.fabric.dilation not in ("auto", 1):
         problem = "a dilated clock falls behind real time, so it would jump forward at the next start"
         raise InputError(problem, key="--keep", hint="omit it, or use --dilation 1")
-    with temporary_folder(f"{experiment.spec.name}-up") if keep is None else kept_folder(keep) as folder:
+    path, unattended = keep or scratch, scratch is not None
+    opened = (
+        kept_folder(path, advise=not unattended) if path else temporary_folder(f"{experiment.spec.name}-up")
+    )
+    with opened as folder:
         experiment = deployment.unending(experiment)
         with errors_in_file(folder.path):
             experiment, start = resume(experiment, folder.last, time.time())
         plan = resumed_plan(deployment.live_plan(experiment, token, file), start)
         factor = allowed_factors(experiment.spec, plan)[0]
-        ways = bind_ports(deployment.ports_to_forward(experiment, plan, ports or {}))
+        wanted = deployment.ports_to_forward(experiment, plan, ports or {})
+        if unattended:
+            free = {each.name: 0 for each in wanted}
+            wanted = deployment.ports_to_forward(experiment, plan, {**free, **(ports or {})})
+        ways = bind_ports(wanted)
         plan = msgspec.structs.replace(
             deployment.with_redis_listeners(plan, ways, token), trace_bytes_max=TRACE_BYTES_MAX
         )
 
-        def up() -> None:
-            folder.on_start()
+        def introduce() -> None:
             say("\n  ".join(_address_lines(addresses(plan.network))))
             if not experiment.gateways:
                 say(_NO_GATEWAY)
@@ -81,13 +94,19 @@ def keep_up(
             if factor > 1:
                 say(f"dilation {factor:g}: a second in the network takes {factor:g} real seconds")
             say(_UP)
+
+        def up() -> None:
+            folder.on_start()
+            if not unattended:
+                introduce()
             ready(deployment.describe_endpoints(experiment, ways))
 
         try:
             folder.begin(start)
             commands = command_diagnostics(experiment.spec, experiment.options, experiment.folder)
             report(visible((*experiment.topology.diagnostics, *commands), experiment.spec.ignore))
-            say("coming up" if folder.last is None else f"coming up with the data in {folder.path}")
+            if not unattended:
+                say("coming up" if folder.last is None else f"coming up with the data in {folder.path}")
             Emulation().run(
                 plan,
                 folder.path.absolute(),
@@ -103,6 +122,12 @@ def keep_up(
         finally:
             for way in ways:
                 way.close()
+
+
+def live_enforcer(experiment: Experiment) -> EnforcerName:
+    """The link emulator for `keep_up`. Raises Unavailable if this machine cannot run the network."""
+    chosen = choose_fabric(experiment.spec, "mininet", len(experiment.topology.roles), [experiment.name])
+    return enforcer_of(chosen)
 
 
 def _address_lines(addresses: Mapping[str, str]) -> list[str]:
@@ -148,7 +173,7 @@ def choose_run(wanted: str | None) -> str:
 
     folders = {run: cleanup.location(run) for run in control.runs()}
     if not folders:
-        hint = "birdhouse up SPEC" if os.geteuid() == 0 else "use sudo: networks belong to root"
+        hint = "birdhouse up SPEC" if os.geteuid() == 0 else "use sudo if it was started with sudo"
         raise InputError("no network is up", hint=hint)
     matching = [
         run

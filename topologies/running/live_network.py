@@ -1,0 +1,265 @@
+"""The handle on a live network. `live_process` owns its processes, and `topologies.live` creates it."""
+
+from __future__ import annotations
+
+import inspect
+import os
+import reprlib
+from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
+from subprocess import CalledProcessError, CompletedProcess
+from time import monotonic, sleep
+from typing import TYPE_CHECKING, Any, Self, TypeVar
+
+from gateway.api_client import ApiClient, ApiError
+from kv.client.tcp_client import StoreFailed
+from topologies.rules.specs import FAULT_NO_EFFECT
+from topologies.running.live_observations import StoredObservation, from_disk, from_gateway
+from underlay.diagnostics import report
+from underlay.errors import BirdhouseError, InputError, RunFailed, unknown
+from underlay.faults.requests import parse_request
+
+if TYPE_CHECKING:  # the emulation's modules need Linux, so the methods import them
+    from topologies.planning.deployment import Endpoint
+    from topologies.running.live_process import Launch, NetworkProcess, Running
+    from underlay.emulation.run.control import Injected
+
+POLL_INTERVAL_S = 0.1
+LOG_LINES = 40
+_Value = TypeVar("_Value")
+
+
+class WaitTimeout(BirdhouseError, TimeoutError):
+    """The condition of `LiveNetwork.wait_for` did not hold in time."""
+
+
+class LiveNetwork:
+    """A network on Mininet that runs during a `with` block. `live` creates it, and threads may share it.
+
+    Once the network has ended, its methods raise RunFailed. The logs stay readable until the block ends.
+    """
+
+    def __init__(self, launch: Launch, timeout_s: float) -> None:
+        self._launch = launch
+        self._timeout_s = timeout_s
+        self._started: NetworkProcess | None = None
+        self._programs: dict[str, list[str]] = {}
+
+    def __enter__(self) -> Self:
+        return self.start()
+
+    def __exit__(self, *_: object) -> None:
+        self.stop()
+
+    def start(self) -> Self:
+        """Start the network and wait until it is ready. Use this and `stop` where `with` does not fit."""
+        from topologies.running.live_process import NetworkProcess
+
+        if self._started is not None:
+            raise InputError("this network has been started before", hint="call birdhouse.live again")
+        deadline_s = monotonic() + self._timeout_s
+        self._started = NetworkProcess(self._launch)
+        try:
+            while problem := self._not_ready():
+                if monotonic() > deadline_s:
+                    error = RunFailed(f"the network was not ready within {self._timeout_s:g} s: {problem}")
+                    for name, tail in self.log_tails().items():
+                        error.add_note(f"==> {name} <==\n{tail}")
+                    raise error
+                sleep(POLL_INTERVAL_S)
+            self._programs = {name: list(each["programs"]) for name, each in self.status()["devices"].items()}
+        except BaseException:
+            self.stop()
+            raise
+        return self
+
+    def stop(self) -> None:
+        """End all processes, and delete the data unless `keep` was given. A second call does nothing."""
+        if self._started is not None:
+            self._started.close()
+
+    @property
+    def id(self) -> str:
+        """Selects this network in `birdhouse exec --run ID`, `logs` and `fault`."""
+        return self._running.id
+
+    @property
+    def folder(self) -> Path:
+        """Holds `logs/`, and the devices' disks in `devices/`."""
+        return self._process.folder
+
+    @property
+    def endpoints(self) -> dict[str, Endpoint]:
+        """The forwarded ports by name, such as `http` and `mqtt`. Each has a `local_port` on 127.0.0.1."""
+        return {each.name: each for each in self._running.endpoints}
+
+    def exec(
+        self,
+        device: str,
+        command: Sequence[str | os.PathLike[str]],
+        *,
+        input: str | bytes | None = None,  # noqa: A002 (as in subprocess.run)
+        timeout: float | None = 60.0,
+        check: bool = False,
+        text: bool = True,
+    ) -> CompletedProcess[Any]:
+        """Run a command on a device, and capture its output. Arguments and errors are as in `subprocess.run`.
+
+        As in a shell, the status is 127 for an unknown command, and 128 plus the number for a signal.
+        """
+        from topologies.running.live_exec import run_on_device
+
+        __tracebackhide__ = True
+        run = self.id
+        self._check_device(device)
+        if isinstance(command, str | os.PathLike) or not command:
+            hint = 'such as ["ping", "-c1", "hub"] or ["sh", "-c", "..."]'
+            raise InputError("must be a list of arguments", key="command", hint=hint)
+        if input is not None and isinstance(input, str) != text:
+            raise InputError("must be str, or bytes with text=False", key="input")
+        done = run_on_device(run, device, list(map(str, command)), input, timeout, text)
+        if done.returncode:
+            self.status()  # raises if the command failed because the network ended
+            if check:
+                error = CalledProcessError(done.returncode, done.args, done.stdout, done.stderr)
+                error.add_note(f"on {device}: {done.stderr or done.stdout}")
+                raise error
+        return done
+
+    def fault(self, kind: str, **keys: Any) -> Injected:
+        """Inject or end a fault now. `keys` are those of a spec's `[[fault]]`, without `at_s`."""
+        from underlay.emulation.run import control
+
+        request = parse_request({"kind": kind, **keys})
+        try:
+            done = control.inject(request, self.id)
+        except InputError:
+            self.status()  # raises if the network has ended
+            raise
+        if done.warning:
+            report([FAULT_NO_EFFECT(done.warning)])
+        return done
+
+    def status(self) -> dict[str, Any]:
+        """The network's time `t_s`, its active `faults`, and its `devices` with their processes."""
+        from underlay.emulation.run import control
+
+        try:
+            return control.status(self.id)
+        except InputError as error:
+            raise RunFailed("the network ended unexpectedly") from error
+
+    def logs(self, device: str, program: str | None = None) -> str:
+        """The output of all processes of a device, or of one program."""
+        from underlay.hosting.logs import files_of
+
+        if not self.folder.exists():
+            raise RunFailed("the network has been stopped, and its logs were deleted")
+        self._check_device(device)
+        programs = self._programs[device]
+        if program is not None and program not in programs:
+            raise unknown("program", program, programs, device)
+        names = [f"{device}-{program}"] if program else [device, *(f"{device}-{each}" for each in programs)]
+        return "".join(_read(file) for name in names for file in files_of(self.folder / f"logs/{name}.log"))
+
+    def log_tails(self, lines: int = LOG_LINES) -> dict[str, str]:
+        """The last lines of each log that is not empty, by file name. `birdhouse.log` lists failures."""
+        from underlay.hosting.logs import files_of
+
+        logs = [self._process.log, *sorted(self.folder.glob("logs/*.log"))]
+        texts = {log.name: "".join(map(_read, files_of(log))) for log in logs}
+        return {name: "\n".join(text.splitlines()[-lines:]) for name, text in texts.items() if text}
+
+    def observations(self, device: str | None = None, kind: str | None = None) -> list[StoredObservation]:
+        """All stored observations, or those of a device or kind, by device, kind, `t_event` and sequence.
+
+        Raises StoreFailed if a fault makes them unreadable.
+        """
+        running = self._running
+        if running.gateways:
+            found = list(from_gateway(self._api(running.sinks), device, kind))
+        else:
+            found = from_disk(self.folder / "devices" / running.sinks[0] / "store")
+        wanted = (each for each in found if device in (None, each.device) and kind in (None, each.kind))
+        return sorted(wanted, key=lambda each: (each.device, each.kind, each.t_event, each.sequence))
+
+    def wait_for(
+        self, condition: Callable[[], _Value | None], timeout_s: float = 30.0, what: str = ""
+    ) -> _Value:
+        """Call `condition` until it returns a true value, and return that value.
+
+        AssertionError, ConnectionError and StoreFailed count as false. Raises WaitTimeout, which names `what`
+        or else quotes the condition. Raises RunFailed as soon as the network has ended.
+        """
+        __tracebackhide__ = True
+        if not callable(condition):
+            raise InputError("must be a function", key="condition", hint="such as lambda: net.observations()")
+        deadline_s = monotonic() + timeout_s
+        while True:
+            self._process.poll()
+            try:
+                if value := condition():
+                    return value
+                outcome, cause = f"returned {reprlib.repr(value)}", None
+            except (AssertionError, ConnectionError, StoreFailed) as error:
+                outcome, cause = f"raised {type(error).__name__}: {error}", error
+            if monotonic() >= deadline_s:
+                summary = f"timed out after {timeout_s:g} s waiting for {what or _source(condition)}"
+                lines = (summary, f"the last call {outcome}", *_problems(self.status()))
+                raise WaitTimeout("\n  ".join(lines)) from cause
+            sleep(POLL_INTERVAL_S)
+
+    @property
+    def _process(self) -> NetworkProcess:
+        if self._started is None:
+            raise InputError("the network has not been started", hint="with birdhouse.live(spec) as net:")
+        return self._started
+
+    @property
+    def _running(self) -> Running:
+        running = self._process.poll()
+        if running is None:
+            raise RunFailed("the network is still starting")
+        return running
+
+    def _not_ready(self) -> str:
+        """What the start is waiting for; empty once the network is ready."""
+        running = self._process.poll()
+        if running is None:
+            return "devices or programs are still starting"
+        for gateway in running.gateways:
+            try:
+                self._api([gateway]).request("GET", "/readyz")
+            except ApiError as error:
+                return f"{gateway}: {error}"
+        return ""
+
+    def _api(self, gateways: Sequence[str]) -> ApiClient:
+        endpoints = self.endpoints
+        ports = [endpoints.get(f"http-{each}", endpoints["http"]).local_port for each in gateways]
+        return ApiClient([f"http://127.0.0.1:{port}" for port in ports], self._launch.token)
+
+    def _check_device(self, device: str) -> None:
+        if device not in self._programs:
+            raise unknown("device", device, self._programs)
+
+
+def _read(log: Path) -> str:
+    return log.read_text(encoding="utf-8", errors="replace")
+
+
+def _source(condition: Callable[[], object]) -> str:
+    """A function's name, or the line that contains a lambda."""
+    name = getattr(condition, "__name__", repr(condition))
+    try:
+        return f"`{' '.join(inspect.getsource(condition).split())}`" if name == "<lambda>" else name
+    except OSError:
+        return "the condition"
+
+
+def _problems(status: dict[str, Any]) -> Iterator[str]:
+    for fault in status["faults"]:
+        yield f"active fault: {fault['text']}"
+    for name, device in status["devices"].items():
+        for failure in device["failed"].values():
+            yield f"{name}: {failure}"
