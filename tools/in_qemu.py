@@ -56,7 +56,9 @@ mount -t 9p -o trans=virtio,version=9p2000.L,msize=1048576 out /out
 ifconfig lo up
 mkdir -p /host{out} && mount -o bind /out /host{out}
 cp /command /host/run/command
-chroot /host /bin/sh -c 'exec /bin/sh /run/command </dev/null >/dev/console 2>&1'
+chmod 666 /host/dev/net/tun  # The emulated machine's own device, with the mode that Debian's udev gives it.
+cd /host && mount --move . /  # A mere chroot could create no user namespace.
+chroot . /bin/sh -c 'exec /bin/sh /run/command </dev/null >/dev/console 2>&1'
 echo $? > /out/{status}
 sync
 poweroff -f

@@ -34,7 +34,7 @@ OptionalSpec = Annotated[
 FabricOption = Annotated[
     FabricName | None,
     typer.Option(
-        help="mininet needs root, simulation does not; auto uses Mininet if it can. "
+        help="mininet needs root or user namespaces; auto uses it as root if it can. "
         "Default: the spec's fabric, or auto."
     ),
 ]

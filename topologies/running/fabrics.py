@@ -1,7 +1,7 @@
 """Chooses the fabric for a run and records the reason.
 
 `auto` falls back from Mininet to the simulation and says so. A fabric requested by name never falls back,
-and neither does an architecture of real programs.
+and neither does an architecture of real programs. Without root, `auto` uses Mininet only for such programs.
 """
 
 from __future__ import annotations
@@ -13,10 +13,12 @@ from topologies.manifest import FabricChoice
 from topologies.planning.commands import not_simulated
 from topologies.planning.experiment import options_of
 from topologies.spec.architectures.program import PROGRAM
+from topologies.spec.fault_rules import fault_tables
 from topologies.spec.limits import MININET_DEVICES_MAX
 from topologies.spec.model import Spec
 from underlay.errors import InputError, Unavailable, unknown
-from underlay.kernel.system import require_linux
+from underlay.kernel.cgroups import needs_root
+from underlay.kernel.system import is_root, require_linux
 
 Asked = Literal["auto", "simulation", "mininet"]
 
@@ -50,7 +52,23 @@ def choose_fabric(
         if asked == "mininet":
             raise
         return FabricChoice("simulation", "simulation", asked, f"Mininet is not available: {error}")
+    if asked == "auto" and not real and not is_root():
+        return FabricChoice("simulation", "simulation", asked, "without root, Mininet needs --fabric mininet")
+    require_enforceable(spec)
     return FabricChoice("mininet", enforcer, asked, why if asked == "auto" else f"as requested; {why}")
+
+
+def require_enforceable(spec: Spec) -> None:
+    """Raises Unavailable for a limit or a fault, even a conditional one, that needs root on Mininet."""
+    if is_root():
+        return
+    for index, device in enumerate(spec.device):
+        for key in ("cpu_share", "memory_mb", "enforce_profile"):
+            if getattr(device, key):
+                raise needs_root("this limit", f"device[{index}].{key}")
+    for key, table in fault_tables(spec).items():
+        if table.kind == "slow-device":
+            raise needs_root(table.kind, key)
 
 
 def enforcer_of(chosen: FabricChoice) -> Literal["ether", "netem"]:

@@ -5,6 +5,7 @@ Source: cgroups(7), Linux Documentation/admin-guide/cgroup-v1 and cgroup-v2.rst.
 
 from __future__ import annotations
 
+import errno
 import os
 from collections.abc import Callable
 from contextlib import suppress
@@ -12,7 +13,9 @@ from math import inf
 from pathlib import Path
 
 from underlay.device_usage import CPU_PERIOD_S
+from underlay.errors import Unavailable
 from underlay.kernel import dilation
+from underlay.kernel.system import is_root
 
 ROOT = Path("/sys/fs/cgroup")
 PERIOD_US = round(CPU_PERIOD_S * 1e6)
@@ -21,6 +24,12 @@ _QUOTA_US_MIN, _PERIOD_US_MAX = 1000, 1_000_000
 SHARE_MIN = _QUOTA_US_MIN / _PERIOD_US_MAX
 _SWAP_FILES = ("memory.swap.max", "memory.memsw.limit_in_bytes")
 """A kernel that does not account for swap lacks them."""
+
+
+def needs_root(what: str, key: str) -> Unavailable:
+    """The error for a limit that an ordinary user cannot have enforced."""
+    problem = f"{what} needs a control group on Mininet, and control groups need root"
+    return Unavailable(problem, key=key, hint="run it with sudo, or remove it")
 
 
 class Cgroup:
@@ -101,6 +110,8 @@ def _memory_settings(size_bytes: int, second: bool) -> dict[str, str]:
 
 
 def _make(directory: Path, record: Callable[[Path], None]) -> None:
+    if not is_root():
+        raise PermissionError(errno.EPERM, "control groups need root")
     if not directory.exists():
         record(directory)
         os.mkdir(directory)

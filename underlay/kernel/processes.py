@@ -21,7 +21,8 @@ from typing import Any, NoReturn
 import msgspec
 
 from underlay.errors import Unavailable
-from underlay.kernel.system import LINUX
+from underlay.kernel import user_namespace
+from underlay.kernel.system import LINUX, is_root
 
 CLONE_NEWNS = 0x0002_0000
 CLONE_NEWNET = 0x4000_0000
@@ -71,28 +72,69 @@ def boot_id() -> str:
     return Path("/proc/sys/kernel/random/boot_id").read_text().strip()
 
 
-def fork_init(main: Callable[[], NoReturn]) -> int:
-    """Run `main` as process 1 of new PID, mount and network namespaces. Return its id in our namespace.
+def fork_init(main: Callable[[], object]) -> int:
+    """Run `main` as process 1 of new PID, mount, network and UTS namespaces. Return the id for `end_init`.
 
-    The child gets its own `/proc` and dies with the calling thread. Raises Unavailable if this is forbidden.
+    The child gets its own `/proc` and dies with the calling thread. Without root, it is also in a new user
+    namespace. Raises Unavailable if this is forbidden.
     """
     reader, writer = os.pipe()
     with open(reader, "rb") as report:
         try:
-            pid = _fork_in_pid_namespace()
+            pid = _fork_in_pid_namespace() if is_root() else _fork_in_user_namespace(writer)
             if pid == 0:
                 report.close()
                 run_to_end(lambda: _init_main(main, writer))
         finally:
             os.close(writer)
         try:
-            if problem := report.readline().decode().strip():
-                raise Unavailable(problem, hint=FORBIDDEN_HINT)
+            line = report.readline().decode() or "the process was killed while it created namespaces"
+            if problem := line.strip():
+                raise (
+                    Unavailable(problem, hint=FORBIDDEN_HINT)
+                    if is_root()
+                    else user_namespace.refusal(problem)
+                )
         except BaseException:
-            os.kill(pid, signal.SIGKILL)
-            os.waitpid(pid, 0)
+            end_init(pid)
             raise
     return pid
+
+
+def end_init(pid: int) -> None:
+    """Kill what `fork_init` started, and wait until every process in its namespaces is gone."""
+    with suppress(ProcessLookupError):
+        os.kill(pid, signal.SIGKILL if is_root() else signal.SIGUSR1)
+    os.waitpid(pid, 0)
+
+
+def _fork_in_user_namespace(report: int) -> int:
+    """Fork twice. Return 0 in process 1, and to the caller the id of the process between them.
+
+    The caller cannot create the user namespace itself: it may have threads, and could never leave again.
+    The process between only waits for `end_init`.
+    """
+    caller = os.getpid()
+    if pid := os.fork():
+        return pid
+    init = None
+    try:
+        signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())
+        with _reporting_to(report):
+            user_namespace.create()
+            die_with_parent()
+            _check(_libc.unshare(CLONE_NEWPID), "cannot create a PID namespace")
+            init = os.fork()
+        if init:
+            close_all_but()
+            if os.getppid() == caller:  # It may have died before `die_with_parent`.
+                signal.sigwait([signal.SIGUSR1])
+            os.kill(init, signal.SIGKILL)
+            os.waitpid(init, 0)
+    finally:
+        if init != 0:
+            os._exit(0)
+    return 0
 
 
 def _fork_in_pid_namespace() -> int:
@@ -245,20 +287,29 @@ def prepare_log(path: Path) -> None:
     sys.stdout, sys.stderr = (os.fdopen(number, "w", buffering=1, closefd=False) for number in (1, 2))
 
 
-def _init_main(main: Callable[[], NoReturn], report: int) -> None:
+def _init_main(main: Callable[[], object], report: int) -> None:
     """Enter new namespaces and run `main`. First writes an error, or an empty line, to `report`."""
     die_with_parent()
     default_signals()
-    try:
+    with _reporting_to(report):
         unshare_mounts()
         _mount(Path("proc"), Path("/proc"), "proc", 0)
         _check(_libc.unshare(CLONE_NEWNET), "cannot create a network namespace")
-    except (Unavailable, OSError) as error:
-        os.write(report, f"{error.strerror if isinstance(error, OSError) else error.problem}\n".encode())
-        os._exit(1)
+        # Without root, `hostname` could not return to the machine's.
+        _check(_libc.unshare(_CLONE_NEWUTS), "cannot create a UTS namespace")
     os.write(report, b"\n")
     os.close(report)
     main()
+
+
+@contextmanager
+def _reporting_to(report: int) -> Iterator[None]:
+    """If the block fails, write the reason to `report` and exit."""
+    try:
+        yield
+    except (Unavailable, OSError) as error:
+        os.write(report, f"{error.strerror if isinstance(error, OSError) else error.problem}\n".encode())
+        os._exit(1)
 
 
 def _started(pid: int) -> int:

@@ -8,6 +8,7 @@ Source: Linux Documentation/networking/tuntap.rst; `linux/if_tun.h`.
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import os
 import struct
@@ -28,9 +29,12 @@ def open_tap(namespace: Namespace, name: str) -> int:
         try:
             fd = os.open(DEVICE, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
         except OSError as problem:
-            raise Unavailable(
-                f"cannot open {DEVICE}: {problem.strerror}", hint="needs root and the tun module"
-            ) from problem
+            reason = problem.strerror
+            if problem.errno == errno.EACCES:
+                with suppress(OSError):
+                    reason = f"{reason}; its mode is {os.stat(DEVICE).st_mode & 0o777:04o}"
+            hint = "`birdhouse doctor` says what is missing"
+            raise Unavailable(f"cannot open {DEVICE}: {reason}", hint=hint) from problem
     try:
         fcntl.ioctl(fd, _TUNSETIFINDEX, struct.pack("I", namespace.number(name)))
         fcntl.ioctl(fd, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TAP | _IFF_NO_PI))

@@ -21,6 +21,7 @@ from underlay.emulation.mininet.links import Interface, TapChannel, TapLink, Vet
 from underlay.emulation.mininet.unnumbered import restore
 from underlay.errors import RunFailed, Unavailable
 from underlay.kernel.namespace import end_processes
+from underlay.kernel.user_namespace import may_create_networks
 
 
 class Network(upstream.Mininet):
@@ -45,7 +46,7 @@ class Network(upstream.Mininet):
 
         Raises Unavailable without root or TUN/TAP.
         """
-        if os.geteuid() != 0:
+        if not may_create_networks():
             raise Unavailable("building a network needs root", hint="use sudo")
         _raise_descriptor_limit()
         self.channels: list[TapChannel] = []

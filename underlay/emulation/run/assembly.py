@@ -22,6 +22,7 @@ Hops = Mapping[str, Mapping[str, int]]
 """`hops[source][destination]`."""
 
 _NO_CGROUPS = "cannot create control groups, so CPU shares, memory limits and CPU dilation are off"
+_NO_CPU_DILATION = "cannot create control groups, so dilation does not slow down the processors"
 
 
 class Assembly:
@@ -112,7 +113,7 @@ class Assembly:
         made = Processor(
             device.cpu_share, lambda share: limit(run, device.name, share, device.memory_mb, record)
         )
-        is_limited = device.cpu_share or device.memory_mb or made.planned
-        if is_limited and made.cgroup is None and _NO_CGROUPS not in findings:
-            findings.append(_NO_CGROUPS)
+        finding = _NO_CGROUPS if device.cpu_share or device.memory_mb else _NO_CPU_DILATION
+        if (device.memory_mb or made.planned) and made.cgroup is None and finding not in findings:
+            findings.append(finding)
         return made

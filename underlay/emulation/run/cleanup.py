@@ -75,13 +75,18 @@ class Journal:
         """Create a journal owned by this process."""
         runner = Identity.of(os.getpid())
         root = state_directory()
-        root.mkdir(mode=0o755, parents=True, exist_ok=True)
+        mode = 0o755 if os.geteuid() == 0 else 0o700  # Root's programs may switch to other users.
+        try:
+            root.mkdir(mode=mode, parents=True, exist_ok=True)
+        except OSError as error:
+            problem = f"cannot hold the state of runs: {error.strerror}"
+            raise InputError(problem, file=root, hint="set XDG_RUNTIME_DIR to a folder of yours") from error
         number = 0
         while True:
             # The name identifies the owner, in case it is killed before it writes the first line.
             directory = root / f"{runner.pid}-{runner.started}-{number}"
             try:
-                directory.mkdir(mode=0o755)
+                directory.mkdir(mode=mode)
                 break
             except FileExistsError:
                 number += 1
@@ -137,7 +142,9 @@ def state_directory() -> Path:
     """Return the directory of active runs: `/run/birdhouse` for root."""
     if os.geteuid() == 0:
         return Path("/run/birdhouse")
-    runtime = os.environ.get("XDG_RUNTIME_DIR") or os.path.expanduser("~/.local/state")
+    runtime = os.environ.get("XDG_RUNTIME_DIR")
+    if not runtime or (os.path.exists(runtime) and not os.access(runtime, os.W_OK)):  # `su` keeps another's.
+        runtime = os.path.expanduser("~/.local/state")
     return Path(runtime) / "birdhouse"
 
 

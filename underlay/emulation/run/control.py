@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 import signal
 import socket
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -31,6 +31,8 @@ from underlay.kernel.processes import (
     join,
     wait_for_exit,
 )
+from underlay.kernel.user_namespace import join_owner_of
+from underlay.plan import SYSTEM_PATH
 
 SOCKET = "control.sock"
 TIMEOUT_S = 30.0
@@ -78,7 +80,8 @@ class ControlServer:
         self._handle = handle
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         path = folder / SOCKET
-        self._listener.bind(str(path))
+        with _address(path) as address:
+            self._listener.bind(address)
         path.chmod(0o600)
         self._listener.listen(socket.SOMAXCONN)  # All devices may ask for their programs' output at once.
 
@@ -165,7 +168,24 @@ def namespaces_of(network_fd: int) -> tuple[int, int, int]:
     return mounts, network_fd, processes
 
 
+def add_system_path() -> None:
+    """Let this process's children find tools such as `tc`, which an ordinary user's PATH often lacks."""
+    os.environ["PATH"] = f"{os.environ.get('PATH', os.defpath)}:{SYSTEM_PATH}"
+
+
+@contextmanager
+def _address(path: Path) -> Iterator[str]:
+    """A short name for a socket's file. An address holds 107 bytes, and a user's folder may be longer."""
+    folder = os.open(path.parent, os.O_PATH)
+    try:
+        yield f"/proc/self/fd/{folder}/{path.name}"
+    finally:
+        os.close(folder)
+
+
 def _inside(device: str, fds: Sequence[int], argv: Sequence[str]) -> None:
+    join_owner_of(fds[0])
+    add_system_path()
     with hostname(device):  # First, while our `/proc` is valid.
         for fd, kind in zip(fds, _NAMESPACES, strict=True):
             join(fd, kind)
@@ -192,14 +212,15 @@ def _ask(request: Request, run: str | None) -> tuple[Answer, list[int]]:
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as client:
         client.settimeout(TIMEOUT_S)
         try:
-            client.connect(str(path))
+            with _address(path) as address:
+                client.connect(address)
             client.send(msgspec.json.encode(request))
             data, fds, _, _ = socket.recv_fds(client, _ANSWER_BYTES, len(_NAMESPACES))
         except TimeoutError as problem:
             raise RunFailed(f"the run {run or ''} has not answered for {TIMEOUT_S:g} s") from problem
         except OSError as problem:
             raise InputError(
-                f"no run {run!r} is up: {problem.strerror}", hint="sudo birdhouse up SPEC"
+                f"no run {run!r} is up: {problem.strerror}", hint="birdhouse up SPEC"
             ) from problem
     if not data:
         raise RunFailed("the run ended before it could answer")
@@ -212,7 +233,7 @@ def _ask(request: Request, run: str | None) -> tuple[Answer, list[int]]:
 def _only_run() -> str:
     found = runs()
     if not found:
-        raise InputError("no network is up", hint="sudo birdhouse up SPEC")
+        raise InputError("no network is up", hint="birdhouse up SPEC")
     if len(found) > 1:
         raise InputError(f"several networks are up: {', '.join(found)}", hint="choose one with --run")
     return found[0]

@@ -9,7 +9,6 @@ import shutil
 import struct
 import subprocess
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from typing import Literal
 
@@ -19,15 +18,18 @@ from underlay.emulation.run.broker_check import apparmor_remedy, broker_problem
 from underlay.errors import BirdhouseError, Unavailable
 from underlay.kernel.cgroups import ROOT as CGROUPS
 from underlay.kernel.namespace import Namespace
-from underlay.kernel.processes import FORBIDDEN_HINT, fork, fork_init, open_pidfd, wait_for_exit
+from underlay.kernel.processes import FORBIDDEN_HINT, end_init, fork, fork_init, open_pidfd, wait_for_exit
 from underlay.kernel.realtime import become_realtime
-from underlay.kernel.rtnetlink import LOOPBACK, NetlinkError, Request, attribute
+from underlay.kernel.rtnetlink import LOOPBACK, Request, attribute
 from underlay.kernel.system import is_root
 from underlay.kernel.tap import DEVICE as TUN
 from underlay.kernel.tap import open_tap
+from underlay.kernel.user_namespace import SUDO_HINT
 from underlay.wording import counted
 
 Need = Literal["emulation", "star", "extra"]
+Probe = Callable[[], str | None]
+"""Returns or raises the problem, if there is one."""
 RARELY_NEEDED = ("netem", "HTB", "mnexec")
 """No run needs these by default, so their remedies are not worth showing."""
 
@@ -59,8 +61,6 @@ def choose_enforcer(asked: str, *, shared: bool) -> tuple[Literal["ether", "nete
     """
     for finding in examine():
         if not finding.good and finding.need == "emulation":
-            if finding.name == "root":
-                raise Unavailable("Mininet needs root", hint="run it with sudo; the simulation needs no root")
             raise Unavailable(f"{finding.name}: {finding.detail}", hint=finding.remedy)
     if asked != "netem":  # `auto` means the ether, because only the ether records the outcome of each frame.
         return "ether", "TUN/TAP is available, so the ether runs the link models"
@@ -83,7 +83,8 @@ def require_netem() -> None:
 def _root() -> Finding:
     good = is_root()
     detail = "running as root" if good else f"running as user {os.geteuid()}"
-    return Finding("root", good, detail, "emulation", "run it with sudo")
+    remedy = "without it, runs use Mininet only with --fabric mininet, in a user namespace"
+    return Finding("root", good, detail, "emulation" if good else "extra", remedy)
 
 
 def _package(name: str) -> Finding:
@@ -93,18 +94,14 @@ def _package(name: str) -> Finding:
 
 
 def _pidfds() -> Finding:
+    problem = _problem(lambda: os.close(open_pidfd(os.getpid())))
     detail = "process exits can be monitored"
-    return _tried("pidfd", lambda: os.close(open_pidfd(os.getpid())), detail, "use Linux 5.3 or later")
+    return Finding("pidfd", not problem, problem or detail, "emulation", "use Linux 5.3 or later")
 
 
 def _namespaces() -> Finding:
-    def probe() -> str:
-        Namespace.open().close()
-        status = wait_for_exit(fork_init(lambda: os._exit(0)))
-        return "" if status == 0 else "a PID namespace was created but cannot be used"
-
-    detail = "network, process and mount namespaces can be created"
-    return _tried("namespaces", probe, detail, FORBIDDEN_HINT)
+    detail = f"{'' if is_root() else 'user, '}network, process and mount namespaces can be created"
+    return _tried("namespaces", lambda: Namespace.open().close(), detail, FORBIDDEN_HINT)
 
 
 def _taps() -> Finding:
@@ -118,13 +115,32 @@ def _taps() -> Finding:
     )
 
 
-def _tried(name: str, probe: Callable[[], str | None], detail: str, remedy: str) -> Finding:
+def _tried(name: str, probe: Probe, detail: str, remedy: str) -> Finding:
+    problem = _problem_in_namespaces(probe)
+    return Finding(name, not problem, problem or detail, "emulation", remedy if is_root() else SUDO_HINT)
+
+
+def _problem(probe: Probe) -> str:
     try:
-        problem = probe()
+        return probe() or ""
     except (OSError, BirdhouseError) as error:
-        problem = error.problem if isinstance(error, Unavailable) else str(error)
-    remedy = remedy if is_root() else "run it with sudo"  # Other causes show only as root.
-    return Finding(name, not problem, problem or detail, "emulation", remedy)
+        return error.problem if isinstance(error, Unavailable) else str(error)
+
+
+def _problem_in_namespaces(probe: Probe) -> str:
+    """Run a probe with the privileges that a run's supervisor would have."""
+
+    def in_child() -> str:
+        reader, writer = os.pipe()
+        with open(reader, "rb") as answer:
+            with open(writer, "wb"):
+                pid = fork_init(lambda: os.write(writer, f"{_problem(probe)}\n".encode()))
+            try:
+                return (answer.readline().decode() or "the check crashed").strip()
+            finally:
+                end_init(pid)
+
+    return _problem(in_child)
 
 
 def _netem() -> Finding:
@@ -132,8 +148,8 @@ def _netem() -> Finding:
 
     if not _has_discipline("netem", struct.pack("=6I", 0, 1000, 0, 0, 0, 0)):
         remedy = 'modprobe sch_netem, or use the enforcer "ether"'
-        return Finding("netem", False, "this kernel has no sch_netem", "extra", remedy)
-    good = qdisc.counts_its_losses()
+        return Finding("netem", False, _lacks("sch_netem"), "extra", remedy)
+    good = not _problem_in_namespaces(lambda: None if qdisc.counts_its_losses() else "miscounts")
     detail = "sch_netem is available" if good else "this kernel's sch_netem miscounts dropped frames"
     return Finding("netem", good, detail, "extra", 'use Linux 6.13 or later, or the enforcer "ether"')
 
@@ -141,8 +157,12 @@ def _netem() -> Finding:
 def _htb() -> Finding:
     options = struct.pack("=HH5I", 24, 2, 3, 10, 0, 0, 0)
     good = _has_discipline("htb", options)
-    detail = "sch_htb is available" if good else "this kernel has no sch_htb"
+    detail = "sch_htb is available" if good else _lacks("sch_htb")
     return Finding("HTB", good, detail, "extra", "modprobe sch_htb; only Mininet's own TCLink needs it")
+
+
+def _lacks(module: str) -> str:
+    return f"this kernel has no {module}" if _namespaces().good else "cannot be checked without namespaces"
 
 
 def _has_discipline(name: str, options: bytes) -> bool:
@@ -150,10 +170,7 @@ def _has_discipline(name: str, options: bytes) -> bool:
     body = struct.pack("=BxxxiIII", 0, LOOPBACK, 0x10000, _TC_ROOT, 0)
     body += attribute(_TCA_KIND, name.encode() + b"\0") + attribute(_TCA_OPTIONS, options)
     request = Request(_RTM_NEWQDISC, _NLM_F_CREATE, body, f"add {name}")
-    with suppress(NetlinkError, BirdhouseError, OSError):
-        Namespace.open().submit(request)
-        return True
-    return False
+    return not _problem_in_namespaces(lambda: Namespace.open().submit(request))
 
 
 def _mosquitto(*, start: bool = False) -> Finding:
@@ -184,8 +201,13 @@ def _mnexec() -> Finding:
 
 def _control_groups() -> Finding:
     hierarchies = [CGROUPS / name for name in ("cpu", "memory") if (CGROUPS / name).is_dir()] or [CGROUPS]
-    good = is_root() and all(os.access(path, os.W_OK) for path in hierarchies)
+    good = all(os.access(path, os.W_OK) for path in hierarchies)
     detail = "CPU and memory limits are available" if good else "control groups are read-only here"
+    if not is_root():
+        remedy = (
+            "use sudo for cpu_share, memory_mb, slow devices, and to dilate processors and TCP's SYN timer"
+        )
+        return Finding("control groups", False, "need root; specs with limits are refused", "extra", remedy)
     return Finding("control groups", good, detail, "extra", "mount them writable to enable limits")
 
 
@@ -196,6 +218,12 @@ def _realtime() -> Finding:
     return Finding("real-time priority", good, detail, "extra", "allow SCHED_FIFO (ulimit -r, CAP_SYS_NICE)")
 
 
+def _buffers() -> Finding:
+    detail = "can exceed" if is_root() else "the link probes are limited to"
+    remedy = "use sudo if the probes of fast links lose frames"
+    return Finding("socket buffers", is_root(), f"{detail} net.core.rmem_max", "extra", remedy)
+
+
 def _cores() -> Finding:
     cores = len(os.sched_getaffinity(0))
     detail = counted(cores, "core")
@@ -204,7 +232,7 @@ def _cores() -> Finding:
 
 _PROBES: tuple[Callable[[], Finding], ...] = (
     _root, partial(_package, "Mininet"), partial(_package, "uvloop"), _namespaces, _taps, _pidfds, _mosquitto,
-    _cores, _realtime, _control_groups, _mnexec, _netem, _htb,
+    _cores, _realtime, _control_groups, _buffers, _mnexec, _netem, _htb,
 )  # fmt: skip
 
 _RTM_NEWQDISC = 36

@@ -20,11 +20,15 @@ from typing import TYPE_CHECKING, NoReturn
 import msgspec
 
 from underlay.emulation.run.cleanup import Journal
+from underlay.emulation.run.control import add_system_path
 from underlay.emulation.run.messages import Ended, Notice, Started
 from underlay.errors import BirdhouseError, InputError, RunFailed, Unavailable
+from underlay.faults import SlowDevice, describe
 from underlay.hosting.logs import last_lines
+from underlay.kernel.cgroups import needs_root
 from underlay.kernel.dilation import dilate
-from underlay.kernel.processes import fork_init, handling
+from underlay.kernel.processes import end_init, fork_init, handling
+from underlay.kernel.system import is_root
 from underlay.plan import Plan
 
 if TYPE_CHECKING:
@@ -72,11 +76,11 @@ class Emulation:
             warmup_s: nodes may be late until then.
 
         Raises:
-            Unavailable: this machine cannot emulate.
+            Unavailable: this machine cannot emulate, or the plan's limits need root.
             RunFailed: the run ended early. `folder` keeps the logs and a file `FAILED`.
         """
-        if os.geteuid() != 0:
-            raise Unavailable("emulating a network needs root", hint="use sudo, or the simulation")
+        if not is_root():
+            _refuse_limits(plan)
         from underlay.emulation.run.layout import Layout
         from underlay.emulation.run.link_emulators import LINK_EMULATORS
         from underlay.emulation.run.supervisor import Options, Supervisor, supervise
@@ -98,6 +102,7 @@ class Emulation:
             def main() -> NoReturn:
                 ours.close()
                 dilate(dilation)
+                add_system_path()
                 supervise(Supervisor(plan, layout, journal, theirs, options), layout, theirs)
                 os._exit(0)
 
@@ -109,9 +114,7 @@ class Emulation:
                     _await_end(ours, layout.logs / "supervisor.log", on_start, on_notice or _print_notice)
                 journal.finish()
             finally:
-                with suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
-                os.waitpid(pid, 0)  # returns when every process of the run is gone
+                end_init(pid)
 
 
 class Terminated(KeyboardInterrupt):
@@ -119,6 +122,16 @@ class Terminated(KeyboardInterrupt):
 
 
 _KINDS: dict[str, type[BirdhouseError]] = {"InputError": InputError, "Unavailable": Unavailable}
+
+
+def _refuse_limits(plan: Plan) -> None:
+    for device in plan.network.devices:
+        if device.cpu_share or device.memory_mb:
+            key = "cpu_share" if device.cpu_share else "memory_mb"
+            raise needs_root(f"the limit of {device.name}", f"device.{key}")
+    for timed in plan.faults:
+        if isinstance(timed.fault, SlowDevice):
+            raise needs_root(describe(timed.fault), "fault")
 
 
 def _print_notice(text: str) -> None:

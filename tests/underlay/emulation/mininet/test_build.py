@@ -459,6 +459,6 @@ def test_settings_can_be_written_only_in_a_namespace_of_ours() -> None:
 
 
 def test_building_without_root_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    monkeypatch.setattr("underlay.emulation.mininet.net.may_create_networks", lambda: False)
     with pytest.raises(Unavailable, match="needs root"):
         Network()

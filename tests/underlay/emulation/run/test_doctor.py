@@ -12,14 +12,30 @@ from tests.underlay.emulation.lab import line, plan
 from underlay.emulation.run import doctor
 from underlay.emulation.run.fabric import Emulation
 from underlay.errors import Unavailable
-from underlay.kernel import processes
+from underlay.kernel import processes, user_namespace
 
 
-def test_without_root_emulation_is_unavailable_and_the_reason_comes_first(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
+@pytest.mark.parametrize(
+    ("file", "text", "reason"),
+    [
+        ("sys/user/max_user_namespaces", "0", "user.max_user_namespaces is 0"),
+        ("sys/kernel/unprivileged_userns_clone", "0", "kernel.unprivileged_userns_clone is 0"),
+        ("sys/kernel/apparmor_restrict_unprivileged_userns", "1", "AppArmor restricts"),
+        ("self/status", "Seccomp:\t2", "seccomp filter"),
+        ("sys/kernel/unprivileged_userns_clone", "1", "not permitted; a container, a chroot"),
+    ],
+)
+def test_forbidden_user_namespaces_are_explained(file, text, reason, tmp_path, monkeypatch) -> None:
+    def unshare(_):
+        ctypes.set_errno(errno.EPERM)
+        return -1
+
+    (tmp_path / file).parent.mkdir(parents=True)
+    (tmp_path / file).write_text(f"{text}\n")
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    with pytest.raises(Unavailable, match=r"Mininet needs root \(run it with sudo"):
+    monkeypatch.setattr(user_namespace, "PROC", tmp_path)
+    monkeypatch.setattr(user_namespace._libc, "unshare", unshare)
+    with pytest.raises(Unavailable, match=rf"{reason}.* \(run it with sudo"):
         doctor.choose_enforcer("auto", shared=False)
 
 
