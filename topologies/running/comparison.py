@@ -23,7 +23,7 @@ from topologies.reporting.answer.contenders import RunRow
 from topologies.reporting.shown_runs import shown_runs
 from topologies.results import Comparison, write_csv
 from topologies.running.countdown import Countdown
-from topologies.running.fabrics import choose_fabric
+from topologies.running.fabrics import choose_fabric, require_enforceable
 from topologies.running.folders import atomic_folder, keep_logs, new_folder
 from topologies.running.grid import Grid, Settings, check_sweep
 from topologies.running.parallel import prompt_workers, worker_count
@@ -168,7 +168,11 @@ def fabric_of(cases: Sequence[Case], asked: str | None) -> FabricChoice:
     """The fabric for all cases. Raises Unavailable or InputError."""
     devices = max(len(case.experiment.topology.roles) for case in cases)
     names = list(dict.fromkeys(case.experiment.name for case in cases))
-    return choose_fabric(cases[0].spec, asked, devices, names)
+    chosen = choose_fabric(cases[0].spec, asked, devices, names)
+    if chosen.fabric == "mininet":
+        for case in cases:
+            require_enforceable(case.spec)
+    return chosen
 
 
 def simulate_batches(

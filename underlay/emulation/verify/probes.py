@@ -226,7 +226,10 @@ class _Prober:
             end = point.namespace.socket(socket.AF_PACKET, socket.SOCK_RAW, 0)
             self._sockets[point.medium, point.device] = end
             end.setblocking(False)
-            end.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, 1 << 22)
+            try:
+                end.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, 1 << 22)
+            except PermissionError:  # Only root may exceed net.core.rmem_max.
+                end.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 22)
             end.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
             end.bind((point.interface, ethertype))
             self._devices[end.fileno()] = end, point.device
