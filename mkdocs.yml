@@ -22,82 +22,89 @@ not_in_nav: /repository/
 
 nav:
   - Contents: index.md
-  - Tutorial: tutorial.md
-  - Guides:
+  - Start:
       - Install: install.md
+      - Tutorial: tutorial.md
+      - Use Python: python.md
+      - Teach a course: course.md
+  - Compare topologies:
       - Run an experiment: experiments.md
       - Read a comparison: comparisons.md
       - Is the winner robust?: robustness.md
       - Plan a deployment: guides/plan-a-deployment.md
-      - Ask why: why.md
-      - Find a fix: fixes.md
-      - Replay a run: replay.md
-      - Break things: failures.md
-      - Run a campaign: campaigns.md
-      - Estimate years of use: lifetime.md
+      - Networks: networks.md
       - Use your own network: network-files.md
       - Use measured links: measured-links.md
       - Calibrate a link: calibration.md
       - Measure traffic flows: traffic.md
-      - Use your own readings: tables.md
-      - Run a job: jobs.md
-      - Count events: events.md
-      - Read folders and S3: inputs.md
-      - Use Python: python.md
       - Write your own protocol: guides/own-protocol.md
-      - Run your own program: guides/own-program.md
       - Simulate any protocol: guides/own-nodes.md
-      - Bring a network up: bring-up.md
-      - Serve real sensors: serve.md
-      - Receive MQTT: serve-mqtt.md
-      - Import readings: import.md
-      - Control access: access.md
-      - Serve on three machines: guides/three-machines.md
-      - Connect your devices: guides/connect-devices.md
-      - Route observations: routes.md
-      - Use the store: storage.md
-      - Load the store: clients.md
-      - Kill a replica: guides/kill-a-replica.md
-      - Back up and repair a store: guides/back-up-and-repair.md
-      - Teach a course: course.md
-  - Explanation:
       - Disseminations: disseminations.md
       - Star: star.md
       - Caching: caching.md
       - Gossip: gossip.md
+      - Sensor data: sensors.md
       - Radio: radio.md
+      - Signal and motion: motion.md
       - Sleep: sleep.md
       - Energy: energy.md
-      - Signal and motion: motion.md
-      - Processors and disks: processors-and-disks.md
-      - Gateway: gateway.md
-      - Storage internals: storage-internals.md
-      - Series: series.md
-      - The job engine: job-engine.md
+      - Statistics: statistics.md
+  - Emulate failures:
+      - Break things: failures.md
+      - Ask why: why.md
+      - Find a fix: fixes.md
+      - Replay a run: replay.md
+      - Run a campaign: campaigns.md
+      - Estimate years of use: lifetime.md
+      - Bring a network up: bring-up.md
+      - Mininet without root: rootless.md
+      - Run your own program: guides/own-program.md
+      - Test your client: guides/test-your-client.md
+      - Test on a live network: testing.md
+      - Load the store: clients.md
+      - Kill a replica: guides/kill-a-replica.md
       - Emulation: emulation.md
       - Time dilation: dilation.md
-      - Results: results.md
+      - Processors and disks: processors-and-disks.md
+      - DNS: dns.md
+  - Aggregate sensor data:
+      - Read your own tables: tables.md
+      - Read folders and S3: inputs.md
+      - Run a job: jobs.md
+      - Query with SQL: sql.md
+      - Count events: events.md
+      - Serve real sensors: serve.md
+      - Receive MQTT: serve-mqtt.md
+      - Connect your devices: guides/connect-devices.md
+      - Import readings: import.md
+      - Route observations: routes.md
+      - Control access: access.md
+      - Serve on three machines: guides/three-machines.md
+      - Clusters: cluster.md
+      - Use the store: storage.md
+      - Back up and repair a store: guides/back-up-and-repair.md
+      - Series: series.md
+      - The job engine: job-engine.md
+      - Gateway: gateway.md
+      - Storage internals: storage-internals.md
+  - Validation and speed:
       - Validation: validation.md
-      - Statistics: statistics.md
       - Performance: performance.md
-      - Architecture: architecture.md
   - Reference:
       - Spec keys: reference/spec.md
       - Commands: reference/commands.md
       - Diagnostics: reference/diagnostics.md
+      - Results: results.md
       - Figures: reference/figures.md
       - Trace events: reference/events.md
       - Python API: reference/python.md
-      - Networks: networks.md
-      - Sensor data: sensors.md
       - HTTP API: http-api.md
-      - Clusters: cluster.md
       - Redis commands: redis.md
-      - DNS: dns.md
       - Platforms: platforms.md
       - Stored formats: formats.md
       - Dependencies: dependencies.md
       - Stability: stability.md
+      - Architecture: architecture.md
       - Changelog: repository/CHANGELOG.md
       - Security: repository/SECURITY.md
       - Contributing: repository/CONTRIBUTING.md

@@ -1,4 +1,4 @@
-"""Makes the pictures of README.md and docs/tutorial.md: `python -m tools.make_pictures [NAME ...]`.
+"""Makes the pictures of README.md and the manual: `python -m tools.make_pictures [NAME ...]`.
 
 The specs are the manual's own. All pictures but `tutorial-network` need Chromium, and `dashboard` needs root.
 The pictures of docs/course.md come from `tools.make_course`.

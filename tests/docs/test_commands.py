@@ -18,6 +18,7 @@ from underlay.emulation.run import control
 
 pytestmark = pytest.mark.timeout(600)
 
+COMMAND_LINE = typer.main.get_command(app)
 NOT_RUN = {
     "make setup": "installs packages",
     "make demo": "takes minutes; the same comparison runs here in the simulation",
@@ -69,6 +70,8 @@ def test_page_works_without_root(page, tmp_path):
         terminal.ports = {7001 + offset: port + offset for offset in range(3)}
         terminal.options = {"birdhouse kv serve": f"--port {port}", "pytest": "-p no:cacheprovider"}
         terminal.options[r"birdhouse \w+ woodland\.toml"] = "--set duration_s=4200"  # instead of a week
+        if page == "README.md":  # to save time; the tutorial writes a report
+            terminal.options["birdhouse (run|compare)"] = "--no-report"
         first = free_port()
         terminal.ports |= {shown: first + offset for offset, shown in enumerate(SERVICE_PORTS)}
         terminal.options["birdhouse serve(?!.* --host)"] = f"--port {first}"
@@ -146,7 +149,7 @@ def test_mentioned_commands_exist(page):
             case ["python", "-m", module, *_]:
                 assert find_spec(module), line
             case ["birdhouse", *words] if "exec" not in words:
-                command = typer.main.get_command(app)
+                command = COMMAND_LINE
                 while words and hasattr(command, "commands") and not words[0].startswith("-"):
                     command = command.commands[words.pop(0)]
                 options = {name for each in command.params for name in (*each.opts, *each.secondary_opts)}
