@@ -32,22 +32,21 @@ from birdhouse.cli import (
 from birdhouse.cli.diagnostics import with_diagnostics
 from birdhouse.cli.group import Commands
 
-ROOT_PANEL = "Commands that need root (sudo)"
+_COMPARE = "Compare topologies"
+_FAILURES = "Emulate failures"
+_DATA = "Aggregate sensor data"
+_MACHINE = "This machine"
+_NEEDS_NETWORK = "Needs a network of `birdhouse up`. Use sudo if it was started with sudo."
 
 app = typer.Typer(
     name="birdhouse",
     cls=Commands,
-    help="Compare edge networks of IoT devices: star, caching and gossip, under failures, on emulated links.",
+    help="A workbench for IoT edge networks: compare topologies, emulate failures and aggregate sensor data.",
     no_args_is_help=True,
-    epilog="Only Mininet needs root. Without root, run and compare use the simulation.",
+    epilog="Mininet needs root or user namespaces. Without root, run and compare simulate by default.",
     pretty_exceptions_enable=False,
     context_settings={"help_option_names": ["-h", "--help"]},
 )
-app.add_typer(kv.app, name="kv")
-app.add_typer(cluster.app, name="cluster")
-app.add_typer(routes.app, name="routes")
-app.add_typer(job.app, name="job")
-app.add_typer(data.app, name="data")
 
 
 def _print_version(requested: bool) -> None:
@@ -68,40 +67,42 @@ def _global_options(
     pass
 
 
-app.command()(doctor.doctor)
-app.command()(specs.new)
-app.command()(specs.check)
-app.command("list")(specs.list_)
-app.command()(runs.run)
-app.command()(runs.compare)
-app.command()(question.question)
-app.command()(why.why)
-app.command()(replay.replay)
-app.command()(campaign.campaign)
-app.command()(lifetime.lifetime)
-app.command()(calibrate.calibrate)
-app.command("import")(importing.import_)
-app.command()(serve.serve)
+app.command(rich_help_panel=_COMPARE)(specs.new)
+app.command(rich_help_panel=_COMPARE)(specs.check)
+app.command("list", rich_help_panel=_COMPARE)(specs.list_)
+app.command(rich_help_panel=_COMPARE)(runs.run)
+app.command(rich_help_panel=_COMPARE)(runs.compare)
+app.command(rich_help_panel=_COMPARE)(runs.report)
+app.command(rich_help_panel=_COMPARE)(runs.diff)
+app.command(rich_help_panel=_COMPARE)(question.question)
+app.command(rich_help_panel=_COMPARE)(calibrate.calibrate)
+
 app.command(
-    rich_help_panel=ROOT_PANEL,
-    epilog="Needs root. Without root, `birdhouse run` simulates a spec "
-    "and `birdhouse serve` serves real sensors.",
+    rich_help_panel=_FAILURES,
+    epilog="Needs root or user namespaces; `birdhouse doctor` checks. Without them, "
+    "`birdhouse run` simulates a spec and `birdhouse serve` serves real sensors.",
 )(live.up)
-app.command(
-    rich_help_panel=ROOT_PANEL,
-    epilog="Needs root. Without root, add the fault to a spec and simulate it with `birdhouse run`.",
-)(with_diagnostics(live.fault))
+app.command(rich_help_panel=_FAILURES, epilog=_NEEDS_NETWORK)(with_diagnostics(live.fault))
 app.command(
     "exec",
     context_settings={"ignore_unknown_options": True, "allow_interspersed_args": False},
-    rich_help_panel=ROOT_PANEL,
-    epilog="Needs root. Without root, use the local ports that `birdhouse up` prints.",
+    rich_help_panel=_FAILURES,
+    epilog=_NEEDS_NETWORK,
 )(live.exec_)
-app.command(
-    rich_help_panel=ROOT_PANEL,
-    epilog="Needs root. Without root, read the events in trace.jsonl of a simulated run.",
-)(live.logs)
-app.command()(runs.report)
-app.command()(runs.diff)
-app.command()(timeline.timeline)
-app.command()(live.clean)
+app.command(rich_help_panel=_FAILURES, epilog=_NEEDS_NETWORK)(live.logs)
+app.command(rich_help_panel=_FAILURES)(why.why)
+app.command(rich_help_panel=_FAILURES)(replay.replay)
+app.command(rich_help_panel=_FAILURES)(timeline.timeline)
+app.command(rich_help_panel=_FAILURES)(campaign.campaign)
+app.command(rich_help_panel=_FAILURES)(lifetime.lifetime)
+
+app.command(rich_help_panel=_DATA)(serve.serve)
+app.command("import", rich_help_panel=_DATA)(importing.import_)
+app.add_typer(data.app, name="data", rich_help_panel=_DATA)
+app.add_typer(job.app, name="job", rich_help_panel=_DATA)
+app.add_typer(routes.app, name="routes", rich_help_panel=_DATA)
+app.add_typer(cluster.app, name="cluster", rich_help_panel=_DATA)
+app.add_typer(kv.app, name="kv", rich_help_panel=_DATA)
+
+app.command(rich_help_panel=_MACHINE)(doctor.doctor)
+app.command(rich_help_panel=_MACHINE)(live.clean)

@@ -22,6 +22,11 @@ def examples() -> list[Path]:
     return [quickstart(), *sorted(examples_folder().glob("*.toml"))]
 
 
+def overview() -> list[Row]:
+    """Each topic with its names."""
+    return [{"topic": topic, "names": [row["name"] for row in rows()]} for topic, rows in TOPICS.items()]
+
+
 def _architectures() -> list[Row]:
     return [
         *({"name": name, "of": variant.of, "about": variant.about} for name, variant in VARIANTS.items()),

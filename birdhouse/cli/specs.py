@@ -100,14 +100,20 @@ def check(
     report(checked.diagnostics)  # last, so that warnings do not scroll away
 
 
-def list_(what: Annotated[Topic, typer.Argument()], as_json: JsonOption = False) -> None:
+def list_(
+    what: Annotated[Topic | None, typer.Argument(help="Omit it for the names in all topics.")] = None,
+    as_json: JsonOption = False,
+) -> None:
     """List the names that a spec can use, or the bundled examples."""
-    from birdhouse.cli.catalogue import TOPICS
+    from birdhouse.cli.catalogue import TOPICS, overview
     from birdhouse.cli.tables import console, print_json, rows_table
 
-    rows = TOPICS[what.value]()
+    rows = TOPICS[what.value]() if what else overview()
     if as_json:
         print_json(rows)
+    elif what is None:
+        console().print(rows_table({**row, "names": ", ".join(row["names"])} for row in rows))
+        print("details: birdhouse list TOPIC")
     elif what is Topic.examples:
         for row in rows:
             print(f"{row['name']}: {row['about']}\n  {row['command']}")

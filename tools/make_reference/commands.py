@@ -7,7 +7,7 @@ from typing import Any
 
 import typer
 
-from birdhouse.cli.app import ROOT_PANEL, app
+from birdhouse.cli.app import app
 from tools.make_reference.markdown import either, fence, link, paragraphs, table, text
 from tools.make_reference.source import required
 
@@ -28,8 +28,6 @@ def page() -> Iterator[str]:
     for name, command in commands.items():
         yield f"{'###' if name.count(' ') > 1 else '##'} `{name}`"
         yield from paragraphs(cleandoc(required(command.help, name)))
-        if command.rich_help_panel == ROOT_PANEL:
-            yield "It needs root."
         yield fence(re.sub("[{}]", "", " ".join([name, *command.collect_usage_pieces(context)])))
         rows_of_parameters = [_row(each, context) for each in command.params if not each.hidden]
         yield table(("Argument or option", "Meaning"), rows_of_parameters)

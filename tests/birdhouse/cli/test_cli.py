@@ -144,7 +144,7 @@ def test_bad_input_is_one_line_on_stderr_and_exit_code_2(arguments: list[str], m
         (["compare", "--seeds", "0"], "invalid value for '--seeds'"),
         (["compare", "--kill", "-1"], "invalid value for '--kill'"),
         (["compare", "--kill"], "option '--kill' requires an argument"),
-        (["list"], "missing argument"),
+        (["list", "birds"], "invalid value"),
     ],
     ids=lambda value: " ".join(value) if isinstance(value, list) else None,
 )
@@ -159,6 +159,15 @@ def test_bad_usage_is_one_line_on_stderr_and_exit_code_2(arguments: list[str], m
 def test_without_a_command_the_help_is_shown() -> None:
     """As with `--help`."""
     assert "Usage: birdhouse" in birdhouse().output
+
+
+def test_list_without_a_topic_shows_the_names_of_all() -> None:
+    names = {row["topic"]: row["names"] for row in json.loads(birdhouse("list", "--json").stdout)}
+    assert list(names) == list(TOPICS)
+    assert "crash" in names["faults"]
+    result = birdhouse("list")
+    assert result.exit_code == 0
+    assert set().union(*names.values()) <= set(result.stdout.replace(",", " ").split())
 
 
 @pytest.mark.parametrize("topic", TOPICS)

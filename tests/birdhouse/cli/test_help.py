@@ -7,6 +7,7 @@ from typer.main import get_command
 from typer.testing import CliRunner
 
 from birdhouse.cli.app import app
+from tests.docs.manual import prose
 
 ROOT = get_command(app)
 
@@ -15,6 +16,13 @@ def paths(command, path=()):
     yield path
     for name, below in getattr(command, "commands", {}).items():
         yield from paths(below, (*path, name))
+
+
+@pytest.mark.parametrize("page", ["README.md", "docs/index.md"])
+def test_commands_are_grouped_like_the_manual(page):
+    *uses, last = dict.fromkeys(command.rich_help_panel for command in ROOT.commands.values())
+    assert (len(uses), last) == (3, "This machine")
+    assert [heading for heading in re.findall(r"(?m)^## (.*)", prose(page)) if heading in uses] == uses
 
 
 def test_no_help_shows_a_python_type(capsys):

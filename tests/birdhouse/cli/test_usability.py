@@ -86,8 +86,9 @@ def test_help_keeps_long_words_whole():
 
 
 @pytest.mark.parametrize("command", ["up", "fault", "exec", "logs"])
-def test_help_names_the_need_for_root_and_an_alternative(command):
-    assert "needs root. without root," in " ".join(birdhouse(*command.split(), "--help").lower().split())
+def test_help_names_the_privileges_needed(command):
+    needed = "root or user namespaces" if command == "up" else "if it was started with sudo"
+    assert needed in " ".join(birdhouse(command, "--help").split())
 
 
 @pytest.mark.timeout(180)
