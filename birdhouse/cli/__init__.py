@@ -30,10 +30,6 @@ def main() -> NoReturn:
         signal.signal(signal.SIGHUP, _hang_up)
     with loading():
         command = get_command(narrowed(app, sys.argv[1:]))
-        if sys.argv[1:3] in (["job", "run"], ["job", "sql"]):
-            from gateway.mapreduce.compute.isolation import tune_memory
-
-            tune_memory()
     try:
         command()
     finally:

@@ -22,7 +22,7 @@ def drop_privileges(user: User | None) -> None:
 
 
 def tune_memory() -> None:
-    """Avoid page faults and needless garbage collections in a process that serves only one job."""
+    """Avoid page faults in a forked child."""
     gc.freeze()  # a collection would copy every page that is shared with the parent
     gc.set_threshold(100_000)  # tasks make many small objects, and rarely a cycle
     bytes(16 << 20)  # after freeing a block, glibc reuses smaller ones (mallopt(3), M_MMAP_THRESHOLD)
