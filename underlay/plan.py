@@ -20,6 +20,7 @@ from underlay.message_log import Describe
 from underlay.messages import Message
 from underlay.network import Network
 from underlay.node import Node
+from underlay.program_service import RESTART_DELAY_S, PublishedPort, Readiness, RestartPolicy
 from underlay.trace import NODES, Event
 from underlay.usage_grid import UsageGrid
 
@@ -124,6 +125,11 @@ class ProgramPlan(msgspec.Struct, frozen=True):
     """The same program with its timers stretched by a factor. With None, it is only told the factor."""
     pipe: Literal["input", "output"] | None = None
     """The standard stream that a binding of the device writes or reads (`underlay.emulation.run.pipes`)."""
+    ports: tuple[PublishedPort, ...] = ()
+    ready: Readiness | None = None
+    """The run begins once this passes. Unlike with `ready_port`, nodes do not wait for it after a crash."""
+    restart: RestartPolicy = "no"
+    restart_delay_s: float = RESTART_DELAY_S
 
 
 class DevicePlan(msgspec.Struct, frozen=True):

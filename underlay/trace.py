@@ -147,6 +147,12 @@ class ProcessEnded(Event, frozen=True, tag="process-ended"):
     """`killed`: by a signal. `finished`: a program that was expected to end, which is no failure."""
 
 
+class ProcessRestarted(Event, frozen=True, tag="process-restarted"):
+    """A program's restart policy started it again (emulation only)."""
+
+    program: str
+
+
 class TornWrite(Event, frozen=True, tag="torn-write"):
     """A starting device discarded a partial write left by a power cut. It had not been acknowledged."""
 

@@ -10,7 +10,7 @@ from math import inf
 import msgspec
 
 from topologies.formats import run_time
-from topologies.metrics.records.faults import AppliedFault, ProcessExit
+from topologies.metrics.records.faults import AppliedFault, ProcessExit, ProcessRestart
 from underlay import faults as verbs
 from underlay.faults import AnyFault
 from underlay.faults.state import NetworkState
@@ -74,7 +74,8 @@ class Outage(msgspec.Struct, frozen=True):
 
 
 def outages(
-    timeline: Iterable[AppliedFault | ProcessExit | tuple[float, AnyFault]], network: Network | None = None
+    timeline: Iterable[AppliedFault | ProcessExit | ProcessRestart | tuple[float, AnyFault]],
+    network: Network | None = None,
 ) -> tuple[Outage, ...]:
     """Replay faults and deaths of processes, in order of time, on the state that both fabrics use.
 
@@ -85,6 +86,10 @@ def outages(
     state, tracker = NetworkState(network), _OutageTracker()
     dead: defaultdict[str, list[str]] = defaultdict(list)
     for entry in timeline:
+        if isinstance(entry, ProcessRestart):
+            state.process_restarted(entry.device, entry.program)
+            tracker.release((entry.device, entry.program), entry.t_s)
+            continue
         if isinstance(entry, ProcessExit):
             state.process_died(entry.device, entry.program)
             if entry.cause != "disk-failed" or not tracker.is_open("fail-disk", entry.device):
@@ -108,7 +113,9 @@ def outages(
             devices = tuple(sorted(fault.devices)) if isinstance(fault, LinkFault) else fault.devices
             outage = Outage(kind, fault.subject, t_s, None, detail, devices=devices)
             tracker.hold(change.number, outage, change.number if fault.graded else parameters, until_s, table)
-    return tuple(sorted(tracker.outages(), key=lambda o: (o.start_s, o.until(inf), o.subject, o.kind)))
+    # A program that restarted before the run began was never down during it.
+    found = [each for each in tracker.outages() if (each.kind, each.end_s) != ("process-ended", 0.0)]
+    return tuple(sorted(found, key=lambda o: (o.start_s, o.until(inf), o.subject, o.kind)))
 
 
 def overlapping(outage: Outage, found: Iterable[Outage]) -> list[Outage]:

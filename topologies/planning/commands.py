@@ -7,7 +7,7 @@ import re
 import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from topologies.rules.workloads import PROGRAM_CLOCK, PROGRAM_COMMAND
 from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM, ProgramOptions
-from topologies.spec.model import Spec
+from topologies.spec.model import ProgramSettings, Spec
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 from underlay.plan import SYSTEM_PATH, ProgramPlan
@@ -23,20 +23,19 @@ from underlay.plan import SYSTEM_PATH, ProgramPlan
 SPEC_DIR = "{spec_dir}"
 _SCRIPT = re.compile(r"[\w./-]+\.(py|sh|js|mjs|ts|rb|pl|lua|php|jar|exs)")
 _IN_TEXT = re.compile(r"\{spec_dir\}[\"']?/([\w./-]+)(?=$|[\s\"';|&)])")
+_Program = TypeVar("_Program", ProgramPlan, ProgramSettings)
 
 
-def located(program: ProgramPlan, folder: Path) -> ProgramPlan:
+def located(program: _Program, folder: Path) -> _Program:
     """The program with the spec's folder in place of `{spec_dir}`."""
     argv, environment = _expanded((program.argv, program.environment), folder)
-    return replace(program, argv=argv, environment=environment)
+    ready = program.ready and replace(program.ready, command=_expanded(program.ready.command, folder))
+    return replace(program, argv=argv, environment=environment, ready=ready)
 
 
 def with_spec_dir(spec: Spec, folder: Path) -> Spec:
     """The spec with its folder in place of `{spec_dir}`, so that it means the same anywhere."""
-    programs = tuple(
-        replace(each, argv=_expanded(each.argv, folder), environment=_expanded(each.environment, folder))
-        for each in spec.program
-    )
+    programs = tuple(located(each, folder) for each in spec.program)
     variants = {
         name: replace(each, options=_expanded(each.options, folder)) if each.of == PROGRAM else each
         for name, each in spec.variant.items()
@@ -66,6 +65,9 @@ def check_commands(name: str, options: Options, folder: Path) -> None:
 def command_diagnostics(spec: Spec, options: Options, folder: Path) -> Iterator[Diagnostic]:
     """A `[[program]]` only gets warnings, because a spec that has one can also be simulated without it."""
     commands = {f"program[{n}].argv": each.argv for n, each in enumerate(spec.program)}
+    for n, program in enumerate(spec.program):
+        if program.ready and program.ready.command:
+            commands[f"program[{n}].ready.command"] = program.ready.command
     if isinstance(options, ProgramOptions):
         commands |= options.commands()
     for key, argv in commands.items():

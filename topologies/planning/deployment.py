@@ -31,15 +31,18 @@ from topologies.planning.plan import build_plan
 from topologies.spec.model import Spec
 from underlay.errors import InputError, unknown
 from underlay.plan import DOMAIN, DevicePlan, Plan, merge_plans
+from underlay.program_service import PORT_MAX, Transport
 
 if TYPE_CHECKING:
-    from underlay.emulation.run.forwarding import PortForward, PortRequest, Transport
+    from underlay.emulation.run.forwarding import PortForward, PortRequest
 
 REDIS_EXTERNAL_PORT = 16_379
 """A storage host's second Redis port. It redirects clients to the forwarded ports on 127.0.0.1."""
 LOCAL_DNS_PORT = 5353
 MQTT, MQTT_PORT = "mosquitto", 1883
 LOCAL_INGEST_PORT = 5684
+_UNPRIVILEGED_MIN, _PRIVILEGED_SHIFT = 1024, 8000
+"""Only root can bind a lower port, so a program's port 80 is forwarded from 8080."""
 
 _EXAMPLE = '{"device": "phone", "sequence": 1, "kind": "temperature", "payload": {"h": 2150, "u": "Cel"}}'
 
@@ -147,18 +150,42 @@ def ports_to_forward(experiment: Experiment, plan: Plan, ports: Mapping[str, int
     found += one_each("dns", _devices_running(plan, DNS), DNS_PORT, LOCAL_DNS_PORT, "udp", "tcp")
     for n, host in enumerate(experiment.topology.storage):
         found.append(PortRequest(f"redis-{host}", host, REDIS_EXTERNAL_PORT, REDIS_PORT + n))
+    found = _with_program_ports(found, plan)
     names = [each.name for each in found]
     for name, port in ports.items():
         if name not in names:
             raise unknown("endpoint", name, names, "--port")
-        if not 1 <= port <= 65_535:
-            raise InputError(f"port {port} is out of range (1 to 65535)", key="--port")
+        if not 0 <= port <= PORT_MAX:
+            raise InputError(
+                f"port {port} is out of range (1 to {PORT_MAX})", key="--port", hint="0 selects a free port"
+            )
     return [_with_user_port(each, ports) for each in found]
+
+
+def _with_program_ports(built_in: list[PortRequest], plan: Plan) -> list[PortRequest]:
+    """Add an endpoint for each port of each program on each device."""
+    from underlay.emulation.run.forwarding import PortRequest
+
+    found = {each.name: each for each in built_in}
+    taken = {each.local_port for each in built_in}
+    placed = [(device, program) for device, on_it in plan.devices.items() for program in on_it.programs]
+    for device, program in placed:
+        for each in program.ports:
+            name = f"{program.name}-{device}" + (f"-{each.port}" if len(program.ports) > 1 else "")
+            if name in found:
+                hint = f"rename the program {program.name!r}"
+                raise InputError(f"two endpoints would be named {name!r}", key="program", hint=hint)
+            usual = each.port if each.port >= _UNPRIVILEGED_MIN else each.port + _PRIVILEGED_SHIFT
+            local_port = next((n for n in range(each.local_port or usual, PORT_MAX + 1) if n not in taken), 0)
+            taken.add(local_port)
+            found[name] = PortRequest(name, device, each.port, local_port, each.transports, of_program=True)
+    return list(found.values())
 
 
 def with_redis_listeners(plan: Plan, ways: list[PortForward], token: str = "") -> Plan:
     """Add the external Redis listeners, which advertise the local ports and ask guests for the token."""
-    advertised = {way.device: ("127.0.0.1", way.local_port) for way in ways if way.name.startswith("redis-")}
+    stores = [way for way in ways if way.name.startswith("redis-") and not way.of_program]
+    advertised = {way.device: ("127.0.0.1", way.local_port) for way in stores}
     external = Listener(port=REDIS_EXTERNAL_PORT, advertised=advertised, password=token.encode())
     binding = redis_port(tuple(advertised), (Listener(), external))
     return msgspec.structs.replace(plan, devices=with_binding(plan.devices, binding))
@@ -180,6 +207,8 @@ def describe_endpoints(experiment: Experiment, ways: list[PortForward]) -> list[
             ),
             "dns": f"dig @127.0.0.1 -p {port} {source}.{DOMAIN}",
         }.get(way.name.removesuffix(f"-{way.device}"), f"redis-cli -c -p {port}")
+        if way.of_program:
+            command = f"nc 127.0.0.1 {port}" if "tcp" in way.sockets else f"nc -u 127.0.0.1 {port}"
         found.append(Endpoint(way.name, way.device, port, command))
     return found
 

@@ -47,12 +47,14 @@ from topologies.spec.architectures import Options
 from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.model import Spec
 from topologies.spec.options import ARCHITECTURES, VARIANTS
+from topologies.spec.programs import published_ports
 from topologies.spec.protocols import PROTOCOL, ProtocolOptions
 from topologies.spec.reader import unknown_architecture
 from underlay.errors import InputError
 from underlay.faults import TimedFault
 from underlay.node import Context, Node
 from underlay.plan import FIRST_PORT, DevicePlan, NodePlan, ProgramPlan
+from underlay.program_service import Readiness
 from underlay.transmissions import weighed
 from underlay.wording import abridged_list
 
@@ -383,11 +385,16 @@ def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Cli
 def _programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
     found: dict[str, tuple[ProgramPlan, ...]] = {}
     for n, settings in enumerate(experiment.spec.program):
+        ready = settings.ready
         program = ProgramPlan(
             name=settings.name,
             argv=settings.argv,
             environment=settings.environment,
             expected_to_end=settings.expected_to_end,
+            ports=published_ports(settings, f"program[{n}]"),
+            ready=Readiness(ready.port, ready.log, ready.command, ready.timeout_s) if ready else None,
+            restart=settings.restart,
+            restart_delay_s=settings.restart_delay_s,
         )
         for device in experiment.topology.devices(settings.devices, f"program[{n}].devices"):
             found[device] = (*found.get(device, ()), located(program, experiment.folder))

@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import inspect
 
 from topologies.spec.model import Spec
+from topologies.spec.programs import PORTS_HINT, READY_HINT
 
 
 def for_toml(text: str) -> str | None:
@@ -22,6 +23,8 @@ def for_value(key: str, found: Any, problem: str) -> str | None:
         return _double_brackets(key)
     if key.endswith("_ratio") and "<= 1.0" in problem and isinstance(found, int | float) and found <= 100:
         return f"for {found:g} %, write {found / 100:g}"
+    if match := re.fullmatch(r"program\[\d+\]\.(ready|ready\.command|ports)(\[\d+\])?", key):
+        return PORTS_HINT if match[1] == "ports" else READY_HINT
     return None
 
 

@@ -27,6 +27,8 @@ from topologies.spec.link_keys import AllKeys, CommonLossSettings, DirectionKeys
 from topologies.spec.motion import Degrees, Position, SignalSettings, TrackSettings, Waypoints
 from topologies.spec.options import ARCHITECTURES
 from topologies.spec.power import PowerSettings, RadioSettings
+from topologies.spec.programs import ProgramSettings as ProgramSettings
+from topologies.spec.programs import check_programs
 from topologies.spec.protocols import ProtocolSettings
 from topologies.spec.question import QuestionSettings
 from topologies.spec.roaming import RoamingSettings
@@ -54,8 +56,7 @@ ArchitectureName = Annotated[
     str, msgspec.Meta(extra_json_schema={"anyOf": [{"enum": [*ARCHITECTURES, PROGRAM]}, {"type": "string"}]})
 ]
 _SPEC_NAME = r"^[A-Za-z0-9][A-Za-z0-9._-]*$"
-_PROGRAM_NAME = r"^[A-Za-z0-9_-]+$"
-"""`Spec` checks these patterns itself, so that its errors can give them in words."""
+"""`Spec` checks this pattern itself, so that its error can give it in words."""
 
 
 # This type is made from the registry, which a type checker cannot follow.
@@ -267,21 +268,6 @@ class SensorSettings(Table, frozen=True, kw_only=True):
     """Whether to skip the observations between sunset and sunrise. `sun` gives the place and the date."""
 
 
-class ProgramSettings(Table, frozen=True, kw_only=True):
-    """Runs your own program on devices (Mininet only). Its output is saved in the run's folder."""
-
-    name: Annotated[str, msgspec.Meta(extra_json_schema={"pattern": _PROGRAM_NAME})]
-    """The name of the program and of its log."""
-    devices: Globs
-    """The devices that each run the program, as names or patterns."""
-    argv: Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
-    """`{spec_dir}` is the spec's folder, `{dir}` the program's own, and `{ip}` the device's address."""
-    environment: dict[str, str] = msgspec.field(default_factory=dict)
-    """Further environment variables. Their values can have the placeholders of `argv`."""
-    expected_to_end: bool = False
-    """Whether it may exit by itself, with any status. Otherwise that counts as a failure."""
-
-
 class StorageSettings(Table, frozen=True, kw_only=True):
     """Where observations are stored. With a storage tier, a gateway on the sink writes them to it."""
 
@@ -436,12 +422,7 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
         if not re.fullmatch(_SPEC_NAME, self.name):
             hint = "use letters without accents, digits, '.', '_' or '-', starting with a letter or digit"
             raise InputError(f"{self.name!r} is not a valid folder name", key="name", hint=hint)
-        for n, program in enumerate(self.program):
-            if not re.fullmatch(_PROGRAM_NAME, program.name):
-                hint = "use letters without accents, digits, '_' or '-'"
-                raise InputError(
-                    f"{program.name!r} is not a valid program name", key=f"program[{n}].name", hint=hint
-                )
+        check_programs(self.program)
 
     @property
     def effective_cooldown_s(self) -> float:

@@ -192,6 +192,10 @@ class NetworkState:
         """Note a process that ended on a device with power. `Restart` revives it."""
         self._dead.setdefault(device, {})[program] = None
 
+    def process_restarted(self, device: str, program: str) -> None:
+        """Note a process that runs again without a `Restart`."""
+        self._dead.get(device, {}).pop(program, None)
+
     def mute(self, device: str, muted: bool) -> tuple[list[Pair], list[Pair]]:
         """Silence a radio for a handover, or end that. Returns the hops that close and those that open.
 

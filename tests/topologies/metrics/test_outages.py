@@ -13,7 +13,7 @@ from topologies.metrics.delivery import Pairs
 from topologies.metrics.effects import Recovery, recovery
 from topologies.metrics.observations import GeneratedObservation
 from topologies.metrics.outages import Outage, outages
-from topologies.metrics.records.faults import AppliedFault, ProcessExit
+from topologies.metrics.records.faults import AppliedFault, ProcessExit, ProcessRestart
 from underlay.faults import (
     AnyFault,
     Crash,
@@ -189,6 +189,17 @@ def test_a_dead_process_is_an_outage_until_its_restart():
         Outage("process-ended", "a", 1, 5, "nodes", cause="killed"),
         Outage("process-ended", "a", 2, 5, "broker", cause="error"),
     )
+
+
+def test_a_restart_policy_ends_the_outage_and_leaves_none_before_the_run():
+    timeline = [
+        ProcessExit(0, "a", "web", "error"),
+        ProcessRestart(0, "a", "web"),
+        ProcessExit(2, "a", "web", "error"),
+        ProcessRestart(3, "a", "web"),
+        AppliedFault(5, Restart("a")),
+    ]
+    assert outages(timeline) == (Outage("process-ended", "a", 2, 3, "web", cause="error"),)
 
 
 def test_a_partition_ends_when_its_last_link_is_brought_up(tmp_path):

@@ -45,11 +45,19 @@ class ProcessExit(NamedTuple):
     cause: str
 
 
+class ProcessRestart(NamedTuple):
+    """A program that its restart policy started again."""
+
+    t_s: float
+    device: str
+    program: str
+
+
 @dataclass(repr=False)
 class FaultRecords(Topic):
     """The faults that the spec asked for, and the failures that it did not."""
 
-    timeline: list[AppliedFault | ProcessExit] = field(default_factory=list)
+    timeline: list[AppliedFault | ProcessExit | ProcessRestart] = field(default_factory=list)
     """In chronological order."""
     skipped_faults: list[str] = field(default_factory=list)
     """One for each fault that had no effect."""
@@ -106,6 +114,10 @@ class FaultRecords(Topic):
         last_line = (record.get("last_lines") or [""])[-1]
         what = f"{record['device']}: {record['program']} ended {how}, status {record['status']}"
         self.ended_processes.append(f"{what}: {last_line}" if last_line else what)
+
+    @reads("process-restarted")
+    def _on_process_restarted(self, record: Record) -> None:
+        self.timeline.append(ProcessRestart(record["t"], record["device"], record["program"]))
 
     @reads("malformed")
     def _on_malformed(self, record: Record) -> None:

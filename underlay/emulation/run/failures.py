@@ -42,7 +42,7 @@ from underlay.kernel import dilation
 from underlay.kernel.cgroups import SHARE_MIN
 from underlay.network import seeded
 from underlay.plan import DevicePlan, Plan, absence, providers
-from underlay.trace import NODES, Event, ProcessEnded
+from underlay.trace import NODES, Event, ProcessEnded, ProcessRestarted
 
 LISTED_MAX = 50
 """Events, and faults in force, that `status` lists. Its answer has to fit into one message."""
@@ -117,12 +117,18 @@ class Failures:
 
     def process_died(self, machine: Machine, event: ProcessEnded) -> None:
         """Record a device's failure, which lasts until it is restarted."""
-        text = f"{machine.name}: {machine.failures[event.program]}"
-        self._events.append({"t": round(self._run.t(), 3), "text": text, "device": machine.name})
+        self._note(machine, machine.failures[event.program])
         if event.cause == "disk-failed" and not self._state.disk_fails(machine.name):
             machine.revive([NODES])  # The fault ended while the process was exiting.
         else:
             self._state.process_died(machine.name, event.program)
+
+    def process_restarted(self, machine: Machine, program: str) -> None:
+        """Record that a program's restart policy starts it again."""
+        self._run.write(ProcessRestarted(program), machine.name)
+        if program in self._state.dead(machine.name):
+            self._note(machine, f"the program {program} was restarted")
+            self._state.process_restarted(machine.name, program)
 
     def status(self) -> dict[str, Any]:
         """The keys `cut`, `faults` and `events` of a run's status."""
@@ -135,6 +141,10 @@ class Failures:
             ],
             "events": list(self._events),
         }
+
+    def _note(self, machine: Machine, sentence: str) -> None:
+        text = f"{machine.name}: {sentence}"
+        self._events.append({"t": round(self._run.t(), 3), "text": text, "device": machine.name})
 
     def _apply(
         self,
@@ -197,7 +207,7 @@ class Failures:
         if machine.up and not state.powered(name):
             machine.crash()
         elif state.powered(name) and not machine.up:
-            machine.start_programs(machine.start_nodes)
+            machine.power_on(lambda: machine.start_programs(machine.start_nodes))
         elif change.revived:
             machine.revive(change.revived)
         elif state.paused(name):

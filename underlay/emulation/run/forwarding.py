@@ -13,10 +13,10 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Literal
+from pathlib import Path
 
 import msgspec
 
@@ -24,6 +24,7 @@ from underlay.errors import InputError
 from underlay.kernel.processes import CLONE_NEWNET, close_all_but, default_signals, join, set_name
 from underlay.kernel.sock_diag import LocalUsers
 from underlay.kernel.users import GUEST_IP, is_owner
+from underlay.program_service import PORT_MAX, Transport
 
 LOCALHOST = "127.0.0.1"
 TRIES = 50
@@ -36,8 +37,6 @@ IDLE_TIMEOUT_S = 300.0
 """Idle time after which a UDP client is forgotten."""
 READ_BYTES = 64 * 1024
 
-Transport = Literal["tcp", "udp"]
-
 
 class PortRequest(msgspec.Struct, frozen=True):
     """A request to forward a local port to `port` of `device`."""
@@ -47,11 +46,13 @@ class PortRequest(msgspec.Struct, frozen=True):
     device: str
     port: int
     local_port: int
-    """The preferred port on this machine."""
+    """The preferred port on this machine. With 0, the kernel chooses a free one."""
     transports: tuple[Transport, ...] = ("tcp",)
     """All use the same port number."""
     exact_port: bool = False
     """Fail if `local_port` is in use, instead of trying further ports."""
+    of_program: bool = False
+    """Whether a user's program declared it."""
 
 
 class PortForward(msgspec.Struct, frozen=True):
@@ -63,6 +64,7 @@ class PortForward(msgspec.Struct, frozen=True):
     local_port: int
     sockets: Mapping[Transport, socket.socket]
     users: LocalUsers
+    of_program: bool = False
 
     def close(self) -> None:
         self.users.close()
@@ -72,14 +74,17 @@ class PortForward(msgspec.Struct, frozen=True):
 
 def bind_ports(wanted: Iterable[PortRequest]) -> list[PortForward]:
     """Bind a local port for each request. Raises InputError, with nothing bound, if one fails."""
-    forwards: list[PortForward] = []
+    requests = list(wanted)
+    forwards: dict[str, PortForward] = {}
     try:
-        forwards.extend(map(_bind_port, wanted))
+        # Required ports come first, so that no other endpoint takes them.
+        for request in sorted(requests, key=lambda each: not each.exact_port):
+            forwards[request.name] = _bind_port(request)
     except BaseException:
-        for port_forward in forwards:
+        for port_forward in forwards.values():
             port_forward.close()
         raise
-    return forwards
+    return [forwards[request.name] for request in requests]
 
 
 def forward(
@@ -99,16 +104,21 @@ def forward(
 
 def _bind_port(wanted: PortRequest) -> PortForward:
     last = wanted.local_port + (0 if wanted.exact_port else TRIES)
-    for port in range(wanted.local_port, min(last, 65_535) + 1):
+    candidates = range(wanted.local_port, min(last, PORT_MAX) + 1) if wanted.local_port else [0] * TRIES
+    for candidate in candidates:
+        port = candidate
         sockets: dict[Transport, socket.socket] = {}
         try:
             for transport in wanted.transports:
                 sockets[transport] = _bound(transport, port)
+                port = sockets[transport].getsockname()[1]
         except OSError:
             for each in sockets.values():
                 each.close()
             continue
-        return PortForward(wanted.name, wanted.device, wanted.port, port, sockets, LocalUsers())
+        return PortForward(
+            wanted.name, wanted.device, wanted.port, port, sockets, LocalUsers(), wanted.of_program
+        )
     problem = (
         f"port {wanted.local_port} of {LOCALHOST} is taken"
         if wanted.exact_port
@@ -132,23 +142,46 @@ def _bound(transport: Transport, port: int) -> socket.socket:
     return made
 
 
-class _SocketFactory:
-    """Makes sockets in a device's namespace."""
+class _DevicePort:
+    """Connects to a port from inside its device. The server may listen on `ip` or only on 127.0.0.1."""
 
-    def __init__(self, namespace: int, address: tuple[str, int], own: int) -> None:
-        self.address = address
+    def __init__(self, namespace: int, ip: str, port: int, own: int) -> None:
         self._namespace = namespace
+        self._ip = ip
+        self._port = port
         self._own = own
 
-    def socket(self, kind: socket.SocketKind) -> socket.socket:
-        """Return an unconnected socket. The thread returns to its previous namespace."""
+    async def connect_tcp(self, *, as_guest: bool) -> socket.socket:
+        """Raises OSError."""
+        for ip in (self._ip, LOCALHOST):
+            with self._entered():
+                made = socket.socket(socket.AF_INET, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+            try:
+                if as_guest:
+                    made.bind((GUEST_IP, 0))
+                await asyncio.get_running_loop().sock_connect(made, (ip, self._port))
+            except OSError:
+                made.close()
+            else:
+                return made
+        raise ConnectionRefusedError
+
+    def connect_udp(self) -> socket.socket:
+        """Trying an address would lose a datagram, so this reads the device's table of sockets."""
+        with self._entered():
+            table = Path("/proc/thread-self/net/udp").read_text(encoding="ascii")
+            made = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        on_loopback = f": {socket.htonl(socket.INADDR_LOOPBACK):08X}:{self._port:04X} " in table
+        made.connect((LOCALHOST if on_loopback else self._ip, self._port))
+        return made
+
+    @contextmanager
+    def _entered(self) -> Iterator[None]:
         join(self._namespace, CLONE_NEWNET)
         try:
-            made = socket.socket(socket.AF_INET, kind)
+            yield
         finally:
             join(self._own, CLONE_NEWNET)
-        made.setblocking(False)
-        return made
 
 
 async def _serve(
@@ -157,8 +190,8 @@ async def _serve(
     own = os.open("/proc/thread-self/ns/net", os.O_RDONLY)
     servers = []
     for port_forward in forwards:
-        inside = _SocketFactory(
-            namespaces[port_forward.device], (addresses[port_forward.device], port_forward.port), own
+        inside = _DevicePort(
+            namespaces[port_forward.device], addresses[port_forward.device], port_forward.port, own
         )
         if "tcp" in port_forward.sockets:
             callers = _TcpForwarder(inside, port_forward.users)
@@ -171,7 +204,7 @@ async def _serve(
 class _TcpForwarder:
     """Forwards the TCP connections of one port."""
 
-    def __init__(self, inside: _SocketFactory, users: LocalUsers) -> None:
+    def __init__(self, inside: _DevicePort, users: LocalUsers) -> None:
         self._inside = inside
         self._users = users
         self._count = 0
@@ -189,15 +222,12 @@ class _TcpForwarder:
             writer.transport.abort()
 
     async def _join(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        made = self._inside.socket(socket.SOCK_STREAM)
         client, server = writer.get_extra_info("peername"), writer.get_extra_info("sockname")
         try:
-            if client is None or not is_owner(self._users.uid(client, server)):
-                made.bind((GUEST_IP, 0))
-            await asyncio.get_running_loop().sock_connect(made, self._inside.address)
+            as_guest = client is None or not is_owner(self._users.uid(client, server))
+            made = await self._inside.connect_tcp(as_guest=as_guest)
             far_reader, far_writer = await asyncio.open_connection(sock=made)
         except OSError:
-            made.close()
             return
         try:
             there = asyncio.create_task(_pump(reader, far_writer))
@@ -212,6 +242,7 @@ class _TcpForwarder:
 
 
 async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    writer.transport.set_write_buffer_limits(0)  # The final abort would discard what `drain` left buffered.
     while data := await reader.read(READ_BYTES):
         writer.write(data)
         await writer.drain()
@@ -222,7 +253,7 @@ async def _pump(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 class _UdpForwarder:
     """Forwards the datagrams of one port, with a socket per client so that replies can be routed back."""
 
-    def __init__(self, local: socket.socket, inside: _SocketFactory) -> None:
+    def __init__(self, local: socket.socket, inside: _DevicePort) -> None:
         self._local = local
         self._inside = inside
         self._loop = asyncio.get_running_loop()
@@ -233,7 +264,7 @@ class _UdpForwarder:
         with suppress(BlockingIOError, ConnectionError):
             data, client = self._local.recvfrom(READ_BYTES)
             far = self._far(client)
-            with suppress(OSError):  # The device is not listening: drop the datagram.
+            with self._dropping(client):
                 far.send(data)
 
     def _far(self, client: tuple[str, int]) -> socket.socket:
@@ -244,15 +275,23 @@ class _UdpForwarder:
         else:
             if len(self._clients) >= CLIENTS_MAX:
                 self._forget(next(iter(self._clients)))
-            far = self._inside.socket(socket.SOCK_DGRAM)
-            far.connect(self._inside.address)
+            far = self._inside.connect_udp()
             self._loop.add_reader(far, partial(self._on_device, far, client))
         self._clients[client] = far, self._loop.call_later(IDLE_TIMEOUT_S, self._forget, client)
         return far
 
     def _on_device(self, far: socket.socket, client: tuple[str, int]) -> None:
-        with suppress(OSError):
+        with self._dropping(client):
             self._local.sendto(far.recv(READ_BYTES), client)
+
+    @contextmanager
+    def _dropping(self, client: tuple[str, int]) -> Iterator[None]:
+        """Drop the datagram on an error. If nobody listens, the next one looks for the server again."""
+        with suppress(OSError):
+            try:
+                yield
+            except ConnectionRefusedError:
+                self._forget(client)
 
     def _forget(self, client: tuple[str, int]) -> None:
         far, timer = self._clients.pop(client)

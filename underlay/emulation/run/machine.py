@@ -12,6 +12,7 @@ from typing import Any, Protocol
 
 from underlay.emulation.run.processor import Processor
 from underlay.emulation.run.programs import Program
+from underlay.emulation.run.service import POLL_INTERVAL_S, Service
 from underlay.errors import InputError
 from underlay.hosting.disks.opening import lose, rot
 from underlay.hosting.disks.wear import wear_file
@@ -40,8 +41,6 @@ from underlay.kernel.reactor import Reactor
 from underlay.kernel.sock_diag import destroy_sockets
 from underlay.trace import NODES, Cause, ProcessEnded
 
-PROBE_INTERVAL_S = 0.01
-READY_TIMEOUT_S = 30.0
 CANNOT_START = 127
 """The exit status that a shell gives a command it cannot find."""
 
@@ -54,6 +53,12 @@ class Watcher(Protocol):
 
     def failed(self, machine: Machine, problem: str) -> None:
         """The nodes raised an exception, or a program does not serve."""
+
+    def restarted(self, machine: Machine, program: str) -> None:
+        """A program's restart policy is about to start it again."""
+
+    def warn(self, machine: Machine, problem: str) -> None:
+        """Something went wrong that does not fail the run."""
 
     def booted(self, machine: Machine) -> None:
         """The programs serve and the nodes' sockets are bound."""
@@ -96,30 +101,40 @@ class Machine:
         self._make_incarnation = make_incarnation
         self._reactor = reactor
         self._watcher = watcher
+        self._services = {each.plan.name: Service(each, reactor, self) for each in programs}
         self._channel: socket.socket | None = None
         self._pidfds: dict[int, str] = {}
         self._log: Path | None = None
         self._failure: Failed | None = None
         self._started = False
         """Whether the run has begun."""
+        self._powering_on = False
+        """Whether the boot has yet to start the nodes."""
         self._conditions: dict[type, Condition] = {}
         self._stopped: tuple[str, ...] = ()
         self._disk_lost = False
 
     # -------------------------------------------------------------------------------------------------- power
 
-    def start_programs(self, then: Callable[[], None]) -> None:
-        """First step of booting: start the programs, and call `then` once all accept connections."""
-        self.up, self.paused = True, False
+    def power_on(self, then: Callable[[], None]) -> None:
+        """First step of booting: start the brokers (`ready_port`), and call `then` once they serve."""
+        self.up, self.paused, self._powering_on = True, False, True
         self.incarnation += 1
-        number = self.incarnation
-        for program in self.programs:
-            self._start_program(program)
-        waiting = [program for program in self.programs if program.plan.ready_port is not None]
-        self._await_ports(waiting, then, number, monotonic() + READY_TIMEOUT_S)
+        for service in self._services.values():
+            if service.program.plan.ready_port is not None:
+                self._start_program(service)
+        self._await_programs(then, self.incarnation)
+
+    def start_programs(self, then: Callable[[], None]) -> None:
+        """Second step: start the other programs, and call `then` once the required ones are ready."""
+        for service in self._services.values():
+            if service.state == "stopped":
+                self._start_program(service)
+        self._await_programs(then, self.incarnation)
 
     def start_nodes(self) -> None:
-        """Second step of booting: fork the nodes' process, which leads to `Watcher.booted`."""
+        """Last step: fork the nodes' process, which leads to `Watcher.booted`."""
+        self._powering_on = False
         if self._make_incarnation is None or NODES in self._stopped:
             self._watcher.booted(self)
             return
@@ -140,10 +155,10 @@ class Machine:
         """Start dead processes again; the others are left alone."""
         for name in names:
             self.failures.pop(name, None)
-        for program in self.programs:
-            if program.plan.name in names:
-                self._start_program(program)
-        if NODES in names:
+        for service in self._services.values():
+            if service.name in names:
+                self._start_program(service)
+        if NODES in names and not self._powering_on:
             self.incarnation += 1
             self.start_nodes()
         if self.paused:
@@ -196,6 +211,8 @@ class Machine:
         self._unwatch_all()
         self._signal_nodes(signal.SIGKILL)
         with self.processor.unlimited():
+            for service in self._services.values():
+                service.on_stop()
             end_processes([self.host.namespace])
             self._reap()
         destroy_sockets(self.host.namespace)
@@ -221,6 +238,7 @@ class Machine:
         if self.paused:
             self.resume()
         self.processor.set_share(None)
+        self._stopped = (*self._stopped, *self._services)  # No program restarts any more.
         self._send(Stop())
 
     @property
@@ -244,48 +262,53 @@ class Machine:
             "incarnation": self.incarnation,
             "nodes": self.pid,
             "programs": {p.plan.name: p.process.pid if p.process else None for p in self.programs},
+            "services": {
+                name: {"state": "stopped" if name in self._stopped else each.state, "restarts": each.restarts}
+                for name, each in self._services.items()
+            },
         }
+
+    # ---------------------------------------------------------------------------------------- `service.Owner`
+
+    def holds(self, service: Service) -> bool:
+        return self.paused or service.name in self._stopped
+
+    def restart(self, service: Service) -> None:
+        self._watcher.restarted(self, service.name)
+        self.revive([service.name])
+
+    def timed_out(self, service: Service, problem: str) -> None:
+        report = self._watcher.failed if self._is_required(service) else self._watcher.warn
+        report(self, _with_output(service.program, problem))
 
     # ----------------------------------------------------------------------------------------------- plumbing
 
-    def _await_ports(
-        self, waiting: list[Program], then: Callable[[], None], number: int, deadline_s: float
-    ) -> None:
+    def _is_required(self, service: Service) -> bool:
+        """Whether booting depends on it. In a run, a fault may keep a user's program from being ready."""
+        return not self._started or service.program.plan.ready_port is not None
+
+    def _await_programs(self, then: Callable[[], None], number: int) -> None:
         if number != self.incarnation or not self.up:
             return  # crashed meanwhile
-        if self.paused:
-            deadline_s = monotonic() + READY_TIMEOUT_S
-        elif not waiting:
+        if self.paused or any(each.awaited and self._is_required(each) for each in self._services.values()):
+            self._reactor.at(monotonic() + POLL_INTERVAL_S, lambda: self._await_programs(then, number))
+        else:
             then()
-            return
-        elif self._wait_is_over(waiting[0], deadline_s):
-            waiting = waiting[1:]
-        pause_s = PROBE_INTERVAL_S if waiting or self.paused else 0.0
-        self._reactor.at(monotonic() + pause_s, lambda: self._await_ports(waiting, then, number, deadline_s))
 
-    def _wait_is_over(self, program: Program, deadline_s: float) -> bool:
-        if self._started and program.plan.name in (*self.failures, *self._stopped):
-            return True
-        if program.accepts():
-            return True
-        if monotonic() <= deadline_s:
-            return False
-        problem = f"{program.plan.name} does not accept connections on port {program.plan.ready_port}"
-        self._watcher.failed(self, "\n".join((problem, *last_lines(program.log))))
-        return True
-
-    def _start_program(self, program: Program) -> None:
-        if program.plan.name in self._stopped:
+    def _start_program(self, service: Service) -> None:
+        if service.name in self._stopped:
             return
         try:
-            pid = program.start()
+            pid = service.program.start()
         except InputError as error:
             if not self._started:
                 raise
-            self._ended(ProcessEnded(program.plan.name, CANNOT_START, (error.problem,), "error"))
+            service.on_exit(CANNOT_START, failed=True)
+            self._ended(ProcessEnded(service.name, CANNOT_START, (error.problem,), "error"))
             return
+        service.on_start()
         self.processor.add(pid)
-        self._watch(pid, lambda: self._program_ended(program), program.plan.name)
+        self._watch(pid, lambda: self._program_ended(service), service.name)
 
     def _on_message(self) -> None:
         assert self._channel is not None
@@ -328,10 +351,18 @@ class Machine:
         cause = self._failure.cause if self._failure else _cause(code)
         self._ended(ProcessEnded(NODES, code, lines, cause))
 
-    def _program_ended(self, program: Program) -> None:
+    def _program_ended(self, service: Service) -> None:
+        program = service.program
         code = program.ended()
-        cause = "finished" if program.plan.expected_to_end and code >= 0 else _cause(code)
-        self._ended(ProcessEnded(program.plan.name, code, last_lines(program.log), cause))
+        finished = (program.plan.expected_to_end and code >= 0) or (
+            program.plan.restart != "no" and code == 0
+        )
+        never_ready = service.on_exit(code, failed=not finished)
+        if never_ready and not self._started:
+            self._watcher.failed(self, _with_output(program, f"ended with status {code} before it was ready"))
+        else:
+            cause = "finished" if finished else _cause(code)
+            self._ended(ProcessEnded(service.name, code, last_lines(program.log), cause))
 
     def _ended(self, event: ProcessEnded) -> None:
         if event.cause != "finished":
@@ -345,7 +376,8 @@ class Machine:
             self._close_channel()
             self.pid = None
         else:
-            next(program for program in self.programs if program.plan.name == name).kill()
+            self._services[name].on_stop()
+            self._services[name].program.kill()
 
     def _watch(self, pid: int, ended: Callable[[], None], name: str) -> None:
         pidfd = open_pidfd(pid)
@@ -386,6 +418,12 @@ class Machine:
         for program in self.programs:
             if program.process is not None:
                 program.ended()
+
+
+def _with_output(program: Program, problem: str) -> str:
+    lines = last_lines(program.log)
+    ending = "Its last lines:" if lines else "It has printed nothing."
+    return "\n  ".join((f"the program {program.plan.name} {problem}. {ending}", *lines))
 
 
 def _cause(status: int) -> Cause:

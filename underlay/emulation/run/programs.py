@@ -6,13 +6,12 @@ root, which lets them use ports below 1024 and raw sockets.
 
 from __future__ import annotations
 
-import errno
 import os
 import shutil
 import signal
 import socket
 from collections.abc import Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from subprocess import DEVNULL, Popen
 from typing import Any
@@ -39,6 +38,8 @@ class Program:
     ) -> None:
         self.plan = plan.dilated(dilation.factor()) if plan.dilated and dilation.factor() > 1 else plan
         self.log = log
+        self.log_offset = 0
+        """Where the output of its latest start begins."""
         self.process: Popen[bytes] | None = None
         self._host = host
         self._ip = ip
@@ -56,7 +57,19 @@ class Program:
             self.disk_lost = False
             shutil.rmtree(self._folder)
             self._write_files()
-        argv = [self._expand(word) for word in self.plan.argv]
+        self.process = None
+        with self.log.open("ab") as log, ExitStack() as opened:
+            self.log_offset = log.tell()
+            stdin, stdout = DEVNULL, self.terminal.writer if self.terminal else log.fileno()
+            if self.plan.pipe == "input":
+                stdin = new_input(shared_file(self._run, self._host.name, self.plan.name))
+                opened.callback(os.close, stdin)
+            self.process = self.spawn(self.plan.argv, stdin, stdout, log.fileno())
+        return self.process.pid
+
+    def spawn(self, command: Sequence[str], stdin: int, stdout: int, stderr: int) -> Popen[bytes]:
+        """Start a command with the program's device, folder and environment. Raises InputError."""
+        argv = [self._expand(word) for word in command]
         environment = {
             **os.environ,
             "PATH": f"{os.environ.get('PATH', '')}:{SYSTEM_PATH}",
@@ -69,40 +82,32 @@ class Program:
             **({"PYTHONUNBUFFERED": "1"} if self.plan.dilated is None else {}),
             **{name: self._expand(value) for name, value in self.plan.environment.items()},
         }
-        with self.log.open("ab") as log, hostname(self._host.name), ExitStack() as opened:
-            stdin, stdout = DEVNULL, self.terminal.writer if self.terminal else log.fileno()
-            if self.plan.pipe == "input":
-                stdin = new_input(shared_file(self._run, self._host.name, self.plan.name))
-                opened.callback(os.close, stdin)
-            try:
-                self.process = self._host.popen(
-                    argv, stdin=stdin, stdout=stdout, stderr=log, env=environment, cwd=self._folder
+        try:
+            with hostname(self._host.name):
+                process: Popen[bytes] = self._host.popen(
+                    argv, stdin=stdin, stdout=stdout, stderr=stderr, env=environment, cwd=self._folder
                 )
-            except OSError as problem:
-                raise InputError(
-                    f"cannot start {argv[0]!r} on {self._host.name}: {problem.strerror}", key=self.plan.name
-                ) from problem
-        assert self.process is not None
-        return self.process.pid
+        except OSError as problem:
+            raise InputError(
+                f"cannot start {argv[0]!r} on {self._host.name}: {problem.strerror}", key=self.plan.name
+            ) from problem
+        return process
 
-    def accepts(self) -> bool:
-        """Whether the program accepts connections on its `ready_port`. A local connect needs no wait."""
-        with self._host.namespace.socket(kind=socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as attempt:
-            attempt.connect_ex((self._ip, self.plan.ready_port))
-            try:
-                attempt.getpeername()
-            except OSError as problem:
-                if problem.errno == errno.ENOTCONN:  # refused, or not finished
-                    return False
-                raise
-            return True
+    def accepts(self, port: int) -> bool:
+        """Whether the device accepts connections on the port. A local connect needs no wait."""
+        for ip in (self._ip, "127.0.0.1"):
+            with self._host.namespace.socket(kind=socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as attempt:
+                attempt.connect_ex((ip, port))
+                with suppress(OSError):  # refused, or not finished
+                    if attempt.getpeername() != attempt.getsockname():  # TCP can connect to itself
+                        return True
+        return False
 
     def kill(self) -> None:
-        """Kill the running program with its process group, and wait for its exit."""
-        assert self.process is not None
-        os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.wait()
-        self.process = None
+        """Kill what is left of the program's process group, and wait for the program's exit."""
+        if self.process is not None:
+            kill_group(self.process)
+            self.process = None
 
     def ended(self) -> int:
         """Wait for the exit, and return the status or the negated signal number."""
@@ -118,3 +123,10 @@ class Program:
 
     def _expand(self, text: str) -> str:
         return text.replace("{dir}", str(self._folder)).replace("{ip}", self._ip)
+
+
+def kill_group(leader: Popen[bytes]) -> None:
+    """Kill a process group, whose leader may have exited, and wait for the leader."""
+    with suppress(ProcessLookupError):
+        os.killpg(leader.pid, signal.SIGKILL)
+    leader.wait()

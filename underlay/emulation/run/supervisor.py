@@ -1,8 +1,8 @@
 """The supervisor: builds the network and drives a run, as process 1 of the run's PID namespace.
 
-The order is: network, link emulator, programs, link verification, node processes, start at t = 0, faults and
-route changes, stop, merged trace. When the supervisor exits, the kernel kills all other processes of the run,
-which also removes its namespaces and interfaces.
+The order is: network, link emulator, brokers, programs, link verification, node processes, start at t = 0,
+faults and route changes, stop, merged trace. When the supervisor exits, the kernel kills all other processes
+of the run, which also removes its namespaces and interfaces.
 """
 
 from __future__ import annotations
@@ -184,7 +184,9 @@ class Supervisor:
         self._reactor.watch(control.fileno(), control.serve)
         if self._layout.shard_bytes_max is not None:
             rotate_logs(self._layout.logs, self._layout.shard_bytes_max, self._reactor)
-        self._boot(self._machines, lambda each: each.start_programs(lambda: self._booting.pop(each.name)))
+        self._boot(self._machines, lambda each: each.power_on(lambda: self._step_done(each)))
+        # Each program has its own timeout.
+        self._boot(self._machines, lambda each: each.start_programs(lambda: self._step_done(each)), inf)
         before = self._emulator.verify_links(self._plan.network, network) if self._options.verify else None
         if self._options.pcap:
             self._layout.captures.mkdir()
@@ -275,13 +277,18 @@ class Supervisor:
         preload({module for name in first for module in self._machines[name].imported})
         self._boot([name for name in self._machines if name not in first], Machine.start_nodes)
 
-    def _boot(self, names: Iterable[str], step: Callable[[Machine], None]) -> None:
+    def _boot(
+        self, names: Iterable[str], step: Callable[[Machine], None], timeout_s: float = BOOT_TIMEOUT_S
+    ) -> None:
         """Apply a boot step to each machine and wait until all have completed it."""
         self._booting.update(dict.fromkeys(names))
         for name in list(self._booting):
             step(self._machines[name])
-        if not self._wait(lambda: not self._booting or self._stopped, monotonic() + BOOT_TIMEOUT_S):
-            raise RunFailed(f"{', '.join(self._booting)} did not start within {BOOT_TIMEOUT_S:.0f} s")
+        if not self._wait(lambda: not self._booting or self._stopped, monotonic() + timeout_s):
+            raise RunFailed(f"{', '.join(self._booting)} did not start within {timeout_s:.0f} s")
+
+    def _step_done(self, machine: Machine) -> None:
+        self._booting.pop(machine.name, None)
 
     def _wait(self, condition: Callable[[], bool], deadline_s: float) -> bool:
         """Handle events until the condition holds. Returns False at the deadline. Raises RunFailed."""
@@ -324,7 +331,7 @@ class Supervisor:
 
     def booted(self, machine: Machine) -> None:
         """Mark the machine as booted, and start its nodes if the run has begun."""
-        self._booting.pop(machine.name, None)
+        self._step_done(machine)
         if self._t0_s is not None:
             self.set_awake(machine, False)
             machine.go(self._t0_s)
@@ -356,10 +363,20 @@ class Supervisor:
         if event.program == NODES and (is_bug or self._t0_s is None):
             self.failed(machine, "\n  ".join((sentence, *event.last_lines)))
             return
-        if event.cause not in ("disk-failed", "disk-worn-out"):
-            self._findings.append(f"{machine.name}: {sentence}")
-        self._notify(f"{machine.name}: {sentence}")
+        if event.cause in ("disk-failed", "disk-worn-out"):
+            self._notify(f"{machine.name}: {sentence}")
+        else:
+            self.warn(machine, sentence)
         self._failures.process_died(machine, event)
+
+    def restarted(self, machine: Machine, program: str) -> None:
+        self._failures.process_restarted(machine, program)
+
+    def warn(self, machine: Machine, problem: str) -> None:
+        finding = f"{machine.name}: {problem}"
+        if finding not in self._findings:  # A crash loop repeats it.
+            self._findings.append(finding)
+        self._notify(finding)
 
     # -------------------------------------------------------------------------------------------- the outside
 

@@ -1,0 +1,103 @@
+"""The keys of a `[[program]]`, and their rules (docs/guides/own-program.md)."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Annotated
+
+import msgspec
+
+from topologies.spec.values import Globs, PositiveSeconds, Table
+from underlay.errors import InputError
+from underlay.program_service import (
+    PORT_MAX,
+    READY_TIMEOUT_S,
+    RESTART_DELAY_S,
+    PublishedPort,
+    RestartPolicy,
+    Transport,
+)
+
+READY_HINT = 'write { port = 8000 }, { log = "listening" } or { command = ["redis-cli", "ping"] }'
+PORTS_HINT = 'write a list such as [8000, "9000:80", "5683/udp"], where 9000 is the port on this machine'
+_NAME = r"^[A-Za-z0-9_-]+$"
+_PORT = re.compile(r"(?:(\d{1,9}):)?(\d{1,9})(?:/(tcp|udp))?")
+_Command = Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
+
+
+class ReadySettings(Table, frozen=True, kw_only=True):
+    """A program's readiness check: one of `port`, `log` and `command`."""
+
+    port: Annotated[int, msgspec.Meta(ge=1, le=PORT_MAX)] | None = None
+    """This TCP port of the device accepts a connection."""
+    log: Annotated[str, msgspec.Meta(min_length=1)] | None = None
+    """The program has printed this text since it last started. It is not a pattern."""
+    command: _Command | None = None
+    """This command exits with status 0. It has the program's folder, environment and placeholders."""
+    timeout_s: PositiveSeconds = READY_TIMEOUT_S
+    """The network fails to start if the program is not ready by then."""
+
+
+class ProgramSettings(Table, frozen=True, kw_only=True):
+    """Runs your own program on devices (Mininet only). Its output is saved in the run's folder."""
+
+    name: Annotated[str, msgspec.Meta(extra_json_schema={"pattern": _NAME})]
+    """The name of the program and of its log."""
+    devices: Globs
+    """The devices that each run the program, as names or patterns."""
+    argv: _Command
+    """`{spec_dir}` is the spec's folder, `{dir}` the program's own, and `{ip}` the device's address."""
+    environment: dict[str, str] = msgspec.field(default_factory=dict)
+    """Further environment variables. Their values can have the placeholders of `argv`."""
+    expected_to_end: bool = False
+    """Whether it may exit by itself, with any status. Otherwise that counts as a failure."""
+    ports: tuple[int | str, ...] = ()
+    """Ports that `up` and `live` forward from 127.0.0.1: `8000`, `"5683/udp"`, or `"LOCAL:PORT"`."""
+    ready: ReadySettings | None = None
+    """The run begins once this check has passed. Default: the program is ready as soon as it starts."""
+    restart: RestartPolicy = "no"
+    """Whether it starts again after it exits. With `on-failure` or `always`, status 0 is not a failure."""
+    restart_delay_s: PositiveSeconds = RESTART_DELAY_S
+    """The delay before a restart. It doubles, up to 30 s, while the program keeps exiting within 10 s."""
+
+
+def check_programs(programs: Sequence[ProgramSettings]) -> None:
+    """Raises InputError."""
+    for n, program in enumerate(programs):
+        key = f"program[{n}]"
+        if not re.fullmatch(_NAME, program.name):
+            hint = "use letters without accents, digits, '_' or '-'"
+            raise InputError(f"{program.name!r} is not a valid program name", key=f"{key}.name", hint=hint)
+        published_ports(program, key)
+        if (ready := program.ready) and sum(map(bool, (ready.port, ready.log, ready.command))) != 1:
+            raise InputError(
+                "needs exactly one of port, log and command", key=f"{key}.ready", hint=READY_HINT
+            )
+
+
+def published_ports(program: ProgramSettings, key: str) -> tuple[PublishedPort, ...]:
+    """One for each port number, which TCP and UDP share. Raises InputError, naming the table as `key`."""
+    found: dict[int, PublishedPort] = {}
+    for n, entry in enumerate(program.ports):
+        entry_key = f"{key}.ports[{n}]"
+        new = _parse_port(entry, entry_key)
+        if old := found.get(new.port):
+            if new.transports[0] in old.transports or new.local_port != old.local_port:
+                hint = "list it at most once for TCP and once for UDP, with the same local port"
+                raise InputError(f"port {new.port} is already listed", key=entry_key, hint=hint)
+            new = msgspec.structs.replace(old, transports=("tcp", "udp"))
+        found[new.port] = new
+    return tuple(found.values())
+
+
+def _parse_port(entry: int | str, key: str) -> PublishedPort:
+    match = _PORT.fullmatch(str(entry).strip().lower())
+    if match is None:
+        raise InputError(f"{entry!r} is not a port", key=key, hint=PORTS_HINT)
+    local_port, port = int(match[1]) if match[1] else None, int(match[2])
+    for number in (local_port, port):
+        if number is not None and not 1 <= number <= PORT_MAX:
+            raise InputError(f"port {number} is out of range (1 to {PORT_MAX})", key=key)
+    transport: Transport = "udp" if match[3] == "udp" else "tcp"
+    return PublishedPort(port, (transport,), local_port)
