@@ -28,7 +28,7 @@ from underlay.data.tables.options import TableOptions
 from underlay.security.credentials import Role
 
 ROOT_NOTE = (
-    "`birdhouse serve` starts a gateway, and so does `birdhouse up`, which needs root. "
+    "`birdhouse serve` starts a gateway, and so does `birdhouse up`. "
     "Without a gateway, run a job on files with --input, "
     "or add it to a spec and simulate it with `birdhouse compare`."
 )
