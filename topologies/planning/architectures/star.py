@@ -73,6 +73,9 @@ def deploy(experiment: Experiment) -> Deployment:
         has_gateway = experiment.tier is not None and device in experiment.topology.sinks
         config = clients.config(device, subscriptions(sources if has_gateway else ()))
         make = partial(gateway_client, config) if has_gateway else partial(Star, config)
+        if experiment.unending and not has_gateway and device == experiment.topology.sink:
+            # Users publish numbers and JSON to a live network, whether or not it has a gateway.
+            make = partial(_gateway_client, config, (), live=False)
         takes_part = config.publish is not None or config.subscribe is not None
         if device in experiment.sleep:
             sleeper = partial(SleepingStar, config)
