@@ -13,7 +13,8 @@ import pytest
 
 import birdhouse
 
-_NETWORKS = pytest.StashKey[list["birdhouse.LiveNetwork"]]()
+_networks: dict[object, list[birdhouse.LiveNetwork]] = {}
+"""By the test or module that owns them. `pytest.StashKey` would break projects with an older pytest."""
 
 
 @pytest.fixture
@@ -33,15 +34,16 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     """Attach the logs of the running networks to a test that failed."""
     if call.excinfo is None or call.excinfo.errisinstance(pytest.skip.Exception):
         return
-    networks = [each for node in item.listchain() for each in node.stash.get(_NETWORKS, [])]
+    networks = [each for node in item.listchain() for each in _networks.get(node, [])]
     for number, network in enumerate(networks, 1):
         for name, tail in network.log_tails().items():
             item.add_report_section(call.when, f"{name} (network {number})" if networks[1:] else name, tail)
 
 
 def _factory(request: pytest.FixtureRequest) -> Iterator[Callable[..., birdhouse.LiveNetwork]]:
-    networks = request.node.stash[_NETWORKS] = []
+    networks = _networks[request.node] = []
     with ExitStack() as stack:
+        stack.callback(_networks.pop, request.node)
 
         def start(*arguments: Any, **options: Any) -> birdhouse.LiveNetwork:
             network = stack.enter_context(birdhouse.live(*arguments, **options))

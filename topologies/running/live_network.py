@@ -10,11 +10,12 @@ from pathlib import Path
 from subprocess import CalledProcessError, CompletedProcess
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Any, Self, TypeVar
+from urllib.error import URLError
 
 from gateway.api_client import ApiClient, ApiError
 from kv.client.tcp_client import StoreFailed
 from topologies.rules.specs import FAULT_NO_EFFECT
-from topologies.running.live_observations import StoredObservation, from_disk, from_gateway
+from topologies.running.live_observations import StoredObservation, from_disk, from_tier
 from underlay.diagnostics import report
 from underlay.errors import BirdhouseError, InputError, RunFailed, unknown
 from underlay.faults.requests import parse_request
@@ -55,6 +56,7 @@ class LiveNetwork:
         """Start the network and wait until it is ready. Use this and `stop` where `with` does not fit."""
         from topologies.running.live_process import NetworkProcess
 
+        __tracebackhide__ = True
         if self._started is not None:
             raise InputError("this network has been started before", hint="call birdhouse.live again")
         deadline_s = monotonic() + self._timeout_s
@@ -144,8 +146,9 @@ class LiveNetwork:
         """The network's time `t_s`, its active `faults`, and its `devices` with their processes."""
         from underlay.emulation.run import control
 
+        run = self.id
         try:
-            return control.status(self.id)
+            return control.status(run)
         except InputError as error:
             raise RunFailed("the network ended unexpectedly") from error
 
@@ -177,7 +180,8 @@ class LiveNetwork:
         """
         running = self._running
         if running.gateways:
-            found = list(from_gateway(self._api(running.sinks), device, kind))
+            gateways = [self._api([each]) for each in running.gateways]
+            found = from_tier(self._api(running.sinks), gateways, device, kind)
         else:
             found = from_disk(self.folder / "devices" / running.sinks[0] / "store")
         wanted = (each for each in found if device in (None, each.device) and kind in (None, each.kind))
@@ -188,8 +192,8 @@ class LiveNetwork:
     ) -> _Value:
         """Call `condition` until it returns a true value, and return that value.
 
-        AssertionError, ConnectionError and StoreFailed count as false. Raises WaitTimeout, which names `what`
-        or else quotes the condition. Raises RunFailed as soon as the network has ended.
+        AssertionError, ConnectionError, URLError and StoreFailed count as false. Raises WaitTimeout, which
+        names `what` or else quotes the condition. Raises RunFailed as soon as the network has ended.
         """
         __tracebackhide__ = True
         if not callable(condition):
@@ -201,7 +205,7 @@ class LiveNetwork:
                 if value := condition():
                     return value
                 outcome, cause = f"returned {reprlib.repr(value)}", None
-            except (AssertionError, ConnectionError, StoreFailed) as error:
+            except (AssertionError, ConnectionError, URLError, StoreFailed) as error:
                 outcome, cause = f"raised {type(error).__name__}: {error}", error
             if monotonic() >= deadline_s:
                 summary = f"timed out after {timeout_s:g} s waiting for {what or _source(condition)}"
@@ -224,6 +228,7 @@ class LiveNetwork:
 
     def _not_ready(self) -> str:
         """What the start is waiting for; empty once the network is ready."""
+        __tracebackhide__ = True
         running = self._process.poll()
         if running is None:
             return "devices or programs are still starting"

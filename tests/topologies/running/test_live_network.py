@@ -1,0 +1,184 @@
+"""`birdhouse.live`: the handle's methods, and that nothing is left however a network ends."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import psutil
+import pytest
+
+import birdhouse
+from gateway.api_client import ApiClient
+from tests.waiting import PATIENCE_S, until
+from underlay.emulation.run.cleanup import state_directory
+
+pytestmark = [pytest.mark.emulation, pytest.mark.patient]
+
+SPEC = {
+    "architectures": ["unconfirmed"],
+    "network": {"shape": "grid", "birdhouses": 2, "relays": 1},
+    "sensor": [{"kind": "temperature", "period_s": 1}],
+    "program": [
+        {
+            "name": "hello",
+            "devices": "cam1",
+            "argv": ["sh", "-c", "echo hi; sleep 999"],
+            "ready": {"log": "hi"},
+        }
+    ],
+}
+
+
+@pytest.fixture
+def scratch(tmp_path, monkeypatch):
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    return tmp_path
+
+
+def runner_of(run):
+    return psutil.Process(int(run.partition("-")[0]))
+
+
+def processes_of(run):
+    guard = runner_of(run).parent()
+    return [guard, *guard.children(recursive=True)]
+
+
+def is_alive(process):
+    with suppress(psutil.NoSuchProcess):
+        return process.is_running() and process.status() != psutil.STATUS_ZOMBIE
+    return False
+
+
+def test_two_networks_outlive_the_threads_that_started_them(scratch):
+    """One test makes all checks of a running network, so that parallel workers need not each start one."""
+    tier = {"storage.kind": "paxos", "storage.hosts": 3, "storage.gateways": 2}
+    with ExitStack() as stack:
+        with ThreadPoolExecutor() as pool:
+            plain, stored = pool.map(
+                stack.enter_context, [birdhouse.live(SPEC), birdhouse.live(SPEC, "star", settings=tier)]
+            )
+        processes = processes_of(plain.id) + processes_of(stored.id)
+        check_tier(stored)
+        check_exec(plain)
+        check_bad_arguments(plain)
+        check_faults_and_waiting(plain)
+        assert stored.status()["devices"]["sink"]["up"]
+    assert not any(map(is_alive, processes))
+    assert not list(scratch.iterdir())
+    with pytest.raises(birdhouse.RunFailed, match="stopped"):
+        plain.status()
+
+
+def check_tier(net):
+    api = ApiClient([f"http://127.0.0.1:{net.endpoints['http-sink2'].local_port}"])
+    api.request("GET", "/readyz")
+    readings = [{"device": "pond", "kind": "level", "sequence": n, "payload": n / 2} for n in range(1001)]
+    for batch in (readings[:500], readings[500:]):
+        api.request(
+            "POST", "/api/v1/observations", json.dumps(batch).encode(), {"Content-Type": "application/json"}
+        )
+    picture = b"\xff\xd8\xff" + bytes(100_000) + b"\xff\xd9"
+    api.request("POST", "/api/v1/topics/birdhouse/pond/photograph", picture)
+    net.wait_for(lambda: len(net.observations("pond")) == 1002, PATIENCE_S)
+    assert [each.payload for each in net.observations(kind="photograph")] == [picture]
+    assert net.observations("nobody") == net.observations("nobody", "level") == []
+
+    net.fault("crash", device="sink2")
+    assert [each.payload for each in net.observations("pond", "level")] == [n / 2 for n in range(1001)]
+    with pytest.raises(birdhouse.StoreFailed):  # the other gateway has never heard of the pond
+        net.observations("pond")
+
+
+def check_exec(net):
+    done = net.exec("cam2", ["sh", "-c", "uname -n; pwd -P; cat >&2; exit 3"], input="é")
+    assert (done.returncode, done.stdout, done.stderr) == (3, f"cam2\n{Path.cwd()}\n", "é")
+    assert net.exec("cam2", ["cat"], input=b"\xff\r\n", text=False).stdout == b"\xff\r\n"
+    with pytest.raises(subprocess.CalledProcessError, match="status 127"):
+        net.exec("cam2", ["no-such-command"], check=True)
+    lock = net.folder / "lock"
+    with pytest.raises(subprocess.TimeoutExpired, match=r"^Command '\['flock'"):
+        net.exec("cam2", ["flock", lock, "sh", "-c", "trap '' TERM; sleep 999"], timeout=1)
+    subprocess.run(["flock", "--nonblock", lock, "true"], check=True)
+
+
+def check_bad_arguments(net):
+    for call, message in [
+        (lambda: net.exec("hbu", ["true"]), "did you mean 'hub'"),
+        (lambda: net.exec("hub", "ping sink"), "list of arguments"),
+        (lambda: net.exec("hub", ["cat"], input=b""), "text=False"),
+        (lambda: net.logs("cam1", "helo"), "did you mean 'hello'"),
+        (lambda: net.fault("crash", device="hbu"), "hbu"),
+        (lambda: net.wait_for(True), "must be a function"),
+        (net.start, "started before"),
+        (birdhouse.live(SPEC).status, "not been started"),
+    ]:
+        with pytest.raises(birdhouse.InputError, match=message):
+            call()
+
+
+def check_faults_and_waiting(net):
+    first = net.wait_for(lambda: net.observations("cam2"), PATIENCE_S)[0]
+    assert (first.device, first.kind, first.payload["u"]) == ("cam2", "temperature", "Cel")
+    net.fault("crash", device="sink")
+    assert first in net.observations()
+    with pytest.raises(birdhouse.WaitTimeout, match=r'"pond".*\n.*returned \[\]\n.*crash sink'):
+        net.wait_for(lambda: net.observations("pond"), 0)
+
+    def sink_is_up():
+        assert net.status()["devices"]["sink"]["up"], "still down"
+
+    with pytest.raises(birdhouse.WaitTimeout, match=r"sink_is_up\n.*still down"):
+        net.wait_for(sink_is_up, 0)
+
+
+def test_waiting_ends_when_the_network_dies_and_the_logs_stay(scratch):
+    with birdhouse.live(SPEC) as net:
+        run = net.id
+        runner_of(run).kill()
+        with pytest.raises(birdhouse.RunFailed, match="ended unexpectedly"):
+            net.wait_for(lambda: False, float("inf"))
+        assert net.logs("cam1", "hello") == "hi\n"
+    assert not list(scratch.iterdir())
+    assert not (state_directory() / run).exists()
+
+
+def test_a_killed_caller_leaves_nothing_even_if_its_forked_child_lives(scratch):
+    code = f"""
+import birdhouse, os
+with birdhouse.live({SPEC}) as net:
+    if os.fork():
+        print(net.id)
+    os.read(0, 1)
+"""
+    with subprocess.Popen(
+        [sys.executable, "-uc", code], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+    ) as caller:
+        run = caller.stdout.readline().strip()
+        processes = processes_of(run)
+        os.kill(caller.pid, signal.SIGKILL)
+        until(lambda: not any(map(is_alive, processes)))
+    assert not list(scratch.iterdir())
+    assert not (state_directory() / run).exists()
+
+
+@pytest.mark.parametrize(
+    ("options", "error", "message"),
+    [
+        ({"settings": {"sed": 1}}, birdhouse.InputError, "did you mean 'seed'"),
+        ({"timeout_s": 0}, birdhouse.RunFailed, "not ready within 0 s"),
+    ],
+)
+def test_a_failed_start_leaves_nothing(scratch, options, error, message):
+    before = psutil.Process().children()
+    with pytest.raises(error, match=message):
+        birdhouse.live(SPEC, **options).start()
+    assert set(psutil.Process().children()) <= set(before)
+    assert not list(scratch.iterdir())
