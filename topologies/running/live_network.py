@@ -6,6 +6,7 @@ import inspect
 import os
 import reprlib
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from subprocess import CalledProcessError, CompletedProcess
 from time import monotonic, sleep
@@ -15,10 +16,12 @@ from urllib.error import URLError
 from gateway.api_client import ApiClient, ApiError
 from kv.client.tcp_client import StoreFailed
 from topologies.rules.specs import FAULT_NO_EFFECT
+from topologies.running.live import TRACE_BYTES_MAX
 from topologies.running.live_observations import StoredObservation, from_disk, from_tier
 from underlay.diagnostics import report
 from underlay.errors import BirdhouseError, InputError, RunFailed, unknown
 from underlay.faults.requests import parse_request
+from underlay.trace import read_written
 
 if TYPE_CHECKING:  # the emulation's modules need Linux, so the methods import them
     from topologies.planning.deployment import Endpoint
@@ -209,7 +212,7 @@ class LiveNetwork:
                 outcome, cause = f"raised {type(error).__name__}: {error}", error
             if monotonic() >= deadline_s:
                 summary = f"timed out after {timeout_s:g} s waiting for {what or _source(condition)}"
-                lines = (summary, f"the last call {outcome}", *_problems(self.status()))
+                lines = (summary, f"the last call {outcome}", *_problems(self.status()), *self._rejections())
                 raise WaitTimeout("\n  ".join(lines)) from cause
             sleep(POLL_INTERVAL_S)
 
@@ -238,6 +241,20 @@ class LiveNetwork:
             except ApiError as error:
                 return f"{gateway}: {error}"
         return ""
+
+    def _rejections(self) -> Iterator[str]:
+        """A broker acknowledges a message that the sink then rejects, so its sender cannot tell."""
+        from underlay.emulation.run.layout import Layout
+
+        running, layout = self._running, Layout(self.folder, TRACE_BYTES_MAX)
+        event = "dead-lettered" if running.gateways else "malformed"
+        for sink in running.sinks:
+            with suppress(FileNotFoundError, InputError):  # being rotated, or torn by a crash
+                reasons = [
+                    each["reason"] for each in read_written(layout.shard(sink, 0)) if each["event"] == event
+                ]
+                if reasons:
+                    yield f"last message that {sink} rejected: {reasons[-1]}"
 
     def _api(self, gateways: Sequence[str]) -> ApiClient:
         endpoints = self.endpoints

@@ -14,7 +14,7 @@ import psutil
 import pytest
 
 import birdhouse
-from gateway.api_client import ApiClient
+from gateway.api_client import ApiClient, ApiError
 from tests.waiting import PATIENCE_S, until
 from underlay.emulation.run.cleanup import state_directory
 
@@ -57,6 +57,12 @@ def is_alive(process):
     return False
 
 
+def timeout_text(net):
+    with pytest.raises(birdhouse.WaitTimeout) as caught:
+        net.wait_for(lambda: False, 0)
+    return str(caught.value)
+
+
 def test_two_networks_outlive_the_threads_that_started_them(scratch):
     """One test makes all checks of a running network, so that parallel workers need not each start one."""
     tier = {"storage.kind": "paxos", "storage.hosts": 3, "storage.gateways": 2}
@@ -90,6 +96,10 @@ def check_tier(net):
     net.wait_for(lambda: len(net.observations("pond")) == 1002, PATIENCE_S)
     assert [each.payload for each in net.observations(kind="photograph")] == [picture]
     assert net.observations("nobody") == net.observations("nobody", "level") == []
+
+    with pytest.raises(ApiError):
+        api.request("POST", "/api/v1/observations", b"{", {"Content-Type": "application/json"})
+    until(lambda: "last message that sink2 rejected: " in timeout_text(net))
 
     net.fault("crash", device="sink2")
     assert [each.payload for each in net.observations("pond", "level")] == [n / 2 for n in range(1001)]
