@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.gateway.service.served import served
+
 ROOT = Path(__file__).parents[2]
 OFFLINE = ("--no-index", "--no-deps", "--no-build-isolation", "--no-cache-dir")
 SPEC = """
@@ -61,14 +63,14 @@ def environment(tmp_path):
 
 @pytest.mark.parametrize("source", ["wheel", "git"])
 @pytest.mark.slow
-def test_the_installed_command_works(source, clone, environment, tmp_path):
+def test_the_installed_command_works(source, clone, environment, tmp_path, monkeypatch):
     python, birdhouse = environment / "bin/python", environment / "bin/birdhouse"
     if source == "wheel":
         run(python, "-m", "pip", "wheel", *OFFLINE, "--wheel-dir", "dist", ".", cwd=clone)
         (wanted,) = clone.glob("dist/birdhouse-*-py3-none-any.whl")
     else:
         wanted = f"git+{clone.as_uri()}"
-    run(python, "-m", "pip", "install", *OFFLINE, "--ignore-installed", "--no-compile", wanted, cwd=tmp_path)
+    run(python, "-m", "pip", "install", *OFFLINE, "--ignore-installed", wanted, cwd=tmp_path)
     shutil.rmtree(clone)
 
     assert run(python, "-c", "import topologies; print(topologies.__file__)", cwd=tmp_path).startswith(
@@ -76,5 +78,13 @@ def test_the_installed_command_works(source, clone, environment, tmp_path):
     )
     assert "bottleneck" in run(birdhouse, "question", cwd=tmp_path)
     (tmp_path / "tiny.toml").write_text(SPEC)
-    run(birdhouse, "run", "tiny.toml", "--fabric", "simulation", "--out", "result", cwd=tmp_path)
+    run(birdhouse, "compare", "tiny.toml", "--fabric", "simulation", "--out", "result", cwd=tmp_path)
     assert "<svg" in (tmp_path / "result/report.html").read_text(encoding="utf-8")
+
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("PYTHONPATH", raising=False)
+    (tmp_path / "oak.csv").write_text("time,temperature\n2025-05-01T10:00Z,4\n2025-05-01T10:30Z,7\n")
+    with served(tmp_path / "data", command=(birdhouse,)):
+        run(birdhouse, "import", "oak.csv", "--dir", "data", cwd=tmp_path)
+        result = run(birdhouse, "job", "run", "hourly", "--dir", "data", "--format", "csv", cwd=tmp_path)
+    assert result.splitlines()[1:] == ["oak,temperature,2025-05-01T10:00:00Z,2,5.5,4,7"]
