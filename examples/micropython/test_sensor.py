@@ -10,7 +10,6 @@ def test_outage_loses_no_readings(birdhouse_live, client: str) -> None:
     argv = ["micropython", str(Path(__file__).with_name(client))]
     spec = {
         "network": {"shape": "star", "birdhouses": 1},
-        "storage": {"kind": "paxos", "hosts": 3},
         "program": [{"name": "pond", "devices": "cam1", "argv": argv, "ready": {"log": "took reading"}}],
     }
     net = birdhouse_live(spec, "star")
