@@ -3,10 +3,12 @@
 - `grid`: 200 birdhouses under each architecture, beside the simulation.
 - `tree`: 1,000 birdhouses under the star, with the whole command's time and the memory that it takes.
 - `parity`: the parity spec at a factor of 4, beside real time, at its usual loss and at 5 %.
+- `calibrate`: the demo's architectures at fixed factors, with its estimated load and its measured lateness.
+- `demo`: the demo under `auto`.
 - `busy`: the demo beside two processes that spin.
 
 Each line gives the factor that the run ended with, and the CPU that a second of the experiment took beside
-the estimate of `topologies.running.dilation`. All parts together take about two hours on two cores.
+the estimate of `topologies.running.dilation`. All parts together take about three hours on two cores.
 """
 
 from __future__ import annotations
@@ -17,13 +19,14 @@ import sys
 import tempfile
 import threading
 import time
+from itertools import product
 from pathlib import Path
 
 import topologies
 from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.results import Run
-from topologies.running.dilation import busy_load
+from topologies.running.dilation import typical_load
 
 LARGE = """
 duration_s = 24
@@ -34,6 +37,7 @@ links.radio.profile = "wifi-good"
 sensor = [{ kind = "temperature", period_s = 2 }]
 """
 PARITY = Path(__file__).parents[1] / "tests" / "parity" / "parity.toml"
+DEMO = Path(topologies.__file__).with_name("quickstart.toml")
 ARCHITECTURES = ("star", "caching", "gossip")
 
 
@@ -46,7 +50,8 @@ def figures(run: Run) -> str:
 def outcome(run: Run) -> str:
     manifest = run.manifest
     attempts = f"attempt {1 + len(manifest.set_aside)}"
-    return f"{manifest.verdict.validity} at dilation {manifest.dilation:g}, {attempts}"
+    late = f"lateness {manifest.verdict.health['late_ratio']:.0%} of the limit"
+    return f"{manifest.verdict.validity} at dilation {manifest.dilation:g}, {attempts}, {late}"
 
 
 def command(spec: Path, architecture: str, fabric: str) -> Run:
@@ -73,7 +78,7 @@ def large(folder: Path, shape: str, birdhouses: int, relays: int, architecture: 
     took_s = time.monotonic() - began_s
     done.set()
     experiment = build_experiment(topologies.load_spec(spec), architecture)
-    estimate = busy_load(build_plan(experiment), experiment.spec.warmup_s).cores
+    estimate = typical_load(build_plan(experiment), *experiment.spec.counted_s).cores
     health = emulated.manifest.verdict.health
     used = health["cpu_ratio"] * health["cpu"]["cores"] * emulated.manifest.dilation
     print(f"{birdhouses:,} on a {shape}, {architecture}: {outcome(emulated)}")
@@ -94,14 +99,29 @@ def parity(folder: Path, architectures: list[str]) -> None:
                 print(f"{architecture}, loss {loss_ratio}: {outcome(run)}: {figures(run)}", flush=True)
 
 
+def calibrate(folder: Path, architectures: list[str], factors: list[float]) -> None:
+    for factor, architecture in product(factors, architectures):
+        settings, out = {"fabric.dilation": factor}, folder / f"{architecture}-{factor}"
+        run = topologies.run(DEMO, architecture, fabric="mininet", settings=settings, out=out, report=False)
+        experiment = build_experiment(topologies.load_spec(DEMO), architecture)
+        health = run.manifest.verdict.health
+        share = typical_load(build_plan(experiment), *experiment.spec.counted_s).share(health["cpu"]["cores"])
+        load = f"load {health['cpu_ratio']:.2f}, estimated {share / factor:.2f}"
+        print(f"{architecture}: {outcome(run)}; {load}", flush=True)
+
+
+def demo(folder: Path, rounds: int) -> None:
+    for number in range(1, rounds + 1):
+        began_s = time.monotonic()
+        runs = topologies.compare(fabric="mininet", out=folder / f"demo-{number}").runs
+        outcomes = "; ".join(map(outcome, runs))
+        print(f"demo {number}, {time.monotonic() - began_s:.0f} s: {outcomes}", flush=True)
+
+
 def busy(folder: Path, rounds: int) -> None:
     spinners = [subprocess.Popen([sys.executable, "-c", "while True: pass"]) for _ in range(2)]
     try:
-        for number in range(1, rounds + 1):
-            began_s = time.monotonic()
-            runs = topologies.compare(fabric="mininet", out=folder / f"demo-{number}", report=False).runs
-            outcomes = "; ".join(map(outcome, runs))
-            print(f"demo {number}, {time.monotonic() - began_s:.0f} s: {outcomes}", flush=True)
+        demo(folder, rounds)
     finally:
         for spinner in spinners:
             spinner.kill()
@@ -114,11 +134,12 @@ def _available_kb() -> int:
 
 
 def main() -> None:
-    parts = ("grid", "tree", "parity", "busy")
+    parts = ("grid", "tree", "parity", "calibrate", "demo", "busy")
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("parts", nargs="*", metavar="PART", default=parts)
     parser.add_argument("-a", "--architecture", action="append", choices=ARCHITECTURES)
     parser.add_argument("--rounds", type=int, default=10, help="of the demo")
+    parser.add_argument("--factor", action="append", type=float, help="to calibrate; default: 1 and 2")
     options = parser.parse_args()
     architectures = options.architecture or list(ARCHITECTURES)
     for part in options.parts:
@@ -133,6 +154,10 @@ def main() -> None:
                 large(folder, "tree", 1000, 30, "star")
             elif part == "parity":
                 parity(folder, architectures)
+            elif part == "calibrate":
+                calibrate(folder, architectures, options.factor or [1, 2])
+            elif part == "demo":
+                demo(folder, options.rounds)
             else:
                 busy(folder, options.rounds)
 

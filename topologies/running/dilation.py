@@ -1,9 +1,9 @@
 """Chooses how much slower than real time an emulation runs, and repeats one that falls behind.
 
-A larger factor gives the machine more time, but the user waits. So `auto` starts with the smallest factor
-that two estimates allow: the work that the run will cause, and how late this machine wakes a process. Both
-are rough, and neither decides a result. Validity is measured during the run, and a run that is late starts
-again with a larger factor.
+A larger factor gives the machine more time, but the user waits. A late attempt stops early, so too small a
+factor costs less than too large a one. `auto` therefore starts in real time unless the estimated work rules
+that out. The estimate is rough, and decides no result. Validity is measured by the link probes and during the
+run, and a run that is late starts again with a larger factor.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
+from statistics import median
 from time import process_time
 from typing import NamedTuple
 
@@ -35,9 +36,11 @@ MARGIN = 1.5
 MESSAGE_CPU_S, FRAME_CPU_S, DEVICE_CPU_S = 500e-6, 80e-6, 700e-6
 """What a message costs its two ends, a frame the ether, and a second an idle device. `bench.dilation` prints
 the cost of its runs beside this estimate."""
+REAL_TIME_RATIO = 0.65
+"""Real time is tried up to this `Load.share`. `bench.dilation calibrate` prints it beside the validity."""
 LOAD_RATIO = 0.3
-"""The share of the cores that a busy second may take. Work comes in bursts, so more would queue up."""
-PREVIEW_CPU_S, PREVIEW_S_MIN = 2.0, 2.0
+"""The share of the cores that a dilated run may take. Work comes in bursts, so more would queue up."""
+PREVIEW_CPU_S, PREVIEW_S_MIN = 0.4, 2.0
 """The load is simulated for this long, and at least this far beyond the warm-up."""
 _REAL_TIME = rules.NOT_DILATED(
     "this machine fell behind, and `auto` does not dilate your programs, whose timers run in real time",
@@ -66,6 +69,10 @@ class Load(NamedTuple):
     def cores(self) -> float:
         """The estimated CPU seconds."""
         return self.messages * MESSAGE_CPU_S + self.frames * FRAME_CPU_S + self.devices * DEVICE_CPU_S
+
+    def share(self, cores: int) -> float:
+        """The estimated use of these cores in real time, or of the ether's single one if that is larger."""
+        return max(self.frames * FRAME_CPU_S, self.cores / cores)
 
 
 Attempt = Callable[[float, bool], EmulationValidity]
@@ -102,23 +109,16 @@ def _has_own_clocks(plan: Plan) -> bool:
 
 def _first(spec: Spec, plan: Plan, factors: tuple[float, ...]) -> tuple[float, str]:
     """The factor to start with, and the reason."""
-    from underlay.emulation.verify.lateness import WAKE_LAG_MAX_MS, measure_lateness  # needs Linux
-    from underlay.emulation.verify.probe_checks import DELAY_ERROR_MAX_MS
-
-    late = measure_lateness()
-    for_lateness = MARGIN * max(late.ether_ms / DELAY_ERROR_MAX_MS, late.node_ms / WAKE_LAG_MAX_MS)
-    load = _busy_load_in_child(plan, spec.warmup_s)
-    for_load = max(load.frames * FRAME_CPU_S, load.cores / worker_count()) / LOAD_RATIO
-    factor = _at_least(max(for_load, for_lateness), factors)
-    if factor == 1:
-        return factor, ""
-    if for_load > for_lateness:
-        return factor, f"for about {load.messages:,} messages and {load.frames:,} frames a second"
-    return factor, f"this machine wakes processes up to {max(late):.1f} ms late"
+    load = _typical_load_in_child(plan, *spec.counted_s)
+    share = load.share(worker_count())
+    if share <= REAL_TIME_RATIO:
+        return factors[0], ""
+    why = f"for about {load.messages:,} messages and {load.frames:,} frames a second"
+    return _at_least(share / LOAD_RATIO, factors), why
 
 
-def _busy_load_in_child(plan: Plan, warmup_s: float) -> Load:
-    """Run `busy_load` in a child, so that the heap which the devices inherit from this process stays compact.
+def _typical_load_in_child(plan: Plan, warmup_s: float, stop_s: float) -> Load:
+    """Run `typical_load` in a child, so that the heap which the devices inherit stays compact.
 
     If the simulation fails, the emulation will show why. Only its devices count then.
     """
@@ -129,7 +129,7 @@ def _busy_load_in_child(plan: Plan, warmup_s: float) -> Load:
     def simulate() -> None:
         die_with_parent()
         with suppress(Exception, KeyboardInterrupt):
-            os.write(writing, msgspec.json.encode(busy_load(plan, warmup_s)))
+            os.write(writing, msgspec.json.encode(typical_load(plan, warmup_s, stop_s)))
 
     with open(reading, "rb") as pipe:
         with open(writing, "wb"):
@@ -139,12 +139,12 @@ def _busy_load_in_child(plan: Plan, warmup_s: float) -> Load:
     return msgspec.json.decode(data, type=Load) if data else Load(0, 0, len(plan.devices))
 
 
-def busy_load(plan: Plan, warmup_s: float) -> Load:
-    """A busy second after the warm-up, in a simulation of the run's beginning."""
+def typical_load(plan: Plan, warmup_s: float, stop_s: float) -> Load:
+    """A typical second of the measurement window, in a simulation of the run's beginning."""
     from underlay.simulation import World
 
     world, until_s = World(msgspec.structs.replace(plan, usage_grid=None)), process_time() + PREVIEW_CPU_S
-    while world.now < plan.duration_s and (world.now < warmup_s + PREVIEW_S_MIN or process_time() < until_s):
+    while world.now < stop_s and (world.now < warmup_s + PREVIEW_S_MIN or process_time() < until_s):
         world.run_until(min(plan.duration_s, world.now + 1.0))
     world.finish()
     messages, frames = Counter[float](), Counter[float]()
@@ -155,13 +155,12 @@ def busy_load(plan: Plan, warmup_s: float) -> Load:
             messages[record["t"]] += record["count"]
         elif record["event"] == "link-usage":
             frames[record["t"]] += record.get("frames", 0)
-    return Load(_busy_rate(messages, plan), _busy_rate(frames, plan), len(plan.devices))
+    return Load(_typical_rate(messages, plan), _typical_rate(frames, plan), len(plan.devices))
 
 
-def _busy_rate(counts: Counter[float], plan: Plan) -> int:
-    """The upper quartile. A short peak, as after an outage, fits into the share that `LOAD_RATIO` leaves."""
-    ordered = sorted(counts.values()) or [0]
-    return round(ordered[3 * len(ordered) // 4] / plan.usage_interval_s)
+def _typical_rate(counts: Counter[float], plan: Plan) -> int:
+    """The median. A short peak, as after an outage, fits into the share that `LOAD_RATIO` leaves."""
+    return round(median(counts.values() or [0]) / plan.usage_interval_s)
 
 
 def _at_least(wanted: float, factors: tuple[float, ...]) -> float:

@@ -9,7 +9,6 @@ from topologies.planning.plan import build_plan
 from topologies.running import dilation
 from topologies.running.live import keep_up
 from topologies.spec.reader import parse_spec
-from underlay.emulation.verify import lateness
 from underlay.errors import InputError
 
 SMALL = """
@@ -32,10 +31,9 @@ def planned(text="", **settings):
 
 @pytest.fixture
 def attempts(tmp_path, monkeypatch):
-    """The factors tried on a machine that needs `needed`, and wakes processes `late_ms` late."""
+    """The factors tried on a machine that needs `needed`."""
 
-    def attempts(text="", *, needed=1, late_ms=0.1, repeat=True, **settings):
-        monkeypatch.setattr(lateness, "measure_lateness", lambda: lateness.Lateness(late_ms, late_ms))
+    def attempts(text="", *, needed=1, repeat=True, **settings):
         monkeypatch.setattr(dilation, "worker_count", lambda: 2)
         (tmp_path / "spec.toml").touch()
         tried = []
@@ -59,8 +57,11 @@ def test_a_small_run_on_a_quiet_machine_is_in_real_time(attempts):
     assert attempts() == [1]
 
 
-def test_a_late_machine_gets_a_factor_at_once(attempts):
-    assert attempts(late_ms=3.0, needed=3) == [6]
+def test_a_load_that_fits_the_cores_tries_real_time_first(attempts, monkeypatch):
+    monkeypatch.setattr(
+        dilation, "typical_load", lambda *_: dilation.Load(messages=1800, frames=2000, devices=22)
+    )
+    assert attempts(needed=1.2) == [1, 2]
 
 
 def test_a_heavy_load_gets_a_factor_at_once(attempts):
@@ -122,7 +123,7 @@ def test_kept_data_cannot_be_dilated(tmp_path):
 def test_the_load_is_that_of_the_readings():
     """Twenty readings a second from each birdhouse cross two and three links."""
     spec, plan = planned()
-    load = dilation.busy_load(plan, spec.warmup_s)
+    load = dilation.typical_load(plan, *spec.counted_s)
     assert (load.messages, load.frames) == (pytest.approx(40, abs=3), pytest.approx(100, abs=8))
 
 

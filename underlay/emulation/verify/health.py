@@ -120,7 +120,7 @@ _AFTER = {"status": "run_status", "reason": "run_reason"}
 
 
 class CpuMonitor:
-    """Samples /proc/stat every second."""
+    """Samples /proc/stat every second. Work at low priority, such as that of `run.awake`, counts as idle."""
 
     def __init__(self) -> None:
         self._first = self._last = (0, 0)
@@ -154,7 +154,7 @@ def _busy_and_total() -> tuple[int, int]:
     # user nice system idle iowait irq softirq steal (proc(5)); guest time is part of user time.
     ticks = [int(word) for word in Path("/proc/stat").read_text().split("\n", 1)[0].split()[1:9]]
     total = sum(ticks)
-    return total - ticks[3] - ticks[4], total
+    return total - ticks[1] - ticks[3] - ticks[4], total
 
 
 def _ratio(before: tuple[int, int], after: tuple[int, int]) -> float:

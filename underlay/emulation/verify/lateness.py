@@ -1,16 +1,10 @@
-"""Measures how late this machine wakes processes, before a run and during it."""
+"""Measures how late this machine wakes processes during a run."""
 
 from __future__ import annotations
 
-import time
-from contextlib import nullcontext
-from typing import NamedTuple
-
 from underlay.emulation.ether.lag import BUCKETS_PER_S, LagSummary, summarize
-from underlay.emulation.verify.probe_checks import percentile
 from underlay.kernel.dilation import monotonic
 from underlay.kernel.reactor import Reactor
-from underlay.kernel.realtime import ETHER_PRIORITY, realtime
 
 WAKE_LAG_MAX_MS = 5.0
 """Limit for the p99 wake-up lag at a node's priority. A larger lag makes the run invalid."""
@@ -18,28 +12,6 @@ MEAN_WAIT_MAX_MS = 0.5
 """Limit for the nodes' mean wait for a core. Ten hops then add the 5 ms by which the fabrics may differ."""
 
 _WAKE_INTERVAL_S = 0.02
-_TRIES, _TRY_S = 200, 0.001
-
-
-class Lateness(NamedTuple):
-    """The p99 lag of a short sleep, in real milliseconds."""
-
-    ether_ms: float
-    node_ms: float
-
-
-def measure_lateness() -> Lateness:
-    """Sleep at the ether's priority and at a node's. This takes half a second."""
-    found = []
-    for priority in (realtime(ETHER_PRIORITY), nullcontext()):
-        lags_ms = []
-        with priority:
-            for _ in range(_TRIES):
-                due_s = time.monotonic() + _TRY_S
-                time.sleep(_TRY_S)
-                lags_ms.append(1e3 * (time.monotonic() - due_s))
-        found.append(percentile(lags_ms, 0.99) or 0.0)
-    return Lateness(*found)
 
 
 class WakeLagMonitor:

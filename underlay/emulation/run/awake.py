@@ -1,0 +1,100 @@
+"""Keeps the cores of a small virtual machine from halting during a measured run.
+
+An idle virtual core halts, and the host gives the real core to somebody else. Getting it back can take
+several milliseconds, but a frame may be only one late. So an idle virtual machine keeps time worse than a
+busy one. One process for each core therefore spins, at a priority that any other work preempts. This has the
+effect of the boot option `idle=poll`, and changes no setting of the system.
+
+A priority counts only within a scheduling group, so the spinners' group gets the lowest weight too.
+Source: sched(7), on SCHED_IDLE and autogroups; Linux Documentation/admin-guide/cgroup-v2.rst, on `cpu.idle`.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from math import inf
+from pathlib import Path
+
+from underlay.kernel import cgroups
+
+CORES_MAX = 8
+"""On a larger machine, most of the spinning would be wasted."""
+PROC = Path("/proc")
+_NICENESS = 19
+_AUTOGROUP_PAUSE_S, _AUTOGROUP_TRIES = 0.1, 20
+"""The kernel lets ordinary users change one autogroup in this time."""
+
+
+def cores_to_keep_awake() -> list[int]:
+    """None on real hardware, which wakes in time, or under a CPU quota, which the spinners would use up."""
+    cores = sorted(os.sched_getaffinity(0))
+    is_virtual = "hypervisor" in (PROC / "cpuinfo").read_text().split()
+    return cores if is_virtual and len(cores) <= CORES_MAX and not _has_cpu_quota() else []
+
+
+@contextmanager
+def kept_awake(cores: Sequence[int], run: str, record: Callable[[Path], None]) -> Iterator[list[int]]:
+    """Spin on these cores within the block, and yield the process ids. `record` is as in `cgroups.limit`."""
+    with ExitStack() as stack:
+        pids = []
+        for core in cores:
+            spinner = subprocess.Popen(["/bin/sh", "-c", "while :; do :; done"], start_new_session=True)
+            stack.callback(spinner.wait)
+            stack.callback(spinner.kill)
+            os.sched_setaffinity(spinner.pid, {core})
+            os.setpriority(os.PRIO_PROCESS, spinner.pid, _NICENESS)  # `CpuMonitor` leaves such work out
+            os.sched_setscheduler(spinner.pid, os.SCHED_IDLE, os.sched_param(0))
+            pids.append(spinner.pid)
+        if pids and (idle := _move_to_idle_group(pids, run, record)):
+            stack.callback(idle.write_text, "0")  # or a busy machine would leave them no time to exit
+        else:
+            for pid in pids:
+                _lower_autogroup(pid)
+        yield pids
+
+
+def _move_to_idle_group(pids: Sequence[int], run: str, record: Callable[[Path], None]) -> Path | None:
+    """Return the group's file `cpu.idle`, or None without root or before Linux 5.15."""
+    made: list[Path] = []
+
+    def note(directory: Path) -> None:
+        record(directory)
+        made.append(directory)
+
+    group = cgroups.limit(f"{run}-awake", "spinners", inf, None, note)
+    if group is None or not (idle := made[0] / "cpu.idle").exists():
+        return None
+    idle.write_text("1")
+    for pid in pids:
+        group.add(pid)
+    return idle
+
+
+def _lower_autogroup(pid: int) -> None:
+    for _ in range(_AUTOGROUP_TRIES):
+        try:
+            (PROC / str(pid) / "autogroup").write_text(str(_NICENESS))
+        except BlockingIOError:
+            time.sleep(_AUTOGROUP_PAUSE_S)
+            continue
+        except OSError:  # This kernel has no autogroups.
+            pass
+        return
+
+
+def _has_cpu_quota() -> bool:
+    """Whether this process's control group, or one above it, limits CPU time."""
+    listing = PROC / "self" / "cgroup"
+    for line in listing.read_text().splitlines() if listing.exists() else ():
+        _, controllers, path = line.split(":", 2)
+        own = Path(path.lstrip("/"))
+        for group in (own, *own.parents):
+            file = cgroups.ROOT / controllers / group / ("cpu.cfs_quota_us" if controllers else "cpu.max")
+            with suppress(OSError):
+                if file.read_text().split()[0] not in ("max", "-1"):
+                    return True
+    return False
