@@ -18,8 +18,10 @@ from typing import Annotated
 import msgspec
 
 from edge.observation import PAYLOAD_BYTES_MAX, Observation, alternate_key
-from gateway.readings import decode_reading
-from gateway.validation import EVENT_S_MAX, SEQUENCE_MAX
+from gateway.formats.values import times_in
+from gateway.readings import decode_reading, whole_value
+from gateway.validation import EVENT_S_MAX, SEQUENCE_MAX, UNNUMBERED
+from underlay.data.meaning import key_of, plain_names
 from underlay.messages import Message
 
 READINGS_MAX = 2000
@@ -59,8 +61,27 @@ class ImportCounts(msgspec.Struct, frozen=True):
 
 def content_of(observation: Observation) -> bytes:
     """What distinguishes observations with one key. Spellings such as 20 and 20.0 make no difference."""
-    value = decode_reading(observation.kind, observation.payload)
+    return _content(observation, decode_reading(observation.kind, observation.payload))
+
+
+def repeats(live: Observation, stored: Observation) -> bool:
+    """Whether a message without a number says the same as the observation at its key.
+
+    This compares whole payloads, because `decode_reading` leaves out fields that a built-in sensor lacks.
+    """
+    first, second = (_content(each, whole_value(each.payload)) for each in (live, stored))
+    return live.id.sequence == UNNUMBERED and first == second
+
+
+def _content(observation: Observation, value: object) -> bytes:
+    """A message keeps its time as a field and may call its value `energy`. A row does neither."""
     fields = value if isinstance(value, dict) else {"value": value}
+    if list(fields) != ["value"]:
+        times = times_in({str(name): each for name, each in fields.items()})
+        fields = {name: each for name, each in fields.items() if times.get(name) != observation.t_event}
+        plain = plain_names(observation.kind)
+        if len(names := [name for name in fields if key_of(str(name)) in plain]) == 1:
+            fields["value"] = fields.pop(names[0])
     pairs = sorted(
         ascii((name, int(each) if isinstance(each, float) and each.is_integer() else each))
         for name, each in fields.items()

@@ -55,13 +55,18 @@ def is_event(payload: bytes) -> bool:
     return payload.startswith(_EVENT_START)
 
 
+def whole_value(payload: bytes) -> Any:
+    """Like `json_value`, without the wrapper of an event."""
+    return json_value(payload.removeprefix(_EVENT_START))
+
+
 def decode_reading(kind: str, payload: bytes) -> Any:
     """Decode a built-in reading to named units (`{"celsius": 3.9}`), and others with `json_value`.
 
     In an object, the field with the kind's value comes first, which is where jobs look for it.
     """
     if is_event(payload):
-        return json_value(payload.removeprefix(_EVENT_START))
+        return whole_value(payload)
     try:
         match kind:
             case "temperature" | "humidity":

@@ -201,7 +201,7 @@ def _is_timed(item: Any) -> bool:
 def _of_object(device: str, kind: str, fields: dict[str, Any]) -> Reading:
     """An object is stored whole, with its own time and with its value in the kind's unit."""
     fields = _unwrapped(kind, fields)
-    numbers = [name for name, value in fields.items() if isinstance(scalar(value), int | float)]
+    numbers = [name for name, value in fields.items() if isinstance(scalar(value, name), int | float)]
     named = [name for name in fields if key_of(name) == key_of(kind)]
     # A failed reading is null, and no other field may take its place.
     possible = [name for name in fields if name in numbers or name == "value" or scalar(fields[name]) is None]
@@ -223,7 +223,12 @@ def _of_object(device: str, kind: str, fields: dict[str, Any]) -> Reading:
     if len(chosen) == 1:
         name, unit = chosen[0], unit_field(fields)
         named_unit = temperature_unit(name) if kind == "temperature" else ""
-        reading = Reading(device, kind, scalar(fields[name]), fields.get(unit, named_unit))
+        reading = Reading(
+            device,
+            kind,
+            scalar(fields[name], kind if name == "value" else name),
+            fields.get(unit, named_unit),
+        )
         stated = "" if reading.unit else stated_unit(reading, name, fields | nested)
         if unit_name(stated) in ("°F", "K"):
             reading = reading._replace(unit=stated)

@@ -14,7 +14,7 @@ from underlay.data.meaning import DEVICE_NAMES, base_unit, convert, is_one_of, u
 
 _SEPARATORS = str.maketrans(" /:", "_.-")
 _INVALID = re.compile(r"[^A-Za-z0-9._-]")
-_DIGITS = 6
+CELSIUS_DIGITS = 6
 """Converted temperatures are rounded, because most Fahrenheit values have no finite decimal in Celsius."""
 
 
@@ -48,16 +48,17 @@ class Reading(NamedTuple):
     def with_unit(self) -> dict[str, Any]:
         """The fields of a number that has a unit."""
         match unit := unit_name(self.unit):
-            case "°C" | "°F" | "K" if self.unit not in ("C", "F", "K") or self._is_temperature():
+            case "°C" | "°F" | "K" if self.unit not in ("C", "F", "K") or is_temperature(self.kind):
                 celsius = convert(self.value, unit, "°C")
-                return {"celsius": celsius if unit == "°C" else round(celsius, _DIGITS)}
+                return {"celsius": celsius if unit == "°C" else round(celsius, CELSIUS_DIGITS)}
             case "%":
                 return {"percent": self.value}
         return {"value": self.value, "unit": self.unit}
 
-    def _is_temperature(self) -> bool:
-        """C and F are also coulomb and farad, and the colour of light is in kelvin too."""
-        return self.kind.lower().removesuffix(".value").rpartition(".")[2] in ("temperature", "temp")
+
+def is_temperature(kind: str) -> bool:
+    """C and F are also coulomb and farad, and the colour of light is in kelvin too."""
+    return kind.lower().removesuffix(".value").rpartition(".")[2] in ("temperature", "temp")
 
 
 def check_series(readings: list[Reading]) -> None:

@@ -152,7 +152,9 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
             unix_s, again_s = own_s, None
         return [
             each._replace(
-                value=each.value if each.value and dialect.is_text(each.kind) else scalar(each.value),
+                value=each.value
+                if each.value and dialect.is_text(each.kind)
+                else scalar(each.value, each.kind),
                 unix_s=unix_s if self.time else each.unix_s or unix_s,
                 labels=labels,
                 again_s=again_s if self.time or not each.unix_s else None,

@@ -10,6 +10,7 @@ from typing import Any
 from gateway.times import UNIX_S_MIN
 from gateway.validation import EVENT_S_MAX
 from underlay.data.meaning import TIME_NAMES, UNIT_NAMES, is_one_of, key_of
+from underlay.data.tables.column_types import is_identifier, type_of
 from underlay.data.times import parse_iso
 
 _TIME_NAME = re.compile(
@@ -21,8 +22,10 @@ _NUMBER = re.compile(r"[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?", re.ASCII)
 _STATES = {"on": True, "true": True, "off": False, "false": False, "nan": None, "": None}
 
 
-def scalar(value: Any) -> Any:
+def scalar(value: Any, name: str = "") -> Any:
     """Convert text that stands for a number, a state, or no value. Anything else is unchanged.
+
+    An identifier stays text, as it does in an event log under the heading `name`.
 
     >>> [scalar(text) for text in (" 21.50", "+7", "ON", "nan", "007", "open")]
     [21.5, 7, True, None, '007', 'open']
@@ -32,11 +35,15 @@ def scalar(value: Any) -> Any:
     text = value.strip()
     if not _NUMBER.fullmatch(text):
         return _STATES.get(text.lower(), value)
+    if text.isalnum() and (
+        is_identifier(name) or (not text.isdecimal() and type_of(name, [text]).identifies)
+    ):
+        return value
     digits = text.lstrip("+-")
     if not digits.isdecimal():
         return float(text)
-    is_identifier = len(digits) > 19 or (len(text) > 1 and text.startswith("0"))
-    return value if is_identifier else int(text)
+    loses_digits = len(digits) > 19 or (len(text) > 1 and text.startswith("0"))
+    return value if loses_digits else int(text)
 
 
 def unix_s_of(number: float) -> float | None:

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.importing.losses import check_losses
+from gateway.importing.temperatures import in_celsius
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, plan_inputs
@@ -44,7 +45,7 @@ class InputFiles:
         self._options = options
         plan = plan_inputs(names, expected_input(self._source))
         self._plan = replace(plan, files=tuple(map(_as_stored, plan.files)))
-        self.tables = self._plan.tables
+        self.tables = tuple(map(in_celsius, self._plan.tables))
         check_losses(self.tables, options)
 
     def diagnostics(self, readings: int) -> Iterator[Diagnostic]:

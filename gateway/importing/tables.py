@@ -12,6 +12,7 @@ import msgspec
 from edge.observation import Observation, ObservationId
 from gateway.imported import name_problem, storage_problem
 from gateway.importing.results import BadRow
+from gateway.importing.temperatures import with_celsius
 from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.model.records import Record, Row
@@ -42,7 +43,7 @@ class TableReader:
         if layout.has_payloads:
             return self._exported(table)
         _check_kinds(table, layout)
-        make = partial(_of_row, layout.sequence >= 0, is_event=layout.shape == "events")
+        make = partial(_of_row, layout.sequence >= 0, layout=layout)
         return readings(
             layout, blocks_of(table), make, lambda line, why: self._on_bad(f"{table.name} line {line}", why)
         )
@@ -86,12 +87,15 @@ def _of_row(
     t_gen: float,
     value: dict[str, Any] | bytes,
     *,
-    is_event: bool = False,
+    layout: Layout | None = None,
 ) -> Observation:
     """Raises ValueError. A line number is not stored, because it changes with the order of the rows."""
     try:
         if not isinstance(value, bytes):
-            value = event_payload(value) if is_event else _payload(kind, value)
+            if layout and layout.shape == "events":
+                value = event_payload(value)
+            else:
+                value = _payload(kind, with_celsius(layout, kind, value) if layout else value)
     except OverflowError:
         raise ValueError("it has a whole number of more than 64 bits") from None
     except UnicodeEncodeError:

@@ -27,7 +27,7 @@ from typing import Annotated, Literal
 import msgspec
 
 from edge.delivery_queue import RETRY_TIMER
-from edge.mqtt.messages import CLIENT, Connected, Disconnected, Received
+from edge.mqtt.messages import CLIENT, Connected, Disconnected, Received, Subscribed
 from edge.mqtt.model_client import ModelClient
 from edge.mqtt.packets import PORT
 from edge.mqtt.session import Session, SessionConfig
@@ -68,7 +68,7 @@ class ShardsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     sources: tuple[Source, ...] = ()
     """Further topics to read. Used only without `devices`."""
     report_broker: bool = False
-    """Whether `deliver_to` gets a `BrokerState` with every heartbeat."""
+    """Whether `deliver_to` gets a `BrokerState` with every heartbeat, and subscriptions are traced."""
 
     @property
     def filters(self) -> tuple[tuple[str, ...], ...]:
@@ -117,7 +117,7 @@ class Shard(Node):
         session = msgspec.structs.replace(config.session, client_id=f"gateways-shard{number}")
         self._sessions = {broker: Session(broker, session, _client(number)) for broker in config.brokers}
         self._subscriber = Subscriber(
-            SubscribeConfig(config.qos, config.deliver_to, config.filters[number]),
+            SubscribeConfig(config.qos, config.deliver_to, config.filters[number], config.report_broker),
             _client(number),
             Decoder(config.sources).by_topic,
             Decoder(config.sources).retained,
@@ -142,7 +142,7 @@ class Shard(Node):
                 self._subscriber.on_connected(ctx, message)
             case Disconnected():
                 self._on_disconnected(ctx, message)
-            case Received() | Kept() | Busy():
+            case Received() | Kept() | Busy() | Subscribed():
                 self._subscriber.on_message(ctx, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:

@@ -1,7 +1,7 @@
 """The storage tier as a destination. A stored observation is never overwritten.
 
 A batch of one device is one MSETNX, since all its keys are in one slot. If a key exists, the observations are
-written one by one: the same payload there means a retry, and another payload sends the new observation to its
+written one by one: the same reading there is a retry or an import; another sends the new observation to its
 alternate key. A write with an unknown outcome can therefore be repeated; `kv.client` decides when and where.
 A large observation is a batch of its own; see `gateway.large_observations`.
 """
@@ -16,6 +16,7 @@ from typing import NamedTuple
 from edge.observation import Observation, alternate_key
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.writer import Finish
+from gateway.imported import repeats
 from gateway.large_observations import (
     WHOLE_BYTES_MAX,
     Call,
@@ -23,6 +24,7 @@ from gateway.large_observations import (
     Then,
     TransferQueue,
     stored_fingerprint,
+    stored_observation,
     try_s_of,
     write_chunks,
 )
@@ -134,9 +136,10 @@ class _BatchWrite:
 
         def on_existing(ctx: Context, existing: object) -> None:
             fingerprint = stored_fingerprint(value)
+            live, stored = stored_observation(value), stored_observation(existing)
             if existing is None:  # deleted in between
                 self._write_next(ctx)
-            elif stored_fingerprint(existing) == fingerprint:
+            elif stored_fingerprint(existing) == fingerprint or (live and stored and repeats(live, stored)):
                 self._place(ctx, key, new=False)
             else:
                 alternate = alternate_key(key, fingerprint)

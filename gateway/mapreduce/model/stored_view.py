@@ -12,9 +12,11 @@ from functools import lru_cache
 from typing import Any, BinaryIO
 
 from edge.observation import Observation
+from gateway.formats.reading import is_temperature
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
+from underlay.data.meaning import unit_name
 from underlay.data.tables.cells import number_of
 from underlay.data.tables.roles import heading_of
 from underlay.data.tables.views import Wanted, columns_called
@@ -26,7 +28,13 @@ def stored_kind(pattern: str) -> str:
     >>> stored_kind("Water Temp, °C"), stored_kind("T")
     ('water_temp', 'T')
     """
-    return heading_of(pattern)[0] if " " in pattern else pattern
+    return heading_of(pattern)[0] if " " in pattern and not _is_converted(pattern) else pattern
+
+
+def _is_converted(heading: str) -> bool:
+    """A job that names `Temp (°F)` must not get the stored degrees Celsius."""
+    kind, unit = heading_of(heading)
+    return is_temperature(kind) and unit_name(unit) in ("°F", "K")
 
 
 class StoredView:
@@ -56,7 +64,7 @@ class StoredView:
         if not self._wanted.columns:
             return record
         fields, of_log = record.fields, is_event(record.payload)
-        if of_log or "value" in fields:
+        if of_log or "value" in fields or "celsius" in fields:
             for name, source in self._sources(record.kind, tuple(fields)).items():
                 cell = fields[source]
                 if of_log and name in self._wanted.numbers and isinstance(cell, str):
@@ -69,9 +77,10 @@ class StoredView:
         """The stored field for each name. A kind cannot be a key: the rest of its row are other records."""
         sources, headings = {}, list(map(str, stored))
         for name in self._wanted.columns:
-            is_operand = name in self._wanted.aggregated and "value" in stored
+            value = "value" if "value" in stored or _is_converted(name) else "celsius"
+            is_operand = name in self._wanted.aggregated and value in stored
             if len(places := columns_called(name, headings)) == 1:
                 sources[name] = stored[places[0]]
             elif is_operand and columns_called(heading_of(name)[0], [kind]):
-                sources[name] = "value"
+                sources[name] = value
         return sources

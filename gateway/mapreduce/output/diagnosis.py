@@ -38,6 +38,7 @@ from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import EVENT_S_MAX
 from underlay.data.rules import NON_NUMERIC, SENTINEL_VALUE
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.roles import heading_of
 from underlay.data.tables.survey import sample_blocks, survey, without_zone
 from underlay.data.tables.times import table_zone
 from underlay.diagnostics import Diagnostic
@@ -273,15 +274,24 @@ def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str)
     text += " between since and until" if timed else ""
     seen = dict.fromkeys((record.kind, record.device) for record in _sample(tables))
     if not seen:
+        if (
+            not tables
+            and "[" not in selection.kind
+            and (kind := heading_of(selection.kind)[0]) != selection.kind
+        ):
+            return f"{text} (headings are stored in lower case: did you mean {_choice(parameter, kind)}?)"
         can_choose = parameter and selection.kind != "*" and not tables
         return f"{text} (choose another kind with --set {parameter}=NAME)" if can_choose else text
     kinds, devices = zip(*seen, strict=True)
     if not any(fnmatchcase(kind, selection.kind) for kind in kinds):
         close = nearest(selection.kind, kinds) or (kinds[0] if len(set(kinds)) == 1 else "")
-        option = f"--set {shlex.quote(f'{parameter}={close or kinds[0]}')}"
-        option = option if parameter else f"Observations({close or kinds[0]!r})"
+        option = _choice(parameter, close or kinds[0])
         text += f" (did you mean {option}?)" if close else f" (choose another, as with {option})"
     return f"{text}; the input has kinds such as {_listed(kinds)} and devices such as {_listed(devices)}"
+
+
+def _choice(parameter: str, kind: str) -> str:
+    return f"--set {shlex.quote(f'{parameter}={kind}')}" if parameter else f"Observations({kind!r})"
 
 
 def _sample_files(tables: Sequence[FileSplit]) -> Iterator[FileSplit]:

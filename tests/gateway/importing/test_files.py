@@ -174,6 +174,47 @@ def test_a_guess_does_not_lose_a_column(tmp_path, header, usual, last, problem):
         assert import_files(path, table=stated, dry_run=True).readings == 1101
 
 
+@pytest.mark.parametrize(
+    ("device", "header", "row", "message", "stored"),
+    [
+        ("plain", "value", "1.17", {"value": 1.17}, 1.17),
+        ("named", "temperature", "20", {"temperature": 20.0}, 20),
+        ("heading", "tempF", "21.01", {"tempF": 21.01}, {"celsius": -6.105556}),
+        ("column", "value,unit", "274.15,K", {"value": 274.15, "unit": "K"}, {"celsius": 1}),
+    ],
+)
+def test_a_reading_that_is_imported_and_sent_is_stored_once(
+    service, tmp_path, device, header, row, message, stored
+):
+    def send(time, **more):
+        body = json.dumps({"time": time} | message | more).encode()
+        service.request(f"/api/v1/topics/birdhouse/{device}/temperature", body)
+
+    first, second = "2018-02-08T00:00:00-06:00", "2018-02-08T01:00:00-06:00"
+    path = write(tmp_path / f"{device}.csv", f"time,{header}\n{first},{row}\n{second},{row}\n")
+    send(first)
+    assert import_files(path, service.folder, table=TableOptions(kind="temperature")).known == 1
+    send(second)
+    assert values(service, device)[1:] == [stored]
+    send(second, probe="b")
+    assert len(values(service, device)) == 3
+
+
+def test_a_converted_temperature_is_reported_and_not_taken_for_fahrenheit(service, tmp_path):
+    path = write(tmp_path / "porch.csv", "time,Temp (°F),wind\n2017-01-01T00:00Z,14,3\n")
+    assert "°F converted to °C" in import_files(path, service.folder).columns
+    for name, found in (("Temp", True), ("Temp (°F)", False)):
+        source = ready_made("hourly", {"device": "porch", "value": name})
+        _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
+        assert any(-10 in row for row in result.table().rows) == found
+
+
+@pytest.mark.parametrize("shape", ["", "events"])
+def test_a_log_with_a_stated_kind_keeps_its_devices(tmp_path, shape):
+    path = write(tmp_path / "a.csv", "animal_id,time,logger_id,lat\n06200004E4,1700000000,oak,53.8\n")
+    assert import_files(path, table=TableOptions(kind="visit", shape=shape), dry_run=True).devices == ("oak",)
+
+
 def test_a_file_must_match_the_schema(tmp_path):
     path, schema = write(tmp_path / "a.csv", HEADER + rows("a", range(3))), str(tmp_path / "schema.toml")
     CliRunner().invoke(app, ["data", "look", str(path), "--save-schema", schema])

@@ -117,6 +117,8 @@ def test_a_column_in_two_units_is_not_added_up_as_it_is(tmp_path):
         ("box,tag", "oak,0300001234", "events", 1),
         ("animal_id,logger_id,species,lat", "0620000514,2200,finch,50.6", "events", 2),
         ("deploymentID,observationType,scientificName,count", "d1,animal,Anas,2", "events", 1),
+        ("animal_id,logger_id,lat", "06200004E4,GR10,53.8", "events", 2),
+        ("animal_id,lat", "06200004E4,53.8", "readings", -1),
         ("species,diameter", "oak,31.5", "readings", -1),
         ("species,value", "NO2,31.5", "readings", -1),
     ],

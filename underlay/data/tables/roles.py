@@ -263,13 +263,14 @@ class _Table:
             _key(name) for name in numbers if not (ROW_COUNTER.fullmatch(name) or is_identifier(name))
         ]
         has_subject = any(map(_SUBJECT.fullmatch, keys))
-        if (has_subject or any(map(_INDIVIDUAL.fullmatch, keys))) and any(map(_OF_DETECTION.fullmatch, keys)):
+        has_individual = any(map(_INDIVIDUAL.fullmatch, keys))
+        if (has_subject or has_individual) and any(map(_OF_DETECTION.fullmatch, keys)):
             return True
         if self.kinds or self.roles.keys() & {"kind", "value", "payload"}:
             return False
         if {"transmitter", "receiver"} <= set(keys):  # tagged animals, unless it measures a radio link
             has_subject, measured = True, [key for key in measured if not _OF_TELEMETRY.fullmatch(key)]
-        if has_subject:
+        if has_subject or (has_individual and any(map(_DETECTOR.fullmatch, keys))):  # else a track
             return all(_POSITION.fullmatch(key) or _DETECTOR.fullmatch(key) for key in measured)
         return not self.wide_fields()
 
@@ -287,10 +288,12 @@ class _Table:
         """The device of an event is what detected it, such as a camera, and never the animal."""
         found = {at: match for at in self.free if (match := _DETECTOR.fullmatch(_key(self._names[at])))}
         for at in sorted(found, key=lambda at: found[at][1] in ("site", "location")):
-            if self.wide and any(self._sample[at]):
-                if any(field.at != at for field in self.wide_fields()):
+            if any(self._sample[at]):
+                if any(
+                    field.at != at for field in (self.wide_fields() if self.wide else self.long_fields([]))
+                ):
                     self.detector = at
-                else:
+                elif self.wide:
                     self.roles["device"] = at
                     self.free.remove(at)
                 return
