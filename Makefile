@@ -1,6 +1,6 @@
 # Birdhouse. `make demo` shows it, `make test` proves it; `make help` lists the rest.
 #
-# Nothing here needs root. Building real networks does: those steps use sudo, unless you are root already, and leave
+# Steps that measure or test real networks use sudo, unless you are root already, and leave
 # no file of root's in the checkout.
 
 SHELL := /bin/bash
@@ -24,7 +24,7 @@ LOCK := build/lock/bin/uv pip compile --quiet --no-config --universal --python-v
 	--generate-hashes --no-annotate --no-header
 
 .DEFAULT_GOAL := help
-.PHONY: help setup dev demo quick test test-full netem check docs format soak bench lock clean
+.PHONY: help setup dev demo quick test test-full netem rootless check docs format soak bench lock clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -35,6 +35,8 @@ setup: ## install what running Birdhouse needs; quick when there is nothing to d
 dev: ## install that, and what the tests and checks need
 	@PYTHON=$(PYTHON) tools/setup.sh dev
 
+# Root gives the links real-time priority, and lets dilation slow down processors and TCP's handshakes. Whether a
+# machine needs those for a valid result shows only during the run (docs/rootless.md).
 demo: setup ## compare star, caching and gossip on a real emulated network, and write the report
 	$(AS_ROOT) $(BIN)/birdhouse compare --fabric mininet
 
@@ -48,7 +50,7 @@ define run_tests
 	$(AS_ROOT) $(BIN)/python -m pytest -m "$(1) and emulation and not patient" -p no:cacheprovider
 endef
 
-test: dev ## test every component, also on Mininet, in about 10 minutes
+test: dev ## test every component, also on Mininet, in about 13 minutes
 	$(call run_tests,not slow)
 
 test-full: test ## do that, then run the extra seeds, the whole manual, the course and the long Mininet cases
@@ -57,6 +59,10 @@ test-full: test ## do that, then run the extra seeds, the whole manual, the cour
 netem: dev ## run the tests of the netem enforcer under a kernel that has netem, in QEMU (docs/emulation.md)
 	tools/in_qemu.py --install -- env CI=true $(BIN)/python -m pytest -m netem -p no:cacheprovider -rA \
 		tests/underlay/emulation/netem/test_netem_kernel.py tests/underlay/test_syn_timeout.py
+
+rootless: dev ## test Mininet as an ordinary user, in QEMU (docs/rootless.md)
+	tools/in_qemu.py --install --memory-mb 2048 -- env CI=true $(BIN)/python -m pytest -m netem \
+		--noconftest -p no:cacheprovider --timeout 900 -rA tests/topologies/running/test_rootless.py
 
 check: dev docs ## format, lint, types, the import rule, no iteration over unordered sets, and the site
 	$(BIN)/ruff format --check .
