@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from edge.sensor import SensorConfig
+from edge.uplink_codec import FIXED_HEADER_BYTES
 from topologies.checks.workload import sent_rates
 from topologies.formats import seconds
 from topologies.planning.airtime import (
@@ -16,8 +17,10 @@ from topologies.planning.airtime import (
     TYPICAL_DEVICE,
     airtime_s,
     observation_bytes,
+    typical_bytes,
 )
 from topologies.planning.architectures.gossip import PART_HEADER_BYTES, part_sizes
+from topologies.planning.architectures.unconfirmed import fixed_header_sources
 from topologies.planning.experiment import Experiment
 from topologies.rules import capacity as rules
 from topologies.spec.architectures.gossip import GossipOptions
@@ -61,9 +64,11 @@ def first_hops(experiment: Experiment) -> dict[str, FirstHop]:
 def airtime(experiment: Experiment) -> Iterator[Diagnostic]:
     """Report the most serious problem of each sensor: overload, a missed deadline, or extra frames."""
     rates, deadline_s = sent_rates(experiment), experiment.spec.deadline_s
+    fixed = set(fixed_header_sources(experiment))
     for device, hop in first_hops(experiment).items():
         for sensor, rate in rates[device]:
-            if found := _too_slow(hop, sensor, rate, deadline_s) or _extra_frames(hop, sensor, device):
+            size = _packet_bytes(sensor, device, fixed_header=device in fixed)
+            if found := _too_slow(hop, sensor, rate, deadline_s) or _extra_frames(hop, sensor, size):
                 yield replace(found, subjects=(hop.name,))
 
 
@@ -101,13 +106,19 @@ def _too_slow(hop: FirstHop, sensor: SensorConfig, rate_per_s: float, deadline_s
     )
 
 
-def _extra_frames(hop: FirstHop, sensor: SensorConfig, device: str) -> Diagnostic | None:
-    """One more byte can cost minutes, and an observation carries the name of its device."""
-    size = observation_bytes(sensor) + len(device) - len(TYPICAL_DEVICE) + MESSAGE_BYTES + HEADER_BYTES
+def _packet_bytes(sensor: SensorConfig, device: str, *, fixed_header: bool) -> int:
+    size = observation_bytes(sensor) + HEADER_BYTES
+    if fixed_header:
+        return size - typical_bytes(sensor.kind, payload_bytes=0) + FIXED_HEADER_BYTES
+    return size + len(device) - len(TYPICAL_DEVICE) + MESSAGE_BYTES
+
+
+def _extra_frames(hop: FirstHop, sensor: SensorConfig, size: int) -> Diagnostic | None:
+    """One more byte can cost minutes."""
     if size > PACKET_BYTES or not (pauses_s := hop.spec.silence_s(size)):
         return None
     message = (
         f"each {sensor.kind} observation needs several frames, with {seconds(pauses_s)} of duty-cycle pauses"
     )
-    hint = "Shorten the payload or the device's name, or raise elided_bytes."
+    hint = "Shorten the payload, or use a profile with larger frames."
     return rules.FRAGMENT_DELAY(message, hint, magnitude=pauses_s)

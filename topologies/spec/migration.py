@@ -50,6 +50,7 @@ def with_old_defaults(spec: Spec) -> Spec:
             replace(each, listen_ratio=_NEVER_LISTENING) if each.listen_ratio == 0 else each
             for each in spec.device
         ),
+        unconfirmed=replace(asdict(spec)["unconfirmed"], fixed_header=False),
         idle_timers="fixed",
         ideal_receivers=True,
         table_order="written",

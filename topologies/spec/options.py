@@ -62,3 +62,5 @@ class UnconfirmedOptions(Options, frozen=True):
 
     spread_s: Annotated[float, msgspec.Meta(ge=0, le=86_400)] = 0.0
     """The longest random wait before sending. Without it, two sensors that collide do so in every period."""
+    fixed_header: bool = True
+    """With `false`, a LoRaWAN frame grows with the sequence number and the names of device and kind."""

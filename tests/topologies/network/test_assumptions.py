@@ -143,10 +143,10 @@ def test_the_cable_to_the_sink_is_not_on_air(tmp_path):
             {"star.queue_bytes": 4_000_000},
         ),
         (
-            'links.radio.profile = "lorawan-sf12"\n'
+            'architectures = ["unconfirmed"]\nlinks.radio.profile = "lorawan-sf12"\n'
             'sensor = [{ kind = "temperature", period_s = 600, payload_bytes = 52, devices = "cam1*" }]',
             "fragment-delay",
-            {"sensor.0.devices": "cam1"},
+            {"sensor.0.payload_bytes": 51},
         ),
         (
             'link = [{ between = ["cam1", "hub"], delay_ms = 2500 }]\n'

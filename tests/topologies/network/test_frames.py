@@ -17,6 +17,16 @@ def test_a_lorawan_frame_is_the_payload_and_13_bytes(factor, tmp_path):
     assert sent.airtime_s / sent.transmissions == pytest.approx(lora_airtime_ms(factor, 25) / 1e3, rel=0.05)
 
 
+@pytest.mark.parametrize(("device", "kind"), [("cam1", "humidity"), ("cam10", "temperature")])
+@pytest.mark.parametrize(("size", "frames"), [(51, 1), (52, 2)])
+def test_only_the_payload_decides_the_number_of_lorawan_frames(device, kind, size, frames, tmp_path):
+    """Sequence numbers pass 127 and 255, where msgpack needs more bytes."""
+    sensor = {"kind": kind, "devices": device, "period_s": 600, "payload_bytes": size}
+    settings = {"network.birdhouses": 10, "channel.0.profile": "lorawan-sf12", "sensor": [sensor]}
+    summary = summary_of(tmp_path, settings | {"duration_s": 180_000, "deadline_s": 600})
+    assert summary.access[0].transmissions == pytest.approx(299 * frames, abs=2)
+
+
 def test_6lowpan_carries_85_bytes_of_udp_in_one_frame():
     spec = link_profile("802.15.4-6lowpan").forward
     assert [spec.fragments(28 + size) for size in (85, 86)] == [1, 2]

@@ -2,15 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from edge.gossip.frames import carries_payload
 from edge.sleeping_dissemination import HELD_BYTES, SleepingDissemination
 from edge.unconfirmed import Unconfirmed, UnconfirmedNode
+from edge.uplink_codec import FIXED_HEADER_BYTES, FixedHeaderNode
+from topologies.planning.airtime import HEADER_BYTES
 from topologies.planning.architectures import Deployment
 from topologies.planning.experiment import PORTS, Experiment
 from topologies.spec.options import UnconfirmedOptions
 from underlay.plan import DevicePlan
+
+
+def fixed_header_sources(experiment: Experiment) -> tuple[str, ...]:
+    """The sources on a link or channel that, like LoRaWAN, carries only an observation's payload."""
+    options, network = experiment.options, experiment.topology.network
+    if not (isinstance(options, UnconfirmedOptions) and options.fixed_header):
+        return ()
+    media = [(channel.spec, channel.members) for channel in network.channels]
+    media += [(link.forward, (link.a, link.b)) for link in network.links]
+    elided_bytes = HEADER_BYTES + FIXED_HEADER_BYTES
+    members = {name for spec, names in media if spec.elided_bytes == elided_bytes for name in names}
+    return tuple(name for name in experiment.sources if name in members)
 
 
 def deploy(experiment: Experiment) -> Deployment:
@@ -18,20 +33,22 @@ def deploy(experiment: Experiment) -> Deployment:
     options = experiment.options
     assert isinstance(options, UnconfirmedOptions)
     roles = {name: experiment.topology.roles[name] for name in (*experiment.sources, *experiment.subscribers)}
+    build: Callable[..., UnconfirmedNode] = UnconfirmedNode
+    if fixed := fixed_header_sources(experiment):
+        kinds = sorted({sensor.kind for name in fixed for sensor in experiment.sources[name]})
+        build = partial(FixedHeaderNode, fixed, kinds)
     devices = {}
     for name in roles:
         placement = experiment.placement(name, roles, ())
         if placement.sleeps:  # It spends the random wait asleep.
-            make = partial(UnconfirmedNode, partial(Unconfirmed, 0.0), placement)
+            make = partial(build, partial(Unconfirmed, 0.0), placement)
             node = experiment.sleeping_node(
                 name,
                 partial(SleepingDissemination, make, experiment.default_capacity(HELD_BYTES)),
                 spread_s=options.spread_s,
             )
         else:
-            node = experiment.node(
-                partial(UnconfirmedNode, partial(Unconfirmed, options.spread_s), placement)
-            )
+            node = experiment.node(partial(build, partial(Unconfirmed, options.spread_s), placement))
         devices[name] = DevicePlan(nodes=(node,))
     # `Uplink` has the tag of gossip's data message.
     return Deployment(devices, partial(carries_payload, port=PORTS[experiment.architecture]))
