@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from msgspec.structs import asdict, replace
 
+from topologies.network.transmit_current import transmit_factors
 from topologies.spec.layout import Role
 from topologies.spec.lifetime import LifetimeSettings
 from topologies.spec.model import DeviceSettings
@@ -39,20 +40,26 @@ class RadioUse:
     media: list[str] = field(default_factory=list)
     class_a: bool = True
     class_a_if_sleeping: bool = True
+    transmit_factor: float = 0.0
+    """The current at its highest transmit power, as a multiple of the profile's."""
 
 
 def radio_uses(links: Iterable[Link], channels: Iterable[Channel]) -> dict[str, dict[str, RadioUse]]:
     """By device and radio profile: a device has one radio for each technology."""
     found: defaultdict[str, dict[str, RadioUse]] = defaultdict(dict)
-    for name, members, profile, class_a in [
-        *((link.name, (link.a, link.b), link.profile, ()) for link in links),
-        *((c.name, c.members, c.profile, c.access.class_a if c.access else ()) for c in channels),
+    for name, members, profile, class_a, factors in [
+        *((link.name, (link.a, link.b), link.profile, (), dict[str, float]()) for link in links),
+        *(
+            (c.name, c.members, c.profile, c.access.class_a if c.access else (), transmit_factors(c))
+            for c in channels
+        ),
     ]:
         if profile == "custom" or not (radio := link_profile(profile).radio):
             continue
         for device in members:
             use = found[device].setdefault(radio, RadioUse())
             use.media.append(name)
+            use.transmit_factor = max(use.transmit_factor, factors.get(device, 1.0))
             use.class_a &= device in class_a
             use.class_a_if_sleeping &= device in class_a or bool(lorawan_factor(profile))
     return dict(found)
@@ -79,7 +86,8 @@ def powered(
         return device
     radios = []
     for name, values in sorted(_radio_overrides(device.name, settings, uses).items()):
-        radio = replace(_at_battery(_without_cpu(name), volts, converter_ratio), **values)
+        radio = _at_battery(_without_cpu(name), volts, converter_ratio)
+        radio = replace(radio, **{"transmit_ma": uses[name].transmit_factor * radio.transmit_ma} | values)
         ratio = _listen_ratio(device, role, name, uses[name], given_ratio)
         radios.append(FittedRadio(name, replace(radio, listen_ratio=ratio), tuple(sorted(uses[name].media))))
     panel_w = _last(settings, "panel_w", defaults.panel_w) if battery_j else 0.0

@@ -57,6 +57,8 @@ class RadioProfile(Radio, frozen=True, kw_only=True):
     source: str
     cpu_ma: float = 0.0
     """The part of the active currents that a system on a chip draws for its CPU, which the board counts."""
+    transmit_curve: tuple[tuple[float, float], ...] = ()
+    """Pairs of transmit power in dBm and current in mA, by rising power."""
 
     @property
     def radio(self) -> Radio:

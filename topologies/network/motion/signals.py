@@ -71,6 +71,10 @@ def range_bound_m(model: SignalModel, settings: Sequence[DeviceSettings]) -> flo
     return model.budget(best, best, _SHADOWING_SIGMAS * model.shadowing_db).reach_m(model.sensitivity_dbm)
 
 
+def default_power_dbm(profile: str) -> float | None:
+    return _defaults(profile).get("tx_power_dbm")
+
+
 def _given(settings: Iterable[DeviceSettings], key: str) -> list[float]:
     return [getattr(each, key) for each in settings if getattr(each, key) is not None]
 
