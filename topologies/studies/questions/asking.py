@@ -21,7 +21,7 @@ from topologies.running.comparison import run_comparison
 from topologies.running.folders import hand_over, writing
 from topologies.running.runner import OnMessage, quiet, warnings_to
 from topologies.spec.question import Kind
-from topologies.studies.questions import deployment, details, file_of, mechanism, wording
+from topologies.studies.questions import assumed_loss, deployment, details, file_of, mechanism, wording
 from topologies.studies.questions.cautions import broken, cautions
 from topologies.studies.questions.findings import criteria, deciding, rankings, tally
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan, plan_question
@@ -206,6 +206,7 @@ def _notes(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) -> 
     if note := plan.settings.note:
         yield f"For the original question: {note}" if plan.is_changed else note
     yield from plan.remarks
+    yield from assumed_loss.notes(plan, comparison)
     base = cases[AS_WRITTEN]
     if any(each.mean(figure) == inf for figure in deciding(plan.settings) for each in base):
         yield "A latency of ∞ means that, in some run, too much never arrived or got no answer."

@@ -7,7 +7,7 @@ consulted: being cheaper says nothing about a choice that may deliver much less.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf, isinf
 from typing import NamedTuple
 
@@ -183,6 +183,18 @@ def ranking(choices: Sequence[Contender], deciding: Sequence[Criterion]) -> Rank
         if step.open or step.all_fail:  # where nothing works, being cheap is no merit
             break
     return Ranking(steps, [each.name for each in choices if each in left], unmeasured, lacking)
+
+
+def trade_offs(steps: Sequence[Step]) -> Iterator[tuple[Rank, Criterion, Criterion]]:
+    """For each step: the best excluded choice that would win it, its figure, and the one that excluded it."""
+    for n, step in enumerate(steps):
+        excluded_by = {rank.name: earlier.figure for earlier in steps[:n] for rank in earlier.worse}
+        excluded = [rank.contender for earlier in steps[:n] for rank in earlier.worse]
+        measured = [each for each in excluded if len(each.having(step.figure)) == len(each.runs)]
+        winner = step.best[0]
+        first = ranked([winner.contender, *measured], step.figure)[0]
+        if step.figure.differs([first.mean, winner.mean]):
+            yield first, step.figure, excluded_by[first.name]
 
 
 def _step(ranks: Sequence[Rank], figure: Criterion) -> Step:

@@ -87,6 +87,11 @@ class _Choice:
     def answer(self) -> str:
         found = self.rankings[AS_WRITTEN]
         parts = [self.verdict(AS_WRITTEN), *map(_evidence, found.steps)]
+        parts += [
+            f"in {figure.noun}, {rank.name} does better ({figure.format(rank.mean)}), but it was excluded "
+            f"for its {earlier.noun} ({values([rank.contender], earlier)})"
+            for rank, figure, earlier in findings.trade_offs(found.steps)
+        ]
         whose = joined(found.lacking or ["each choice"])
         parts += [f"{noun} is not measured in every run of {whose}" for noun in found.unmeasured]
         return " ".join(map(sentence, parts))

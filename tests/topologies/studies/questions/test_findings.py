@@ -169,3 +169,12 @@ def test_a_no_for_all_comes_before_the_counts():
     columns = {"a": [0, 0, 1], "b": [1, 1, 1], "c": [0, 1, 0]}
     answer = said(ORDER, [choice(name, reordered=values) for name, values in columns.items()])["Answer"]
     assert answer.startswith("In order? No. It holds in only 2 of 3 runs for a and c, and in no run for b.")
+
+
+def test_an_excluded_choice_is_named_if_it_would_win_a_later_figure():
+    def answer(size):
+        lossy = choice("lossy", scheduled_ratio=[0.5] * 4, bytes_on_air=[size] * 4)
+        return said(RANKS, [*cheap_and_dear([1.0] * 4), lossy])["Answer"]
+
+    assert "In bytes, lossy does better (10 B), but it was excluded for its delivery (50 %)." in answer(10)
+    assert all("excluded" not in answer(size) for size in (99, 500, None))

@@ -1,0 +1,44 @@
+"""Says when a comparison of link profiles rests on the frame loss that they assume."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec.structs import asdict
+
+from topologies.formats import percent
+from topologies.results import Comparison
+from topologies.spec.model import Spec
+from topologies.spec.profiles import link_profile
+from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan
+from topologies.studies.questions.wording import joined
+
+
+def notes(plan: QuestionPlan, comparison: Comparison) -> Iterator[str]:
+    """Names the choices that mainly suffer from lost frames, unless all choices assume the same loss."""
+    cells = plan.cells[AS_WRITTEN]
+    assumed = {choice: _assumed(plan.runs[runs[0]].spec) for choice, runs in cells.items()}
+    found: dict[str, list[str]] = {}
+    for choice, runs in cells.items():
+        main = [reason for n in runs for reason in comparison.runs[n].summary.ledger.reasons[:1]]
+        blamed = {key for reason in main if reason.cause in ("air", "no-gateway") for key in reason.keys}
+        for key, ratio in assumed[choice].items():
+            if ratio and key in blamed and any(other.get(key) != ratio for other in assumed.values()):
+                found.setdefault(key, []).append(f"{percent(ratio)} for {choice}")
+    for key, losses in found.items():
+        yield (
+            f"The on-time rates rest on the frame loss that the profiles assume even with a strong signal: "
+            f"{joined(losses)}. Set {key} to your own measurement."
+        )
+
+
+def _assumed(spec: Spec) -> dict[str, float]:
+    """The loss of each table that takes it from a named profile, by the key that would replace it."""
+    tables = {f"links.{name}": table for name, table in asdict(spec.links).items()}
+    tables |= {f"link[{n}]": table for n, table in enumerate(spec.link)}
+    tables |= {f"channel[{n}]": table for n, table in enumerate(spec.channel)}
+    return {
+        f"{key}.loss_ratio": link_profile(table.profile).forward.loss_ratio
+        for key, table in tables.items()
+        if table.profile not in (None, "custom") and "loss_ratio" not in table.given()
+    }
