@@ -110,9 +110,13 @@ class _Builder:
         if recording.one_journey and len(devices) == 1 and track.name is None and not self._named(ways):
             ways = {path.name: [waypoint for way in ways.values() for waypoint in way]}
         if recording.fixed and track.name is None and not self._named(ways):
-            _check_unnamed_places(list(ways), devices)
+            taken = self._taken(track.file, list(ways))
+            if taken and len(ways) - len(taken) == len(devices):
+                ways = {name: way for name, way in ways.items() if name not in taken}
+            else:
+                _check_unnamed_places(list(ways), devices, len(taken))
         if recording.geographic and ways:  # even if no device takes the file's first point
-            self._projected(*next(iter(ways.values()))[0][1:])
+            self._projected(*next(iter(recording.tracks.values()))[0][1:])
         for name in self._chosen(list(ways), track, devices):
             way = [
                 (time_s - zero_s, *(self._projected(a, b) if recording.geographic else (a, b)))
@@ -122,6 +126,15 @@ class _Builder:
                 yield _paced([waypoint[1:] for waypoint in way], track)
             else:
                 yield list(_one_per_time(way, name))
+
+    def _taken(self, file: str | None, rows: list[str]) -> set[str]:
+        """The rows of a file that some `[[device]]` chooses by name."""
+        tracks = (each.track for each in self._spec.device if isinstance(each.track, TrackSettings))
+        names = [name_of(str(each.name)) for each in tracks if each.file == file and each.name is not None]
+        for name in names:
+            if name not in rows:
+                raise unknown("track", name, rows, "name")
+        return set(names)
 
     def _named(self, offered: Iterable[str]) -> dict[str, str]:
         """The tracks that have a device's name, by device."""
@@ -154,16 +167,23 @@ class _Builder:
         return projected((latitude, longitude), origin)
 
 
-def _check_unnamed_places(rows: Sequence[str], devices: Sequence[str]) -> None:
+def _check_unnamed_places(rows: Sequence[str], devices: Sequence[str], taken: int) -> None:
     """Rows go to the devices in order, unless they have names, which then were meant to match."""
+    if len(rows) > 1 and (word := next((name for name in rows if not name.isdecimal()), None)):
+        hint = f"name the rows after the devices, such as {devices[0]}, or number them"
+        if taken:
+            hint = f"the rows that no `name` chooses must number {len(devices)}, not {len(rows) - taken}"
+        elif len(rows) > len(devices):
+            hint = (
+                f"name the rows after the devices, or choose the rows of the hub and relays with "
+                f'track = {{ file = "...", name = "{word}" }}; the other rows are then taken in order'
+            )
+        raise InputError(f"{word!r} is not a device in this network", hint=hint)
     if len(rows) != len(devices):
         raise InputError(
             f"has no times, and the number of its rows ({len(rows)}) is not {len(devices)}",
             hint='name the devices in a column, or for a track give columns = { time = "NAME" }',
         )
-    if len(rows) > 1 and (word := next((name for name in rows if not name.isdecimal()), None)):
-        hint = f"name the rows after the devices, such as {devices[0]}, or number them"
-        raise InputError(f"{word!r} is not a device in this network", hint=hint)
 
 
 def _check_options(track: TrackSettings) -> None:
