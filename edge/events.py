@@ -192,6 +192,12 @@ class SessionChanged(Event, frozen=True, tag="session-changed"):
     """Whether the broker still had the session."""
 
 
+class MqttSubscribed(Event, frozen=True, tag="mqtt-subscribed"):
+    """A broker has answered all subscriptions of a device (live networks only)."""
+
+    broker: str
+
+
 class MqttLimits(Event, frozen=True, tag="mqtt-limits"):
     """The timers and windows with which a device's MQTT client starts. By default they follow its route."""
 

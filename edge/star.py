@@ -28,7 +28,7 @@ import msgspec
 
 from edge.deduplication import Receipts, SeenIds
 from edge.delivery_queue import RETRY_TIMER, DeliveryQueue
-from edge.events import Copied, Delivered, Discarded
+from edge.events import Copied, Delivered, Discarded, MqttSubscribed
 from edge.mqtt.messages import (
     CLIENT,
     NO_MATCHING_SUBSCRIBERS,
@@ -45,6 +45,7 @@ from edge.mqtt.messages import (
     Received,
     Released,
     Subscribe,
+    Subscribed,
 )
 from edge.mqtt.outbox import Entry, Outbox, WhenFull
 from edge.mqtt.qos2 import Orphans
@@ -107,6 +108,8 @@ class SubscribeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Name of the local sink node. If set, messages are acknowledged after `Kept` instead of on arrival."""
     filters: tuple[str, ...] = (FILTER,)
     """Topic filters. The default matches all observations."""
+    announce: bool = False
+    """Trace `MqttSubscribed`, which the start of a live network waits for."""
 
 
 class StarConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -155,7 +158,7 @@ class Star(Node, Holder):
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
-            case Received() | Kept() | Busy() if self._subscriber:
+            case Received() | Kept() | Busy() | Subscribed() if self._subscriber:
                 self._subscriber.on_message(ctx, message)
             case Observed() | Published() | Released() | Pinged() if self._publisher:
                 self._publisher.on_message(ctx, message)
@@ -416,8 +419,12 @@ class Subscriber:
         for filter_ in dict.fromkeys(self._config.filters):
             ctx.send(self._client, Subscribe(message.broker, filter_, self._config.qos))
 
-    def on_message(self, ctx: Context, message: Received | Kept | Busy) -> None:
+    def on_message(self, ctx: Context, message: Received | Kept | Busy | Subscribed) -> None:
         match message:
+            case Subscribed() if self._config.announce:
+                *_, last = dict.fromkeys(self._config.filters)
+                if message.filter == last:  # the broker answers in order
+                    ctx.emit(MqttSubscribed(message.broker))
             case Received():
                 self._on_received(ctx, message)
             case Kept(id):

@@ -130,6 +130,8 @@ class ProgramPlan(msgspec.Struct, frozen=True):
     """The run begins once this passes. Unlike with `ready_port`, nodes do not wait for it after a crash."""
     restart: RestartPolicy = "no"
     restart_delay_s: float = RESTART_DELAY_S
+    deferred: bool = False
+    """Its first start waits for `control.start_deferred`, after the run has begun."""
 
 
 class DevicePlan(msgspec.Struct, frozen=True):

@@ -10,7 +10,7 @@ def test_outage_loses_no_readings(birdhouse_live, client: str) -> None:
     argv = ["micropython", str(Path(__file__).with_name(client))]
     spec = {
         "network": {"shape": "star", "birdhouses": 1},
-        "program": [{"name": "pond", "devices": "cam1", "argv": argv, "ready": {"log": "took reading"}}],
+        "program": [{"name": "pond", "devices": "cam1", "argv": argv}],
     }
     net = birdhouse_live(spec, "star")
 
@@ -20,7 +20,7 @@ def test_outage_loses_no_readings(birdhouse_live, client: str) -> None:
     def stored() -> set[int]:
         return {reading.sequence for reading in net.observations("pond")}
 
-    first = min(net.wait_for(stored, what="the first stored reading"))
+    net.wait_for(stored, what="the first stored reading")
 
     net.fault("link-down", between=["cam1", "hub"])
     last = taken() + 4
@@ -29,5 +29,5 @@ def test_outage_loses_no_readings(birdhouse_live, client: str) -> None:
 
     # The client sends in order, so once a newer reading is stored, no older one is still queued.
     net.wait_for(lambda: max(stored()) > last, what="a stored reading after the outage")
-    lost = sorted(set(range(first, last + 1)) - stored())
+    lost = sorted(set(range(1, last + 1)) - stored())
     assert not lost, f"readings {lost} were taken but never stored"

@@ -25,7 +25,7 @@ from gateway.ingest.coap import RESOURCE, coap_ingest_plan
 from kv.redis.binding import PORT as REDIS_PORT
 from kv.redis.binding import Listener, redis_port
 from topologies.faults.timeline import timeline
-from topologies.planning.experiment import Experiment
+from topologies.planning.experiment import Experiment, spec_programs
 from topologies.planning.gateways import sources_of
 from topologies.planning.plan import build_plan
 from topologies.spec.model import Spec
@@ -109,6 +109,15 @@ def live_plan(experiment: Experiment, token: str = "", file: str = "") -> Plan:
     return msgspec.structs.replace(
         plan, duration_s=inf, devices=devices, name_servers=topology.sinks, search_domain=DOMAIN
     )
+
+
+def with_deferred_programs(plan: Plan, experiment: Experiment) -> Plan:
+    """Defer each `[[program]]`. Brokers and an architecture's own programs start as usual."""
+    replace, devices = msgspec.structs.replace, dict(plan.devices)
+    for device, own in spec_programs(experiment).items():
+        programs = tuple(replace(each, deferred=each in own) for each in devices[device].programs)
+        devices[device] = replace(devices[device], programs=programs)
+    return replace(plan, devices=devices)
 
 
 def _with_coap_ingest(plan: Plan, sink: str, sources: tuple[Source, ...]) -> Plan:

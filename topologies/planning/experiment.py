@@ -316,7 +316,7 @@ def workload(experiment: Experiment) -> Mapping[str, DevicePlan]:
         ),
     ):
         nodes[device].append(node)
-    programs = _programs(experiment)
+    programs = spec_programs(experiment)
     bindings = {name: destination_bindings(each.destination) for name, each in experiment.gateways.items()}
     return {n: DevicePlan(tuple(nodes[n]), bindings.get(n, ()), programs.get(n, ())) for n in nodes}
 
@@ -382,7 +382,7 @@ def _recording_client_of(storage: Tier, retries: RetryPolicy, lanes: int) -> Cli
     return RecordingClient(storage.directory(), retries, lanes=lanes)
 
 
-def _programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
+def spec_programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
     found: dict[str, tuple[ProgramPlan, ...]] = {}
     for n, settings in enumerate(experiment.spec.program):
         ready = settings.ready

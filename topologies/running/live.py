@@ -55,7 +55,8 @@ def keep_up(
 ) -> None:
     """Run the experiment until interrupted. The arguments are as in `topologies.up`.
 
-    A caller that gives `scratch` is a program: it gets free ports and no instructions for the terminal.
+    A caller that gives `scratch` is a program: it gets free ports and no instructions for the terminal,
+    and starts the spec's programs with `control.start_deferred`.
     Without `keep` the data goes into that folder, which the caller removes.
     """
     from topologies.planning import deployment  # imports FastAPI
@@ -79,6 +80,7 @@ def keep_up(
         factor = allowed_factors(experiment.spec, plan)[0]
         wanted = deployment.ports_to_forward(experiment, plan, ports or {})
         if unattended:
+            plan = deployment.with_deferred_programs(plan, experiment)
             free = {each.name: 0 for each in wanted}
             wanted = deployment.ports_to_forward(experiment, plan, {**free, **(ports or {})})
         ways = bind_ports(wanted)

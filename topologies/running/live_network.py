@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import os
 import reprlib
+import warnings
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -21,7 +22,7 @@ from topologies.running.live_observations import StoredObservation, from_disk, f
 from underlay.diagnostics import report
 from underlay.errors import BirdhouseError, InputError, RunFailed, unknown
 from underlay.faults.requests import parse_request
-from underlay.trace import read_written
+from underlay.trace import Record, read_written
 
 if TYPE_CHECKING:  # the emulation's modules need Linux, so the methods import them
     from topologies.planning.deployment import Endpoint
@@ -48,6 +49,7 @@ class LiveNetwork:
         self._timeout_s = timeout_s
         self._started: NetworkProcess | None = None
         self._programs: dict[str, list[str]] = {}
+        self._in_use = False
 
     def __enter__(self) -> Self:
         return self.start()
@@ -65,23 +67,27 @@ class LiveNetwork:
         deadline_s = monotonic() + self._timeout_s
         self._started = NetworkProcess(self._launch)
         try:
-            while problem := self._not_ready():
-                if monotonic() > deadline_s:
-                    error = RunFailed(f"the network was not ready within {self._timeout_s:g} s: {problem}")
-                    for name, tail in self.log_tails().items():
-                        error.add_note(f"==> {name} <==\n{tail}")
-                    raise error
-                sleep(POLL_INTERVAL_S)
+            self._await_start(self._not_ready, deadline_s)
+            self._await_start(self._start_programs, deadline_s)
             self._programs = {name: list(each["programs"]) for name, each in self.status()["devices"].items()}
         except BaseException:
             self.stop()
             raise
+        self._in_use = True
         return self
 
     def stop(self) -> None:
-        """End all processes, and delete the data unless `keep` was given. A second call does nothing."""
-        if self._started is not None:
-            self._started.close()
+        """End all processes, and delete the data unless `keep` was given. A second call does nothing.
+
+        Issues a RuntimeWarning for each process that failed while the network ran.
+        """
+        in_use, self._in_use = self._in_use, False
+        try:
+            for failure in self._failures() if in_use else ():
+                warnings.warn(failure, RuntimeWarning, stacklevel=2)
+        finally:
+            if self._started is not None:
+                self._started.close()
 
     @property
     def id(self) -> str:
@@ -111,6 +117,7 @@ class LiveNetwork:
         """Run a command on a device, and capture its output. Arguments and errors are as in `subprocess.run`.
 
         As in a shell, the status is 127 for an unknown command, and 128 plus the number for a signal.
+        Raises InputError if the device has crashed.
         """
         from topologies.running.live_exec import run_on_device
 
@@ -122,6 +129,9 @@ class LiveNetwork:
             raise InputError("must be a list of arguments", key="command", hint=hint)
         if input is not None and isinstance(input, str) != text:
             raise InputError("must be str, or bytes with text=False", key="input")
+        if not self.status()["devices"][device]["up"]:
+            hint = 'end its fault first, with "restart" or "recharge"'
+            raise InputError(f"cannot run a command on {device}, because it has no power", hint=hint)
         done = run_on_device(run, device, list(map(str, command)), input, timeout, text)
         if done.returncode:
             self.status()  # raises if the command failed because the network ended
@@ -195,8 +205,9 @@ class LiveNetwork:
     ) -> _Value:
         """Call `condition` until it returns a true value, and return that value.
 
-        AssertionError, ConnectionError, URLError and StoreFailed count as false. Raises WaitTimeout, which
-        names `what` or else quotes the condition. Raises RunFailed as soon as the network has ended.
+        AssertionError, ConnectionError, TimeoutError, URLError and StoreFailed count as false.
+        Raises WaitTimeout, which names `what` or else quotes the condition.
+        Raises RunFailed as soon as the network has ended.
         """
         __tracebackhide__ = True
         if not callable(condition):
@@ -208,7 +219,7 @@ class LiveNetwork:
                 if value := condition():
                     return value
                 outcome, cause = f"returned {reprlib.repr(value)}", None
-            except (AssertionError, ConnectionError, URLError, StoreFailed) as error:
+            except (AssertionError, ConnectionError, TimeoutError, URLError, StoreFailed) as error:
                 outcome, cause = f"raised {type(error).__name__}: {error}", error
             if monotonic() >= deadline_s:
                 summary = f"timed out after {timeout_s:g} s waiting for {what or _source(condition)}"
@@ -229,32 +240,70 @@ class LiveNetwork:
             raise RunFailed("the network is still starting")
         return running
 
+    def _await_start(self, pending: Callable[[], str], deadline_s: float) -> None:
+        __tracebackhide__ = True
+        while problem := pending():
+            if monotonic() > deadline_s:
+                error = RunFailed(f"the network was not ready within {self._timeout_s:g} s: {problem}")
+                for name, tail in self.log_tails().items():
+                    error.add_note(f"==> {name} <==\n{tail}")
+                raise error
+            sleep(POLL_INTERVAL_S)
+
+    def _start_programs(self) -> str:
+        """Start the spec's programs, once. Return what they still wait for."""
+        from underlay.emulation.run import control
+
+        __tracebackhide__ = True
+        try:
+            return ", ".join(f"{each} is still starting" for each in control.start_deferred(self.id))
+        except InputError as error:
+            raise RunFailed(error.problem) from None
+
     def _not_ready(self) -> str:
-        """What the start is waiting for; empty once the network is ready."""
+        """What the start is waiting for; empty once the network can store readings."""
         __tracebackhide__ = True
         running = self._process.poll()
         if running is None:
-            return "devices or programs are still starting"
+            return "devices are still starting"
         for gateway in running.gateways:
             try:
                 self._api([gateway]).request("GET", "/readyz")
             except ApiError as error:
                 return f"{gateway}: {error}"
-        return ""
+        heard = {each["broker"] for sink in running.sinks for each in self._traced("mqtt-subscribed", sink)}
+        return ", ".join(f"no sink has subscribed at {each}" for each in running.brokers if each not in heard)
 
     def _rejections(self) -> Iterator[str]:
         """A broker acknowledges a message that the sink then rejects, so its sender cannot tell."""
-        from underlay.emulation.run.layout import Layout
-
-        running, layout = self._running, Layout(self.folder, TRACE_BYTES_MAX)
-        event = "dead-lettered" if running.gateways else "malformed"
+        running = self._running
         for sink in running.sinks:
+            if rejected := self._traced("dead-lettered" if running.gateways else "malformed", sink):
+                yield f"last message that {sink} rejected: {rejected[-1]['reason']}"
+
+    def _failures(self) -> list[str]:
+        """The last failure of each process. An exit that a fault caused is no failure."""
+        failed = [each for each in self._traced("process-ended") if each["cause"] in ("error", "killed")]
+        last = {f"{each['device']}: {each['program']}": each for each in failed}
+        return [
+            "\n  ".join(
+                (f"{name} ended unexpectedly with status {each['status']}", *each.get("last_lines", ()))
+            )
+            for name, each in last.items()
+        ]
+
+    def _traced(self, event: str, device: str | None = None) -> list[Record]:
+        """The recent events of one kind in the trace of a device, or else of the supervisor."""
+        from underlay.emulation.run.layout import Layout
+        from underlay.hosting.trace_file import rotated_path
+
+        layout = Layout(self.folder, TRACE_BYTES_MAX)
+        shard = layout.shard(device, 0) if device else layout.run_shard
+        found: list[Record] = []
+        for path in (rotated_path(shard), shard):
             with suppress(FileNotFoundError, InputError):  # being rotated, or torn by a crash
-                reasons = [
-                    each["reason"] for each in read_written(layout.shard(sink, 0)) if each["event"] == event
-                ]
-                if reasons:
-                    yield f"last message that {sink} rejected: {reasons[-1]}"
+                found.extend(each for each in read_written(path) if each["event"] == event)
+        return found
 
     def _api(self, gateways: Sequence[str]) -> ApiClient:
         endpoints = self.endpoints

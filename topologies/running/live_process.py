@@ -56,6 +56,7 @@ class Running(msgspec.Struct, frozen=True):
     endpoints: list[Endpoint]
     sinks: tuple[str, ...]
     gateways: tuple[str, ...]
+    brokers: tuple[str, ...]
 
 
 class NetworkProcess:
@@ -159,11 +160,14 @@ def main(channel_fd: str, caller_fd: str, scratch: str) -> None:
 
 
 def _run(launch: Launch, channel: Connection, scratch: Path) -> None:
+    from topologies.planning.architectures.star import broker_devices
     from topologies.running.live import keep_up, live_enforcer
+    from topologies.spec.architectures.star import StarOptions
 
     def ready(endpoints: list[Endpoint]) -> None:
-        run = _run_of(os.getpid())
-        channel.send(Running(run, endpoints, experiment.topology.sinks, tuple(experiment.gateways)))
+        run, options = _run_of(os.getpid()), experiment.options
+        brokers = broker_devices(experiment, options) if isinstance(options, StarOptions) else ()
+        channel.send(Running(run, endpoints, experiment.topology.sinks, tuple(experiment.gateways), brokers))
 
     die_with_parent()
     try:

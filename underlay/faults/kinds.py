@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Crash(DeviceFault, frozen=True, tag="crash"):
-    """Power cut: processes die, links go silent, and unsynced state is lost.
+    """Power cut: processes die, links go silent, and state in memory is lost.
 
     Its peers are not notified. A commit in progress may or may not survive.
     """

@@ -9,6 +9,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
+from unittest.mock import Mock
 
 import psutil
 import pytest
@@ -33,6 +34,13 @@ SPEC = {
         }
     ],
 }
+PUBLISH_AT_ONCE = {
+    "name": "early",
+    "devices": "hub",
+    "argv": ["mosquitto_pub", "-h", "hub", "-q", "0", "-t", "birdhouse/early/level", "-m", "1"],
+    "expected_to_end": True,
+}
+BROKEN = {"name": "broken", "devices": "cam1", "argv": ["sh", "-c", "echo typo; exit 7"]}
 
 
 @pytest.fixture
@@ -63,20 +71,25 @@ def timeout_text(net):
     return str(caught.value)
 
 
+@pytest.mark.needs("mosquitto_pub")
 def test_two_networks_outlive_the_threads_that_started_them(scratch):
     """One test makes all checks of a running network, so that parallel workers need not each start one."""
     tier = {"storage.kind": "paxos", "storage.hosts": 3, "storage.gateways": 2}
+    spec = SPEC | {"program": [*SPEC["program"], PUBLISH_AT_ONCE]}
     with ExitStack() as stack:
         with ThreadPoolExecutor() as pool:
             plain, stored = pool.map(
-                stack.enter_context, [birdhouse.live(SPEC), birdhouse.live(SPEC, "star", settings=tier)]
+                stack.enter_context,
+                [birdhouse.live(spec, "star"), birdhouse.live(spec, "star", settings=tier)],
             )
         processes = processes_of(plain.id) + processes_of(stored.id)
+        until(lambda: plain.observations("early") and stored.observations("early"))
         check_tier(stored)
         check_exec(plain)
         check_bad_arguments(plain)
         check_faults_and_waiting(plain)
         assert stored.status()["devices"]["sink"]["up"]
+        check_stop_warns_of_a_failed_program(plain)
     assert not any(map(is_alive, processes))
     assert not list(scratch.iterdir())
     with pytest.raises(birdhouse.RunFailed, match="stopped"):
@@ -139,6 +152,9 @@ def check_faults_and_waiting(net):
     assert (first.device, first.kind, first.payload["u"]) == ("cam2", "temperature", "Cel")
     net.fault("crash", device="sink")
     assert first in net.observations()
+    with pytest.raises(birdhouse.InputError, match="sink, because it has no power"):
+        net.exec("sink", ["true"])
+    assert net.wait_for(Mock(side_effect=[TimeoutError, "answer"]), PATIENCE_S) == "answer"
     with pytest.raises(birdhouse.WaitTimeout, match=r'"pond".*\n.*returned \[\]\n.*crash sink'):
         net.wait_for(lambda: net.observations("pond"), 0)
 
@@ -147,6 +163,17 @@ def check_faults_and_waiting(net):
 
     with pytest.raises(birdhouse.WaitTimeout, match=r"sink_is_up\n.*still down"):
         net.wait_for(sink_is_up, 0)
+
+
+def check_stop_warns_of_a_failed_program(net):
+    net.fault("crash", device="cam1")
+    net.fault("restart", device="cam1")
+    pid = net.wait_for(lambda: net.status()["devices"]["cam1"]["programs"]["hello"], PATIENCE_S)
+    net.exec("cam1", ["sh", "-c", f"kill {pid}"], check=True)
+    until(lambda: net.status()["devices"]["cam1"]["failed"])
+    with pytest.warns(RuntimeWarning, match="cam1: hello ended unexpectedly with status -15") as caught:
+        net.stop()
+    assert len(caught) == 1
 
 
 def test_waiting_ends_when_the_network_dies_and_the_logs_stay(scratch):
@@ -184,6 +211,7 @@ with birdhouse.live({SPEC}) as net:
     [
         ({"settings": {"sed": 1}}, birdhouse.InputError, "did you mean 'seed'"),
         ({"timeout_s": 0}, birdhouse.RunFailed, "not ready within 0 s"),
+        ({"settings": {"program": [BROKEN]}}, birdhouse.RunFailed, r"cam1: .* broken .* status 7.*\n  typo"),
     ],
 )
 def test_a_failed_start_leaves_nothing(scratch, options, error, message):

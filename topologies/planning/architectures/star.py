@@ -62,7 +62,7 @@ def deploy(experiment: Experiment) -> Deployment:
     """Place the brokers, and a client on every source and subscriber."""
     options = experiment.options
     assert isinstance(options, StarOptions)
-    brokers = _brokers(experiment, options)
+    brokers = broker_devices(experiment, options)
     client = BindingPlan(CLIENT, ModelClient, paho_client, PORT)
     clients = _Clients(experiment, options, brokers)
     sources = sources_of(experiment.spec, live=experiment.unending)
@@ -147,7 +147,9 @@ class _Clients:
         publish = self._publish(device) if device in experiment.sources else None
         subscribe = None
         if experiment.subscribes(device) and not uses_shards:
-            subscribe = SubscribeConfig(self._options.qos, experiment.deliver_to(device), filters)
+            subscribe = SubscribeConfig(
+                self._options.qos, experiment.deliver_to(device), filters, announce=experiment.unending
+            )
         return StarConfig(self._brokers, publish=publish, subscribe=subscribe, session=self.session(device))
 
     def session(self, device: str) -> SessionConfig:
@@ -278,7 +280,7 @@ def _shards(
     )
 
 
-def _brokers(experiment: Experiment, options: StarOptions) -> tuple[str, ...]:
+def broker_devices(experiment: Experiment, options: StarOptions) -> tuple[str, ...]:
     topology = experiment.topology
     if not options.standby:
         return (topology.hub,)

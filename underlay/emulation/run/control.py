@@ -43,7 +43,7 @@ _NAMESPACES = (CLONE_NEWNS, CLONE_NEWNET, CLONE_NEWPID)
 
 
 class Request(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A client's request. `do` is `status`, `enter`, `output`, `fault` or `stop`."""
+    """A client's request. `do` is `status`, `enter`, `output`, `fault`, `start-deferred` or `stop`."""
 
     do: str
     device: str = ""
@@ -71,6 +71,7 @@ class Answer(msgspec.Struct, frozen=True, omit_defaults=True):
     problem: str = ""
     status: dict[str, Any] = {}
     injected: Injected | None = None
+    starting: list[str] = []
 
 
 class ControlServer:
@@ -128,6 +129,12 @@ def inject(fault: AnyFault | FaultRequest, run: str | None = None, *, for_s: flo
     answer, _ = _ask(request, run)
     assert answer.injected is not None
     return answer.injected
+
+
+def start_deferred(run: str) -> list[str]:
+    """Start the deferred programs, once, and list those still starting. Raises InputError if one failed."""
+    answer, _ = _ask(Request("start-deferred"), run)
+    return answer.starting
 
 
 def stop(run: str | None = None) -> None:

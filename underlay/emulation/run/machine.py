@@ -13,7 +13,7 @@ from typing import Any, Protocol
 from underlay.emulation.run.processor import Processor
 from underlay.emulation.run.programs import Program
 from underlay.emulation.run.service import POLL_INTERVAL_S, Service
-from underlay.errors import InputError
+from underlay.errors import InputError, RunFailed
 from underlay.hosting.disks.opening import lose, rot
 from underlay.hosting.disks.wear import wear_file
 from underlay.hosting.incarnation import Incarnation
@@ -102,6 +102,10 @@ class Machine:
         self._reactor = reactor
         self._watcher = watcher
         self._services = {each.plan.name: Service(each, reactor, self) for each in programs}
+        self._deferred = [each.plan.name for each in programs if each.plan.deferred]
+        self._deferring = True
+        self._start_problems: dict[str, str] = {}
+        """By program: why it timed out, or failed with no restart to come."""
         self._channel: socket.socket | None = None
         self._pidfds: dict[int, str] = {}
         self._log: Path | None = None
@@ -150,6 +154,18 @@ class Machine:
         self._reactor.watch(self._channel.fileno(), self._on_message)
         for condition in self._conditions.values():
             self._send(condition)
+
+    def start_deferred(self) -> list[str]:
+        """Start the deferred programs, once. Return those that are still starting. Raises RunFailed."""
+        if self._deferring:
+            self._deferring = False
+            if self.up:
+                self.revive(self._deferred)
+        for name in self._deferred:
+            if name in self._start_problems:
+                raise RunFailed(f"{self.name}: {self._start_problems[name]}")
+        services = [self._services[name] for name in self._deferred]
+        return [each.name for each in services if (each.awaited or each.settling) and not self.holds(each)]
 
     def revive(self, names: Collection[str]) -> None:
         """Start dead processes again; the others are left alone."""
@@ -279,7 +295,8 @@ class Machine:
 
     def timed_out(self, service: Service, problem: str) -> None:
         report = self._watcher.failed if self._is_required(service) else self._watcher.warn
-        report(self, _with_output(service.program, problem))
+        self._start_problems[service.name] = _with_output(service.program, problem)
+        report(self, self._start_problems[service.name])
 
     # ----------------------------------------------------------------------------------------------- plumbing
 
@@ -296,13 +313,14 @@ class Machine:
             then()
 
     def _start_program(self, service: Service) -> None:
-        if service.name in self._stopped:
+        if service.name in self._stopped or (self._deferring and service.name in self._deferred):
             return
         try:
             pid = service.program.start()
         except InputError as error:
             if not self._started:
                 raise
+            self._start_problems[service.name] = error.problem
             service.on_exit(CANNOT_START, failed=True)
             self._ended(ProcessEnded(service.name, CANNOT_START, (error.problem,), "error"))
             return
@@ -358,6 +376,9 @@ class Machine:
             program.plan.restart != "no" and code == 0
         )
         never_ready = service.on_exit(code, failed=not finished)
+        if service.state == "failed":
+            hint = "" if code else ", but does not have expected_to_end = true"
+            self._start_problems[service.name] = _with_output(program, f"ended with status {code}{hint}")
         if never_ready and not self._started:
             self._watcher.failed(self, _with_output(program, f"ended with status {code} before it was ready"))
         else:

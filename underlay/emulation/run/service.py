@@ -15,6 +15,8 @@ POLL_INTERVAL_S = 0.02
 RESTART_DELAY_MAX_S = 30.0
 STABLE_S = 10.0
 """A program that has run for this long restarts after its initial delay again, as in Docker."""
+SETTLE_S = 1.0
+"""A program without a readiness check has started once it has run for this long, as in supervisord."""
 
 State = Literal["starting", "ready", "restarting", "stopped", "exited", "failed"]
 
@@ -60,6 +62,12 @@ class Service:
     def awaited(self) -> bool:
         """Whether it is not ready yet, and still has time."""
         return self._deadline_s < inf
+
+    @property
+    def settling(self) -> bool:
+        """Whether it has no readiness check, and its first start may be about to fail."""
+        unchecked = self._ready is None and self.state == "ready" and not self.restarts
+        return unchecked and monotonic() < self._started_s + SETTLE_S
 
     def on_start(self) -> None:
         self._end_probe()

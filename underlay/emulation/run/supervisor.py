@@ -401,10 +401,21 @@ class Supervisor:
                     return Answer(injected=self._failures.inject(wanted, request.for_s)), ()
                 except InputError as error:
                     return Answer(problem=str(error)), ()
+            case "start-deferred":
+                return self._start_deferred(), ()
             case "stop":
                 self._stopped = True
                 return Answer(), ()
         return Answer(problem=f"unknown request {request.do!r}; use status, enter, fault or stop"), ()
+
+    def _start_deferred(self) -> Answer:
+        machines = self._machines.values()
+        try:
+            return Answer(
+                starting=[f"{name} on {each.name}" for each in machines for name in each.start_deferred()]
+            )
+        except RunFailed as error:
+            return Answer(problem=str(error))
 
     def _status(self) -> dict[str, Any]:
         return {

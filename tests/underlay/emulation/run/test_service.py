@@ -74,12 +74,15 @@ class TestOneNetwork:
             shell("marks", "cam1", marks, ready={"command": ["test", "-e", "{dir}/up"]}),
             shell("retries", "cam2", THIRD_TIME, restart="on-failure", **QUICKLY),
             shell("repeats", "cam2", f"{THIRD_TIME} && {IDLE}; true", restart="always", **QUICKLY),
-            shell("once", "cam2", "exit 1"),
+            shell("once", "cam2", "until [ -e go ]; do sleep 0.05; done; exit 1"),
             shell("loops", "cam3", "exit 1", restart="always", restart_delay_s=0.1),
         )
         with birdhouse.live(spec) as net:
             net.at_start = net.status()["devices"]["cam1"]["services"]
+            (net.folder / "devices/cam2/once/go").touch()
             yield net
+            with pytest.warns(RuntimeWarning, match="(retries|once|loops) ended unexpectedly"):
+                net.stop()
 
     def test_the_start_waits_for_every_kind_of_check(self, net):
         assert [each["state"] for each in net.at_start.values()] == ["ready"] * 3
