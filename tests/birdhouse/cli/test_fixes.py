@@ -120,7 +120,8 @@ def test_more_replicas_cure_a_lost_majority_and_the_command_shows_it(keys, figur
 
 def test_searches_from_a_mininet_run_of_an_earlier_release():
     with tarfile.open(Path(__file__).parents[2] / "compat/released/mininet.tar.xz") as archive:
-        archive.extractall(filter="data")
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
+        archive.extractall()
     said = []
     assert birdhouse.find_fixes("mininet", budget_s=1e-9, workers=1, say=said.append).status == "out-of-time"
     assert said
