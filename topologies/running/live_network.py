@@ -282,9 +282,9 @@ class LiveNetwork:
                 yield f"last message that {sink} rejected: {rejected[-1]['reason']}"
 
     def _failures(self) -> list[str]:
-        """The last failure of each process. An exit that a fault caused is no failure."""
+        """The last failure of each process. Neither status 0 nor an exit that a fault caused is one."""
         failed = [each for each in self._traced("process-ended") if each["cause"] in ("error", "killed")]
-        last = {f"{each['device']}: {each['program']}": each for each in failed}
+        last = {f"{each['device']}: {each['program']}": each for each in failed if each["status"]}
         return [
             "\n  ".join(
                 (f"{name} ended unexpectedly with status {each['status']}", *each.get("last_lines", ()))

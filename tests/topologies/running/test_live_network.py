@@ -29,7 +29,7 @@ SPEC = {
         {
             "name": "hello",
             "devices": "cam1",
-            "argv": ["sh", "-c", "echo hi; sleep 999"],
+            "argv": ["sh", "-c", "trap 'exit 0' USR1; echo hi; sleep 999 & wait"],
             "ready": {"log": "hi"},
         }
     ],
@@ -171,6 +171,11 @@ def check_stop_warns_of_a_failed_program(net):
     pid = net.wait_for(lambda: net.status()["devices"]["cam1"]["programs"]["hello"], PATIENCE_S)
     net.exec("cam1", ["sh", "-c", f"kill {pid}"], check=True)
     until(lambda: net.status()["devices"]["cam1"]["failed"])
+    net.fault("restart", device="cam1")
+    until(lambda: net.status()["devices"]["cam1"]["services"]["hello"]["state"] == "ready")
+    pid = net.status()["devices"]["cam1"]["programs"]["hello"]
+    net.exec("cam1", ["sh", "-c", f"kill -USR1 {pid}"], check=True)  # its status 0 is no failure
+    until(lambda: net.status()["devices"]["cam1"]["services"]["hello"]["state"] != "ready")
     with pytest.warns(RuntimeWarning, match="cam1: hello ended unexpectedly with status -15") as caught:
         net.stop()
     assert len(caught) == 1
