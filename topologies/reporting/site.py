@@ -36,7 +36,8 @@ class Site(NamedTuple):
         unheard = self.out_of_range
         groups = {"Out of range": unheard, "At the edge of range": self.at_edge}
         found = [f"{label}: {abridged_list(names, 4)}." for label, names in groups.items() if names]
-        found = [" ".join(found) or "All are in range."]
+        uses_channel = any(place.next_hop for place in self.places.values())  # private links have no range
+        found = [" ".join(found) or ("All are in range." if uses_channel else "Coverage is assumed.")]
         if first := self.first_empty:
             text = f"First empty battery: {first} after {seconds(self.lives_s[first])}"
             heard = [(life_s, name) for name, life_s in self.lives_s.items() if name not in unheard]

@@ -55,9 +55,10 @@ def test_the_guide_has_the_rows_and_columns_of_the_answer(answer):
 
 
 def test_cameras_out_of_range_are_a_result(answer):
-    wifi, halow, *_ = dict(answer.lines)["Site"].splitlines()
+    wifi, halow, _, cellular = dict(answer.lines)["Site"].splitlines()
     assert "Out of range: cam29, cam30. First empty battery: cam30" in wifi
     assert halow.startswith("HaLow: All are in range.")
+    assert cellular.startswith("LTE-M: Coverage is assumed.")
     assert answer.map.read_text(encoding="utf-8").count("First empty battery") == 4
 
 
