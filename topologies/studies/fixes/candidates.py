@@ -30,6 +30,8 @@ FACTOR = 4
 SINK_PLACES_MAX = 3
 POWER_STEP_DB = 6
 POWER_MAX_DBM = 20
+_MODEL_OPTIONS = ("fixed_header",)
+"""These restore an earlier model. They change nothing in a real deployment, so they are no fixes."""
 _FASTER = {
     "lora-*": ("lora-sf7",),
     "lorawan-*": ("lorawan-sf7",),
@@ -121,6 +123,8 @@ def _options(experiment: Experiment) -> Iterator[Change]:
     assert isinstance(kind, inspect.StructType)
     for field in kind.fields:
         name = field.encode_name
+        if name in _MODEL_OPTIONS and not experiment.protocol:
+            continue
         for value in other_values(field.type, name, values.get(name), spec.deadline_s):
             yield {f"{table}.{name}": value}
 
