@@ -9,7 +9,7 @@ from msgspec.structs import asdict
 from topologies.formats import percent
 from topologies.results import Comparison
 from topologies.spec.model import Spec
-from topologies.spec.profiles import link_profile
+from topologies.spec.profiles import link_profile, link_profiles
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan
 from topologies.studies.questions.wording import joined
 
@@ -40,5 +40,5 @@ def _assumed(spec: Spec) -> dict[str, float]:
     return {
         f"{key}.loss_ratio": link_profile(table.profile).forward.loss_ratio
         for key, table in tables.items()
-        if table.profile not in (None, "custom") and "loss_ratio" not in table.given()
+        if table.profile in link_profiles() and "loss_ratio" not in table.given()
     }
