@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
-from math import nan
+from itertools import repeat
+from math import isfinite, nan
 from typing import Any, NamedTuple
 
 import msgspec
@@ -24,6 +25,15 @@ WHOLE_LIMIT = 1 << 53
 """A double holds every integer of smaller magnitude."""
 
 
+def is_held_number(cell: Any) -> bool:
+    """Whether a cell is a number that a batch holds exactly."""
+    return isfinite(cell) if type(cell) is float else type(cell) is int and abs(cell) < WHOLE_LIMIT
+
+
+def is_held(cell: Any) -> bool:
+    return cell is None or type(cell) is str or is_held_number(cell)
+
+
 class Texts(NamedTuple):
     """A dictionary-encoded column of text."""
 
@@ -35,9 +45,10 @@ class Texts(NamedTuple):
     @classmethod
     def of(cls, cells: Iterable[Any]) -> Texts:
         """Encode the cells that are text."""
-        found: dict[str, int] = {}
-        codes = [found.setdefault(cell, len(found)) if isinstance(cell, str) else -1 for cell in cells]
-        return cls(list(found), np.array(codes, np.int32))
+        cells = list(cells)
+        texts = [cell for cell in dict.fromkeys(cells) if isinstance(cell, str)]
+        code_of = {text: code for code, text in enumerate(texts)}
+        return cls(texts, np.fromiter(map(code_of.get, cells, repeat(-1)), np.int32, len(cells)))
 
     @classmethod
     def joined(cls, parts: Sequence[Texts]) -> Texts:

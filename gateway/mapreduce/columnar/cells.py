@@ -152,13 +152,12 @@ def constant(code: int, size: int) -> Integers:
 
 def combinations(columns: Sequence[Texts]) -> tuple[list[tuple[str, ...]], Integers]:
     """Return the distinct rows of some columns, and each row's index among them."""
-    found: list[tuple[str, ...]] = [(text,) for text in columns[0].values]
+    found: list[tuple[str, ...]] = list(zip(columns[0].values))
     codes = columns[0].codes
     for column in columns[1:]:
         size = len(column.values)
-        used: Integers = np.arange(len(found))
-        if size > 1:
-            used, codes = _renumbered(codes.astype(np.int64) * size + column.codes, len(found) * size)
+        pairs = codes.astype(np.int64) * size + column.codes if size > 1 else codes
+        used, codes = _renumbered(pairs, len(found) * size)
         found = [(*found[code // size], column.values[code % size]) for code in used.tolist()]
     return found, codes
 
@@ -169,4 +168,6 @@ def _renumbered(codes: Integers, limit: int) -> tuple[Integers, Integers]:
         return np.unique(codes, return_inverse=True)
     is_used = np.zeros(limit, bool)
     is_used[codes] = True
-    return np.flatnonzero(is_used), (np.cumsum(is_used, dtype=np.int32) - 1)[codes]
+    if not is_used.all():
+        codes = (np.cumsum(is_used, dtype=np.int32) - 1)[codes]
+    return np.flatnonzero(is_used), codes

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from functools import lru_cache, partial
-from math import inf, isfinite, nan
+from math import inf, nan
 from typing import Any, NamedTuple
 
 import numpy as np
 
-from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Integers, Mask, Texts, Values
+from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Integers, Mask, Texts, Values, is_held
 from gateway.mapreduce.columnar.cells import Cells, combinations, constant, text_of
 from gateway.mapreduce.columnar.chunks import Chunk, Stretch, reading_errors
 from gateway.mapreduce.columnar.times import ask_times
@@ -201,7 +201,7 @@ class Readings:
         found = {}
         for cell in texts.values:
             with suppress(ValueError):
-                if _fits(value := parse(cell)):
+                if is_held(value := parse(cell)):
                     found[cell] = value
         self.usual &= ~texts.test(lambda cell: cell not in found)
         return Values.of([*map(found.get, texts.values), None]).take(texts.codes)
@@ -232,12 +232,6 @@ class Readings:
 
 def _has_numbers(field: Field) -> bool:
     return field.numeric and not field.text
-
-
-def _fits(value: object) -> bool:
-    if isinstance(value, int):
-        return abs(value) < WHOLE_LIMIT
-    return not isinstance(value, float) or isfinite(value)
 
 
 def _in_second_pass(stretch: Stretch) -> Mask:

@@ -16,7 +16,8 @@ import msgspec
 import numpy as np
 
 from gateway.mapreduce.aggregates import takes_numbers
-from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Mask, Texts, Values
+from gateway.mapreduce.columnar.batch import Batch, Mask, Texts, Values, is_held
+from gateway.mapreduce.columnar.cells import combinations
 from gateway.mapreduce.compute.findings import ERAS_S, POINT, SplitProfile, Tally, starts_again
 from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
@@ -25,7 +26,7 @@ from gateway.mapreduce.model.job import Job, wanted_of
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE
 from gateway.mapreduce.model.records import Record
-from underlay.data.tables.profile import Coded, Hashes, Profile, hashed, paired, text_hashes
+from underlay.data.tables.profile import Coded, Hashes, Profile, hashed, text_hashes
 
 RECORDS_MAX = 4096
 """Records are profiled in batches of this size."""
@@ -79,13 +80,14 @@ class Profiler:
 
     def selected(self, records: Iterable[Any], file: int = 0) -> Iterator[Record]:
         """Yield the records that the job selects, and add them. `file` is an index in `split.files`."""
+        takes, waiting, files = self._takes, self._records, self._files
         for record in records:
-            if not self._takes(record):
+            if not takes(record):
                 self._tally.unselected += not self._layouts[file].wide
                 continue
-            self._records.append(record)
-            self._files.append(file)
-            if len(self._records) >= RECORDS_MAX or len(record.payload) > 1024:
+            waiting.append(record)
+            files.append(file)
+            if len(waiting) >= RECORDS_MAX or len(record.payload) > 1024:
                 self._flush()
             yield record
 
@@ -147,7 +149,8 @@ class Profiler:
     def _flush(self) -> None:
         if self._records:
             self.add(batch_of(self._records, self.fields, self._files))
-            self._records, self._files = [], []
+            self._records.clear()
+            self._files.clear()
 
 
 def batch_of(records: Sequence[Record], fields: Sequence[str] = (), files: Sequence[int] | int = 0) -> Batch:
@@ -160,8 +163,8 @@ def batch_of(records: Sequence[Record], fields: Sequence[str] = (), files: Seque
         t_event=times_s,
         t_gen=times_s,
         sequence=sequences,
-        value=Values.of([_usual(each.value) for each in records]),
-        fields={name: Values.of([_usual(each.fields.get(name)) for each in records]) for name in fields},
+        value=_column([each.value for each in records]),
+        fields={name: _column([each.fields.get(name) for each in records]) for name in fields},
         file=np.broadcast_to(files, len(records)),
         line=sequences,
     )
@@ -169,7 +172,7 @@ def batch_of(records: Sequence[Record], fields: Sequence[str] = (), files: Seque
 
 def series_of(batch: Batch) -> Coded:
     """The device and kind of each reading."""
-    return paired(Coded(*batch.device), Coded(*batch.kind))
+    return Coded(*combinations([batch.device, batch.kind]))
 
 
 def bits_of(column: Values) -> Hashes:
@@ -179,9 +182,10 @@ def bits_of(column: Values) -> Hashes:
     return bits
 
 
-def _usual(value: Any) -> Any:
-    fits = isfinite(value) if type(value) is float else type(value) is int and abs(value) < WHOLE_LIMIT
-    return value if fits or value is None or type(value) is str else f"{_UNUSUAL}{value!r}"
+def _column(cells: list[Any]) -> Values:
+    if set(map(type, cells)) != {float} or not isfinite(sum(cells)):
+        cells = [cell if is_held(cell) else f"{_UNUSUAL}{cell!r}" for cell in cells]
+    return Values.of(cells)
 
 
 def _ends_of_runs(batch: Batch) -> list[tuple[str, float, int]]:

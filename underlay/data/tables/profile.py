@@ -165,21 +165,6 @@ def copies_between(instants: Hashes, contents: Hashes, sources: Hashes) -> int:
     return copies
 
 
-def paired(one: Coded, other: Coded) -> Coded:
-    """The pairs of values that occur in two columns."""
-    width = len(other.values)
-    codes = one.codes.astype(np.intp) * width + other.codes.astype(np.intp, copy=False)
-    if len(one.values) * width > 4 * len(codes):
-        used, codes = np.unique(codes, return_inverse=True)
-    else:  # counting is faster than sorting
-        occurs = np.bincount(codes) > 0
-        used, codes = np.flatnonzero(occurs), (np.cumsum(occurs) - 1)[codes]
-    firsts = map(one.values.__getitem__, (used // width).tolist())
-    return Coded(
-        list(zip(firsts, map(other.values.__getitem__, (used % width).tolist()), strict=True)), codes
-    )
-
-
 def text_hashes(texts: Iterable[str]) -> Hashes:
     """Hashes that are the same in every process."""
     return np.array([xxh3_64_intdigest(each.encode(errors="surrogatepass")) for each in texts], np.uint64)
