@@ -6,7 +6,9 @@ on the values, and not on their order or on how they were split. KLL and t-diges
 
 An estimate lies in the bucket of the exact value, so its rank is wrong by less than that bucket's count.
 Empty buckets cost nothing: a large offset or a few outliers do not widen the others. A bucket can still be
-heavy, if many equal values or a narrow cluster lie among tens of thousands of scattered ones.
+heavy, if many equal values or a narrow cluster lie among tens of thousands of scattered ones. So the state
+also counts a sample of the distinct values, which locates a rank within such a bucket. The sample has the
+values with the smallest hashes. These are among the smallest of every split, so their counts are complete.
 """
 
 from __future__ import annotations
@@ -21,12 +23,15 @@ from msgspec.msgpack import Decoder
 from numpy.typing import ArrayLike, NDArray
 
 from gateway.mapreduce.aggregates.aggregate import Aggregate, Number, Unsuitable, decode, encode, number
+from underlay.data.tables.profile import hashed
 
 EXACT_MAX = 65_536
 _FRACTION_BITS = 52
 _UNSORTED_MIN = 1024
 """A state is compacted when it has this many more unsorted values than buckets."""
-_PACKED = Decoder(tuple[int, list[float], list[float], list[int]])
+_SAMPLED_MIN = 8
+"""With fewer sampled values in a bucket, interpolation is the better estimate."""
+_PACKED = Decoder(tuple[int, list[float], list[float], list[int], list[tuple[float, int]]])
 _NO_BUCKETS = np.empty((3, 0))
 
 
@@ -64,19 +69,19 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
             state.unsorted.append(number(value))
         except OverflowError:
             raise Unsuitable("a whole number is too large for a quantile") from None
-        if len(state.unsorted) > _UNSORTED_MIN + state.buckets.shape[1]:
-            self._compact(state)
-        return state
+        return self._compact(state) if state.is_due else state
 
     def add_many(self, state: Sketch, values: Iterable[Number]) -> Sketch:
         if isinstance(values, np.ndarray) and values.dtype == float and np.isfinite(values).all():
-            return self._compact(state, _points(values))
+            return self._compact(state, Sketch(_points(values)))
         return super().add_many(state, values)
 
     def merge(self, a: Sketch, b: Sketch) -> Sketch:
-        a.dropped_bits = max(a.dropped_bits, b.dropped_bits)
         a.unsorted.extend(b.unsorted)
-        return self._compact(a, b.buckets)
+        if b.buckets[2].sum() > 1:
+            return self._compact(a, b)
+        a.unsorted.extend(b.buckets[0])  # sorting for each single value would take quadratic time
+        return self._compact(a) if a.is_due else a
 
     def finish(self, state: Sketch) -> float | None:
         buckets = self._compact(state).buckets
@@ -87,7 +92,10 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
         if not self.rank_error(state):
             return high if below else low
         estimate = low + (high - low) * (below / (held - 1))
-        if 2 * held > buckets[2, max(0, at - 1) : at + 2].sum():
+        values, _, counts = state.sample[:, (low <= state.sample[0]) & (state.sample[0] <= high)]
+        if len(values) >= _SAMPLED_MIN:
+            estimate = float(values[counts.cumsum().searchsorted(counts.sum() * below / held)])
+        elif 2 * held > buckets[2, max(0, at - 1) : at + 2].sum():
             estimate = _roundest(low, high)  # a spike is usually one repeated value, such as a set point
         # The exact value may be at either end, and the estimate must be within the relative error of both.
         return min(
@@ -105,15 +113,18 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
     def pack(self, state: Sketch) -> bytes:
         lows, highs, counts = self._compact(state).buckets
         bits = state.dropped_bits
-        return encode([bits, lows.tolist(), highs.tolist() if bits else [], counts.astype(np.int64).tolist()])
+        sample = [(value, int(count)) for value, _, count in state.sample.T.tolist()]
+        return encode(
+            [bits, lows.tolist(), highs.tolist() if bits else [], counts.astype(np.int64).tolist(), sample]
+        )
 
     def unpack(self, data: bytes) -> Sketch:
-        bits, lows, highs, counts = decode(data, _PACKED)
+        bits, lows, highs, counts, sampled = decode(data, _PACKED)
         highs = highs if bits else lows
         if 0 <= bits <= self._dropped_bits_max and len(lows) == len(highs) == len(counts):
             buckets = np.array([lows, highs, counts], float)
-            if np.isfinite(buckets).all() and min(counts, default=1) >= 1:
-                return Sketch(buckets, bits)
+            if np.isfinite(buckets).all() and min([*counts, *(n for _, n in sampled)], default=1) >= 1:
+                return Sketch(buckets, bits, np.array(sampled).T[[0, 0, 1]] if sampled else _NO_BUCKETS)
         raise Unsuitable(f"{data[:20]!r} is not a valid packed Quantile")
 
     def bucket(self, value: Number) -> tuple[int, int]:
@@ -136,14 +147,17 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
         at = int(ends.searchsorted(rank, "right"))
         return at, rank - int(ends[at] - counts[at])
 
-    def _compact(self, state: Sketch, more: NDArray[np.float64] = _NO_BUCKETS) -> Sketch:
+    def _compact(self, state: Sketch, *more: Sketch) -> Sketch:
         """Sort the unsorted values and `more` into the buckets, and drop further bits if they do not fit."""
         if state.unsorted:
-            more = np.concatenate([more, _points(state.unsorted)], axis=1)
+            more = (*more, Sketch(_points(state.unsorted)))
             state.unsorted = array("d")
-        if not more.size:
+        if not any(each.buckets.size for each in more):
             return state
-        buckets = np.concatenate([state.buckets, more], axis=1)
+        parts = (state, *more)
+        points = [each.sample if each.dropped_bits else each.buckets for each in parts]
+        state.dropped_bits = max(each.dropped_bits for each in parts)
+        buckets = np.concatenate([each.buckets for each in parts], axis=1)
         lows, highs, counts = buckets.take(buckets[0].argsort(), axis=1)
         bits = lows.view(np.uint64)
         differences = bits[1:] ^ bits[:-1]  # neighbours share a bucket once all these bits are dropped
@@ -156,6 +170,8 @@ class Quantile(Aggregate["Sketch", Number, "float | None"]):
         state.buckets = np.array(
             [lows[starts], np.maximum.reduceat(highs, starts), np.add.reduceat(counts, starts)]
         )
+        if state.dropped_bits:
+            state.sample = _sample(np.concatenate(points, axis=1), self.exact_max // 4)
         return state
 
 
@@ -166,12 +182,27 @@ class Sketch:
     buckets: NDArray[np.float64]
     """Three rows: the least value, the greatest value and the count of each bucket, in ascending order."""
     dropped_bits: int = 0
+    sample: NDArray[np.float64] = field(default_factory=lambda: _NO_BUCKETS)
+    """Once bits are dropped: a bucket for each sampled value."""
     unsorted: array[float] = field(default_factory=lambda: array("d"))
     """Values that are not in the buckets yet."""
 
     @property
     def size_bytes(self) -> int:
-        return self.buckets.nbytes + self.unsorted.itemsize * len(self.unsorted)
+        return self.buckets.nbytes + self.sample.nbytes + self.unsorted.itemsize * len(self.unsorted)
+
+    @property
+    def is_due(self) -> bool:
+        """Whether it is time to sort the unsorted values."""
+        return len(self.unsorted) > _UNSORTED_MIN + len(self.buckets[0])
+
+
+def _sample(points: NDArray[np.float64], size: int) -> NDArray[np.float64]:
+    """Merge the buckets of equal values, and keep those with the smallest hashes."""
+    values, inverse = np.unique(points[0], return_inverse=True)
+    hashes = hashed([values.view(np.uint64), np.zeros(1, np.uint64)])
+    kept = np.sort(hashes.argpartition(size - 1)[:size]) if len(values) > size else slice(None)
+    return np.array([values[kept], values[kept], np.bincount(inverse, points[2])[kept]])
 
 
 def _roundest(low: float, high: float) -> float:

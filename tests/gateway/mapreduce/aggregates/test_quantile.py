@@ -46,11 +46,11 @@ def test_rank_error_is_small(shape):
         assert error <= min(bound, 0.0002)
 
 
-def test_reported_bound_covers_a_cluster_among_scattered_values():
+@pytest.mark.parametrize("decimals", [7, 15])
+def test_rank_error_is_small_in_a_cluster_among_scattered_values(decimals):
     rng = np.random.default_rng(1)
-    found = list(results(np.r_[rng.normal(1013.3, 1e-4, N), rng.normal(0, 1000, N)]))
-    assert max(found)[0] > 0.1
-    assert all(error <= bound for error, bound in found)
+    for error, bound in results(np.r_[rng.normal(1013.3, 1e-4, N), rng.normal(0, 1000, N)].round(decimals)):
+        assert error <= min(bound, 0.02)
 
 
 @given(
