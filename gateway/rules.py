@@ -20,5 +20,6 @@ UNNAMED_KIND = Rule("unnamed-kind", "warning", "An imported table does not say w
 TOKEN_READABLE = Rule("token-file-readable", "warning", "Every user of this machine can read the token file.")
 
 ESTIMATE = Rule("approximate-result", "note", "A distinct count or a percentile is an estimate.")
+COPIES_DROPPED = Rule("copies-dropped", "note", "Readings that occur several times are counted once.")
 ROWS_UNUSED = Rule("rows-unused", "note", "Some rows have no value, or the job does not select them.")
 SLOW_READ = Rule("slow-read", "note", "A large file was read row by row, which is slower than by column.")

@@ -14,10 +14,12 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from gateway.mapreduce import jobs as ready
+from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.model.inputs import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.model.job import (
+    SAME_INSTANT_PARAMETER,
     SOURCE_BYTES_MAX,
     Job,
     JobSource,
@@ -27,6 +29,7 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
+from gateway.mapreduce.output.copies import must_count_once
 from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, layouts_as_read, units_of
 from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
@@ -76,6 +79,8 @@ def source_of(
         if isinstance(job, Job):
             from gateway.mapreduce.model.objects import object_source
 
+            if job.in_zone and times.table_zone(zone := table.timezone or job.table.timezone) is not UTC:
+                job = job.in_zone(job, zone)
             source = object_source(job, given)
         elif path.suffix == ".py" or path.is_file():
             source = JobSource(path.stem, path.name, path.read_text(encoding="utf-8-sig"), given)
@@ -156,7 +161,15 @@ def run(
             from gateway.mapreduce.executors.on_dask import run_on_dask  # Dask takes a second to import
 
             result = run_on_dask(source, plan, scheduler=scheduler, workers=workers)
-    return outcome_of(source, plan, result, state)
+    if plan.tables and not result.findings:
+        result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
+    outcome = outcome_of(source, plan, result, state)
+    if result.findings and must_count_once(source, plan.tables, result.findings):
+        once = msgspec.structs.replace(
+            source, parameters={**source.parameters, SAME_INSTANT_PARAMETER: "once"}
+        )
+        return run(once, executor, plan, at=at, workers=workers, scheduler=scheduler, on_progress=on_progress)
+    return outcome
 
 
 def outcome_of(source: JobSource, plan: InputPlan, result: Result, state: JobState | None = None) -> Outcome:

@@ -94,6 +94,11 @@ class Findings(msgspec.Struct):
     example_files: list[FileSplit] = []
     repeated_across_devices: int = 0
     """A lower bound on the copies in files whose names are their devices, if the job ignores devices."""
+    has_events: bool = False
+    equal_events: int = 0
+    """Events that the job cannot tell from another in the same file. Counted only among several files."""
+    events_across_devices: int = 0
+    """Events that it cannot tell from one in a file that is named as another device."""
 
 
 class InputProfile:
@@ -135,6 +140,7 @@ class InputProfile:
         steps = pairwise(sorted(self._tally.numbering))
         restarts = [(a, b) for a, b in steps if a[0] == b[0] and starts_again(a[2], b[2])]
         found = Findings(self._files, self._tally, sorted(kinds.values), sorted(odd), restarts)
+        found.has_events = bool(self._has_events.any())
         if self.has_suspects:
             self._compare(points, found)
             for instants, contents, files in self._rounds(
@@ -142,6 +148,10 @@ class InputProfile:
             ):
                 devices = self._devices.codes[files].astype(np.uint64)
                 found.repeated_across_devices += copies_between(instants, contents, devices)
+                if found.has_events:
+                    found.events_across_devices += len(
+                        shared_instants(hashed([instants, contents]), devices)[1]
+                    )
         return found
 
     def _compare(self, points: Sequence[Path], found: Findings) -> None:
@@ -150,7 +160,9 @@ class InputProfile:
             instants, contents, files = readings
             if (events := self._has_events[files]).any():
                 identities = hashed([instants[events], contents[events]])
-                found.repeated += len(shared_instants(identities, self._paths[files[events]])[1])
+                equal, copies = shared_instants(identities, self._paths[files[events]])
+                found.equal_events += equal
+                found.repeated += len(copies)
                 instants, contents, files = instants[~events], contents[~events], files[~events]
             repeated, conflicts = shared_instants(instants, contents)
             found.repeated += repeated

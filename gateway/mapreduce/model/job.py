@@ -41,8 +41,8 @@ BAD_RECORDS_MAX = 100
 TABLE_PARAMETER = "input.table"
 """The parameter that overrides `Job.table`, as JSON. No function can have a parameter of this name."""
 SAME_INSTANT_PARAMETER = "input.same_instant"
-"""With the value `keep`, a series in the input files may have several values at one instant.
-With `once`, the copies of a reading count once."""
+"""With the value `keep`, a series in the input files may have several values at one instant, and every
+copy of a reading counts. With `once`, copies count once. `output.copies` decides if it is not set."""
 
 _LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
 _RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))
@@ -73,6 +73,7 @@ class Job:
         needs_sequence: refuse input files without a column of sequence numbers.
         counts_rows: read a row as one record, even if it has a column for each kind, unless an
             aggregation selects or groups by kinds.
+        in_zone: moves the job's windows to a time zone. `Observations.window` sets it if they name none.
     """
 
     mapper: Mapper | None = None
@@ -93,6 +94,7 @@ class Job:
     table: TableOptions = field(default_factory=TableOptions, hash=False)
     needs_sequence: bool = False
     counts_rows: bool = False
+    in_zone: Callable[[Job, str], Job] | None = field(default=None, compare=False, repr=False)
 
     def __post_init__(self) -> None:
         own = self.mapper is not None and self.reducer is not None

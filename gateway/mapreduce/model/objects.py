@@ -12,6 +12,7 @@ import sys
 import zlib
 from base64 import b64decode, b64encode
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from io import BytesIO
 from operator import attrgetter
@@ -43,7 +44,7 @@ def object_source(given: Job, parameters: dict[str, Plain]) -> JobSource:
     data = BytesIO()
     pickler = _Pickler(data)
     try:
-        pickler.dump(given)
+        pickler.dump(replace(given, in_zone=None))
     except (pickle.PicklingError, TypeError) as error:
         hint = "its functions must not refer to an open file, a connection or a lock"
         raise InputError(f"cannot be sent to workers: {error}", key="job", hint=hint) from error

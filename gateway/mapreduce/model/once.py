@@ -51,7 +51,8 @@ class _Readings:
             return
         with Counters():  # the job's own counters must not count these calls
             values = [operand(record) for operand in self._grouping.operands]
-        reading = _normalized([record.device, record.kind, record.t_event, record.value, values])
+        number = record.sequence if record.payload else None  # a gateway's export identifies its readings
+        reading = _normalized([record.device, record.kind, record.t_event, number, record.value, values])
         digest = xxh3_128_digest(repr(reading).encode())
         for key, states in pairs:
             self._pairs.append((key, digest + states))

@@ -10,9 +10,12 @@ from __future__ import annotations
 import csv
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from math import inf
 from operator import attrgetter
 from typing import Any
+
+from msgspec import structs
 
 from gateway.mapreduce.aggregates import (
     Aggregate,
@@ -69,6 +72,7 @@ class Observations:
         self._value: Getter = VALUE
         self._windows: Windows | None = None
         self._filling: Filling | None = None
+        self._in_zone: Callable[[Job, str], Job] | None = None
 
     def key(self, *parts: str | Getter, **named: str | Getter) -> Observations:
         """Group by attribute names, field names, a table's headings, or functions of a record."""
@@ -117,7 +121,9 @@ class Observations:
             filling = Filling(windows, fill_method(fill), gap_max_s, selection.since_s, selection.until_s)
         elif gap_max is not None:
             raise TypeError('gap_max needs fill, such as fill="linear"')
-        return self._with(selection=selection, _windows=windows, _filling=filling)
+        can_move = not timezone and windows.slide_s == windows.size_s and windows.size_s.is_integer()
+        in_zone = partial(_in_zone, self._span) if can_move else None
+        return self._with(selection=selection, _windows=windows, _filling=filling, _in_zone=in_zone)
 
     def aggregate(self, *, reduces: int = REDUCES, **columns: Any) -> Job:
         """Build a job with one row per key. Each column is an aggregate or a (value, aggregate) pair."""
@@ -145,6 +151,7 @@ class Observations:
             partition=partition_by_series if self._filling else None,
             needs_sequence=any(of_sequence),
             counts_rows=all(of_sequence) and any(of_sequence) and not by_kind,
+            in_zone=self._in_zone,
         )
 
     def join(
@@ -253,6 +260,21 @@ def column_list(names: str) -> list[str]:
 def series(query: Observations, by: str, value: str) -> Observations:
     """Apply the parameters `by` and `value` of a ready-made job. Kinds always stay apart."""
     return query.key(*dict.fromkeys([*column_list(by), "kind"])).value(value or "value")
+
+
+def _in_zone(span: tuple[float | str | None, float | str | None], job: Job, zone: str) -> Job:
+    """The job as if `window` had been given the zone. `span` has its bounds as they were written."""
+    old, source = job.operator, job.source
+    if not isinstance(old, Grouping) or not old.windows:
+        return job
+    if source == select(source.kind, source.device, *span):
+        source = select(source.kind, source.device, *span, zone)
+    windows = structs.replace(old.windows, zone=zone)
+    filling = job.filling and replace(
+        job.filling, windows=windows, since_s=source.since_s, until_s=source.until_s
+    )
+    operator = Grouping(old.key_parts, old.columns, old.where, windows)
+    return replace(job, operator=operator, source=source, timezone=zone, filling=filling)
 
 
 def _getter(part: str | Getter) -> Getter:

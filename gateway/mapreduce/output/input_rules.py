@@ -9,8 +9,6 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
-from msgspec.structs import replace
-
 from gateway import rules
 from gateway.mapreduce.compute.conflicts import Place, conflicting_rows
 from gateway.mapreduce.compute.findings import Findings
@@ -21,10 +19,11 @@ from gateway.mapreduce.model.job import SAME_INSTANT_PARAMETER, Job, JobSource, 
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Grouping
 from gateway.mapreduce.model.usage import Usage, is_same_code
+from gateway.mapreduce.output.copies import about_copies
 from gateway.mapreduce.output.results import iso_time
-from underlay.data.rules import CONFLICTS, DATED_DEVICES, DUPLICATES, NON_NUMERIC
+from underlay.data.rules import CONFLICTS, DATED_DEVICES, NON_NUMERIC
 from underlay.data.tables.series_rules import device_option, names_nothing
-from underlay.data.tables.survey import about_duplicates, about_outliers
+from underlay.data.tables.survey import about_outliers
 from underlay.diagnostics import Diagnostic
 from underlay.wording import abridged_list, counted
 
@@ -40,7 +39,7 @@ def check_input(
     job, tally, selected = load(source), findings.tally, sum(findings.tally.eras)
     if findings.conflicting:
         yield _about_conflicts(source, findings, keep_flag)
-    yield from _about_copies(source, findings)
+    yield from about_copies(source, findings)
     yield from _dated_devices(source, findings)
     if 0 < tally.empty < selected and not job.counts_rows:
         yield rules.ROWS_UNUSED(f"no value in {tally.empty:,} of {selected:,} rows")
@@ -61,28 +60,6 @@ def check_input(
     if tally.zeros and source.name in OF_EVENTS and is_same_code(source.text, ready_made(source.name).text):
         problem = f"{source.name} counts every row as an event, including {tally.zeros:,} with the value 0"
         yield rules.ZERO_EVENTS(problem, "Use --missing=0 if 0 means that nothing happened.")
-
-
-def _about_copies(source: JobSource, findings: Findings) -> Iterator[Diagnostic]:
-    option, once = (
-        f"--set {SAME_INSTANT_PARAMETER}=once",
-        source.parameters.get(SAME_INSTANT_PARAMETER) == "once",
-    )
-    events = next((each for each in findings.files if each.layout and each.layout.shape == "events"), None)
-    if once and events:
-        problem = f"{option} needs readings, but this job reads events, of which two may be equal"
-        raise BadFile(problem, file=events.name, hint="use SELECT DISTINCT in `birdhouse job sql`")
-    is_offered = isinstance(load(source).operator, Grouping) and not events
-    if findings.repeated and not once:
-        hint = f"To count each once in a job, use {option}."
-        yield replace(about_duplicates(findings.repeated), hint=hint if is_offered else "")
-    if copies := findings.repeated_across_devices:
-        remedy = f"--device NAME {option}" if is_offered else "SELECT DISTINCT in `birdhouse job sql`"
-        yield DUPLICATES(
-            f"the files overlap: at least {counted(copies, 'reading')} repeat those of another file; "
-            "every copy counts",
-            f"If they are exports from one source, use {remedy}.",
-        )
 
 
 def _dated_devices(source: JobSource, findings: Findings) -> Iterator[Diagnostic]:

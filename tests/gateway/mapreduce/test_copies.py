@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from gateway.mapreduce import Count, Max, Observations
 from gateway.mapreduce.executors.local import run_local
 from topologies.running.job_runs import Outcome, run, source_of
 from underlay.data.tables.options import TableOptions
@@ -12,6 +13,8 @@ from underlay.errors import InputError
 
 BY_SITE = {"by": "place", "value": "pm", "window": "1d"}
 ONCE = {**BY_SITE, "input.same_instant": "once"}
+KEEP = {"input.same_instant": "keep"}
+ONE_DEVICE = TableOptions(device="monitor")
 
 
 def export(path: Path, values: Iterable[float], start: int = 0, place: str = "roof") -> Path:
@@ -30,15 +33,62 @@ def hints(outcome: Outcome, code: str = "duplicate-readings") -> list[str]:
 
 def test_the_hint_for_overlapping_exports_gives_the_result_of_one_export(tmp_path: Path) -> None:
     files = [export(tmp_path / "a.csv", range(30)), export(tmp_path / "b.csv", map(float, range(20, 50)), 20)]
-    twice = run(source_of("hourly", BY_SITE), "local", files)
-    assert counts(twice) == [60]
-    assert "--device NAME --set input.same_instant=once" in hints(twice)[0]
+    with pytest.raises(InputError, match=r"overlap.*--device NAME.*same_instant=keep"):
+        run(source_of("hourly", BY_SITE), "local", files)
+    for table in (None, ONE_DEVICE):
+        assert counts(run(source_of("hourly", BY_SITE | KEEP, table), "local", files)) == [60]
 
-    source = source_of("hourly", ONCE, TableOptions(device="monitor"))
-    once = run(source, "local", files)
+    once = run(source_of("hourly", BY_SITE, ONE_DEVICE), "local", files)
     assert [row for _, row in once.result.rows()] == [{"n": 50, "mean": 24.5, "min": 0, "max": 49}]
+    assert hints(once, "copies-dropped")
     assert not hints(once)
-    assert run_local(source, files, split_bytes=400, budget_bytes=1000).parts == once.result.parts
+    assert run_local(once.source, files, split_bytes=400, budget_bytes=1000).parts == once.result.parts
+
+    highest = run(source_of(Observations("pm").aggregate(n=Max())), "local", files)
+    assert counts(highest) == [49]
+
+
+def logs(folder: Path, header: str, *files: list[tuple[int, object]]) -> list[Path]:
+    for n, rows in enumerate(files):
+        lines = (f"2025-01-01T00:{minute:02}:00Z,{cells}\n" for minute, cells in rows)
+        (folder / f"log{n}.csv").write_text(f"time,{header}\n" + "".join(lines))
+    return sorted(folder.iterdir())
+
+
+def test_count_finds_an_overlap_by_columns_that_it_does_not_read(tmp_path: Path) -> None:
+    rows = [(n, f"roof,7.5,{n}") for n in range(50)]
+    files = logs(tmp_path, "place,humidity,pm", rows[:30], [(n, f"{row}.0") for n, row in rows[20:]])
+    with pytest.raises(InputError, match=r"log0.csv and .*log1.csv overlap.*--device NAME"):
+        run(source_of("count", {"by": "place"}), "local", files)
+    assert counts(run(source_of("count", {"by": "place"}, ONE_DEVICE), "local", files)) == [50]
+
+
+@pytest.mark.parametrize("step", [0, 1], ids=["idle", "different"])
+def test_count_adds_up_two_loggers_with_the_same_times(tmp_path: Path, step: int) -> None:
+    rows = ([(n, f"roof,7.5,{n * step * logger}.5") for n in range(30)] for logger in (1, 2))
+    files = logs(tmp_path, "place,humidity,pm", *rows)
+    assert counts(run(source_of("count", {"by": "place"}), "local", files)) == [60]
+
+
+@pytest.mark.parametrize(("job", "remedy"), [("count", "SELECT DISTINCT"), ("hourly", "=once")])
+def test_equal_rows_within_a_file_are_never_dropped_unasked(tmp_path: Path, job: str, remedy: str) -> None:
+    rows = [(n // 2, "a,1.5") for n in range(20)]
+    rotated = logs(tmp_path, "device,temperature", rows[:11], rows[11:])
+    assert counts(run(source_of(job), "local", rotated)) == [20]
+    with pytest.raises(InputError, match=f"overlap.*{remedy}.*=keep"):
+        run(source_of(job), "local", logs(tmp_path, "device,temperature", rows[:14], rows[8:]))
+
+
+@pytest.mark.parametrize(
+    ("size", "zone", "expected"), [("1d", "", [20, 0]), ("1mo", "", [20]), ("1d", "UTC", [])]
+)
+def test_a_job_object_has_windows_and_bounds_in_the_zone_of_its_table(tmp_path, size, zone, expected) -> None:
+    readings = Observations("pm", since="2025-01-02T00:10", until="2025-01-04")
+    job = readings.window(size, timezone=zone, fill="empty").aggregate(n=Count())
+    source = source_of(job, table=TableOptions(timezone="Europe/Berlin"))
+    outcome = run(source, "local", [export(tmp_path / "a.csv", range(30))])
+    assert counts(outcome) == expected
+    assert all(row[0].endswith("T00:00:00+01:00") for row in outcome.result.table().rows)
 
 
 @pytest.mark.parametrize(
@@ -67,6 +117,11 @@ def test_once_keeps_devices_apart_that_the_job_ignores(tmp_path: Path) -> None:
 def test_once_is_refused_for_events_and_text(tmp_path: Path, job: str) -> None:
     with pytest.raises(InputError, match="once needs"):
         run(source_of(job, {"input.same_instant": "once"}), "local", [export(tmp_path / "a.csv", range(5))])
+
+
+def test_the_count_of_a_file_without_rows_has_its_columns(tmp_path: Path) -> None:
+    outcome = run(source_of("count", {"by": "place"}), "local", [export(tmp_path / "a.csv", [])])
+    assert outcome.result.table().csv() == "place,n\r\n"
 
 
 def test_devices_named_after_dates_are_reported_once(tmp_path: Path) -> None:
