@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from itertools import islice
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -16,17 +14,14 @@ from gateway.mapreduce.model.inputs import (
     as_bad_file,
     plan_inputs,
 )
-from underlay.data import rules
 from underlay.data.tables.blocks import blocks
-from underlay.data.tables.cells import MISSING_WORDS, QUANTITY
-from underlay.data.tables.headers import UNIT_LINES_MAX, filled_rows
+from underlay.data.tables.cells import QUANTITY
+from underlay.data.tables.headers import below_units
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import aligned_cells
 from underlay.data.tables.sniffing import outline
 from underlay.data.tables.times import is_date
-
-_UNIT = re.compile(r"[(\[].+[)\]]|.*[%°/].*|[dD]eg.*|[kcmhµu]?([gmsVWJ]|Pa|Hz|Wh|bar)|mA|pp[mbt]|lu?x|dBm?")
 
 
 def plan_source(paths: Sequence[Path], options: TableOptions) -> InputPlan:
@@ -44,7 +39,7 @@ class _AnyTable(ExpectedInput, frozen=True):
         if len(paths) > 1:
             return [self.layouts_of([path])[0] for path in paths]
         with as_bad_file():
-            layout = _below_units(paths[0], _outline(paths[0], self.options))
+            layout = below_units(paths[0], _outline(paths[0], self.options))
         # The types stay open, so that the cells of all files decide them.
         columns = tuple(Field(name, at, numeric=False) for at, name in enumerate(layout.names))
         missing = tuple(map(str, self.options.missing))
@@ -70,26 +65,3 @@ def _outline(path: Path, options: TableOptions) -> Layout:
                 return replace(numbered, first_line=line)
             return outline(path, replace(options, header_line=line))
     return numbered
-
-
-def _below_units(path: Path, layout: Layout) -> Layout:
-    """Skip the lines of units below the header. No column of times confirms that, so each is reported."""
-    if layout.container not in ("text", "workbook"):
-        return layout
-    rows = list(islice(filled_rows(path, layout), 20))
-    for n, (line, cells) in enumerate(rows[:UNIT_LINES_MAX]):
-        if not _are_units(cells, [below for _, below in rows[n + 1 :]], layout):
-            break
-        problem = f"line {line}, {layout.separator.join(cells)!r:.60}, is read as units and not as a row"
-        layout = replace(layout, first_line=line + 1).noting(rules.DATA_SKIPPED(problem))
-    return layout
-
-
-def _are_units(cells: list[str], below: list[list[str]], layout: Layout) -> bool:
-    """Words above numbers are not enough, because `wren,ERR` is a row. One of them must look like a unit."""
-    cells = [cell.strip() for cell in cells]
-    if len(cells) != len(layout.names) or any(QUANTITY.fullmatch(cell) or is_date(cell) for cell in cells):
-        return False
-    pairs = (pair for row in below for pair in zip(cells, row, strict=False))
-    words = [word for word, cell in pairs if QUANTITY.fullmatch(cell.strip())]
-    return any(_UNIT.fullmatch(word) for word in words if word.casefold() not in MISSING_WORDS)

@@ -123,18 +123,10 @@ def test_an_empty_value_is_counted_although_another_field_is_there(tmp_path):
     assert "1 of 2 rows" in text_of(outcome_of(tmp_path, str(tmp_path / "job.py"), text), "rows-unused")
 
 
-@pytest.mark.parametrize(
-    ("cell", "option"),
-    [("24/03/1{} 10:00", "ymd"), ("24031{}1000", "%y%m%d%H%M"), ("24031{}100000", "%y%m%d%H%M%S")],
-)
-def test_a_short_year_in_front_is_named_with_a_remedy_that_works(tmp_path, cell, option):
+@pytest.mark.parametrize("cell", ["24/03/1{} 10:00", "24031{}1000", "24031{}100000"])
+def test_a_short_year_in_front_is_detected(tmp_path, cell):
     text = "time,temperature\n" + "".join(f"{cell.format(n)},20\n" for n in (3, 4, 5))
-    outcome = outcome_of(tmp_path, "hourly", text)
-    assert f"13 March 2024, use --time-format {option}" in text_of(outcome, "ambiguous-time")
-    assert (
-        "2024-03-13T10:00:00Z"
-        in outcome_of(tmp_path, "hourly", text, time_format=option).result.table().csv()
-    )
+    assert "2024-03-13T10:00:00Z" in outcome_of(tmp_path, "hourly", text).result.table().csv()
 
 
 @pytest.mark.parametrize("cell", ["1{}/03/24 10:00", "17040672{}0"])

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+from datetime import UTC, datetime
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -15,6 +16,7 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.series import layouts_of
+from underlay.data.tables.views import Wanted, view
 from underlay.errors import InputError
 
 DAY_S = 86_400
@@ -149,6 +151,9 @@ def test_a_decimal_comma_is_not_taken_for_row_names():
     [
         ("Date_Time.Captured,Species,Number.of.Animals", "events"),
         ("detection_timestamp_utc,animal_id,length", "events"),
+        ("timestamp,common_name,cv_confidence", "events"),
+        ("time,Event,Left_X_Count", "events"),
+        ("time,event,packet_count", "readings"),
         ("time,species,Project.ID", "events"),
         ("time,animal_id,temperature", "readings"),
         ("time,species,detection_limit", "readings"),
@@ -190,3 +195,88 @@ pl.DataFrame({"time": time, "plot": ["1"], "Poland": [1], "t": ["1.5"]}).write_p
 def test_the_schema_of_a_log_allows_late_text_in_an_empty_column(last, expected):
     Path("0.csv").write_text("time,species,confidence,note\n" + f"{T},a,1,\n" * 1000 + f"{T},a,1,{last}\n")
     assert common_schema({Path("0.csv"): detected()}, TableOptions()).columns[-1].type == expected
+
+
+def dated(cells):
+    return "time;t\n" + "".join(f"{cell};1\n" for cell in cells)
+
+
+@pytest.mark.parametrize("rows_per_file", [2, 80])
+@pytest.mark.parametrize(
+    "date",
+    ["%y-%m-%d", "%y/%m/%d", "%y.%m.%d", "%d-%m-%y", "%d.%m.%y", "%d/%m/%y", "%m/%d/%y", "%m-%d-%y", ""],
+)
+def test_the_rows_of_all_files_show_where_a_short_year_is(date, rows_per_file):
+    times_s = [T + n * DAY_S // 2 for n in range(-13, 7)]
+    cells = [
+        datetime.fromtimestamp(each, UTC).strftime(f"{date} %H:%M" if date else "%y%m%d%H%M")
+        for each in times_s
+    ]
+    files = [dated(cells[n : n + rows_per_file]) for n in range(0, len(cells), rows_per_file)]
+    assert [row.t_event for row in read(files)] == times_s
+
+
+@pytest.mark.parametrize(
+    ("cells", "form"),
+    [
+        (["13.03.24"], "dmy"),
+        (["13/03/24"], "dmy"),
+        (["3/13/24"], "mdy"),
+        (["98-08-04"], "ymd"),
+        (["22-08-04 23:58", "22-08-04 23:59", "22-08-05 00:00"], "ymd"),
+        (["16/01/01 00:00", "22/08/04 10:00", "22/08/05 10:00", "22/08/06 10:00"], "ymd"),
+        (["27.02.24", "31.02.24", "28.02.24"], "dmy"),
+        (["31.12.20", "31.12.21", "31.12.22"], "dmy"),
+        ([f"15/{month:02}/{year}" for year in (20, 21, 22) for month in range(1, 13)], "dmy"),
+        ([f"{day:02}/03/{year} 10:00" for day in range(1, 31) for year in (20, 21, 22)], "dmy"),
+        ([f"190313{hour:02}30" for hour in range(24)], "%y%m%d%H%M"),
+        ([1704061210, 1704061220, 1704061230], "s"),
+    ],
+)
+def test_short_years(cells, form):
+    Path("0.csv").write_text(dated(cells))
+    assert detected().time_format == form
+
+
+@pytest.mark.parametrize("cells", [["22-08-04 09:01", "22-08-04 09:02"], ["22/08/04", "22/08/05"]])
+def test_a_year_that_may_be_at_either_end_is_an_error(cells):
+    with pytest.raises(InputError, match=r"22 August 2004 or 4 August 2022.*ymd for the second"):
+        read([dated(cells)])
+
+
+@pytest.mark.parametrize(
+    "head",
+    [
+        "# Weather, New York, hourly\nwhen,t",
+        "# Weather at the airport, hourly\nwhen,t",
+        "# station, date\ntime,t",
+        "when,t\n# checked, cleaned, sorted",
+        "# time,t\nUTC,degC",
+        "Logger,north\n# time,t",
+    ],
+)
+def test_a_comment_is_not_the_header(head):
+    assert [(row.kind, row.t_event) for row in read([head + "\n2024-06-15T13:30Z,1" * 2])] == [("t", T)] * 2
+
+
+def test_a_comment_does_not_choose_the_separator():
+    assert [row.value for row in read([f"# Weather, hourly\ntime t\n{T} 5\n"])] == [5]
+
+
+def test_hobo_headings_give_kinds_and_units_and_keep_their_former_spelling():
+    sensors = [
+        f'"{each} (LGR S/N: {n}, LBL: Plot (7) a)"'
+        for n, each in enumerate(["RH, %", "Temp, °C", "Temp, °C", "Rain, mm"])
+    ]
+    Path("0.csv").write_text(f"Plot Title: 7,,,,,\n#,Date Time,{','.join(sensors)}\n1,{T},1,2,3,4\n")
+    layout = detected()
+    assert {each.name: each.unit for each in layout.fields} == {
+        "rh": "%",
+        "temp": "°C",
+        "temp_2": "°C",
+        "rain": "mm",
+    }
+    for n, kind in enumerate(["rh,_%", "temp,_°c", "temp,_°c_2", "rain,_mm"]):
+        assert view(layout, Wanted(kinds=(kind,))).fields[n].name == kind
+        assert layouts_of([Path("0.csv")], TableOptions(), kind)[0].fields[n].name == kind
+        assert view(layout, Wanted(columns=(kind,))).named[0].at == n + 2

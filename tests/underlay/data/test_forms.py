@@ -28,9 +28,9 @@ from tests.underlay.data.forms import (
 )
 from tests.underlay.data.round_trip import checked_layouts
 from underlay.data.tables.blocks import blocks, parts
+from underlay.data.tables.detection import sniff
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
-from underlay.data.tables.sniffing import sniff
 from underlay.errors import InputError
 
 

@@ -16,11 +16,13 @@ from msgspec.structs import replace
 from topologies.network.motion.recording import Recording
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import MISSING_WORDS, name_of, value_parser
+from underlay.data.tables.detection import sniff
+from underlay.data.tables.headings import heading_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.roles import NoTimeColumn, heading_of
 from underlay.data.tables.rows import cells_of, fitted, readings
-from underlay.data.tables.sniffing import outline, sniff
+from underlay.data.tables.sniffing import outline
+from underlay.data.tables.time_columns import NoTimeColumn
 from underlay.data.tables.times import PER_SECOND
 from underlay.errors import InputError, unknown
 

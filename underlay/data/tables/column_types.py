@@ -75,6 +75,13 @@ def has_fractions(cells: Iterable[str]) -> bool:
     return any(re.fullmatch(r"[-+]?\d+\.\d+", cell) for cell in cells)
 
 
+def ambiguous_list(cells: Iterable[str]) -> str:
+    """The first cell, if all are like `101,104,103`, which is more likely a list than a hundred million."""
+    filled = filter(None, map(str.strip, cells))
+    first = next(filled, "")
+    return first if _TRIPLES.fullmatch(first) and all(map(_TRIPLES.fullmatch, filled)) else ""
+
+
 def _are_names(heading: str, cells: Sequence[str]) -> bool:
     """Whether a column cannot hold measurements."""
     if has_fractions(cells):
@@ -100,7 +107,7 @@ def _may_be_names(heading: str, cells: Sequence[str]) -> bool:
     if fractions := [cell for cell in cells if re.fullmatch(r"\d+\.\d+", cell)]:  # the versions 1.1 and 1.10
         return bool(_NAME_WORDS.intersection(words)) and len(set(map(float, fractions))) < len(fractions)
     too_long = any(len(cell) >= LONG_DIGITS and cell.isdecimal() and float(cell) >= 1 << 63 for cell in cells)
-    return too_long or any(map(_PADDED.fullmatch, cells)) or all(map(_TRIPLES.fullmatch, cells))
+    return too_long or any(map(_PADDED.fullmatch, cells)) or bool(ambiguous_list(cells))
 
 
 def _words(heading: str) -> list[str]:

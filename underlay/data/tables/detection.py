@@ -12,14 +12,22 @@ from msgspec.structs import replace
 from underlay.data.rules import SINGLE_DEVICE
 from underlay.data.tables.cells import AmbiguousNumber, quantities
 from underlay.data.tables.headers import SAMPLE_ROWS, below_units, first_rows
+from underlay.data.tables.headings import is_known
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import evidence_in, with_notations
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.roles import is_known
+from underlay.data.tables.repeated_hours import with_second_pass
 from underlay.data.tables.schema import Schema
 from underlay.data.tables.schema_layouts import pinned
-from underlay.data.tables.sniffing import blaming, device_of_file, partition_roles, with_roles
-from underlay.data.tables.styles import Alike
+from underlay.data.tables.sniffing import (
+    blaming,
+    checked,
+    device_of_file,
+    partition_roles,
+    search,
+    with_roles,
+)
+from underlay.data.tables.styles import Alike, grouped
 
 _POOLED_ROWS, _POOLED_ROWS_MIN = 8 * SAMPLE_ROWS, 20
 """The size of the sample that decides roles and types, and the least that each examined file adds."""
@@ -38,7 +46,9 @@ def decided(
         if schema:
             layouts = [pinned(schema, each.paths[0], each.layout, options, wanted_kind) for each in files]
         else:
-            layouts = _detected(files, options, wanted_kind)
+            layouts = list(
+                map(below_units, (each.paths[0] for each in files), _detected(files, options, wanted_kind))
+            )
         return [each._replace(layout=layout) for each, layout in zip(files, layouts, strict=True)]
 
     if any(len(each.paths) > 1 for each in group):
@@ -51,6 +61,14 @@ def decided(
             if len(signs) == 1 or (options.decimal and not schema):
                 return found
     return decide([Alike([path], each.layout) for each in group for path in each.paths])
+
+
+def sniff(path: Path, options: TableOptions) -> Layout:
+    """The layout of a table that forms no series, such as a track. Raises InputError."""
+    with blaming(path):
+        options = checked(options)
+        (layout,) = _detected(grouped([path], options, "")[0], options, "")
+        return with_second_pass(path, search(path, layout, options)[0])
 
 
 def renamed(layout: Layout, source: Path, path: Path, options: TableOptions) -> Layout:
@@ -77,9 +95,7 @@ def _detected(files: Sequence[Alike], options: TableOptions, wanted_kind: str) -
             evidence.append(evidence_in(path, layouts[n], rows_of(n), options))
     for n, path in enumerate(paths):
         with blaming(path):
-            layouts[n] = below_units(
-                path, with_notations(layouts[n], rows_of(n), options, evidence[n], evidence)
-            )
+            layouts[n] = with_notations(layouts[n], rows_of(n), options, evidence[n], evidence)
     return layouts
 
 

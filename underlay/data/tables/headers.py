@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import islice, takewhile
 from pathlib import Path
 
@@ -12,11 +12,14 @@ from msgspec.structs import replace
 from underlay.data import rules
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import MISSING_WORDS, QUANTITY, name_of
+from underlay.data.tables.column_types import values_in
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.rows import aligned_cells, cells_of
+from underlay.data.tables.times import is_date
 from underlay.errors import InputError
 
 SAMPLE_ROWS = 1000
+_UNIT = re.compile(r"[(\[].+[)\]]|.*[%°/].*|[dD]eg.*|[kcmhµu]?([gmsVWJ]|Pa|Hz|Wh|bar)|mA|pp[mbt]|lu?x|dBm?")
 UNIT_LINES_MAX = 2
 """Campbell's TOA5 has a line of units and a line such as `Avg,Smp`."""
 
@@ -46,21 +49,38 @@ def below_units(path: Path, layout: Layout) -> Layout:
     """Take the units from the lines between the header and the first row, and skip those lines."""
     if layout.container not in ("text", "workbook") or layout.has_payloads:
         return layout
-    found: list[list[str]] = []
-    first = next(blocks(path, layout), (1, b"\n"))
-    for line, cells in islice(cells_of(first, layout.separator), UNIT_LINES_MAX):
-        cells = [name_of(cell).strip("[]()") for cell in cells]
-        if line != layout.first_line + len(found) or len(cells) != len(layout.names):
+    rows = list(islice(filled_rows(path, layout), 20))
+    for n, (line, cells) in enumerate(rows[:UNIT_LINES_MAX]):
+        is_apart = layout.time and line != layout.first_line
+        if is_apart or not _are_units(list(map(name_of, cells)), rows[n + 1 :], layout):
             break
-        values = [cells[field.at] for field in layout.fields if field.numeric]
+        if not layout.time:  # nothing confirms the guess
+            problem = f"line {line}, {layout.separator.join(cells)!r:.60}, is read as units and not as a row"
+            layout = layout.noting(rules.DATA_SKIPPED(problem))
+        units = ["" if n else name_of(cell).strip("[]()") for cell in cells]
+        fields = tuple(replace(field, unit=field.unit or units[field.at]) for field in layout.fields)
+        layout = replace(layout, fields=fields, first_line=line + 1, unit_lines=n + 1)
+    return layout
+
+
+def has_data(cells: Iterable[str]) -> bool:
+    """Whether a cell is a number or a time, which a line of units does not have."""
+    return any(
+        QUANTITY.fullmatch(cell.strip()) or re.search(r"\d[-:/.]\d", cell) or is_date(cell) for cell in cells
+    )
+
+
+def _are_units(cells: list[str], below: list[tuple[int, list[str]]], layout: Layout) -> bool:
+    """Words above numbers may be a row, as `wren,ERR` is. They must lack a time, or look like a unit."""
+    if len(cells) != len(layout.names) or tuple(cells) == layout.names:
+        return False
+    if layout.time:
+        words = [cells[field.at].strip("[]()") for field in layout.fields if field.numeric]
         timed = any(re.search(r"\d", cells[at]) for at in layout.time)
-        if timed or any(map(QUANTITY.fullmatch, values)) or {"", *MISSING_WORDS}.issuperset(values):
-            break
-        found.append(cells)
-    if not found or tuple(found[0]) == layout.names:
-        return layout
-    fields = tuple(replace(field, unit=field.unit or found[0][field.at]) for field in layout.fields)
-    return replace(layout, fields=fields, first_line=layout.first_line + len(found), unit_lines=len(found))
+        return not (timed or any(map(QUANTITY.fullmatch, words)) or {"", *MISSING_WORDS}.issuperset(words))
+    pairs = (pair for _, row in below for pair in zip(cells, row, strict=False))
+    words = [word for word, cell in pairs if QUANTITY.fullmatch(cell.strip())]
+    return not has_data(cells) and any(map(_UNIT.fullmatch, values_in(words)))
 
 
 def recurring_heading(layout: Layout) -> str:

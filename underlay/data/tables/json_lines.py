@@ -1,14 +1,19 @@
-"""Converts flat JSON lines to delimited text, without running Python code for each row."""
+"""Finds the keys of JSON lines and converts them to delimited text, without a Python step for each line."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache
 from typing import Any
 
 import msgspec
 
+from underlay.data.tables.containers import flattened
 from underlay.data.tables.layout import Layout
+from underlay.errors import InputError
 
+_Keys = tuple[str, ...]
+"""The keys that lead to a value in nested objects."""
 _PLAIN_BYTES = bytes(range(256)).translate(None, b"[],\\\n")
 _NOT_BRACES = bytes(range(256)).translate(None, b"{}\n")
 _encode_lines = msgspec.json.Encoder().encode_lines
@@ -24,7 +29,8 @@ def plain_text(data: bytes, layout: Layout) -> bytes:
     numeric -= {layout.device, layout.kind, *layout.tags, *(each.at for each in fields if not each.numeric)}
     types = tuple(str | int | float if at in numeric else str | int for at in range(len(layout.names)))
     try:
-        rows = list(map(msgspec.structs.astuple, _decoder(layout.names, types).decode_lines(data)))
+        decoder = msgspec.json.Decoder(_struct(layout.names, types))
+        rows = list(map(msgspec.structs.astuple, decoder.decode_lines(data)))
     except ValueError:
         return b""
     if data.translate(None, _NOT_BRACES) != b"{}\n" * len(rows):  # not one object in each line
@@ -33,9 +39,47 @@ def plain_text(data: bytes, layout: Layout) -> bytes:
     return text.translate(None, b'[]"') if text.translate(None, _PLAIN_BYTES) == signs * len(rows) else b""
 
 
-@lru_cache(16)
-def _decoder(names: tuple[str, ...], types: tuple[Any, ...]) -> msgspec.json.Decoder[Any]:
+def objects_with_new_keys(
+    blocks: Iterable[tuple[int, bytes]], parse: Callable[[bytes, int], Any]
+) -> Iterator[dict[str, Any]]:
+    """Yield flattened objects, among them the first with each key. Raises InputError.
+
+    A decoder that forbids unknown keys checks a whole block at once. Only a block that it rejects is read.
+    """
+    known: dict[_Keys, None] = {}
+    for line, data in blocks:
+        for part in (data,) if known else (data[: data.index(b"\n") + 1], data):
+            try:
+                msgspec.json.Decoder(_nested_struct(tuple(known))).decode_lines(part)
+            except (msgspec.DecodeError, ValueError, RecursionError):
+                for number, text in enumerate(part.split(b"\n"), line):
+                    row = parse(text, number) if text.strip() else {}
+                    if not isinstance(row, dict):
+                        raise InputError(f"entry {number} is not a JSON object: {row!r:.40}") from None
+                    known |= dict.fromkeys(_keys_of(row))
+                    yield flattened(row)
+
+
+def _keys_of(row: dict[str, Any]) -> Iterator[_Keys]:
+    for key, value in row.items():
+        if isinstance(value, dict):
+            yield from ((key, *inner) for inner in _keys_of(value))
+        else:
+            yield (key,)
+
+
+@lru_cache(maxsize=64)
+def _nested_struct(known: tuple[_Keys, ...]) -> Any:
+    types = {}
+    for key in dict.fromkeys(keys[0] for keys in known):
+        inner = _nested_struct(tuple(keys[1:] for keys in known if keys[0] == key and keys[1:]))
+        types[key] = inner | str | float | bool | list[msgspec.Raw] | None if (key,) in known else inner
+    return _struct(tuple(types), tuple(types.values()))
+
+
+@lru_cache(maxsize=64)
+def _struct(names: tuple[str, ...], types: tuple[Any, ...]) -> type[msgspec.Struct]:
+    """The type of objects without other keys. Raises ValueError for a key that a struct cannot have."""
     keys = {f"c{at}": name for at, name in enumerate(names)}
     fields = [(field, type_, "") for field, type_ in zip(keys, types, strict=True)]
-    row = msgspec.defstruct("Row", fields, rename=keys, forbid_unknown_fields=True, gc=False)
-    return msgspec.json.Decoder(row)
+    return msgspec.defstruct("Row", fields, rename=keys, forbid_unknown_fields=True, gc=False)

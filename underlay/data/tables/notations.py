@@ -21,10 +21,12 @@ from underlay.data.tables import times
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import decimal_evidence, decimal_sign
 from underlay.data.tables.containers import parquet_zone
-from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows
+from underlay.data.tables.headers import SAMPLE_ROWS
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.rows import cells_of, time_cell
+from underlay.data.tables.repeated_hours import all_lines_have
+from underlay.data.tables.rows import aligned_cells, cells_of, time_cell
+from underlay.data.tables.short_years import short_dates, year_place
 from underlay.diagnostics import Diagnostic
 
 _DECIMAL_BLOCKS_MAX = 32
@@ -38,6 +40,8 @@ class Evidence(NamedTuple):
     time_format: str
     date: str
     zone: str
+    short_dates: tuple[str, ...]
+    """If there are any, `time_format` holds only if the year comes last."""
 
 
 def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: TableOptions) -> Evidence:
@@ -48,9 +52,10 @@ def evidence_in(path: Path, layout: Layout, rows: list[list[str]], options: Tabl
         form = times.format_of(
             [time_cell(row, layout) for row in rows], unix=time_heading(layout) == "t_event"
         )
+    dates = () if form else short_dates(_dates(path, layout))
     if not form:
         form, date = shown_day_order(path, layout)
-    return Evidence(decimal, number, form, date, zone_of_times(path, layout, options))
+    return Evidence(decimal, number, form, date, zone_of_times(path, layout, options), dates)
 
 
 def shown_decimal(path: Path, layout: Layout, rows: list[list[str]]) -> tuple[str, str]:
@@ -68,8 +73,20 @@ def shown_decimal(path: Path, layout: Layout, rows: list[list[str]]) -> tuple[st
 
 def shown_day_order(path: Path, layout: Layout) -> tuple[str, str]:
     """`times.day_order` of a file."""
-    rows = (cells for _, cells in filled_rows(path, layout) if len(cells) > max(layout.time))
-    return times.day_order(time_cell(cells, layout) for cells in rows)
+    return times.day_order(_dates(path, layout))
+
+
+def _dates(path: Path, layout: Layout) -> Iterator[str]:
+    """The cells of times. Of a block that has one date throughout, only the first ones."""
+    for block in blocks(path, layout):
+        cells = (
+            time_cell(row, layout) for _, row in aligned_cells(block, layout) if len(row) > max(layout.time)
+        )
+        yield from (first := list(islice(cells, SAMPLE_ROWS // 10)))
+        if not (
+            first and (date := times.NUMERIC_DATE.search(first[0])) and all_lines_have(date[0], block[1])
+        ):
+            yield from cells
 
 
 def zone_of_times(path: Path, layout: Layout, options: TableOptions) -> str:
@@ -89,25 +106,22 @@ def with_notations(
     rows: list[list[str]],
     options: TableOptions,
     own: Evidence,
-    group: Collection[Evidence] = (),
+    group: Collection[Evidence],
 ) -> Layout:
     """Fill in the notations and the zone. `group` is of all files with this header. Raises InputError."""
     layout = _with_decimal(layout, own, {each.decimal for each in group} - {""})
     if not options.decimal and layout.decimal == "," and (number := _with_point(layout, rows)):
         problem = f"the comma is read as the decimal separator, but {number!r} has a point"
         layout = layout.noting(rules.AMBIGUOUS_NUMBER(problem, "Use --decimal . to change that."))
-    forms = {each.time_format for each in group} - {""}
-    form = own.time_format or (
-        times.assumed_order(own.date, forms & {"dmy", "mdy"}) if rows else min(forms, default="s")
-    )
     heading, sample = time_heading(layout), [time_cell(row, layout) for row in rows]
+    form = _time_format(own, group, sample)
     zone, missing = own.zone, tuple(map(str, options.missing))
     layout = replace(layout, missing=missing, time_format=form, timezone=zone)
     if options.timezone and times.table_zone(options.timezone) != times.table_zone(zone):
         problem = f"the times are read in {zone}, as their heading says, not in {options.timezone}"
         layout = layout.noting(rules.OPTION_IGNORED(problem))
     if rows and not options.time_format:
-        layout = layout.noting(*times.other_reading(sample, form), *_about_format(form, heading, sample))
+        layout = layout.noting(*_about_format(form, heading, sample))
     if not zone and has_local_times(layout, rows):
         return layout.noting(_without_zone(layout, heading))
     return layout
@@ -120,6 +134,18 @@ def has_local_times(layout: Layout, rows: list[list[str]]) -> bool:
             if times.moment_of(time_cell(row, layout), layout.time_format).tzinfo is None:
                 return True
     return False
+
+
+def _time_format(own: Evidence, group: Collection[Evidence], sample: list[str]) -> str:
+    forms = {each.time_format for each in group} - {""}
+    if times.has_year_first(own.short_dates, (cell for each in group for cell in each.short_dates)):
+        return "ymd"
+    if own.time_format == "s" and (compact := times.compact_format(sample)[0]) in forms:
+        return compact
+    if own.time_format or not sample:
+        return own.time_format or min(forms, default="s")
+    orders = {each.time_format for each in group if year_place(each.short_dates) != "first"}
+    return times.assumed_order(own.date, orders & {"dmy", "mdy"})
 
 
 def _with_decimal(layout: Layout, own: Evidence, signs: set[str]) -> Layout:
@@ -158,6 +184,9 @@ def _about_format(form: str, heading: str, sample: list[str]) -> Iterator[Diagno
         yield guessed("the times are read as a spreadsheet's day numbers", hint)
     elif form == "iso" and sample and re.fullmatch(r"\d{10}", sample[0].strip()):
         yield guessed(f"{sample[0]!r} is read as a date and an hour", "For Unix time, use --time-format s.")
+    elif form in ("s", "ms") and len(set(sample)) > 2 and (compact := times.compact_format(sample)[0]):
+        hint = f"If it begins with a year, use --time-format {compact}."
+        yield rules.AMBIGUOUS_TIME(f"{sample[0]!r} is read as Unix time", hint)
     elif form == "s" and times.format_of(sample, unix=False) == "excel":
         hint = "If they are day numbers, use --time-format excel."
         yield rules.AMBIGUOUS_TIME("the times fall on 1 January 1970", hint)

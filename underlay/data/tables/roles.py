@@ -10,99 +10,34 @@ from itertools import chain, compress
 from msgspec.structs import replace
 
 from underlay.data import meaning, rules
-from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, TIME_NAMES, UNIT_NAMES, Platform, is_one_of
-from underlay.data.tables.cells import name_of, quantities
+from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, UNIT_NAMES, is_one_of
+from underlay.data.tables import event_logs
+from underlay.data.tables.cells import quantities
 from underlay.data.tables.column_types import has_fractions, is_identifier, type_of, values_in
+from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.headings import (
+    ROW_COUNTER,
+    SPELLINGS,
+    by_spelling,
+    distinct_fields,
+    former_kinds,
+    heading_key,
+    heading_of,
+    listed,
+    places_of,
+    platform_of,
+)
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.times import ZONE_COLUMN, is_date
+from underlay.data.tables.time_columns import Columns, NoTimeColumn, has_dates, time_columns, with_half_day
+from underlay.data.tables.times import ZONE_COLUMN
 from underlay.diagnostics import Diagnostic
-from underlay.errors import InputError, nearest, suggestion
+from underlay.errors import InputError, suggestion
 
-_SPELLINGS = {
-    "device": DEVICE_NAMES,
-    "kind": "kind quantity metric parameter variable field measure_name measurement type",
-    "t_event": TIME_NAMES,
-    "value": "value state reading val",
-    "sequence": "sequence seq",
-    "t_gen": "t_gen",
-    "payload": "payload",
-}
-"""The usual headings of each role, best first. Case, punctuation and units do not matter."""
-_UNIT = re.compile(r"(.+?)[\s,]*(?:[(\[](.*)[)\]]|(°\w?|%\w*|℃))")
-_SERIAL_NUMBER = re.compile(r"\s*\([^()]*S/N[^()]*\)")
-ROW_COUNTER = re.compile(r"#|no\.?|nr\.?|row|index|record|entry_id|unnamed: 0", re.IGNORECASE)
-_TIME_OF_DAY = re.compile(r"\d\d?(:\d\d|\.\d\d\.\d\d$)")
-_HALF_DAY = re.compile(r"[ap]\.?m\.?", re.IGNORECASE)
-_HOUR = re.compile(r"(?<![\d:])(\d\d?):\d\d(:\d\d)?\s*$")
-_OF_HANDLING = re.compile(r"receiv|insert|upload|ingest|updat|stored|export", re.IGNORECASE)
-"""Such a column says when a reading was handled, not when it was taken."""
-_UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
-_TIME_PARTS = (
-    "year yr yy yyyy",
-    "month mon mo mm",
-    "day dy dd",
-    "hour hr hh",
-    "minute min mn mm",
-    "second sec ss",
-)
-_SUBJECT = re.compile(
-    r"species(name|code)?|(species)?(sci(entific)?|com(mon)?|vernacular)name|.*taxon|(pit|rfid)(tag)?(id)?"
-)
-_INDIVIDUAL = re.compile(r"(animal|transmitter)id")
-_OF_DETECTION = re.compile(
-    r"confidence|.*probabilit[yeé]|observationtype|detection(date|time).*|.*(date|time)(captured|detected)"
-)
-_POSITION = re.compile(r"(decimal)?(lat(itude)?|lon(g|gitude)?|lng)")
-_OF_TELEMETRY = re.compile(r"(transmitter|receiver|station)(name)?|sensor(value|precision)")
-_DETECTOR = re.compile(
-    r"(deployment(location)?|logger|feeder|reader|camera|recorder|(nest)?box|site|location)(id)?"
-)
-EVENT_KIND = "event"
-"""The kind of an event log's rows, unless a column or an option gives one."""
+__all__ = ["EVENT_KIND", "ROW_COUNTER", "NoTimeColumn", "assign", "heading_of", "platform_of"]
 
-Columns = Sequence[Sequence[str]]
 LaterValues = Callable[[int, list[int]], dict[int, list[str]]]
 """Given the column of times, finds values of other columns beyond the sample."""
-
-
-class NoTimeColumn(InputError):
-    """Neither the header nor the options identify a column of times."""
-
-
-def heading_of(name: str) -> tuple[str, str]:
-    """Split a column's name into a kind and a unit.
-
-    >>> heading_of("Air Temperature (°C)")
-    ('air_temperature', '°C')
-    """
-    name = re.sub(r"\s*[(\[](\d+)[)\]]$", r"_\1", _SERIAL_NUMBER.sub("", name))  # neither is a unit
-    match = _UNIT.fullmatch(name)
-    base, unit = (match[1], match[2] or match[3] or "") if match else (name, "")
-    return "_".join(base.lower().split()), unit
-
-
-def is_known(name: str) -> bool:
-    """Whether a cell is a usual heading."""
-    return any(_key(name) in spellings.replace("_", "").split() for spellings in _SPELLINGS.values())
-
-
-def places_of(column: str, names: Sequence[str]) -> list[int]:
-    """The columns with a heading. If none has it exactly, case and then punctuation and units are ignored."""
-    for form in (name_of, str.casefold, _key):
-        if found := [at for at, name in enumerate(names) if form(name) == form(column)]:
-            return found
-    return []
-
-
-def platform_of(names: Sequence[str]) -> Platform | None:
-    """The columns of a LoRaWAN server's uplinks, which an export may wrap in an object such as `result`."""
-    for platform in (meaning.THE_THINGS_NETWORK, meaning.CHIRPSTACK):
-        for name in (name for name in names if name.endswith(platform.device)):
-            found = Platform(*(name.removesuffix(platform.device) + path for path in platform))
-            if found.time in names:
-                return found
-    return None
 
 
 def assign(
@@ -144,15 +79,15 @@ def assign(
     only_text = table.wide and not fields
     if only_text and (shape != "events" or wanted_kind not in ("", EVENT_KIND)):
         hint = "use --columns value=NAME, or count the rows with the job `count`"
-        raise InputError(f"found no column of numbers among {_listed(layout.names)}", hint=hint)
+        raise InputError(f"found no column of numbers among {listed(layout.names)}", hint=hint)
     if table.wide and shape == "readings" and "t_event" not in options.column_map():
         notes += table.other_times(fields)
     distinct = distinct_fields(fields)
     if table.wide and len({field.name for field in fields}) < len(fields):
         same = [each for each in distinct if each not in fields][:3]
-        listed = ", ".join(f"column {each.at + 1} is {each.name!r}" for each in same)
+        renamed = ", ".join(f"column {each.at + 1} is {each.name!r}" for each in same)
         hint = "Name them with --columns KIND=NUMBER."
-        notes.append(rules.COLUMN_GUESSED(f"several columns have the same name, so {listed}", hint))
+        notes.append(rules.COLUMN_GUESSED(f"several columns have the same name, so {renamed}", hint))
     columns = table.columns(fields)
     if only_text:  # the first free column is the value
         distinct = tuple(
@@ -203,10 +138,10 @@ class _Table:
         self.roles = {role: _find(column, names) for role, column in stated.items()}
         self.roles |= {"device": device[0]} if device else {}
         self.tags, self.detector = device[1:], -1
-        self.kinds = {kind: self.roles.pop(kind) for kind in stated if kind not in _SPELLINGS}
+        self.kinds = {kind: self.roles.pop(kind) for kind in stated if kind not in SPELLINGS}
         _check_kinds(self.kinds, self.roles, sample, options)
         free = [at for at in range(len(names)) if at not in (*self.roles.values(), *self.kinds.values())]
-        self.time = time or _with_half_day(_time_columns(names, sample, free), sample, free)
+        self.time = time or with_half_day(time_columns(names, sample, free), sample, free)
         self.free = [at for at in free if at not in (*self.time, *self.tags)]
         if platform:
             self.free = [at for at in self.free if names[at].startswith(platform.readings)]
@@ -235,12 +170,14 @@ class _Table:
         if self._platform:
             return
         filled = [at for at in self.free if any(map(str.strip, self._sample[at])) or not self._sample[at]]
-        for role in _SPELLINGS:
+        for role in SPELLINGS:
             free = [at for at in self.free if role != "device" or at in filled or self._names[at] == role]
-            at = -1 if role in settled else _by_spelling(role, self._names, free)
+            at = -1 if role in settled else by_spelling(role, self._names, free)
             if role == "value" and role not in settled and self._takes_named_value(at):
                 continue
-            if at < 0 or (_key(self._names[at]) != _key(role) and not self._synonym_fits(role, at)):
+            if at < 0 or (
+                heading_key(self._names[at]) != heading_key(role) and not self._synonym_fits(role, at)
+            ):
                 continue
             if getattr(self._options, role, ""):
                 hint = f"to select rows, use --set {role}=NAME"
@@ -256,23 +193,20 @@ class _Table:
             self.roles["value"] = self.roles.pop("payload")
 
     def has_events(self) -> bool:
-        """Whether rows are detections. `species` alone does not show that: a measured tree has one too."""
-        keys = list(map(_key, self._names))
-        numbers = (self._names[at] for at in self.free if keys[at] and self._types[at].has_numbers)
-        measured = [
-            _key(name) for name in numbers if not (ROW_COUNTER.fullmatch(name) or is_identifier(name))
-        ]
-        has_subject = any(map(_SUBJECT.fullmatch, keys))
-        has_individual = any(map(_INDIVIDUAL.fullmatch, keys))
-        if (has_subject or has_individual) and any(map(_OF_DETECTION.fullmatch, keys)):
+        """Whether the table is an event log."""
+        keys = list(map(heading_key, self._names))
+        if event_logs.names_detections(keys):
             return True
         if self.kinds or self.roles.keys() & {"kind", "value", "payload"}:
             return False
-        if {"transmitter", "receiver"} <= set(keys):  # tagged animals, unless it measures a radio link
-            has_subject, measured = True, [key for key in measured if not _OF_TELEMETRY.fullmatch(key)]
-        if has_subject or (has_individual and any(map(_DETECTOR.fullmatch, keys))):  # else a track
-            return all(_POSITION.fullmatch(key) or _DETECTOR.fullmatch(key) for key in measured)
-        return not self.wide_fields()
+        numbers = (self._names[at] for at in self.free if keys[at] and self._types[at].has_numbers)
+        measured = [
+            heading_key(name) for name in numbers if not (ROW_COUNTER.fullmatch(name) or is_identifier(name))
+        ]
+        types = (self._sample[at] for at in self.free if event_logs.EVENT_TYPE.fullmatch(keys[at]))
+        events = list(map(meaning.key_of, next(types, ())))
+        shown = event_logs.numbers_describe_events(keys, measured, events if all(events) else ())
+        return not self.wide_fields() if shown is None else shown
 
     def keep_names_as_text(self, strings: Container[str], *, is_log: bool) -> None:
         """Digits are names if the file types them as text, or under a log's heading such as `animal_id`."""
@@ -286,9 +220,8 @@ class _Table:
 
     def take_detector(self) -> None:
         """The device of an event is what detected it, such as a camera, and never the animal."""
-        found = {at: match for at in self.free if (match := _DETECTOR.fullmatch(_key(self._names[at])))}
-        for at in sorted(found, key=lambda at: found[at][1] in ("site", "location")):
-            if any(self._sample[at]):
+        for at in event_logs.detectors(list(map(heading_key, self._names))):
+            if at in self.free and any(self._sample[at]):
                 if any(
                     field.at != at for field in (self.wide_fields() if self.wide else self.long_fields([]))
                 ):
@@ -318,7 +251,7 @@ class _Table:
         counts = {
             at: len(set(compress(self._sample[at], self._timed)) - {""})
             for at in texts
-            if not _has_dates(self._sample[at])
+            if not has_dates(self._sample[at])
         }
         varying = sorted(
             (at for at in counts if counts[at] > 1), key=lambda at: counts[at] == len(self._sample[at])
@@ -341,7 +274,7 @@ class _Table:
         places, time = [field.at for field in fields], self.time[0]
         for at in self.free:
             is_between = min(places) < at < max(places) and at not in places
-            if is_between and _has_dates(self._sample[at]) and self._sample[at] != self._sample[time]:
+            if is_between and has_dates(self._sample[at]) and self._sample[at] != self._sample[time]:
                 hint = f"For those timed by {self._names[at]!r}, use --columns t_event={at + 1},KIND=NUMBER."
                 yield rules.AMBIGUOUS_TIME(f"all values get their time from {self._names[time]!r}", hint)
                 return
@@ -371,13 +304,15 @@ class _Table:
     def _takes_named_value(self, usual: int) -> bool:
         """Let a column that is named like a kind win over the column with a usual heading of values."""
         free = [at for at in self.free if self._has_readings(at)]
-        named = [at for at in free if self._kind and _key(self._kind_of(at)) == _key(self._kind)]
-        synonym = usual < 0 or _key(self._names[usual]) != "value"
+        named = [
+            at for at in free if self._kind and heading_key(self._kind_of(at)) == heading_key(self._kind)
+        ]
+        synonym = usual < 0 or heading_key(self._names[usual]) != "value"
         if "kind" not in self.roles and not self._options.kind:  # the table is wide
             return bool(named) or (
                 synonym
                 and not self._kind
-                and any(is_one_of(_key(self._names[at]), QUANTITIES) for at in free)
+                and any(is_one_of(heading_key(self._names[at]), QUANTITIES) for at in free)
             )
         if named and synonym and "payload" not in self._names:
             self.roles["value"] = named[0]
@@ -389,6 +324,8 @@ class _Table:
 
     def _kind_of(self, at: int) -> str:
         """A nested field loses its path if that is a platform's, or if it hides the wanted kind."""
+        if "," in self._kind and former_kinds(self._names)[at] == self._kind:
+            return self._kind
         kind = heading_of(self._names[at])[0]
         if self._platform and kind != self._kind:
             return heading_of(self._names[at].removeprefix(self._platform.readings))[0]
@@ -400,7 +337,7 @@ class _Table:
         if getattr(self._options, role, None) or {"device", "kind", "t_event"} <= set(self._names):
             return False  # a synonym overrides neither an option nor the meaning of a standard table
         if role == "kind":  # without a column of values, the table is wide and has no use for a kind
-            has_value = "value" in self.roles or _by_spelling("value", self._names, self.free) >= 0
+            has_value = "value" in self.roles or by_spelling("value", self._names, self.free) >= 0
             return has_value and not self._numeric[at]
         return role == "device" or self._numeric[at]
 
@@ -413,33 +350,15 @@ class _Table:
 
     def _unit_in_name(self, heading: str) -> str:
         """`temp_f` is in °F, unless `temp_b` shows that the letters name probes."""
-        key = _key(heading)
+        key = heading_key(heading)
         unit = meaning.temperature_unit(heading) if key.startswith("temp") or len(key) > len("degc") else ""
-        return unit if unit and f"{key[:-1]}b" not in map(_key, self._names) else ""
-
-
-def _has_dates(cells: Sequence[str]) -> bool:
-    return all(is_date(cell) or _TIME_OF_DAY.match(cell) for cell in map(str.strip, cells[:9]))
-
-
-def _has_unix_times(cells: Sequence[str]) -> bool:
-    """Whether the cells count seconds, or a finer unit, from 1970 and not from a logger's start."""
-    return bool(cells) and all(re.fullmatch(r"[1-3]\d{9}(\d{3}){0,3}([.,]\d*)?", cell) for cell in cells)
+        return unit if unit and f"{key[:-1]}b" not in map(heading_key, self._names) else ""
 
 
 def _has_units(cells: Sequence[str]) -> bool:
     """Whether the cells are several units of one quantity, such as Wh and kWh, whatever their heading."""
     units = dict.fromkeys(meaning.unit_name(cell) for cell in dict.fromkeys(cells) if cell.strip())
     return any(len(unit) > 1 for unit in units) and len(units) > 1 == len(set(map(meaning.base_unit, units)))
-
-
-def _key(name: str) -> str:
-    return meaning.key_of(heading_of(name_of(name))[0])
-
-
-def _by_spelling(role: str, names: Sequence[str], free: Sequence[int]) -> int:
-    keys = {_key(names[at]): at for at in sorted(free, key=lambda at: (names[at] == role, -at))}
-    return next((keys[key] for key in _SPELLINGS[role].replace("_", "").split() if key in keys), -1)
 
 
 def _find(column: str, names: Sequence[str]) -> int:
@@ -450,7 +369,7 @@ def _find(column: str, names: Sequence[str]) -> int:
         return found[0]
     if column.isdecimal() and 1 <= int(column) <= len(names):
         return int(column) - 1
-    hint = suggestion(column, names, f"the columns are {_listed(names)}")
+    hint = suggestion(column, names, f"the columns are {listed(names)}")
     raise InputError(f"there is no column {column!r}", key="--columns", hint=hint)
 
 
@@ -464,94 +383,8 @@ def _check_kinds(
     """Any name can be a kind, so a misspelled role must not pass as one."""
     for kind, at in kinds.items():
         numeric, _ = quantities(values_in(sample[at], options.missing))
-        close = get_close_matches(kind.lower(), list(_SPELLINGS), 1, 0.8 if numeric else 0.6)
-        close += [role for role in ("t_event", "device") if kind.lower() in _SPELLINGS[role].split()]
+        close = get_close_matches(kind.lower(), list(SPELLINGS), 1, 0.8 if numeric else 0.6)
+        close += [role for role in ("t_event", "device") if kind.lower() in SPELLINGS[role].split()]
         if close or roles.keys() & {"kind", "value"}:
             hint = f"did you mean {close[0]}?" if close else "use value=COLUMN, or KIND=COLUMN for each kind"
-            raise InputError(f"{kind!r} is not one of {', '.join(_SPELLINGS)}", key="--columns", hint=hint)
-
-
-def _time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:
-    """Prefer a usual heading to the first column of dates. A date and a time of day are joined."""
-    cells = {at: [cell.strip() for cell in sample[at] if cell.strip()][:9] for at in free}
-    clocks = [
-        at
-        for at in free
-        if any(_TIME_OF_DAY.match(cell) and (len(cell) < 16 or not is_date(cell)) for cell in cells[at])
-    ]
-    dates = [
-        at
-        for at in free
-        if 2 * sum(is_date(cell) and not cell.isdecimal() for cell in cells[at]) > len(cells[at])
-    ]
-    compact = [
-        at for at in free if cells[at] and all(cell.isdecimal() and is_date(cell) for cell in cells[at])
-    ]
-    named = _by_spelling("t_event", names, [at for at in free if at not in clocks])
-    dates.sort(key=lambda at: bool(_OF_HANDLING.search(names[at])))
-    unix = [at for at in free if _UNIX_TIME.search(names[at]) and _has_unix_times(cells[at])]
-    at = named if named >= 0 else next(iter(dates + compact + unix + clocks), -1)
-    if (at < 0 or at in clocks) and (parts := _time_parts(names, free)):
-        return parts if at < 0 else (*parts[:3], at)
-    if at < 0:
-        close = nearest("t_event", names) or nearest("time", names) or "NAME"
-        hint = f"use --columns t_event={close}"
-        raise NoTimeColumn(f"found no column of times among {_listed(names)}", hint=hint)
-    if all(is_date(cell) and ":" not in cell for cell in cells[at][1:3] or cells[at]):
-        # A whole time stamp beats its own date, which a data set repeats as a partition.
-        for each in (each for each in dates if each != at and each not in clocks):
-            if len(set(cells[at])) < len(cells[at]) and _refines(cells[each], cells[at]):
-                return (each,)
-        hour, minute = (
-            [each for each in free if is_one_of(_key(names[each]), words)][:1]
-            for words in ("hour hr hh stunde", "minute")
-        )
-        return (at, *([clock for clock in clocks if clock != at][:1] or (hour and hour + minute)))
-    return (at,)
-
-
-def _time_parts(names: Sequence[str], free: Sequence[int]) -> tuple[int, ...]:
-    """The columns of year, month, day and any finer parts. Of two called `mm`, the first is the month."""
-    keys = {at: _key(names[at]) for at in free}
-    keys = {at: key for at, key in keys.items() if key != "min" or "max" not in keys.values()}
-    parts: list[int] = []
-    for words in _TIME_PARTS:
-        named = [at for at in keys if at not in parts and is_one_of(keys[at], words)]
-        # Away from the hour, `min` is a minimum and `mm` is rain.
-        if not named or (len(parts) > 3 and named[0] != parts[-1] + 1):
-            break
-        parts.append(named[0])
-    return tuple(parts) if len(parts) >= 3 else ()
-
-
-def _with_half_day(time: tuple[int, ...], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:
-    """Add a column of AM and PM."""
-    for at in free:
-        cells = [cell.strip() for cell in sample[at] if cell.strip()]
-        if at not in time and cells and all(map(_HALF_DAY.fullmatch, cells)):
-            hours = [_HOUR.search(cell) for cell in sample[time[-1]] if cell.strip()]
-            return (*time, at) if all(hour and int(hour[1]) <= 12 for hour in hours) else time
-    return time
-
-
-def _refines(stamps: Sequence[str], dates: Sequence[str]) -> bool:
-    """Whether time stamps mostly lie on the dates beside them. Those of a later update do not."""
-    agreeing = sum(
-        ":" in stamp and stamp.startswith(date) for stamp, date in zip(stamps, dates, strict=False)
-    )
-    return 2 * agreeing > len(dates)
-
-
-def distinct_fields(fields: Sequence[Field]) -> tuple[Field, ...]:
-    found: dict[str | int, Field] = {}
-    for field in fields:
-        name, number = field.name, 1
-        while name in found:
-            number += 1
-            name = f"{field.name}_{number}"
-        found[name or field.at] = replace(field, name=name)
-    return tuple(sorted(found.values(), key=lambda field: field.at))
-
-
-def _listed(names: Sequence[str]) -> str:
-    return ", ".join(repr(name[:40]) for name in names[:20])
+            raise InputError(f"{kind!r} is not one of {', '.join(SPELLINGS)}", key="--columns", hint=hint)

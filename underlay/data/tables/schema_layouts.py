@@ -12,11 +12,12 @@ from msgspec.structs import replace
 from underlay.data.meaning import UNIX_S_MAX, unit_name
 from underlay.data.tables import times
 from underlay.data.tables.cells import QUANTITY, name_of, value_parser
+from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.headers import below_units, first_rows, header_line_of
+from underlay.data.tables.headings import distinct_fields, heading_of
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.notations import shown_day_order, shown_decimal, zone_of_times
 from underlay.data.tables.options import TableOptions, mismatch
-from underlay.data.tables.roles import EVENT_KIND, distinct_fields, heading_of
 from underlay.data.tables.rows import time_cell
 from underlay.data.tables.schema import SINGLE_ROLES, VERSION, CellType, Column, Prefix, Role, Schema
 from underlay.data.tables.sniffing import SUFFIXES, blaming, device_of_file, partition_roles

@@ -20,8 +20,10 @@ from underlay.data import rules
 from underlay.data.meaning import UNIX_S_MAX, unit_name
 from underlay.data.tables.blocks import blocks
 from underlay.data.tables.cells import QUANTITY, doubtful_thousands, may_identify, number_of, value_parser
+from underlay.data.tables.column_types import ambiguous_list
 from underlay.data.tables.cut_rows import cut_rows
 from underlay.data.tables.detection import decided, renamed, stored_as
+from underlay.data.tables.event_logs import EVENT_KIND
 from underlay.data.tables.file_rules import apart
 from underlay.data.tables.headers import (
     SAMPLE_ROWS,
@@ -34,7 +36,6 @@ from underlay.data.tables.layout import Layout
 from underlay.data.tables.notations import has_local_times
 from underlay.data.tables.options import MissedKeys, TableOptions, mismatch
 from underlay.data.tables.repeated_hours import with_second_pass
-from underlay.data.tables.roles import EVENT_KIND
 from underlay.data.tables.rows import aligned_cells, time_cell
 from underlay.data.tables.schema import Schema, stated
 from underlay.data.tables.schema_layouts import check_cells, prefix_of
@@ -48,7 +49,6 @@ from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 _SAMPLED_FILES_MAX = 16
-_LIST = re.compile(r"\d{3}(,\d{3}){2,}")
 
 
 def layout_of(path: Path, options: TableOptions, wanted_kind: str = "") -> Layout:
@@ -237,10 +237,9 @@ def _time_range_s(layout: Layout, rows: Rows) -> tuple[float, float] | None:
 
 
 def _without_lists(layout: Layout, rows: Rows) -> Layout:
-    """`101,104,103` in every row is more likely a list than a hundred million."""
+    """Leave out the fields that may be lists. Raises InputError if the value is one."""
     for field in layout.fields:
-        cells = (cell for row in rows if (cell := row[field.at].strip()))
-        if not _LIST.fullmatch(first := next(cells, "")) or not all(map(_LIST.fullmatch, cells)):
+        if not (first := ambiguous_list(row[field.at] for row in rows)):
             continue
         problem = f"{first!r:.40} in the column {layout.names[field.at]!r} can be a list or one number"
         if len(layout.fields) == 1 or (field is layout.value and not layout.wide):

@@ -1,4 +1,4 @@
-"""Finds the `Layout` of one table. `detection` shares these steps among many.
+"""The steps that find a table's format, header and roles. `styles` and `detection` run them.
 
 A job reads the parts of a file in parallel, and readers that guessed for themselves would disagree. So every
 question is decided before. After that, the meaning of a row depends only on the row, its line number and the
@@ -24,17 +24,18 @@ from msgspec.structs import replace
 
 from underlay.data import rules
 from underlay.data.tables import containers, roles, times
-from underlay.data.tables.blocks import BLOCK_BYTES, json_objects, text_blocks
+from underlay.data.tables.blocks import BLOCK_BYTES, json_objects, json_value, text_blocks
 from underlay.data.tables.cells import QUANTITY, name_of
 from underlay.data.tables.distinct import later_values
 from underlay.data.tables.encodings import encoding_of, foreign_cells, unicode_form
-from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows, first_rows, header_line_of
-from underlay.data.tables.json_keys import objects_with_new_keys
+from underlay.data.tables.headers import SAMPLE_ROWS, filled_rows, first_rows, has_data, header_line_of
+from underlay.data.tables.headings import is_known
+from underlay.data.tables.json_lines import objects_with_new_keys
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.notations import evidence_in, with_notations
+from underlay.data.tables.notations import evidence_in
 from underlay.data.tables.options import TableOptions, mismatch
-from underlay.data.tables.repeated_hours import with_second_pass
 from underlay.data.tables.rows import cells_of
+from underlay.data.tables.time_columns import NoTimeColumn
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
@@ -49,21 +50,14 @@ _ABOUT_UNITS = re.compile(r"\bunits?\b|°\s?[CF]\b|celsius|fahrenheit|kelvin", r
 Rows = list[tuple[int, list[str]]]
 
 
-def sniff(path: Path, options: TableOptions, wanted_kind: str = "") -> Layout:
-    """Find out how to read a table. Raises InputError with the cause and the option that helps.
-
-    `wanted_kind` becomes the kind of a table that has one column of values and names no kind.
-    """
-    with blaming(path):
-        options = checked(options)
-        layout = with_sheet(path, _format_of(path, options), options, wanted_kind)
-        return with_second_pass(path, _table(path, layout, options, wanted_kind))
-
-
 def outline(path: Path, options: TableOptions) -> Layout:
     """The format and the headings of a table, or of a workbook's first sheet. Raises InputError."""
+    if options.schema:
+        raise InputError("applies only to tables of readings or events", key="--schema")
     options = checked(options)
-    layout = _format_of(path, options)
+    layout = container_of(path, *head_of(path), options)
+    if layout.container == "text":
+        layout, _, _ = search(path, layout, options)
     if layout.container == "workbook" and not layout.sheet:
         layout = replace(layout, sheet=next(iter(containers.sheet_names(path, layout.packing)), ""))
     return with_names(path, layout, options)
@@ -154,13 +148,6 @@ def search(path: Path, layout: Layout, options: TableOptions, word: bytes = b"")
     return layout, count != 1 or layout.line_end == "\r", quoted
 
 
-def _format_of(path: Path, options: TableOptions) -> Layout:
-    if options.schema:
-        raise InputError("applies only to tables of readings or events", key="--schema")
-    layout = container_of(path, *head_of(path), options)
-    return search(path, layout, options)[0] if layout.container == "text" else layout
-
-
 def container_of(path: Path, packing: str, head: bytes, options: TableOptions) -> Layout:
     """The format that a file's first lines show. Raises InputError."""
     layout = Layout(packing=packing)
@@ -204,7 +191,11 @@ def with_sheet(path: Path, layout: Layout, options: TableOptions, wanted_kind: s
     problems = []
     for sheet in sheets:
         try:
-            _table(path, replace(layout, sheet=sheet), options, wanted_kind)
+            named = with_names(path, replace(layout, sheet=sheet), options)
+            rows = first_rows(path, named)
+            evidence_in(
+                path, with_roles(path, named, rows, options, wanted_kind, [(path, named)]), rows, options
+            )
         except InputError as error:
             problems.append(InputError(error.problem, key=f"sheet {sheet!r}", hint=error.hint))
             continue
@@ -225,13 +216,6 @@ def with_names(path: Path, layout: Layout, options: TableOptions) -> Layout:
     if not layout.names:
         raise InputError("is empty")
     return layout
-
-
-def _table(path: Path, layout: Layout, options: TableOptions, wanted_kind: str) -> Layout:
-    layout = with_names(path, layout, options)
-    rows = first_rows(path, layout)
-    layout = with_roles(path, layout, rows, options, wanted_kind, [(path, layout)])
-    return with_notations(layout, rows, options, evidence_in(path, layout, rows, options))
 
 
 def with_roles(
@@ -287,7 +271,9 @@ class _Exported(msgspec.Struct):
 
 
 def _json_header(path: Path, layout: Layout, options: TableOptions) -> Layout:
-    objects = objects_with_new_keys(path, layout)
+    objects = json_objects(path, layout)
+    if layout.container == "jsonl":
+        objects = objects_with_new_keys(text_blocks(path, layout), partial(json_value, path))
     exported = []
     if layout.container == "jsonl" and not options.columns and options.time_format in ("", "s"):
         _, head = next(text_blocks(path, layout))
@@ -375,7 +361,7 @@ def _about_lines_above(rows: Rows, line: int, separator: str, options: TableOpti
 
 
 def _no_header(layout: Layout, row: list[str]) -> InputError:
-    return roles.NoTimeColumn(
+    return NoTimeColumn(
         f"found no header above {layout.separator.join(row)!r:.60}",
         hint="use column numbers, such as --columns t_event=1,value=2, or use --header-line",
     )
@@ -394,7 +380,8 @@ def _separator(path: Path, layout: Layout) -> str:
     counts: dict[str, tuple[bool, int]] = {}
     for sign in _SEPARATORS:
         rows = [row for row in islice(cells_of(block, sign), 200) if len(row[1]) > 1]
-        headed = any(sum(map(roles.is_known, cells)) > 1 for _, cells in rows[:3])
+        headed = any(sum(map(is_known, cells)) > 1 for _, cells in rows[:3])
+        rows = [row for row in rows if not row[1][0].startswith("#")] or (rows if headed else [])
         if rows and (sign != " " or not counts):
             counts[sign] = (headed, _usual_width(rows)[1] + 5 * (sign != "," and len(rows) > 5))
     return max(counts, key=counts.__getitem__, default=",")
@@ -411,9 +398,9 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
     best, best_line, data_rows = (0, 0), 0, 0
     header: list[str] = []
     has_rows = False
-    for line, cells in (row for row in rows if not row[1][0].startswith('{"')):
+    for line, cells in _without_comments(rows):
         filled = [cell for cell in map(name_of, cells) if cell]
-        known = sum(roles.is_known(cell) or cell.casefold() in stated for cell in filled)
+        known = sum(is_known(cell) or cell.casefold() in stated for cell in filled)
         dated = any(map(_is_time, filled))
         if dated or (not known and any(map(QUANTITY.fullmatch, filled))):
             data_rows = data_rows + 1 if len(filled) >= width else 0
@@ -427,3 +414,26 @@ def _header_line(rows: Rows, options: TableOptions) -> int:
             if rating > best or (rating == best and not known and width == 2):
                 best, best_line, header, has_rows = rating, line, filled, False
     return best_line
+
+
+def _without_comments(rows: Rows) -> Rows:
+    """Drop lines of JSON, and `#` lines beside a plain header. A header may begin with `#` too."""
+    rows = [row for row in rows if not row[1][0].startswith('{"')]
+    plain = {line: cells for line, cells in rows if not cells[0].startswith("#")}
+    line, first = next(iter(plain.items()), (0, []))
+    if (
+        not first
+        or has_data(first)
+        or not all(first[1:-1])
+        or len(first) != _usual_width(list(plain.items()))[0]
+    ):
+        return rows
+
+    def may_be_header(at: int, cells: list[str]) -> bool:
+        """`first` can also be a title above such a line, or its units below it."""
+        if any(map(is_known, cells)) and at > line:
+            return True
+        is_prose = len(cells) != len(first) or len(cells[0].split()) > 3
+        return not is_prose and not any(map(is_known, first))
+
+    return [row for row in rows if row[0] in plain or may_be_header(*row)]

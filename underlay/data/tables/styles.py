@@ -20,11 +20,12 @@ from underlay.data.tables.blocks import BLOCK_BYTES, json_value
 from underlay.data.tables.cells import QUANTITY
 from underlay.data.tables.containers import flattened
 from underlay.data.tables.encodings import disputed, foreign_cells
-from underlay.data.tables.headers import UNIT_LINES_MAX, header_line_of
+from underlay.data.tables.headers import UNIT_LINES_MAX, has_data, header_line_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.repeated_hours import all_lines_have
 from underlay.data.tables.rows import cells_of
+from underlay.data.tables.short_years import SHORT_DATE
 from underlay.data.tables.sniffing import (
     blaming,
     container_of,
@@ -135,11 +136,7 @@ def _text_style(data: bytes, separator: str) -> Style | None:
     units = []
     for _ in range(UNIT_LINES_MAX):
         line, _, rest = data.partition(b"\n")
-        if not any(
-            QUANTITY.fullmatch(cell.strip()) or re.search(r"\d[-:/.]\d", cell)
-            for row in rows_of(line)
-            for cell in row
-        ):
+        if not any(map(has_data, rows_of(line))):
             units.append(line)
             data = rest
     is_ended, data = data.endswith(b"\n"), data.strip(b"\r\n")
@@ -159,7 +156,9 @@ def _text_style(data: bytes, separator: str) -> Style | None:
             order, unclear = day_order([cell, last[at]])
             if not order and not all_lines_have(date[0], data + b"\n"):
                 order, unclear = day_order(row[at] for row in rows_of(data) if at < len(row))
-            orders.append((order, bool(unclear)))
+            # Either end of a short date may be the year, and perhaps only other files show which.
+            ends = (date[1], date[2], date[0][-2:]) if SHORT_DATE.match(date[0]) else ()
+            orders.append((order, bool(unclear), ends))
     return Style(frozenset().union(*signs), (*units, *orders, *map(_form_of, first + last)))
 
 

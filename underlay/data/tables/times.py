@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
+from itertools import chain
 from math import inf
 from statistics import median_low
 
-from underlay.data import rules
 from underlay.data.tables.cells import number_of
+from underlay.data.tables.short_years import SHORT_DATE, short_dates, year_place
 from underlay.data.times import OFFSET, parse_iso, zone_names, zone_of
-from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
 
 PER_SECOND = {"s": 1.0, "ms": 1e3, "us": 1e6, "ns": 1e9}
@@ -131,30 +131,67 @@ def moment_of(cell: str, form: str) -> datetime:
 
 
 def is_date(cell: str) -> bool:
-    """Whether a cell is a date in some order of day and month."""
-    for form in ("dmy", "mdy"):
+    """Whether a cell is a date in some order of day, month and year."""
+    for form in ("dmy", "mdy", "ymd") if SHORT_DATE.match(cell) and "." not in cell[:8] else ("dmy", "mdy"):
         with suppress(ValueError, OverflowError):
             return bool(moment_of(cell, form))
     return False
 
 
-def detect_format(sample: Sequence[str], column: Iterable[str], *, unix: bool) -> str:
+def detect_format(sample: Sequence[str], column: Sequence[str], *, unix: bool) -> str:
     """Find a column's format, reading it until the order of day and month is clear. Raises InputError."""
     if form := format_of(sample, unix=unix):
         return form
+    dates = short_dates(chain(sample, column))
     order, date = day_order(column)
-    return order or assumed_order(date, set())
+    return "ymd" if has_year_first(dates) else order or assumed_order(date, set())
+
+
+def has_year_first(dates: tuple[str, ...], others: Iterable[str] = ()) -> bool:
+    """Decide by a file's `short_dates`, then by those of all files, then by convention. Raises InputError."""
+    if not dates:
+        return False
+    sign = dates[0][2]
+    place = year_place(dates)
+    if place in ("", "either"):
+        place = year_place(tuple(cell for cell in others if cell[2] == sign)) or place
+    unclear = next((cell for cell in dates if cell[:2] != cell[6:8] and is_date(cell)), "")
+    if unclear and (place == "either" or (not place and sign == "-")):
+        raise _ambiguous(unclear, ("dmy", "mdy", "ymd"))
+    return place == "first"
 
 
 def assumed_order(date: str, orders: set[str]) -> str:
     """The order of an ambiguous date, given those of other files. Raises InputError."""
     if len(orders) == 1 or not date:
         return min(orders, default="dmy")
-    one, other = (f"{moment_of(date, form):%d %B %Y}".lstrip("0") for form in ("dmy", "mdy"))
-    hint = "use --time-format dmy for the first or --time-format mdy for the second"
-    if orders:
-        hint = f"the other files have both orders, so read it separately; {hint}"
-    raise InputError(f"{date!r} can be {one} or {other}", hint=hint)
+    advice = "the other files have both orders, so read it separately; " if orders else ""
+    raise _ambiguous(date, ("dmy", "mdy", "ymd") if SHORT_DATE.match(date) else ("dmy", "mdy"), advice)
+
+
+def _ambiguous(date: str, forms: Sequence[str], advice: str = "") -> InputError:
+    days: dict[str, str] = {}
+    for form in forms:
+        with suppress(ValueError):
+            days.setdefault(f"{moment_of(date, form):%d %B %Y}".lstrip("0"), form)
+    choices = map("--time-format {} for the {}".format, days.values(), ("first", "second", "third"))
+    return InputError(f"{date!r} can be {' or '.join(days)}", hint=f"{advice}use {' or '.join(choices)}")
+
+
+def compact_format(sample: Sequence[str]) -> tuple[str, bool]:
+    """The pattern of numbers that all fit YYMMDDhhmm[ss], and whether they are clearly no Unix times.
+
+    One Unix time in fifty fits by chance, but a series soon reaches a 60th minute or a 24th hour.
+    """
+    cells = [cell for cell in map(str.strip, sample) if cell.isdecimal() and len(cell) in _SHORT_YEAR_FIRST]
+    with suppress(ValueError):
+        if 2 * len(cells) > len(sample):
+            form = _SHORT_YEAR_FIRST[len(cells[0])]
+            is_long = (
+                len({moment_of(cell, form) for cell in cells}) > 60 or len({cell[:8] for cell in cells}) > 8
+            )
+            return form, is_long or not _LOGGING_S[0] < int(cells[0]) < _LOGGING_S[1]
+    return "", False
 
 
 def format_of(sample: Sequence[str], *, unix: bool) -> str:
@@ -166,6 +203,9 @@ def format_of(sample: Sequence[str], *, unix: bool) -> str:
     cells = [cell.strip() for cell in sample if cell.strip()]
     if cells and not unix and all(cell.isdecimal() and is_date(cell) for cell in cells):
         return "iso"
+    compact, is_clear = compact_format(cells)
+    if is_clear and not unix:
+        return compact
     numbers = []
     for cell in cells:
         with suppress(ValueError):
@@ -205,31 +245,6 @@ def day_order(column: Iterable[str]) -> tuple[str, str]:
             if not unclear and first != second and is_date(cell):
                 unclear = cell
     return "", unclear
-
-
-def other_reading(sample: Sequence[str], form: str) -> Iterator[Diagnostic]:
-    """Warn if the cells could also begin with a two-digit year.
-
-    `24/03/13` is a date in either order. The right one usually keeps a table's times closer together.
-    """
-    cells = [cell.strip() for cell in sample if cell.strip()]
-    other = "ymd"
-    if form in PER_SECOND:
-        other = _SHORT_YEAR_FIRST.get(len(cells[0]), "") if cells and all(map(str.isdecimal, cells)) else ""
-    if not other or form not in ("dmy", "mdy", "s", "ms"):
-        return
-    try:
-        ours, theirs = ([time_parser(each)(cell) for cell in cells] for each in (form, other))
-    except ValueError:
-        return
-    is_likely = max(theirs) - min(theirs) < max(ours) - min(ours)
-    if form in PER_SECOND:  # one Unix time in fifty looks like this by chance
-        is_likely = len(set(cells)) > 2 or not _LOGGING_S[0] < ours[0] < _LOGGING_S[1]
-    at = next((n for n, time_s in enumerate(ours) if time_s != theirs[n]), 0)
-    one, two = (f"{datetime.fromtimestamp(each[at], UTC):%d %B %Y}".lstrip("0") for each in (ours, theirs))
-    if is_likely:
-        hint = f"If it means {two}, use --time-format {other}."
-        yield rules.AMBIGUOUS_TIME(f"{cells[at]!r} is read as {one}", hint)
 
 
 def zone_in_heading(heading: str) -> str:

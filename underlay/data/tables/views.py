@@ -14,8 +14,9 @@ import msgspec
 from msgspec.structs import replace
 
 from underlay.data import rules
+from underlay.data.tables.event_logs import EVENT_KIND
+from underlay.data.tables.headings import former_kinds, heading_of, places_of
 from underlay.data.tables.layout import Field, Layout
-from underlay.data.tables.roles import EVENT_KIND, heading_of, places_of
 from underlay.errors import InputError
 
 _DIGITS = re.compile(r"\d+")
@@ -134,6 +135,8 @@ def columns_called(name: str, headings: list[str]) -> list[int]:
 
     Punctuation within a number counts: `PM10` is not `PM1.0`.
     """
+    if "," in name and name in (former := former_kinds(headings)):
+        return [former.index(name)]
     kind, unit = heading_of(name)
     found = {at: heading_of(headings[at]) for at in places_of(name, headings)}
     return [
@@ -149,6 +152,9 @@ def _with_kind(layout: Layout, pattern: str) -> Layout:
         return layout
     headings = [layout.names[field.at] for field in layout.fields]
     spelled = {n: each for n, each in enumerate(headings) if each == pattern or fnmatchcase(each, pattern)}
+    spelled = spelled or {
+        n: each for n, each in enumerate(former_kinds(headings)) if "," in each and fnmatchcase(each, pattern)
+    }
     if not spelled and len(places := columns_called(pattern, headings)) == 1:
         spelled = {places[0]: pattern}
     if len(set(spelled.values())) < len(spelled):

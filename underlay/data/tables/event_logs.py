@@ -1,0 +1,50 @@
+"""Recognises event logs, and the column of their detectors, by the headings' keys."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+_SUBJECT = re.compile(
+    r"species(name|code)?|(species)?(sci(entific)?|com(mon)?|vernacular)name|.*taxon|(pit|rfid)(tag)?(id)?"
+)
+_INDIVIDUAL = re.compile(r"(animal|transmitter)id")
+_OF_DETECTION = re.compile(
+    r".*confidence|.*probabilit[yeé]|observationtype|detection(date|time).*|.*(date|time)(captured|detected)"
+)
+EVENT_TYPE = re.compile(r"event(type|name)?")
+_POSITION = re.compile(r"(decimal)?(lat(itude)?|lon(g|gitude)?|lng)")
+_OF_TELEMETRY = re.compile(r"(transmitter|receiver|station)(name)?|sensor(value|precision)")
+_DETECTOR = re.compile(
+    r"(deployment(location)?|logger|feeder|reader|camera|recorder|(nest)?box|site|location)(id)?"
+)
+EVENT_KIND = "event"
+"""The kind of an event log's rows, unless a column or an option gives one."""
+
+
+def names_detections(keys: Sequence[str]) -> bool:
+    """Whether rows are detections. `species` alone does not show that: a measured tree has one too."""
+    has_animal = any(_SUBJECT.fullmatch(key) or _INDIVIDUAL.fullmatch(key) for key in keys)
+    return has_animal and any(map(_OF_DETECTION.fullmatch, keys))
+
+
+def numbers_describe_events(
+    keys: Sequence[str], measured: Sequence[str], events: Sequence[str]
+) -> bool | None:
+    """None if no heading suggests events. `measured` have numbers, and `events` are the types that occur."""
+    if any(f"{event}count" in key for event in events for key in measured):
+        return (
+            True  # `Pellet` has a `Pellet_Count`. Without that, `event` may name the quantity of a reading.
+        )
+    has_subject, has_individual = (any(map(each.fullmatch, keys)) for each in (_SUBJECT, _INDIVIDUAL))
+    if {"transmitter", "receiver"} <= set(keys):  # tagged animals, unless it measures a radio link
+        has_subject, measured = True, [key for key in measured if not _OF_TELEMETRY.fullmatch(key)]
+    if has_subject or (has_individual and detectors(keys)):  # else a track
+        return all(_POSITION.fullmatch(key) or _DETECTOR.fullmatch(key) for key in measured)
+    return None
+
+
+def detectors(keys: Sequence[str]) -> list[int]:
+    """The columns that may name what detected an event. Instruments precede places."""
+    found = {at: match[1] for at, key in enumerate(keys) if (match := _DETECTOR.fullmatch(key))}
+    return sorted(found, key=lambda at: found[at] in ("site", "location"))

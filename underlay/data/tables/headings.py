@@ -1,0 +1,105 @@
+"""Splits headings into kinds and units, and finds columns by their headings."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from underlay.data import meaning
+from underlay.data.meaning import DEVICE_NAMES, TIME_NAMES, Platform
+from underlay.data.tables.cells import name_of
+from underlay.data.tables.layout import Field
+
+SPELLINGS = {
+    "device": DEVICE_NAMES,
+    "kind": "kind quantity metric parameter variable field measure_name measurement type",
+    "t_event": TIME_NAMES,
+    "value": "value state reading val",
+    "sequence": "sequence seq",
+    "t_gen": "t_gen",
+    "payload": "payload",
+}
+"""The usual headings of each role, best first. Case, punctuation and units do not matter."""
+_UNIT = re.compile(r"(.+?)[\s,]*(?:[(\[](.*)[)\]]|(°\w?|%\w*|℃))")
+_SERIAL_NUMBER = re.compile(r"\s*\([^()]*S/N[^()]*\)")
+_HOBO_SENSOR = re.compile(r"([^()]+?)(?:, ([^,()]+?))?\s*\([^()]*S/N(?:[^()]|\([^()]*\))*\)")
+"""A quantity, its unit, and serial numbers with a label that may have brackets of its own."""
+ROW_COUNTER = re.compile(r"#|no\.?|nr\.?|row|index|record|entry_id|unnamed: 0", re.IGNORECASE)
+
+
+def heading_of(name: str) -> tuple[str, str]:
+    """Split a column's name into a kind and a unit.
+
+    >>> heading_of("Air Temperature (°C)")
+    ('air_temperature', '°C')
+    """
+    if sensor := _HOBO_SENSOR.fullmatch(name):
+        kind, unit = _kind_and_unit(sensor[1])
+        return kind, sensor[2] or unit
+    return _kind_and_unit(name)
+
+
+def former_kinds(names: Sequence[str]) -> list[str]:
+    """The kinds as released jobs may spell them, with a HOBO sensor's unit, as in `rain,_mm`."""
+    fields = [Field(_kind_and_unit(name)[0], at) for at, name in enumerate(names)]
+    return [field.name for field in distinct_fields(fields)]
+
+
+def heading_key(name: str) -> str:
+    return meaning.key_of(heading_of(name_of(name))[0])
+
+
+def is_known(name: str) -> bool:
+    """Whether a cell is a usual heading."""
+    return any(heading_key(name) in spellings.replace("_", "").split() for spellings in SPELLINGS.values())
+
+
+def places_of(column: str, names: Sequence[str]) -> list[int]:
+    """The columns with a heading. If none has it exactly, case and then punctuation and units are ignored."""
+    for form in (name_of, str.casefold, heading_key):
+        if found := [at for at, name in enumerate(names) if form(name) == form(column)]:
+            return found
+    return [
+        at
+        for at, kind in enumerate(former_kinds(names))
+        if "," in kind and meaning.key_of(kind) == meaning.key_of(column)
+    ]
+
+
+def by_spelling(role: str, names: Sequence[str], free: Sequence[int]) -> int:
+    keys = {heading_key(names[at]): at for at in sorted(free, key=lambda at: (names[at] == role, -at))}
+    return next((keys[key] for key in SPELLINGS[role].replace("_", "").split() if key in keys), -1)
+
+
+def platform_of(names: Sequence[str]) -> Platform | None:
+    """The columns of a LoRaWAN server's uplinks, which an export may wrap in an object such as `result`."""
+    for platform in (meaning.THE_THINGS_NETWORK, meaning.CHIRPSTACK):
+        for name in (name for name in names if name.endswith(platform.device)):
+            found = Platform(*(name.removesuffix(platform.device) + path for path in platform))
+            if found.time in names:
+                return found
+    return None
+
+
+def distinct_fields(fields: Sequence[Field]) -> tuple[Field, ...]:
+    found: dict[str | int, Field] = {}
+    for field in fields:
+        name, number = field.name, 1
+        while name in found:
+            number += 1
+            name = f"{field.name}_{number}"
+        found[name or field.at] = replace(field, name=name)
+    return tuple(sorted(found.values(), key=lambda field: field.at))
+
+
+def listed(names: Sequence[str]) -> str:
+    return ", ".join(repr(name[:40]) for name in names[:20])
+
+
+def _kind_and_unit(name: str) -> tuple[str, str]:
+    name = re.sub(r"\s*[(\[](\d+)[)\]]$", r"_\1", _SERIAL_NUMBER.sub("", name))  # neither is a unit
+    match = _UNIT.fullmatch(name)
+    base, unit = (match[1], match[2] or match[3] or "") if match else (name, "")
+    return "_".join(base.lower().split()), unit

@@ -1,0 +1,75 @@
+"""Finds the year in dates such as `22-08-04`, which are valid with the year at either end.
+
+With the wrong end as the year, a logger's rows jump a year at each midnight.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from contextlib import suppress
+from datetime import date, timedelta
+from functools import lru_cache
+from itertools import pairwise
+from statistics import median_low
+from typing import Literal
+
+SHORT_DATE = re.compile(r"(?<![\d:./-])\d\d([./-])\d\d\1\d\d(?!\d)")
+_MONTH_DAYS = 28
+"""A part with this many different values is not the year."""
+_OTHER_CELLS_MAX = 20
+
+
+def short_dates(column: Iterable[str]) -> tuple[str, ...]:
+    """Two cells of each date, until a month's days have occurred. Empty if most have another notation."""
+    found: dict[str, dict[str, None]] = {}
+    others = 0
+    for cell in column:
+        match = SHORT_DATE.search(cell)
+        others += -1 if match else any(map(str.isdecimal, cell))
+        if others > _OTHER_CELLS_MAX:
+            break
+        if match and len(cells := found.setdefault(match[0], {})) < 2 and cell[match.start() :] not in cells:
+            cells[cell[match.start() :]] = None
+            if any(len({day[at : at + 2] for day in found}) >= _MONTH_DAYS for at in (0, 3, 6)):
+                break
+    return tuple(cell for cells in found.values() for cell in cells) if others < 0 else ()
+
+
+@lru_cache(maxsize=4096)
+def year_place(cells: tuple[str, ...]) -> Literal["first", "last", "either", ""]:
+    """Where `short_dates` have the year. Empty without evidence, `either` if they may be daily or yearly."""
+    first = _days(cells, "ymd")
+    last = min(_days(cells, "dmy"), _days(cells, "mdy"), key=lambda days: (-len(days), _step_days(days)))
+    if len(first) > 2 * len(last):  # one damaged date must not decide
+        return "first"
+    if len(first) < len(last) * 3 / 4 or _is_closer(last, first):
+        return "last"
+    if not _is_closer(first, last):
+        return "last" if len(first) < len(last) else ""
+    if len(set(cells)) >= 3 / 2 * len(first):  # several times a day
+        return "first"
+    if all(1 in (day.day, (day + timedelta(1)).day) for day in last):
+        return ""  # such as a meter that is read on each 31 December
+    is_daily = "-" in cells[0] or ":" in cells[0] or len({day.day for day in first}) >= _MONTH_DAYS
+    return "first" if is_daily and len(first) > 2 else "either"
+
+
+def _days(cells: Iterable[str], order: str) -> list[date]:
+    """The different dates that are valid in an order."""
+    days = []
+    for text in dict.fromkeys(cell[:8] for cell in cells):
+        year, month, day = (int(text.split(text[2])[order.index(part)]) for part in "ymd")
+        with suppress(ValueError):
+            days.append(date(2000 + year, month, day))
+    return days
+
+
+def _step_days(days: list[date]) -> int:
+    return median_low([abs(after - before).days for before, after in pairwise(days)] or [0])
+
+
+def _is_closer(days: list[date], others: list[date]) -> bool:
+    """Whether the steps are far shorter. Dates sorted as text have short steps too, but in more years."""
+    has_fewer_years = len({day.year for day in days}) < len({day.year for day in others})
+    return has_fewer_years and 0 < 10 * _step_days(days) < _step_days(others)

@@ -1,0 +1,112 @@
+"""Finds the columns that hold a table's times. `times` parses their cells."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from underlay.data.meaning import is_one_of
+from underlay.data.tables.headings import by_spelling, heading_key, listed
+from underlay.data.tables.times import is_date
+from underlay.errors import InputError, nearest
+
+_TIME_OF_DAY = re.compile(r"\d\d?(:\d\d|\.\d\d\.\d\d$)")
+_HALF_DAY = re.compile(r"[ap]\.?m\.?", re.IGNORECASE)
+_HOUR = re.compile(r"(?<![\d:])(\d\d?):\d\d(:\d\d)?\s*$")
+_OF_HANDLING = re.compile(r"receiv|insert|upload|ingest|updat|stored|export", re.IGNORECASE)
+"""Such a column says when a reading was handled, not when it was taken."""
+_UNIX_TIME = re.compile(r"time|epoch|unix|^ts?_", re.IGNORECASE)
+_TIME_PARTS = (
+    "year yr yy yyyy",
+    "month mon mo mm",
+    "day dy dd",
+    "hour hr hh",
+    "minute min mn mm",
+    "second sec ss",
+)
+
+Columns = Sequence[Sequence[str]]
+
+
+class NoTimeColumn(InputError):
+    """Neither the header nor the options identify a column of times."""
+
+
+def time_columns(names: Sequence[str], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:
+    """Prefer a usual heading to the first column of dates. A date and a time of day are joined."""
+    cells = {at: [cell.strip() for cell in sample[at] if cell.strip()][:9] for at in free}
+    clocks = [
+        at
+        for at in free
+        if any(_TIME_OF_DAY.match(cell) and (len(cell) < 16 or not is_date(cell)) for cell in cells[at])
+    ]
+    dates = [
+        at
+        for at in free
+        if 2 * sum(is_date(cell) and not cell.isdecimal() for cell in cells[at]) > len(cells[at])
+    ]
+    compact = [
+        at for at in free if cells[at] and all(cell.isdecimal() and is_date(cell) for cell in cells[at])
+    ]
+    named = by_spelling("t_event", names, [at for at in free if at not in clocks])
+    dates.sort(key=lambda at: bool(_OF_HANDLING.search(names[at])))
+    unix = [at for at in free if _UNIX_TIME.search(names[at]) and _has_unix_times(cells[at])]
+    at = named if named >= 0 else next(iter(dates + compact + unix + clocks), -1)
+    if (at < 0 or at in clocks) and (parts := _time_parts(names, free)):
+        return parts if at < 0 else (*parts[:3], at)
+    if at < 0:
+        close = nearest("t_event", names) or nearest("time", names) or "NAME"
+        hint = f"use --columns t_event={close}"
+        raise NoTimeColumn(f"found no column of times among {listed(names)}", hint=hint)
+    if all(is_date(cell) and ":" not in cell for cell in cells[at][1:3] or cells[at]):
+        # A whole time stamp beats its own date, which a data set repeats as a partition.
+        for each in (each for each in dates if each != at and each not in clocks):
+            if len(set(cells[at])) < len(cells[at]) and _refines(cells[each], cells[at]):
+                return (each,)
+        hour, minute = (
+            [each for each in free if is_one_of(heading_key(names[each]), words)][:1]
+            for words in ("hour hr hh stunde", "minute")
+        )
+        return (at, *([clock for clock in clocks if clock != at][:1] or (hour and hour + minute)))
+    return (at,)
+
+
+def with_half_day(time: tuple[int, ...], sample: Columns, free: Sequence[int]) -> tuple[int, ...]:
+    """Add a column of AM and PM."""
+    for at in free:
+        cells = [cell.strip() for cell in sample[at] if cell.strip()]
+        if at not in time and cells and all(map(_HALF_DAY.fullmatch, cells)):
+            hours = [_HOUR.search(cell) for cell in sample[time[-1]] if cell.strip()]
+            return (*time, at) if all(hour and int(hour[1]) <= 12 for hour in hours) else time
+    return time
+
+
+def has_dates(cells: Sequence[str]) -> bool:
+    return all(is_date(cell) or _TIME_OF_DAY.match(cell) for cell in map(str.strip, cells[:9]))
+
+
+def _has_unix_times(cells: Sequence[str]) -> bool:
+    """Whether the cells count seconds, or a finer unit, from 1970 and not from a logger's start."""
+    return bool(cells) and all(re.fullmatch(r"[1-3]\d{9}(\d{3}){0,3}([.,]\d*)?", cell) for cell in cells)
+
+
+def _time_parts(names: Sequence[str], free: Sequence[int]) -> tuple[int, ...]:
+    """The columns of year, month, day and any finer parts. Of two called `mm`, the first is the month."""
+    keys = {at: heading_key(names[at]) for at in free}
+    keys = {at: key for at, key in keys.items() if key != "min" or "max" not in keys.values()}
+    parts: list[int] = []
+    for words in _TIME_PARTS:
+        named = [at for at in keys if at not in parts and is_one_of(keys[at], words)]
+        # Away from the hour, `min` is a minimum and `mm` is rain.
+        if not named or (len(parts) > 3 and named[0] != parts[-1] + 1):
+            break
+        parts.append(named[0])
+    return tuple(parts) if len(parts) >= 3 else ()
+
+
+def _refines(stamps: Sequence[str], dates: Sequence[str]) -> bool:
+    """Whether time stamps mostly lie on the dates beside them. Those of a later update do not."""
+    agreeing = sum(
+        ":" in stamp and stamp.startswith(date) for stamp, date in zip(stamps, dates, strict=False)
+    )
+    return 2 * agreeing > len(dates)
