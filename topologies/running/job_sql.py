@@ -25,8 +25,8 @@ from gateway.mapreduce.sql.usage import QueryUsage, without_comments
 from topologies.running.job_runs import Outcome, outcome_of, run
 from underlay.data.tables.locations import InputName, input_files
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.roles import NoTimeColumn
 from underlay.data.tables.schema import embedded
+from underlay.data.tables.time_columns import NoTimeColumn
 from underlay.data.times import zone_of
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError

@@ -37,8 +37,8 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import EVENT_S_MAX
 from underlay.data.rules import NON_NUMERIC, SENTINEL_VALUE
+from underlay.data.tables.headings import heading_of
 from underlay.data.tables.layout import Layout
-from underlay.data.tables.roles import heading_of
 from underlay.data.tables.survey import sample_blocks, survey, without_zone
 from underlay.data.tables.times import table_zone
 from underlay.diagnostics import Diagnostic

@@ -23,9 +23,9 @@ from underlay.data import rules
 from underlay.data.meaning import DEVICE_NAMES, QUANTITIES, is_one_of
 from underlay.data.tables.cells import QUANTITY, number_of
 from underlay.data.tables.distinct import distinct_rows
+from underlay.data.tables.headings import ROW_COUNTER, heading_of, platform_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.profile import Coded, Hashes, hashed, shared_instants
-from underlay.data.tables.roles import ROW_COUNTER, heading_of, platform_of
 from underlay.data.tables.rows import time_cell
 from underlay.data.tables.times import time_parser
 from underlay.diagnostics import Diagnostic
