@@ -13,7 +13,7 @@ from itertools import chain
 
 import msgspec
 
-from gateway.imported import Import, ImportCounts, Imported, content_of
+from gateway.imported import Import, ImportCounts, Imported, content_of, says_the_same
 from gateway.large_observations import (
     Call,
     Manifest,
@@ -172,7 +172,7 @@ def _is_same(item: _Item, value: bytes | None) -> bool:
     if manifest := Manifest.parse(value):
         return (manifest.fingerprint, manifest.observation.t_event) == (own.fingerprint(), own.t_event)
     stored = stored_observation(value)
-    return stored is not None and content_of(stored) == content_of(own)
+    return stored is not None and (content_of(stored) == content_of(own) or says_the_same(stored, own))
 
 
 def _batches(readings: Sequence[Imported]) -> Iterator[list[_Item]]:

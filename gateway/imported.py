@@ -3,32 +3,26 @@
 A reading is identified by its series, exact time, sequence number and decoded value, never by its file or
 line. A file may hold the same reading twice, such as two visits within one minute, and a job counts both. So
 equal readings of one file are numbered, and that `copy` is part of the identity too.
-
-Names stay as the file spells them. Unlike those of live devices, they never become topics or paths.
 """
 
 from __future__ import annotations
 
-import re
-from functools import lru_cache
 from hashlib import blake2b
-from math import isfinite
+from math import inf
 from typing import Annotated
 
 import msgspec
 
-from edge.observation import PAYLOAD_BYTES_MAX, Observation, alternate_key
+from edge.observation import Observation, alternate_key
 from gateway.formats.values import times_in
 from gateway.readings import decode_reading, whole_value
-from gateway.validation import EVENT_S_MAX, SEQUENCE_MAX, UNNUMBERED
+from gateway.validation import EVENT_S_MAX, UNNUMBERED, Limits, validation_error
 from underlay.data.meaning import key_of, plain_names
 from underlay.messages import Message
 
 READINGS_MAX = 2000
 """Per request."""
-NAME_CHARACTERS_MAX = 255
-_NOT_IN_DEVICE = re.compile(r"[{}\x00-\x1f]")
-_NOT_IN_KIND = re.compile(r"[:{}\x00-\x1f]")
+_LIMITS = Limits(future_s_max=inf)
 
 
 class Imported(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -64,13 +58,20 @@ def content_of(observation: Observation) -> bytes:
     return _content(observation, decode_reading(observation.kind, observation.payload))
 
 
-def repeats(live: Observation, stored: Observation) -> bool:
-    """Whether a message without a number says the same as the observation at its key.
+def says_the_same(one: Observation, other: Observation) -> bool:
+    """Whether two observations with one key are one reading. Either may leave out the unit.
 
     This compares whole payloads, because `decode_reading` leaves out fields that a built-in sensor lacks.
     """
-    first, second = (_content(each, whole_value(each.payload)) for each in (live, stored))
-    return live.id.sequence == UNNUMBERED and first == second
+    values = [whole_value(each.payload) for each in (one, other)]
+    if len(stating := [each for each in values if isinstance(each, dict) and "unit" in each]) == 1:
+        del stating[0]["unit"]
+    return _content(one, values[0]) == _content(other, values[1])
+
+
+def repeats(live: Observation, stored: Observation) -> bool:
+    """Whether a message without a number says the same as the observation at its key."""
+    return live.id.sequence == UNNUMBERED and says_the_same(live, stored)
 
 
 def _content(observation: Observation, value: object) -> bytes:
@@ -80,7 +81,8 @@ def _content(observation: Observation, value: object) -> bytes:
         times = times_in({str(name): each for name, each in fields.items()})
         fields = {name: each for name, each in fields.items() if times.get(name) != observation.t_event}
         plain = plain_names(observation.kind)
-        if len(names := [name for name in fields if key_of(str(name)) in plain]) == 1:
+        names = [name for name in fields if key_of(str(name)) in plain]
+        if len(names := names or [name for name in ("celsius", "percent") if name in fields]) == 1:
             fields["value"] = fields.pop(names[0])
     pairs = sorted(
         ascii((name, int(each) if isinstance(each, float) and each.is_integer() else each))
@@ -93,23 +95,4 @@ def storage_problem(observation: Observation) -> str:
     """Why the store cannot hold an observation, or an empty string."""
     if not 0.0 <= observation.t_event <= EVENT_S_MAX:
         return "its time is outside the years 1970 to 2286, which the store can hold"
-    if not 0 <= observation.id.sequence <= SEQUENCE_MAX:
-        return f"the sequence {observation.id.sequence} is out of range (0 to {SEQUENCE_MAX})"
-    if not isfinite(observation.t_gen):
-        return f"t_gen must be finite, not {observation.t_gen}"
-    if len(observation.payload) > PAYLOAD_BYTES_MAX:
-        return f"its value has {len(observation.payload)} bytes and the limit is {PAYLOAD_BYTES_MAX}"
-    return _series_problem(observation.id.device, observation.kind)
-
-
-@lru_cache(maxsize=64)
-def _series_problem(device: str, kind: str) -> str:
-    return name_problem("device", device) or name_problem("kind", kind)
-
-
-def name_problem(role: str, name: str) -> str:
-    """Why a name cannot be part of a key, or an empty string. `role` is `device` or `kind`."""
-    if not 0 < len(name) <= NAME_CHARACTERS_MAX:
-        return f"the {role} {name!r:.40} must have 1 to {NAME_CHARACTERS_MAX} characters"
-    found = (_NOT_IN_DEVICE if role == "device" else _NOT_IN_KIND).search(name)
-    return f"the {role} {name!r:.40} contains {found[0]!r}, which the store cannot hold" if found else ""
+    return validation_error(observation, len(observation.payload), 0.0, _LIMITS)

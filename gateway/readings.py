@@ -14,7 +14,7 @@ from edge.observation import Observation
 from underlay.data.meaning import looks_like_a_time, value_fields
 
 JPEG_START = b"\xff\xd8"
-_EVENT_START = b"\x81\xa6$event"
+_EVENT_START = b"\x82\xa6$event"
 _JSON_CELL = re.compile(r'[{\["]|(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$')
 
 
@@ -46,18 +46,19 @@ def from_cell(cell: str) -> Any:
     return msgspec.json.decode(cell) if _JSON_CELL.match(cell) else cell
 
 
-def event_payload(fields: dict[str, Any]) -> bytes:
-    """Encode a row of an event log as `{"$event": fields}`, so that no field is taken for a sensor's."""
-    return _EVENT_START + msgspec.msgpack.encode(fields)
+def event_payload(fields: dict[str, Any], times: dict[str, str | None] | None = None) -> bytes:
+    """Wrap a row of a log, so that no field is taken for a sensor's. `times` has its dates in ISO 8601."""
+    return msgspec.msgpack.encode({"$event": fields, "$times": times})
 
 
 def is_event(payload: bytes) -> bool:
     return payload.startswith(_EVENT_START)
 
 
-def whole_value(payload: bytes) -> Any:
-    """Like `json_value`, without the wrapper of an event."""
-    return json_value(payload.removeprefix(_EVENT_START))
+def whole_value(payload: bytes, part: str = "$event") -> Any:
+    """Like `json_value`, but only one part of an event."""
+    value = json_value(payload)
+    return value.get(part) if is_event(payload) and isinstance(value, dict) else value
 
 
 def decode_reading(kind: str, payload: bytes) -> Any:

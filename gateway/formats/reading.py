@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from hashlib import blake2b
 from math import isfinite
 from typing import Any, NamedTuple
@@ -93,6 +93,11 @@ def device_name(text: str) -> str:
 def kind_name(text: str) -> str:
     """A valid kind: like `device_name`, but shorter and in lower case."""
     return _valid(text.lower(), 32).lower()
+
+
+def stored_pattern(pattern: str, name_of: Callable[[str], str]) -> str:
+    """Apply `device_name` or `kind_name` to a name. In a glob, only the separators can be converted."""
+    return pattern.translate(_SEPARATORS) if re.search(r"[*?]|\[.+]", pattern) else name_of(pattern)
 
 
 def _valid(text: str, length_max: int) -> str:

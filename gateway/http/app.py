@@ -21,7 +21,6 @@ from gateway.http.jobs import add_jobs
 from gateway.http.network import add_network
 from gateway.http.node_client import NodeClient
 from gateway.http.openapi import add_openapi_schemas
-from gateway.http.path_names import KeepEscapes
 from gateway.http.reads import add_reads
 from gateway.http.state import Feed
 from gateway.http.supervisor_client import SupervisorClient
@@ -59,7 +58,6 @@ def make_app(
     bodies = BodyReader()
     add_auth(app, token, trusted, credentials)
     app.add_middleware(HeadAsGet)
-    app.add_middleware(KeepEscapes)  # outermost, so that the guard and the router see the same path
     add_error_handlers(app)
     add_ingest(app, desk, bodies, limits or Limits(), sources)
     add_imports(app, desk, bodies)

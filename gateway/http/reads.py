@@ -19,7 +19,6 @@ from gateway.http import state
 from gateway.http.charts import read_chart
 from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.node_client import NodeClient
-from gateway.http.path_names import DeviceName, KindName
 from gateway.messages import (
     DeadLetters,
     DestinationStates,
@@ -52,17 +51,17 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         return json_response([state.device_document(each) for each in await node.ask(Devices())])
 
     @app.get("/api/v1/devices/{device}")
-    async def one_device(device: DeviceName) -> Response:
+    async def one_device(device: str) -> Response:
         """Get a device's counters and newest readings."""
         return json_response(state.device_document(await _device(node, device)))
 
     @app.get("/api/v1/devices/{device}/{kind}/latest")
-    async def latest(device: DeviceName, kind: KindName) -> Response:
+    async def latest(device: str, kind: str) -> Response:
         """Get the newest observation of a kind, with its payload."""
         return json_response(to_document(await _latest(node, device, kind)))
 
     @app.get("/api/v1/devices/{device}/{kind}/latest.jpg")
-    async def picture(request: Request, device: DeviceName, kind: KindName) -> Response:
+    async def picture(request: Request, device: str, kind: str) -> Response:
         """Get the newest observation of a kind as a JPEG image."""
         return _image(request, await _latest(node, device, kind))
 
@@ -76,8 +75,8 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
 
     @app.get("/api/v1/devices/{device}/{kind}/observations")
     async def stretch(
-        device: DeviceName,
-        kind: KindName,
+        device: str,
+        kind: str,
         since: Annotated[str, Query(description="Unix seconds or ISO 8601; inclusive.")] = "",
         until: Annotated[str, Query(description="Unix seconds or ISO 8601; exclusive.")] = "",
         limit: Annotated[int, Query(ge=1, le=1000)] = 100,
@@ -101,8 +100,8 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
 
     @app.get("/api/v1/devices/{device}/{kind}/chart")
     async def chart(
-        device: DeviceName,
-        kind: KindName,
+        device: str,
+        kind: str,
         since: Annotated[str, Query(description="Unix seconds or ISO 8601; inclusive.")] = "",
         until: Annotated[str, Query(description="Unix seconds or ISO 8601; exclusive. Default: now.")] = "",
     ) -> Response:

@@ -8,7 +8,6 @@ from msgspec.structs import replace
 
 from gateway import rules
 from gateway.importing.losses import check_losses
-from gateway.importing.temperatures import in_celsius
 from gateway.mapreduce.aggregates import Count
 from gateway.mapreduce.compute.examination import examine
 from gateway.mapreduce.model.inputs import BadFile, FileSplit, plan_inputs
@@ -42,10 +41,10 @@ class InputFiles:
             "import", "import.py", text, {SAME_INSTANT_PARAMETER: "keep"} if keep_conflicts else {}
         )
         self._source = with_table(source, embedded(options))
-        self._options = options
+        self.options = options
         plan = plan_inputs(names, expected_input(self._source))
         self._plan = replace(plan, files=tuple(map(_as_stored, plan.files)))
-        self.tables = tuple(map(in_celsius, self._plan.tables))
+        self.tables = self._plan.tables
         check_losses(self.tables, options)
 
     def diagnostics(self, readings: int) -> Iterator[Diagnostic]:
@@ -68,7 +67,7 @@ class InputFiles:
     def _unnamed_kinds(self) -> Iterator[Diagnostic]:
         """A job takes such a table for the kind that it selects. An import cannot know that kind."""
         files: dict[str, list[str]] = {}
-        for table in () if self._options.kind else self.tables:
+        for table in () if self.options.kind else self.tables:
             layout = table.layout
             kind = layout.kind_name if layout and not layout.native and layout.shape == "readings" else ""
             if kind and not is_one_of(kind, QUANTITIES):

@@ -16,6 +16,7 @@ from gateway.importing.checking import InputFiles
 from gateway.importing.results import ImportFailed, ImportResult, OnProgress, Progress
 from gateway.importing.sorting import SortedReadings
 from gateway.importing.tables import TableReader
+from gateway.importing.units import check_units
 from gateway.importing.upload import check_access, upload
 from gateway.mapreduce.model.job import BAD_RECORDS_MAX
 from gateway.service.client import client_of
@@ -78,11 +79,13 @@ def run_import(
     try:
         with tempfile.TemporaryDirectory(prefix="birdhouse-import-") as folder:
             readings = SortedReadings(Path(folder))
-            result = _read(inputs, TableReader(bad_rows_max), readings, on_progress)
+            reader = TableReader(bad_rows_max, inputs.options)
+            result = _read(inputs, reader, readings, on_progress)
             on_progress(Progress("checking", 0, result.readings))
             report([*inputs.diagnostics(result.readings), *_about_bad_rows(result)])
             if client is None:
                 return result
+            check_units(client, reader.units)
             with closing(readings.drain()) as ordered:
                 stored = upload(client, ordered, result.readings, on_progress)
     except OSError as error:
@@ -94,12 +97,10 @@ def run_import(
 def _read(
     inputs: InputFiles, reader: TableReader, readings: SortedReadings, on_progress: OnProgress
 ) -> ImportResult:
-    count, devices, kinds = 0, set(), set()
+    count = 0
     for number, table in enumerate(inputs.tables):
         for observation in reader.observations(table):
             readings.add(number, observation)
-            devices.add(observation.id.device)
-            kinds.add(observation.kind)
             count += 1
             if count % _PROGRESS_READINGS == 0:
                 on_progress(Progress("reading", count))
@@ -110,9 +111,10 @@ def _read(
         known=0,
         bad_row_count=reader.bad_row_count,
         bad_rows=tuple(reader.bad_rows),
-        devices=tuple(sorted(devices)),
-        kinds=tuple(sorted(kinds)),
-        columns=summary(table.layout for table in inputs.tables if table.layout),
+        devices=tuple(sorted({device for device, _ in reader.series})),
+        kinds=tuple(sorted({kind for _, kind in reader.series})),
+        columns=summary(table.layout for table in inputs.tables if table.layout)
+        + "".join(f"; {unit} converted to °C" for unit in sorted(reader.converted)),
     )
 
 

@@ -1,7 +1,7 @@
 """Refuses to lose what a table's rows mean on the strength of a guess, since an import cannot be undone.
 
-A wide table of readings is stored as one record for each number. That leaves out its text, and the units in
-its headings. The user accepts this by stating the shape, the kinds or a schema.
+A wide table of readings is stored as one record for each number. That leaves out its text.
+The user accepts this by stating the shape, the kinds or a schema.
 """
 
 from __future__ import annotations

@@ -3,22 +3,25 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from functools import partial
+from functools import cache, partial
 from math import isfinite
 from typing import Any
 
 import msgspec
 
 from edge.observation import Observation, ObservationId
-from gateway.imported import name_problem, storage_problem
+from gateway.formats.reading import device_name, kind_name
+from gateway.imported import storage_problem
+from gateway.importing.event_times import ToIso, time_fields
 from gateway.importing.results import BadRow
-from gateway.importing.temperatures import with_celsius
+from gateway.importing.units import unit_of, with_unit
 from gateway.mapreduce.compute.files import blocks_of, records_of_file
 from gateway.mapreduce.model.inputs import FileSplit, Selection
 from gateway.mapreduce.model.records import Record, Row
 from gateway.readings import decode_reading, event_payload
 from gateway.validation import UNNUMBERED
 from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import readings
 from underlay.errors import InputError
 from underlay.wording import counted
@@ -30,8 +33,14 @@ _encode = msgspec.msgpack.Encoder().encode
 class TableReader:
     """Reads the tables of one import, and collects their bad rows."""
 
-    def __init__(self, bad_rows_max: int) -> None:
-        self._bad_rows_max = bad_rows_max
+    def __init__(self, bad_rows_max: int, options: TableOptions) -> None:
+        self._bad_rows_max, self._options = bad_rows_max, options
+        self._stored_names = cache(lambda device, kind: (device_name(device), kind_name(kind)))
+        self.series: dict[tuple[str, str], tuple[str, str]] = {}
+        """The files' spelling of each stored device and kind."""
+        self.units: dict[tuple[str, str], str] = {}
+        self.converted: set[str] = set()
+        self._clash = ""
         self.bad_row_count = 0
         self.bad_rows: list[BadRow] = []
 
@@ -42,14 +51,18 @@ class TableReader:
             return iter(())
         if layout.has_payloads:
             return self._exported(table)
-        _check_kinds(table, layout)
-        make = partial(_of_row, layout.sequence >= 0, layout=layout)
+        if layout.wide and layout.unit >= 0 and len(layout.fields) == 1:
+            layout = msgspec.structs.replace(layout, named=(layout.columns[layout.unit],))
+        times = time_fields(table, layout, self._options) if layout.shape == "events" else {}
+        make = partial(self._of_row, layout.sequence >= 0, layout=layout, times=times)
         return readings(
             layout, blocks_of(table), make, lambda line, why: self._on_bad(f"{table.name} line {line}", why)
         )
 
     def check(self, good_readings: int) -> None:
-        """Raise InputError if too many rows were bad, or all."""
+        """Raise InputError if too many rows were bad, or all, or if two series would become one."""
+        if self._clash:
+            raise InputError(self._clash, hint="rename one of them")
         if self.bad_row_count > (self._bad_rows_max if good_readings else 0):
             found = counted(self.bad_row_count, "bad row")
             hint = f"to import the rest, use --bad-rows-max {self.bad_row_count}" if good_readings else ""
@@ -60,7 +73,7 @@ class TableReader:
             assert isinstance(each, Record)
             value = each.fields if isinstance(each, Row) else each.payload
             try:
-                yield _of_row(
+                yield self._of_row(
                     each.numbered, each.device, each.sequence, each.kind, each.t_event, each.t_gen, value
                 )
             except ValueError as error:
@@ -71,40 +84,43 @@ class TableReader:
         if len(self.bad_rows) < LISTED_MAX:
             self.bad_rows.append(BadRow(where, reason))
 
-
-def _check_kinds(table: FileSplit, layout: Layout) -> None:
-    for field in layout.fields if layout.wide else ():
-        if problem := name_problem("kind", field.name):
-            raise InputError(problem, file=table.name, hint="name the kinds with --columns KIND=COLUMN,...")
-
-
-def _of_row(
-    numbered: bool,
-    device: str,
-    sequence: int,
-    kind: str,
-    t_event: float,
-    t_gen: float,
-    value: dict[str, Any] | bytes,
-    *,
-    layout: Layout | None = None,
-) -> Observation:
-    """Raises ValueError. A line number is not stored, because it changes with the order of the rows."""
-    try:
-        if not isinstance(value, bytes):
-            if layout and layout.shape == "events":
-                value = event_payload(value)
+    def _of_row(
+        self,
+        numbered: bool,
+        device: str,
+        sequence: int,
+        kind: str,
+        t_event: float,
+        t_gen: float,
+        value: dict[str, Any] | bytes,
+        *,
+        layout: Layout | None = None,
+        times: dict[str, ToIso] | None = None,
+    ) -> Observation:
+        """Raises ValueError. A line number is not stored, because it changes with the order of the rows."""
+        series = self._stored_names(device, kind)
+        try:
+            if isinstance(value, bytes):
+                payload = value
+            elif layout and layout.shape == "events":
+                resolved = {name: to_iso(value[name], t_event) for name, to_iso in (times or {}).items()}
+                payload = event_payload(value, resolved)
             else:
-                value = _payload(kind, with_celsius(layout, kind, value) if layout else value)
-    except OverflowError:
-        raise ValueError("it has a whole number of more than 64 bits") from None
-    except UnicodeEncodeError:
-        raise ValueError("it is not in the encoding of the lines above; use --encoding") from None
-    id_ = ObservationId(device, sequence if numbered else UNNUMBERED)
-    observation = Observation(id_, kind, t_event + 0.0, t_gen, value)  # -0.0 would have another key
-    if problem := storage_problem(observation):
-        raise ValueError(problem)
-    return observation
+                value = with_unit(layout, kind, value, self.converted) if layout else value
+                payload = _payload(series[1], value)
+        except OverflowError:
+            raise ValueError("it has a whole number of more than 64 bits") from None
+        except UnicodeEncodeError:
+            raise ValueError("it is not in the encoding of the lines above; use --encoding") from None
+        id_ = ObservationId(series[0], sequence if numbered else UNNUMBERED)
+        observation = Observation(id_, series[1], t_event + 0.0, t_gen, payload)  # -0.0 has another key
+        if problem := storage_problem(observation):
+            raise ValueError(problem)
+        if (other := self.series.setdefault(series, (device, kind))) != (device, kind):
+            self._clash = f"{other} and {(device, kind)} would be stored as one device and kind, {series}"
+        if series not in self.units and not times and (unit := unit_of(value)):
+            self.units[series] = unit
+        return observation
 
 
 def _payload(kind: str, fields: dict[str, Any]) -> bytes:

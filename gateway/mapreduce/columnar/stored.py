@@ -1,7 +1,7 @@
 """Reads a split of the store as batches.
 
 `Record` defines what a payload means, and is asked once for each distinct payload of a series. A series
-becomes columns if it consists of events, or of single numbers under one name. Any other stays a list of
+becomes columns if it consists of events, or of numbers with one name and unit. Any other stays a list of
 records, because the rules for mixed series must see all its fields.
 """
 
@@ -10,19 +10,18 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 from itertools import groupby
-from math import isfinite
 from operator import attrgetter
 from typing import Any, BinaryIO, NamedTuple
 
 import numpy as np
 
 from edge.observation import Observation
-from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Texts, Values
+from gateway.mapreduce.columnar.batch import Batch, Texts, Values, is_held_number
 from gateway.mapreduce.columnar.readings import VALUE, Wanted
 from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.model.stored_view import StoredView
 from gateway.readings import is_event
-from underlay.data.meaning import is_guess
+from underlay.data.meaning import is_guess, unit_name
 
 _EXPANSION = 16
 """About how much more memory an observation takes when it is decoded."""
@@ -32,8 +31,8 @@ class StoredPiece(NamedTuple):
     """Selected records, in the order of the store."""
 
     batch: Batch
-    value_field: str
-    """The name of the number in the batch's payloads. Empty for events."""
+    value_field: tuple[str, ...]
+    """The name and the stated unit of the number in the batch's payloads. Empty for events."""
     others: list[Record]
 
 
@@ -42,7 +41,7 @@ def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: 
     selection = wanted.selection
     takes, since_s, until_s = selection.takes(), selection.since_s, selection.until_s
     while chunk := _read(file, budget_bytes // _EXPANSION):
-        builders = defaultdict[str, _Builder](_Builder)
+        builders = defaultdict[tuple[str, ...], _Builder](_Builder)
         others: list[Record] = []
         decoded = defaultdict[str, dict[bytes, _Payload]](dict)
         for (_, kind), found in groupby(chunk, attrgetter("id.device", "kind")):
@@ -61,7 +60,7 @@ def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: 
                 builders[name].add(first.kind, series, payloads)
         for name, builder in builders.items():
             yield StoredPiece(builder.batch(wanted.fields), name, [])
-        yield StoredPiece(Batch.empty(wanted.fields), "", others)
+        yield StoredPiece(Batch.empty(wanted.fields), (), others)
 
 
 def _read(file: BinaryIO, limit_bytes: int) -> list[Observation]:
@@ -73,7 +72,7 @@ def _read(file: BinaryIO, limit_bytes: int) -> list[Observation]:
 
 
 class _Payload(NamedTuple):
-    value_field: str | None
+    value_field: tuple[str, ...] | None
     """None if a batch cannot hold the record."""
     cells: tuple[Any, ...] = ()
     """The value, then the wanted fields."""
@@ -81,24 +80,23 @@ class _Payload(NamedTuple):
 
 def _payload(record: Record, wanted: Wanted, view: StoredView) -> _Payload:
     fields = record.fields
+    unit = fields["unit"] if type(fields.get("unit")) is str else ""
+    value_field: tuple[str, ...] = ()
     if fields and is_event(record.payload):
-        name, value = "", record.value
-    elif len(fields) == 1:
-        ((name, value),) = fields.items()
+        value = record.value
+    elif len(fields) == 1 or (unit and list(fields) == ["value", "unit"]):
+        name, value = next(iter(fields.items()))
+        value_field = name, unit_name(unit)
         is_named = name == "value" or (name and type(name) is str and not is_guess(record.kind, name))
-        if not (is_named and _is_number(value)):
+        if not (is_named and is_held_number(value)):
             return _Payload(None)
     else:
         return _Payload(None)
     cells = (value, *map(view.with_columns(record).fields.get, wanted.fields))
     for column, cell in zip((VALUE, *wanted.fields), cells, strict=True):
-        if not (cell is None or _is_number(cell) or (type(cell) is str and column not in wanted.numeric)):
+        if not (cell is None or is_held_number(cell) or (type(cell) is str and column not in wanted.numeric)):
             return _Payload(None)
-    return _Payload(name, cells)
-
-
-def _is_number(cell: Any) -> bool:
-    return isfinite(cell) if type(cell) is float else type(cell) is int and abs(cell) < WHOLE_LIMIT
+    return _Payload(value_field, cells)
 
 
 class _Builder:

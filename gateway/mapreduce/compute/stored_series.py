@@ -83,19 +83,18 @@ class StoredSeries:
             if type(record) is Record and "value" in record.__dict__:
                 self._add_record(record)
 
-    def add(self, batch: Batch, value_field: str) -> None:
-        """Add readings whose payload is one number, in the order of the store."""
+    def add(self, batch: Batch, value_field: tuple[str, ...]) -> None:
+        """Add readings whose payload is one number, in the order of the store. See `StoredPiece`."""
+        name, unit = value_field
         self._flush()
         (pairs, codes), numbers = series_of(batch), batch.value.numbers
         series = [(*pair, *["None"] * len(self._key_fields)) for pair in pairs]
         again = (np.diff(codes) == 0) & (np.diff(batch.t_event) == 0) & (np.diff(batch.sequence) == 0)
         for at in np.flatnonzero(again & (numbers[1:] != numbers[:-1])):
             self._waiting.append(((series[codes[at]], _Trait.CONFLICT, ""), batch.t_event[at], nan))
-        for trait in (
-            (_Trait.READING, ""),
-            (_Trait.FIELD, value_field),
-            (_Trait.UNIT, _unit_in(value_field)),
-        ):
+        for (_, kind), readings in zip(pairs, np.bincount(codes), strict=True) if unit else ():
+            self._stated[f"{UNIT}{kind} in {unit:.20}"] += int(readings)
+        for trait in ((_Trait.READING, ""), (_Trait.FIELD, name), (_Trait.UNIT, unit or _unit_in(name))):
             self._profile.add(Coded([(each, *trait) for each in series], codes), batch.t_event, numbers)
 
     def end_piece(self, following: Iterable[Record]) -> None:

@@ -113,6 +113,7 @@ class MapAttempt:
         bad = _samples(mapped.bad)
         if mapped.failure:
             reason = _short(mapped.failure)
+            bad = (BadRecord(-1, "", reason),) if mapped.bad_file else bad
             self._resources.ended(ctx, Failed(self.id, reason, fatal=mapped.fatal, bad=bad))
             return
         reader, split = self._reader, self._order.split

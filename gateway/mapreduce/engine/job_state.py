@@ -83,6 +83,7 @@ class JobRun:
 
     def __init__(self, log: JobLog) -> None:
         self.log = log
+        self._cause = ""
         self.work = JobTasks(log.id, log.submitted_s, [], [Task("reduce", n) for n in range(log.reduces)])
         self.maps_done: dict[int, MapDone] = {}
         """Map tasks whose output is available."""
@@ -182,13 +183,14 @@ class JobRun:
     def too_many_bad(self, failed: Failed | None = None) -> str:
         """Return an error if bad records, including those of `failed`, fail the job."""
         maps = self.map_outcomes.values()
-        return bad_records_problem(
-            self.source.name,
-            self._bad_count() + (len(failed.bad) if failed else 0),
-            self.log.bad_records_max,
-            failed.reason if failed else next((done.bad[0].error for done in maps if done.bad), ""),
-            no_output=self.maps_completed and not any(any(done.sizes) for done in maps),
-        )
+        first = failed.bad[0] if failed else next((done.bad[0] for done in maps if done.bad), None)
+        if first is None:
+            return ""
+        bad, bad_max = self._bad_count() + (len(failed.bad) if failed else 0), self.log.bad_records_max
+        no_output = self.maps_completed and not any(any(done.sizes) for done in maps)
+        if problem := bad_records_problem(self.source.name, bad, bad_max, first.error, no_output=no_output):
+            self._cause = "no-output" if bad <= bad_max else "bad-file" if first.index < 0 else ""
+        return problem
 
     def on_reduce_done(self, done: ReduceDone) -> list[RunningAttempt] | None:
         """Commit a partition. Returns the other attempts to cancel, or None for a duplicate report."""
@@ -210,6 +212,7 @@ class JobRun:
             return ""
         self._end(task, run, now)
         if failed.fatal:
+            self._cause = "bad-file" if failed.bad and failed.bad[0].index < 0 else ""
             return failed.reason
         if failed.moved:
             return ""
@@ -328,6 +331,7 @@ class JobRun:
     def end(self, state: str, problem: str, now: float) -> None:
         """Record the final state and statistics."""
         summary: dict[str, Any] = msgspec.to_builtins(self.summary())
+        summary |= {"cause": self._cause} if self._cause else {}
         self.log = msgspec.structs.replace(
             self.log, state=state, problem=problem, ended_s=now, summary=summary, splits=()
         )

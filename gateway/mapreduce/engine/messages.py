@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from math import inf
-from typing import Any
+from typing import Any, Literal
 
 import msgspec
 
@@ -189,6 +189,7 @@ class Failed(Message, frozen=True, array_like=True, tag=312):
     fatal: bool = False
     """Whether a retry would fail in the same way."""
     bad: tuple[BadRecord, ...] = ()
+    """A negative index means that the input could not be read."""
     died_at: int = -1
     """The record that the process was working on when it died."""
     moved: bool = False
@@ -368,6 +369,8 @@ class JobState(msgspec.Struct, frozen=True):
     tasks: tuple[TaskState, ...] = ()
     timezone: str = ""
     column_types: dict[str, str] = {}
+    cause: Literal["", "bad-file", "no-output"] = ""
+    """Set if the job failed on unreadable input, or had bad records and no output."""
 
     def result(self, parts: Iterable[bytes]) -> Result:
         """The result of this finished job, given its partitions."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -13,7 +12,7 @@ import msgspec
 
 from gateway.api_client import ApiClient, ApiError
 from gateway.mapreduce.engine.messages import JobState, SplitPlan
-from gateway.mapreduce.model.errors import JobFailed, NoOutput, bad_records_problem
+from gateway.mapreduce.model.errors import JobFailed, NoOutput
 from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource
 from gateway.mapreduce.model.key_ranges import KeyRanges
@@ -63,10 +62,8 @@ class JobApiClient:
         paths = (f"/jobs/{state.id}/parts/{part}" for part in range(len(state.chunks)))
         return state.result(self._request("GET", path) for path in paths)
 
-    def follow(
-        self, id_: str, on_progress: Callable[[JobState], None] = lambda _: None, paths: Sequence[Path] = ()
-    ) -> JobState:
-        """Poll until the job over `paths` ends. Raises JobFailed if it fails or is cancelled."""
+    def follow(self, id_: str, on_progress: Callable[[JobState], None] = lambda _: None) -> JobState:
+        """Poll until the job ends. Raises JobFailed if it fails or is cancelled."""
         began_s = heard_s = time.monotonic()
         while True:
             try:
@@ -81,7 +78,8 @@ class JobApiClient:
             if state.state == "done":
                 return state
             if state.state in ("failed", "cancelled"):
-                raise _why_ended(state, paths)
+                error = {"": JobFailed, "bad-file": BadFile, "no-output": NoOutput}[state.cause]
+                raise error(state.problem or f"job {state.name} ({state.id}) was cancelled")
             time.sleep(min(POLL_INTERVAL_S, 0.03 + (heard_s - began_s) / 30))
 
     def splits(self, first: int, last: int, ranges: KeyRanges | None = None) -> list[SplitPlan]:
@@ -108,21 +106,11 @@ def run_deployed(
     """Submit a job, wait for it, and download its result. Ctrl-C cancels the job."""
     id_ = gateway.submit(source, paths).id
     try:
-        state = gateway.follow(id_, on_progress, paths)
+        state = gateway.follow(id_, on_progress)
     except KeyboardInterrupt:
         gateway.cancel(id_)
         raise
     return state, gateway.result(state)
-
-
-def _why_ended(state: JobState, paths: Sequence[Path]) -> JobFailed:
-    """The error that the other executors would raise. The HTTP API reports a failure only as text."""
-    problem, bad = state.problem, state.bad_records
-    if state.bad and problem == bad_records_problem(state.name, bad, bad, state.bad[0].error, no_output=True):
-        return NoOutput(problem)
-    if any(re.search(rf"(^|[ /]){re.escape(path.name)}( line \d+)?: ", problem) for path in paths):
-        return BadFile(problem)
-    return JobFailed(problem or f"job {state.name} ({state.id}) was cancelled")
 
 
 def _failure(error: ApiError) -> JobFailed:

@@ -19,6 +19,7 @@ from typing import IO, Any
 
 import msgspec
 
+from gateway.formats.reading import device_name, kind_name, stored_pattern
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.key_ranges import KeyRanges
 from gateway.mapreduce.model.records import Record
@@ -58,12 +59,21 @@ class Selection(msgspec.Struct, frozen=True):
         """Compile the selection into a predicate."""
         kind, device = matcher(self.kind), matcher(self.device)
         since_s, until_s = self.since_s, self.until_s
+        stored_kind, stored_device = matcher(self.stored.kind), matcher(self.stored.device)
 
         def test(record: Record) -> bool:
-            return (
+            return bool(
                 since_s <= record.t_event < until_s
-                and (kind is None or kind(record.kind) is not None)
-                and (device is None or device(record.device) is not None)
+                and (
+                    not kind
+                    or kind(record.kind)
+                    or (record.payload and stored_kind and stored_kind(record.kind))
+                )
+                and (
+                    not device
+                    or device(record.device)
+                    or (record.payload and stored_device and stored_device(record.device))
+                )
             )
 
         return test
@@ -74,17 +84,17 @@ class Selection(msgspec.Struct, frozen=True):
         return f"obs:{{{_redis_glob(self.device)}}}:{_redis_glob(self.kind)}:*".encode()
 
     @property
-    def unicode_pattern(self) -> bytes:
-        """Like `pattern`, but also for imported names, which may contain any character."""
-        device, kind = (_SPECIAL.sub(_for_utf8, each) for each in (self.device, self.kind))
-        return f"obs:{{{device}}}:{kind}:*".encode()
+    def stored(self) -> Selection:
+        """With the names that ingest and import make of these. It applies to records with a payload."""
+        kind = stored_pattern(self.kind if "[" in self.kind else self.kind.lower(), kind_name)
+        return Selection(kind, stored_pattern(self.device, device_name), self.since_s, self.until_s)
 
     @property
     def slots(self) -> tuple[tuple[int, int], ...]:
         """The slot ranges to scan: one slot for a single device, otherwise all."""
         if any(sign in self.device for sign in "*?["):
             return ((0, SLOTS - 1),)
-        slot = slot_of(self.device.encode())
+        slot = slot_of(self.stored.device.encode())
         return ((slot, slot),)
 
 
@@ -339,7 +349,6 @@ def matcher(pattern: str) -> Callable[[str], Any] | None:
 
 
 _CHOICE = pattern_of(r"\[(!?)(\]?[^]]*)\]")
-_SPECIAL = pattern_of(_CHOICE.pattern + r"|[?[\\]")
 _ALIKE = pattern_of(r"(?:\w-\w|\w)+", ASCII)
 """Character classes that fnmatch and Redis treat alike, except for descending ranges."""
 _RANGE = pattern_of(r"(\w)-(\w)", ASCII)
@@ -360,14 +369,6 @@ def _redis_choice(choice: Match[str]) -> str:
     if inverted or not _ALIKE.fullmatch(members):
         return "?"
     return f"[^{members}]" if negated else choice[0]
-
-
-def _for_utf8(special: Match[str]) -> str:
-    """A Redis glob matches bytes, so a wildcard for one character must allow several."""
-    if special[0] in ("[", "\\"):
-        return "\\" + special[0]
-    first_byte = _redis_glob(special[0])
-    return first_byte + "*" if first_byte.startswith(("?", "[^")) else first_byte
 
 
 def _distinct_names(paths: Sequence[Path]) -> list[str]:

@@ -128,7 +128,7 @@ class Job:
         sides = (join.left.selection, join.right.selection) if isinstance(join, NearestJoin) else (source,)
         imported = (Selection(stored_kind(side.kind), side.device) for side in sides)
         return KeyRanges.of(
-            (side.unicode_pattern for side in (*sides, *imported)),
+            (side.stored.pattern for side in (*sides, *imported)),
             max(source.since_s, min(side.since_s for side in sides)),
             min(source.until_s, max(side.until_s for side in sides)),
         )

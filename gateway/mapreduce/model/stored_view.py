@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Any, BinaryIO
 
 from edge.observation import Observation
-from gateway.formats.reading import is_temperature
+from gateway.formats.reading import Reading, kind_name, stored_pattern
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
@@ -23,18 +23,19 @@ from underlay.data.tables.views import Wanted, columns_called
 
 
 def stored_kind(pattern: str) -> str:
-    """The kind that an import makes of a heading. Without a blank, a name is a kind and `T` is not `t`.
+    """The kind that an import makes of a heading. Without a blank, a name is a kind already.
 
     >>> stored_kind("Water Temp, °C"), stored_kind("T")
     ('water_temp', 'T')
     """
-    return heading_of(pattern)[0] if " " in pattern and not _is_converted(pattern) else pattern
+    is_heading = " " in pattern and not _is_converted(pattern)
+    return stored_pattern(heading_of(pattern)[0], kind_name) if is_heading else pattern
 
 
 def _is_converted(heading: str) -> bool:
     """A job that names `Temp (°F)` must not get the stored degrees Celsius."""
     kind, unit = heading_of(heading)
-    return is_temperature(kind) and unit_name(unit) in ("°F", "K")
+    return unit_name(unit) != "°C" and "celsius" in Reading("", kind, 0, unit).with_unit()
 
 
 class StoredView:
@@ -64,7 +65,7 @@ class StoredView:
         if not self._wanted.columns:
             return record
         fields, of_log = record.fields, is_event(record.payload)
-        if of_log or "value" in fields or "celsius" in fields:
+        if of_log or not fields.keys().isdisjoint(("value", "celsius", "percent")):
             for name, source in self._sources(record.kind, tuple(fields)).items():
                 cell = fields[source]
                 if of_log and name in self._wanted.numbers and isinstance(cell, str):
@@ -77,10 +78,18 @@ class StoredView:
         """The stored field for each name. A kind cannot be a key: the rest of its row are other records."""
         sources, headings = {}, list(map(str, stored))
         for name in self._wanted.columns:
-            value = "value" if "value" in stored or _is_converted(name) else "celsius"
+            value = (
+                "value"
+                if "value" in stored or _is_converted(name)
+                else "celsius"
+                if "celsius" in stored
+                else "percent"
+            )
             is_operand = name in self._wanted.aggregated and value in stored
             if len(places := columns_called(name, headings)) == 1:
                 sources[name] = stored[places[0]]
-            elif is_operand and columns_called(heading_of(name)[0], [kind]):
+            elif is_operand and (
+                kind_name(own := heading_of(name)[0]) == kind or columns_called(own, [kind])
+            ):
                 sources[name] = value
         return sources

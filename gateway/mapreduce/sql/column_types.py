@@ -19,8 +19,8 @@ from msgspec.structs import replace
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.sql.cell_table import CellTable, is_present
 from gateway.mapreduce.sql.database import distinct_names
+from gateway.mapreduce.sql.time_columns import CLOCK, DATE_FORMATS, DAY_LETTERS, time_layout
 from underlay.data import rules
-from underlay.data.tables import times
 from underlay.data.tables.cells import decimal_sign, name_of, number_of, value_parser
 from underlay.data.tables.column_types import type_of
 from underlay.data.tables.layout import Field, Layout
@@ -32,10 +32,6 @@ _SAMPLE_CELLS = 1000
 _NUMBER_TYPES = re.compile(r"[A-Z]*INT(EGER)?|FLOAT|DOUBLE|DECIMAL\(.*\)")
 _CONVERTED_TYPES = re.compile(rf"VARCHAR|TIMESTAMP(_\w+)?|{_NUMBER_TYPES.pattern}")
 _PATTERNS = {"BOOLEAN": "(?i)true|false", "TIME": r"([01]?\d|2[0-3]):[0-5]\d(:[0-5]\d(\.\d+)?)?"}
-_DAY_ORDERS = ("dmy", "mdy", "ymd")
-_CLOCK = r":|\d{9}|\dT\d|\d+\W+\w+\W+\d+\W+\d"
-_DATE = re.compile(r"(?=.*(\d{4}|:)).*\d\W.*\d")
-"""A version such as 1.2.10 and a number such as 20240601 are dates only in the table's column of times."""
 
 
 def typed_columns(
@@ -83,7 +79,8 @@ class _Column:
     def _as_empty(self) -> str | None:
         """NULL takes the type that other files give the column. A word such as `unknown` may be a value."""
         is_word = f"lower({self._cell}) IN ('none', 'unknown', 'missing', 'unavailable')"
-        return None if self._cells.has(self._cell, is_word if self._is_from_text else "true") else "NULL"
+        has_markers = self._is_from_text or not self._layout.columns  # the store keeps a log's `NA`
+        return None if self._cells.has(self._cell, is_word if has_markers else "true") else "NULL"
 
     def _as_pattern(self, sample: list[str]) -> str | None:
         cell = self._cell
@@ -166,13 +163,18 @@ class _Column:
     # -- times
 
     def _as_time(self, sample: list[str]) -> str | None:
-        if not sample:
+        def days() -> list[str]:
+            return self._cells.distinct(f"left({self._cell}::VARCHAR, {DAY_LETTERS})")
+
+        try:
+            layout = time_layout(self._layout, self._options, self._at, sample, days)
+        except InputError as error:
+            self._warn(rules.AMBIGUOUS_TIME, f"stays text: {error}")
             return None
-        layout = self._main_times(sample) if self._layout.time == (self._at,) else self._other_times(sample)
         if not layout:
             return None
-        has_clock = f"regexp_matches({self._cell}::VARCHAR, '{_CLOCK}')"
-        is_date = layout.time_format in ("iso", *_DAY_ORDERS) and not self._cells.has(self._cell, has_clock)
+        has_clock = f"regexp_matches({self._cell}::VARCHAR, '{CLOCK}')"
+        is_date = layout.time_format in DATE_FORMATS and not self._cells.has(self._cell, has_clock)
         time_s, errors = self._cells.add_times(replace(layout, timezone="") if is_date else layout)
         if errors and self._at not in self._layout.time:
             self._warn(rules.MALFORMED_ROW, f"{errors[0]}; the column is text")
@@ -180,25 +182,3 @@ class _Column:
         if errors:
             self._warn(rules.MALFORMED_ROW, f"{errors[0]}; {len(errors):,} such cells are NULL")
         return f"epoch_ms(({time_s} * 1000)::BIGINT)::DATE" if is_date else f"to_timestamp({time_s})"
-
-    def _main_times(self, sample: list[str]) -> Layout | None:
-        """The table's layout, unless its times are small numbers: years, or the seconds since a start."""
-        is_stated = self.name == "t_event" or self._options.time_format
-        are_small = self._layout.time_format == "s" and not any(re.match(r"\d{9}", each) for each in sample)
-        return None if are_small and not is_stated else self._layout
-
-    def _other_times(self, sample: list[str]) -> Layout | None:
-        """A layout that has this column as its time, if it has dates."""
-        layout, options, at = self._layout, self._options, self._at
-        if not all((at in layout.time or _DATE.match(each)) and times.is_date(each) for each in sample[:20]):
-            return None
-        form = options.time_format or layout.time_format
-        if form not in _DAY_ORDERS:
-            days = self._cells.distinct(f"left({self._cell}::VARCHAR, 11)")
-            try:
-                form = times.detect_format(sample, days, unix=False)
-            except InputError as error:
-                self._warn(rules.AMBIGUOUS_TIME, f"stays text: {error}")
-                return None
-        zone = times.zone_in_heading(self.name) or options.timezone or layout.timezone
-        return replace(layout, time=(at,), time_format=form, timezone=zone)

@@ -20,6 +20,7 @@ from gateway.mapreduce.model.operators import VALUE_BYTES_MAX, Collector, pack_v
 from gateway.mapreduce.model.sorted_runs import Pair
 from gateway.mapreduce.model.usage import Usage
 from gateway.mapreduce.output.results import Result
+from gateway.readings import is_event, whole_value
 from gateway.validation import UNNUMBERED, UNNUMBERED_MIN
 
 _BATCH_BYTES = 1 << 20
@@ -59,6 +60,8 @@ def json_line(record: Any) -> bytes:
         line["t_gen"] = record.t_gen
     if len(fields) > ("value" in fields):
         line["fields"] = fields
+    if is_event(record.payload):
+        line["iso_times"] = whole_value(record.payload, "$times")
     return _encode(line) + b"\n"
 
 

@@ -31,7 +31,7 @@ SORTED_RECORDS_MAX = 250_000
 
 _EXPORTED = {
     "device": "VARCHAR", "kind": "VARCHAR", "value": "DOUBLE", "text": "VARCHAR", "sequence": "HUGEINT",
-    "t_event": "DOUBLE", "t_gen": "DOUBLE", "fields": "JSON",
+    "t_event": "DOUBLE", "t_gen": "DOUBLE", "fields": "JSON", "iso_times": "JSON",
 }  # fmt: skip
 _CREATE = f"CREATE TABLE exported ({', '.join(map(' '.join, _EXPORTED.items()))})"
 _HOLDERS = {
@@ -109,8 +109,8 @@ def _insert(database: Any, piece: Piece) -> None:
     with piece.batch.relation(database) as batch:
         database.execute(f"""
             INSERT INTO exported
-            SELECT device, kind, value, value_text, if({numbered}, sequence, NULL), t_event, t_gen, {fields}
-            FROM {batch}
+            SELECT device, kind, value, value_text, if({numbered}, sequence, NULL), t_event, t_gen,
+                {fields}, NULL FROM {batch}
         """)
 
 

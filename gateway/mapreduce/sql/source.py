@@ -8,11 +8,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from gateway.mapreduce.columnar.chunks import Table
-from gateway.mapreduce.model.inputs import (
-    BadFile,
-    InputPlan,
-    Selection,
-)
+from gateway.mapreduce.model.inputs import BadFile, InputPlan, Selection
 from gateway.mapreduce.output.parquet import literal, quoted
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.mapreduce.sql.bad_rows import BadRows
@@ -32,11 +28,12 @@ _ABOUT_SERIES = (rules.COLUMN_GUESSED, rules.SINGLE_DEVICE, rules.MIXED_SERIES, 
 
 
 def source_of_store(database: Any, timezone: str) -> None:
-    """Create `source` from `readings`. A field keeps its name, even if that is `device`."""
-    rows = "(SELECT * REPLACE (coalesce(fields, json_object('value', value)) AS fields) FROM readings)"
+    """Create `source` after `readings`. A field keeps its name, even if that is `device`."""
+    own = "coalesce(json_merge_patch(fields, iso_times), fields, json_object('value', value))"
+    rows = f"(SELECT * REPLACE ({own} AS fields) FROM exported)"
     fields = field_columns(database, rows)
     names = distinct_names([*fields, "device", "kind", "t_event"])
-    values = [*fields.values(), "device", "kind", "time"]
+    values = [*fields.values(), "device", "kind", "to_timestamp(t_event)"]
     numbered = ", ".join(f"{each} AS c{at}" for at, each in enumerate(values))
     database.execute(f"CREATE TABLE source_cells AS SELECT {numbered}, false AS later FROM {rows}")
     cells = CellTable(database, "source_cells")

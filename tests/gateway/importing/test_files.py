@@ -3,6 +3,8 @@
 import json
 import os
 import signal
+from pathlib import Path
+from tempfile import NamedTemporaryFile
 from urllib.parse import quote
 
 import msgspec
@@ -16,9 +18,12 @@ from gateway.importing import upload
 from gateway.mapreduce.executors.deployed import JobApiClient, run_deployed
 from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.jobs import names, ready_made
+from gateway.mapreduce.model.errors import JobFailed
+from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource
 from gateway.service.client import client_of
 from tests.gateway.service.served import served
+from topologies.running.job_sql import run_sql
 from underlay.security.credentials import Role
 
 HEADER = "device,kind,t_event,value\n"
@@ -56,8 +61,8 @@ def values(service, *series):
 
 def test_a_job_sees_the_same_records_in_the_store_as_in_the_files(service, tmp_path):
     tables = {
-        "long.csv": HEADER + "same Küche/50%41:[a],Wind m/s,1700000000.0001,0.30000000000000004\n"
-        "same Küche/50%41:[a],Wind m/s,1700000000.0002,0.30000000000000004\n"
+        "long.csv": HEADER + "same.1,wind,1700000000.0001,0.30000000000000004\n"
+        "same.1,wind,1700000000.0002,0.30000000000000004\n"
         + "same,motion,1700000000,1\n" * 2
         + "same,count,1700000001,inf\n"
         + "same,count,1700000000,9007199254740993\nsame,door,1700000000,open\nsame,door,1700000001,\n",
@@ -73,8 +78,8 @@ def test_a_job_sees_the_same_records_in_the_store_as_in_the_files(service, tmp_p
     source = JobSource("everything", "everything.py", EVERYTHING)
     _, result = run_deployed(JobApiClient(client_of(service.folder, Role.ADMIN)), source)
     assert list(result.rows()) == list(run_local(source, paths).rows())
-    assert values(service, "same Küche/50%41:[a]", "Wind m/s") == [0.1 + 0.2] * 2
-    assert "same Küche/50%41:[a]" in [each["name"] for each in json.loads(service.request("/api/v1/devices"))]
+    assert values(service, "same.1", "wind") == [0.1 + 0.2] * 2
+    assert "same.1" in [each["name"] for each in json.loads(service.request("/api/v1/devices"))]
 
 
 @pytest.mark.parametrize("job", sorted(set(names()) - {"wordcount", "index", "count"}))
@@ -209,6 +214,86 @@ def test_a_converted_temperature_is_reported_and_not_taken_for_fahrenheit(servic
         assert any(-10 in row for row in result.table().rows) == found
 
 
+def stored_rows(service, job, **parameters):
+    client = JobApiClient(client_of(service.folder, Role.ADMIN))
+    return run_deployed(client, ready_made(job, parameters))[1].table().rows
+
+
+def test_live_readings_continue_an_imported_series_of_any_name(service, tmp_path):
+    path = write(tmp_path / "Küche 1.csv", "time,Höhe Süd (cm),RH (%)\n2016-01-01T00:00Z,1,50\n")
+    result = import_files(path, service.folder)
+    for minute, value in ((0, 1), (1, 2)):  # the first repeats the file, without its unit
+        body = json.dumps({"time": f"2016-01-01T00:0{minute}Z", "value": value}).encode()
+        service.request(quote("/api/v1/topics/birdhouse/Küche 1/Höhe Süd"), body)
+    assert len(values(service, result.devices[0], result.kinds[0])) == 2
+    for by, name, mean in (("kind", "Höhe Süd", 1.5), ("value", "Höhe Süd", 1.5), ("value", "RH", 50)):
+        assert [row[4] for row in stored_rows(service, "hourly", device="Küche 1", **{by: name})] == [mean]
+
+
+def test_names_that_would_become_one_are_refused(tmp_path):
+    path = write(tmp_path / "a.csv", HEADER + rows("a b", [1]) + rows("a_b", [2]))
+    with pytest.raises(InputError, match="as one device and kind"):
+        import_files(path, dry_run=True)
+
+
+@pytest.mark.parametrize("device", ["roof", "mast"])
+def test_separate_imports_do_not_mix_units(service, tmp_path, device):
+    def load(minute, cells):
+        time = f"2015-01-01T00:0{minute}Z"
+        text = "time,kind,value,unit\n" + "".join(f"{time},{each}\n" for each in cells)
+        if device == "roof":
+            kinds, numbers, units = zip(*(each.split(",") for each in cells), strict=True)
+            text = f"time,{','.join(map('{} ({})'.format, kinds, units))}\n{time},{','.join(numbers)}\n"
+        import_files(write(tmp_path / f"{device}.csv", text), service.folder)
+
+    load(0, ["dew,50,°F", "rain,2,mm"])
+    load(1, ["dew,12,°C", "rain,4,mm"])
+    with pytest.raises(InputError, match="rain is stored in mm, but the files have it in in"):
+        load(2, ["dew,0,°C", "rain,1,in"])
+    assert [row[4] for row in stored_rows(service, "hourly", device=device, kind="*")] == [11, 3]
+
+
+def test_a_column_of_units_applies_to_the_only_kind(service, tmp_path):
+    path = write(tmp_path / "lawn.csv", "time,x,unit\n1400000000,50,°F\n")
+    import_files(path, service.folder, table=TableOptions(columns="dew=x"))
+    assert values(service, "lawn", "dew") == [{"celsius": 10}]
+
+
+@pytest.mark.parametrize(("order", "day"), [("dmy", "1999-02-01"), ("mdy", "1999-01-02")])
+def test_sql_gets_the_times_that_the_import_read(service, tmp_path, order, day):
+    row = f"01/02/1999 06:00,01/02/1999 07:00,01/02/1999,{order},NA\n"
+    path = write(tmp_path / "visits.csv", "time,departure,ringed,species,note\n" + row)
+    table = TableOptions(timezone="America/Bogota", time_format=order, shape="events")
+    import_files(path, service.folder, table=table)
+    query = f"""select (time at time zone 'UTC')::text, (departure at time zone 'UTC')::text, ringed::text
+                from source where species = '{order}' and note is null"""
+    stored = run_sql(query, [], TableOptions(), until="2000-01-01", at=client_of(service.folder, Role.ADMIN))
+    for outcome in (stored, run_sql(query, [path], table)):
+        assert list(outcome.result.table().rows) == [(f"{day} 11:00:00", f"{day} 12:00:00", day)]
+
+
+@pytest.fixture
+def public_file():
+    """A service that root starts runs its jobs as the user nobody."""
+    with NamedTemporaryFile(suffix=".csv") as file:
+        Path(file.name).chmod(0o644)
+        yield Path(file.name)
+
+
+def test_only_unreadable_input_is_a_bad_file(service, public_file):
+    client = JobApiClient(client_of(service.folder, Role.ADMIN))
+    path = write(public_file, HEADER + rows("a", range(2000)))
+    text = EVERYTHING.replace("same*", "*").replace(
+        "    yield", f"    raise OSError('{path}: no')\n    yield"
+    )
+    with pytest.raises(JobFailed, match="OSError") as failure:
+        run_deployed(client, JobSource("j", "j.py", text), [path])
+    assert not isinstance(failure.value, BadFile)
+    write(path, path.read_text() + "a,temperature,never,1\n" * 101)
+    with pytest.raises(BadFile, match="never"):
+        run_deployed(client, ready_made("hourly", {}), [path])
+
+
 @pytest.mark.parametrize("shape", ["", "events"])
 def test_a_log_with_a_stated_kind_keeps_its_devices(tmp_path, shape):
     path = write(tmp_path / "a.csv", "animal_id,time,logger_id,lat\n06200004E4,1700000000,oak,53.8\n")
@@ -249,7 +334,7 @@ def test_a_csv_export_keeps_every_form_of_payload(service, tmp_path):
 def test_the_command_counts_and_locates_bad_rows(service, tmp_path):
     good = "".join(f"dirty,temperature,2024-01-01T00:{n:02}Z,{n}\n" for n in range(30))
     bad = "dirty,temperature,never,1\ndirty,temperature,1969-01-01T00:00Z,1\n"
-    bad += "{x},temperature,2024-01-01T00:00Z,1\n"
+    bad += ",temperature,2024-01-01T00:00Z,1\n"
     command = ["import", str(write(tmp_path / "d.csv", HEADER + good + bad)), "--dir", str(service.folder)]
     refused = CliRunner().invoke(app, [*command, "--bad-rows-max", "2"])
     assert refused.exit_code == 2

@@ -11,6 +11,7 @@ import pytest
 
 from edge.datasets import Measurement
 from edge.observation import Observation, ObservationId
+from gateway.formats.reading import device_name, kind_name
 from gateway.mapreduce import JobSource
 from gateway.mapreduce.engine import queries, range_planning
 from gateway.mapreduce.engine.job_state import JobLog
@@ -47,7 +48,9 @@ def random_readings(rng: Random, devices: list[str]) -> dict[bytes, Observation]
     found = {}
     for n, device in enumerate(devices):
         kind, t_event, payload = rng.choice(KINDS), rng.choice(TIMES_S), Measurement(n, "Cel").encode()
-        each = Observation(ObservationId(device, n % 2), kind, t_event, rng.choice(TIMES_S), payload)
+        each = Observation(
+            ObservationId(device_name(device), n % 2), kind_name(kind), t_event, rng.choice(TIMES_S), payload
+        )
         found[each.alternate_key() if each.key() in found else each.key()] = each
     return found
 
@@ -66,7 +69,7 @@ def test_ranges_hold_every_selected_key_once(seed: int, monkeypatch: pytest.Monk
         monkeypatch.setattr(series, "PAGE_WORK", rng.choice((30, 500)))
         since_s, until_s = sorted(rng.choices((-inf, -5.0, *TIMES_S, 1e14, inf), k=2))
         selection = Selection(rng.choice(KIND_GLOBS), rng.choice(DEVICE_GLOBS), since_s, until_s)
-        ranges = KeyRanges.of([selection.unicode_pattern], since_s, until_s)
+        ranges = KeyRanges.of([selection.stored.pattern], since_s, until_s)
         read, start, more = [], b"", True
         while more:
             page = ranges.command(b"BH.READSERIES", selection.slots[0], start, rng.randint(1, 50), revision)

@@ -21,6 +21,7 @@ from underlay.data.tables import views
 
 PLAIN = {
     "numbers": [encode(each) for each in (1, 1.0, -0.0, 0.1, -9999, 0.1)],
+    "with a unit": [encode({"value": n, "unit": "mm"}) for n in (1, 2)],
     "built-in": [Measurement(n, "Cel").encode() for n in (390, 391, 390)],
     "events": [
         event_payload({"h": n, "u": "Cel", "Tag": tag}) for n, tag in ((1, "007"), (None, 7), (2, None))

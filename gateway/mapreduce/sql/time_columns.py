@@ -1,0 +1,38 @@
+"""Decides which columns hold times, for a query over files and for an import of events alike."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+
+from msgspec.structs import replace
+
+from underlay.data.tables import times
+from underlay.data.tables.layout import Layout
+from underlay.data.tables.options import TableOptions
+
+_DAY_ORDERS = ("dmy", "mdy", "ymd")
+DATE_FORMATS = ("iso", *_DAY_ORDERS)
+CLOCK = r":|\d{9}|\dT\d|\d+\W+\w+\W+\d+\W+\d"
+DAY_LETTERS = 11
+_DATE = re.compile(r"(?=.*(\d{4}|:)).*\d\W.*\d")
+"""A version such as 1.2.10 and a number such as 20240601 are dates only in the table's column of times."""
+
+
+def time_layout(
+    layout: Layout, options: TableOptions, at: int, sample: list[str], days: Callable[[], Iterable[str]]
+) -> Layout | None:
+    """A layout that has the column as its time, if any. Raises InputError if `days` show no day order."""
+    if not sample:
+        return None
+    if layout.time == (at,):  # small numbers are years, or the seconds since a start
+        is_stated = layout.names[at] == "t_event" or options.time_format
+        are_small = layout.time_format == "s" and not any(re.match(r"\d{9}", each) for each in sample)
+        return None if are_small and not is_stated else layout
+    if not all((at in layout.time or _DATE.match(each)) and times.is_date(each) for each in sample[:20]):
+        return None
+    form = options.time_format or layout.time_format
+    if form not in _DAY_ORDERS:
+        form = times.detect_format(sample, list(days()), unix=False)
+    zone = times.zone_in_heading(layout.names[at]) or options.timezone or layout.timezone
+    return replace(layout, time=(at,), time_format=form, timezone=zone)
