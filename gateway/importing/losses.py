@@ -12,9 +12,9 @@ from msgspec.structs import replace
 
 from gateway.mapreduce.compute.files import blocks_of
 from gateway.mapreduce.model.inputs import BadFile, FileSplit
+from underlay.data.tables.headings import heading_of, platform_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.roles import heading_of, platform_of
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.times import ZONE_COLUMN, is_date
 

@@ -18,7 +18,7 @@ from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
 from underlay.data.meaning import unit_name
 from underlay.data.tables.cells import number_of
-from underlay.data.tables.roles import heading_of
+from underlay.data.tables.headings import heading_of
 from underlay.data.tables.views import Wanted, columns_called
 
 
