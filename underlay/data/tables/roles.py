@@ -29,12 +29,10 @@ from underlay.data.tables.headings import (
 )
 from underlay.data.tables.layout import Field, Layout
 from underlay.data.tables.options import TableOptions
-from underlay.data.tables.time_columns import Columns, NoTimeColumn, has_dates, time_columns, with_half_day
+from underlay.data.tables.time_columns import Columns, has_dates, time_columns, with_half_day
 from underlay.data.tables.times import ZONE_COLUMN
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError, suggestion
-
-__all__ = ["EVENT_KIND", "ROW_COUNTER", "NoTimeColumn", "assign", "heading_of", "platform_of"]
 
 LaterValues = Callable[[int, list[int]], dict[int, list[str]]]
 """Given the column of times, finds values of other columns beyond the sample."""
