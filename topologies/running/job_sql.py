@@ -59,7 +59,7 @@ def run_sql(
     paths, export = input_files(inputs), with_table(export_source(selection), table)
     has_source = _needs_source(usage)
     has_readings = (not has_source or usage.reads_from("readings")) if paths else needs_data(query)
-    plan = _plan_readings(paths, export) if has_readings else plan_source(paths, table)
+    plan = _plan_readings(paths, export, usage) if has_readings else plan_source(paths, table)
     outcome = Outcome("sql", Result((), 0.0, ()), from_files=True, inputs=plan.paths)
     with open_database(table.timezone) as (database, folder):
         if has_readings:
@@ -96,9 +96,11 @@ def _headings(plan: InputPlan) -> Iterator[str]:
     return (name for each in plan.files if each.layout for name in each.layout.names)
 
 
-def _plan_readings(paths: Sequence[Path], export: JobSource) -> InputPlan:
+def _plan_readings(paths: Sequence[Path], export: JobSource, usage: QueryUsage) -> InputPlan:
+    expected = expected_input(export)
+    wanted = replace(expected.wanted, strings=tuple(sorted(usage.strings)))
     try:
-        return plan_inputs(paths, expected_input(export))
+        return plan_inputs(paths, replace(expected, wanted=wanted))
     except BadFile as error:
         cause = error.__cause__
         while cause and not isinstance(cause, NoTimeColumn):

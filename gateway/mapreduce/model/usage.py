@@ -103,6 +103,7 @@ def find_wanted(operator: Operator, selection: Selection, text: str, parameters:
         kinds=tuple(kind for kind in kinds if kind != "*"),
         columns=tuple(sorted(columns - {"value"})),
         numbers=tuple(each.name for each in operands if isinstance(each, Field)),
+        strings=tuple(sorted({*usage.strings, *given})),
         words=tuple(sorted(words - {"value", ""})),
         attributes=tuple(name for name in Wanted().attributes if name in read),
         counts=bool(columns and aggregated)

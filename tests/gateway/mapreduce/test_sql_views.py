@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+import birdhouse
 from topologies.running import job_sql
 from underlay.data.tables.options import TableOptions
 from underlay.errors import InputError
@@ -128,3 +129,15 @@ def test_readings_are_the_same_by_column_and_by_row(monkeypatch):
     by_row = run("from readings", text)
     assert len(rows(by_row)) == 4
     assert (rows(by_column), by_column.diagnostics) == (rows(by_row), by_row.diagnostics)
+
+
+@pytest.mark.parametrize("kind", ["rain", "rain,_mm"])
+def test_queries_and_mappers_may_name_a_hobo_kind_as_released(tmp_path, kind):
+    table, job = tmp_path / "plot.csv", tmp_path / "total.py"
+    table.write_text('#,Date Time,"Rain, mm (LGR S/N: 1)","RH, % (LGR S/N: 1)"\n1,2024-06-01T10:00Z,2,80\n')
+    job.write_text(
+        "from birdhouse import Job\n"
+        f"job = Job(lambda r: [(0, r.value)] if r.kind == {kind!r} else [], lambda _, each: sum(each))\n"
+    )
+    for each in (f"select sum(value) from readings where kind = '{kind}'", job):
+        assert [row[-1] for row in birdhouse.query(each, table).rows] == [2]

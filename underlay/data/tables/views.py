@@ -33,6 +33,8 @@ class Wanted(msgspec.Struct, frozen=True):
     """Those of `columns` that it computes with."""
     words: tuple[str, ...] = ()
     """Strings that it may use as names of fields. They count only if they are headings."""
+    strings: tuple[str, ...] = ()
+    """All of its string constants. A kind keeps its former spelling if that is among them."""
     attributes: tuple[str, ...] = ("device", "kind", "value")
     """Which of these three it depends on."""
     aggregated: tuple[str, ...] = ()
@@ -50,7 +52,7 @@ def view(layout: Layout, wanted: Wanted) -> Layout:
     names = (*wanted.columns, *(word for word in wanted.words if word in layout.names))
     named = {name: field for name in names if (field := _column(layout, name))}
     if layout.wide and not _needs_rows(layout, wanted, names_columns=bool(named)):
-        for pattern in wanted.kinds:
+        for pattern in (*wanted.kinds, *(each for each in wanted.strings if ",_" in each)):
             layout = _with_kind(layout, pattern)
     elif layout.wide:
         layout = _by_row(layout, wanted, named)
