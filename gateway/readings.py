@@ -14,7 +14,8 @@ from edge.observation import Observation
 from underlay.data.meaning import looks_like_a_time, value_fields
 
 JPEG_START = b"\xff\xd8"
-_EVENT_START = b"\x82\xa6$event"
+_EVENT_START = (b"\x81\xa6$event", b"\x82\xa6$event")
+"""Without and with `$times`."""
 _JSON_CELL = re.compile(r'[{\["]|(true|false|null|-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d+)?)$')
 
 

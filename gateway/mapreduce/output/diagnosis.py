@@ -37,7 +37,6 @@ from gateway.mapreduce.output.results import Result
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from gateway.validation import EVENT_S_MAX
 from underlay.data.rules import NON_NUMERIC, SENTINEL_VALUE
-from underlay.data.tables.headings import heading_of
 from underlay.data.tables.layout import Layout
 from underlay.data.tables.survey import sample_blocks, survey, without_zone
 from underlay.data.tables.times import table_zone
@@ -274,12 +273,6 @@ def _no_match(selection: Selection, tables: Sequence[FileSplit], parameter: str)
     text += " between since and until" if timed else ""
     seen = dict.fromkeys((record.kind, record.device) for record in _sample(tables))
     if not seen:
-        if (
-            not tables
-            and "[" not in selection.kind
-            and (kind := heading_of(selection.kind)[0]) != selection.kind
-        ):
-            return f"{text} (headings are stored in lower case: did you mean {_choice(parameter, kind)}?)"
         can_choose = parameter and selection.kind != "*" and not tables
         return f"{text} (choose another kind with --set {parameter}=NAME)" if can_choose else text
     kinds, devices = zip(*seen, strict=True)
