@@ -16,6 +16,7 @@ from underlay.data.tables.options import TableOptions
 from underlay.data.tables.rows import Reading, readings
 from underlay.data.tables.schema_saving import common_schema
 from underlay.data.tables.series import layouts_of
+from underlay.data.tables.times import day_order
 from underlay.data.tables.views import Wanted, view
 from underlay.errors import InputError
 
@@ -280,3 +281,16 @@ def test_hobo_headings_give_kinds_and_units_and_keep_their_former_spelling():
         assert view(layout, Wanted(kinds=(kind,))).fields[n].name == kind
         assert layouts_of([Path("0.csv")], TableOptions(), kind)[0].fields[n].name == kind
         assert view(layout, Wanted(columns=(kind,))).named[0].at == n + 2
+
+
+@pytest.mark.parametrize(
+    ("cells", "order"),
+    [
+        (["08.04.2021 23:45", "09.04.2021 00:00"], "dmy"),
+        (["01.04.2021", "01.05.2021"], "dmy"),
+        (["04.08.2021 23:45", "04.09.2021 00:00"], ""),
+        (["04.08.2021", "04.13.2021"], "mdy"),
+    ],
+)
+def test_dotted_dates_are_day_first_only_without_evidence_against_it(cells, order):
+    assert day_order(cells)[0] == order

@@ -235,16 +235,32 @@ def format_of(sample: Sequence[str], *, unix: bool) -> str:
 
 
 def day_order(column: Iterable[str]) -> tuple[str, str]:
-    """Read cells until one shows `dmy` or `mdy`. Return that and the cell, or "" and an ambiguous cell."""
-    unclear = ""
+    """Read cells until one shows `dmy` or `mdy`. Return that and the cell, or "" and an ambiguous cell.
+
+    With points, the day comes first by convention, unless the rows would then skip a month at midnight.
+    """
+    unclear = dotted = before = day = ""
+    skips = False
     for cell in column:
-        if date := NUMERIC_DATE.search(cell):
-            first, second = int(date[1]), int(date[3])
-            if (first > 12 or second > 12 or date[2] == ".") and is_date(cell):
-                return "mdy" if second > 12 else "dmy", cell  # with points, the day comes first by convention
-            if not unclear and first != second and is_date(cell):
-                unclear = cell
-    return "", unclear
+        if not (date := NUMERIC_DATE.search(cell)):
+            continue
+        if date[0] != day and is_date(cell):
+            day, first, second = date[0], int(date[1]), int(date[3])
+            if first > 12 or second > 12:
+                return "mdy" if second > 12 else "dmy", cell
+            unclear = unclear or (cell if first != second else "")
+            if date[2] == ".":
+                dotted, skips = dotted or cell, skips or _follows_month_first(before, cell)
+        before = cell
+    return ("dmy", dotted) if dotted and not skips else ("", unclear)
+
+
+def _follows_month_first(before: str, after: str) -> bool:
+    """Whether two times on different dates are less than half a day apart if the month comes first."""
+    try:
+        return abs(moment_of(after, "mdy") - moment_of(before, "mdy")) < timedelta(hours=12)
+    except (ValueError, OverflowError, TypeError):
+        return False
 
 
 def zone_in_heading(heading: str) -> str:
