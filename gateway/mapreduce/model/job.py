@@ -41,8 +41,8 @@ BAD_RECORDS_MAX = 100
 TABLE_PARAMETER = "input.table"
 """The parameter that overrides `Job.table`, as JSON. No function can have a parameter of this name."""
 SAME_INSTANT_PARAMETER = "input.same_instant"
-"""With the value `keep`, a series in the input files may have several values at one instant, and every
-copy of a reading counts. With `once`, copies count once. `output.copies` decides if it is not set."""
+"""If it is set, a series in the input files may have several values at one instant. With `keep`, every
+copy of a reading counts, and with `once` only one. `output.copies` decides if it is not set."""
 
 _LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
 _RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))

@@ -132,7 +132,10 @@ def _about_tables(source: JobSource, tables: Sequence[FileSplit]) -> Iterator[Di
         found = list(layout.diagnostics)
         if table.path in sampled and not layout.has_payloads:
             sample, _ = sample_blocks(table.file, table.layout or layout)
-            found += [*survey(layout, sample).diagnostics, *without_zone(layout, sample)]
+            has_names = layout.value and layout.value.text and not layout.wide
+            surveyed = survey(layout, sample).diagnostics
+            found += [each for each in surveyed if not (has_names and each.code == NON_NUMERIC.code)]
+            found += without_zone(layout, sample)
         yield from (replace(each, subjects=(table.name,)) for each in found)
 
 

@@ -79,9 +79,7 @@ def _dated_devices(source: JobSource, findings: Findings) -> Iterator[Diagnostic
 def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> Diagnostic:
     job = load(source)
     count = f"{counted(findings.conflicting, 'reading')} at an instant that already has another value"
-    if source.parameters.get(SAME_INSTANT_PARAMETER) == "keep" or not (
-        pair := conflicting_rows(job, findings)
-    ):
+    if SAME_INSTANT_PARAMETER in source.parameters or not (pair := conflicting_rows(job, findings)):
         return CONFLICTS(f"{count}; all of them count")
     record = pair[0].record
     time = iso_time(datetime.fromtimestamp(record.t_event, UTC), job.timezone)
@@ -93,9 +91,10 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
         return CONFLICTS(problem, "No column separates the rows, so all count. The times may be too coarse.")
     if "fields" in usage_of(source).attributes:  # the job's own code may separate the rows
         return CONFLICTS(problem, hint)
-    raise BadFile(
-        f"{problem}\n{hint} To count all values, use {keep_flag}. For detections, use --shape events."
-    )
+    remedy = f"To count all values, use {keep_flag}"
+    if findings.repeated > findings.repeated_within_files and isinstance(job.operator, Grouping):
+        remedy = f"To count all values but no copies, use --set {SAME_INSTANT_PARAMETER}=once"
+    raise BadFile(f"{problem}\n{hint} {remedy}. For detections, use --shape events.")
 
 
 def _ignores_kinds(job: Job, usage: Usage) -> bool:

@@ -139,3 +139,10 @@ def test_a_column_of_lists_that_the_job_does_not_read_is_not_reported(tmp_path: 
     path = export(tmp_path / "a.csv", range(5))
     path.write_text(path.read_text().replace("7.5", '"118,118,118,118"').replace("humidity", "status"))
     assert not hints(run(source_of("hourly", BY_SITE), "local", [path]), "data-skipped")
+
+
+def test_exports_that_disagree_once_can_still_be_counted_without_copies(tmp_path: Path) -> None:
+    files = [export(tmp_path / "a.csv", range(30)), export(tmp_path / "b.csv", [20.5, *range(21, 50)], 20)]
+    with pytest.raises(InputError, match="same_instant=once"):
+        run(source_of("hourly", BY_SITE, ONE_DEVICE), "local", files)
+    assert counts(run(source_of("hourly", ONCE, ONE_DEVICE), "local", files)) == [51]

@@ -139,5 +139,5 @@ def test_queries_and_mappers_may_name_a_hobo_kind_as_released(tmp_path, kind):
         "from birdhouse import Job\n"
         f"job = Job(lambda r: [(0, r.value)] if r.kind == {kind!r} else [], lambda _, each: sum(each))\n"
     )
-    for each in (f"select sum(value) from readings where kind = '{kind}'", job):
-        assert [row[-1] for row in birdhouse.query(each, table).rows] == [2]
+    for each in (f"select sum(value) as value from readings where kind = '{kind}'", job):
+        assert [row["value"] for row in birdhouse.query(each, table).rows] == [2]

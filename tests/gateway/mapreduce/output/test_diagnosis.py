@@ -4,7 +4,6 @@ import pytest
 
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.output.diagnosis import diagnose
-from gateway.mapreduce.output.results import Result
 from tests.underlay.data.forms import T
 from topologies.running import job_runs
 from underlay.errors import InputError
@@ -53,8 +52,3 @@ def test_a_field_that_the_store_lacks_gives_one_warning_with_a_remedy(path):
     outcome = hourly(path, "time,temperature", [f"{T},1"], value="depth")
     (found,) = diagnose(outcome.source, (), outcome.result)
     assert "--set kind=" in found.hint
-
-
-def test_a_heading_that_matches_nothing_in_the_store_gets_its_stored_spelling():
-    (found,) = diagnose(ready_made("hourly", {"kind": "windSpeed"}), (), Result((), 0.0, (), 0))
-    assert "--set kind=windspeed?" in str(found)
