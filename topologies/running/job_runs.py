@@ -19,6 +19,7 @@ from gateway.mapreduce.executors.local import run_local
 from gateway.mapreduce.model.errors import OBJECT_FILE, JobFailed
 from gateway.mapreduce.model.inputs import InputPlan, Inputs, plan_inputs
 from gateway.mapreduce.model.job import (
+    COPY_MINUTES_PARAMETER,
     SAME_INSTANT_PARAMETER,
     SOURCE_BYTES_MAX,
     Job,
@@ -29,6 +30,7 @@ from gateway.mapreduce.model.job import (
     load,
     with_table,
 )
+from gateway.mapreduce.model.once import pack_minutes
 from gateway.mapreduce.output.copies import must_count_once
 from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, layouts_as_read, units_of
 from gateway.mapreduce.output.results import Result
@@ -165,9 +167,9 @@ def run(
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
     outcome = outcome_of(source, plan, result, state)
     if result.findings and must_count_once(source, plan.tables, result.findings):
-        once = msgspec.structs.replace(
-            source, parameters={**source.parameters, SAME_INSTANT_PARAMETER: "once"}
-        )
+        minutes = pack_minutes(result.findings.tally.minutes)
+        parameters = {**source.parameters, SAME_INSTANT_PARAMETER: "once", COPY_MINUTES_PARAMETER: minutes}
+        once = msgspec.structs.replace(source, parameters=parameters)
         return run(once, executor, plan, at=at, workers=workers, scheduler=scheduler, on_progress=on_progress)
     return outcome
 

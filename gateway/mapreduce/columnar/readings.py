@@ -14,7 +14,16 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from gateway.mapreduce.columnar.batch import WHOLE_LIMIT, Batch, Integers, Mask, Texts, Values, is_held
+from gateway.mapreduce.columnar.batch import (
+    WHOLE_LIMIT,
+    Batch,
+    Doubles,
+    Integers,
+    Mask,
+    Texts,
+    Values,
+    is_held,
+)
 from gateway.mapreduce.columnar.cells import Cells, combinations, constant, text_of
 from gateway.mapreduce.columnar.chunks import Chunk, Stretch, reading_errors
 from gateway.mapreduce.columnar.times import ask_times
@@ -37,6 +46,8 @@ class Wanted(NamedTuple):
     fields: tuple[str, ...] = ()
     numeric: frozenset[str] = frozenset()
     """The fields, and `VALUE`, in which text makes a row unusual."""
+    singly: Callable[[Doubles], Mask] | None = None
+    """Marks the times whose rows are left to the row reader in any case."""
 
 
 def sources_of(layout: Layout, wanted: Wanted) -> list[tuple[Field | None, dict[str, Field | None]]]:
@@ -110,6 +121,8 @@ class Readings:
         self._t_event = self._t_gen = times(np.concatenate(list(map(_in_second_pass, self._stretches))))
         first_s, last_s = layout.time_range_s or (-inf, inf)
         self.usual &= (first_s <= self._t_event) & (self._t_event <= last_s)
+        if self._wanted.singly:
+            self.usual &= ~self._wanted.singly(self._t_event)
         if layout.t_gen >= 0:
             t_gen = self._numbers(layout.t_gen, partial(number_of, decimal=layout.decimal)).numbers
             self._t_gen = np.where(np.isnan(t_gen), self._t_event, t_gen)

@@ -123,7 +123,7 @@ def _pieces(database: Any, chunk: Chunk, wanted: Wanted, left_out: OnSkipped) ->
     unusual = np.count_nonzero(~usual)
     if unusual or not all(each.is_complete for each in chunk.stretches):
         are_many = unusual > max(_UNUSUAL_SHARE * len(usual), _UNUSUAL_ROWS)
-        reason = "their rows have unusual times or values" if are_many else ""
+        reason = "their rows have unusual times or values" if are_many and not wanted.singly else ""
         yield Piece(layout, Batch.empty(wanted.fields), _others(chunk, usual, left_out), reason=reason)
 
 

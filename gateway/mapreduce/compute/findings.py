@@ -24,12 +24,13 @@ from underlay.data.tables.profile import (
     hashed,
     outliers,
     shared_instants,
+    surplus,
     text_hashes,
 )
 
 ERAS_S = (-inf, -5_364_662_400, 0, 31_536_000, 315_532_800, 4_102_444_800, inf)
 """Times are counted between the years 1800, 1970, 1971, 1980 and 2100."""
-POINT = np.dtype([("series", np.uint32), ("file", np.uint32), ("instant", np.uint64), ("content", np.uint64)])
+POINT = np.dtype([("series", "u4"), ("file", "u2"), ("minute", "u2"), ("instant", "u8"), ("content", "u8")])
 """A reading on disk. `series` is a row of its split's profile, and `file` an index in `split.files`."""
 _POINTS_MAX = 4_000_000
 """About this many readings are compared at a time."""
@@ -52,6 +53,8 @@ class Tally(msgspec.Struct):
     texts: int = 0
     """Not counted if the job skips them as bad records."""
     files: set[str] = set()
+    minutes: set[int] = set()
+    """Those that may have copies: an instant occurs twice, or a reading has no value to compare."""
     eras: list[int] = msgspec.field(default_factory=lambda: [0] * (len(ERAS_S) - 1))
     era_files: dict[int, str] = {}
     """A file with times in each era."""
@@ -62,6 +65,7 @@ class Tally(msgspec.Struct):
         for name in ("unselected", "empty", "zeros", "texts", "numbering"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         self.files |= other.files
+        self.minutes |= other.minutes
         self.eras = list(map(sum, zip(self.eras, other.eras, strict=True)))
         self.era_files = other.era_files | self.era_files
 
@@ -143,7 +147,7 @@ class InputProfile:
         found.has_events = bool(self._has_events.any())
         if self.has_suspects:
             self._compare(points, found)
-            for instants, contents, files in self._rounds(
+            for instants, contents, files, _ in self._rounds(
                 points, self._pooled, kinds.codes.astype(np.uint64)
             ):
                 devices = self._devices.codes[files].astype(np.uint64)
@@ -157,7 +161,9 @@ class InputProfile:
     def _compare(self, points: Sequence[Path], found: Findings) -> None:
         series = series_hashes(self._profile.rows)
         for readings in self._rounds(points, self._profile.table["suspect"], series):
-            instants, contents, files = readings
+            instants, contents, files, minutes = readings
+            if self._paths.any():
+                found.tally.minutes.update(minutes[np.isin(instants, surplus(instants))].tolist())
             if (events := self._has_events[files]).any():
                 identities = hashed([instants[events], contents[events]])
                 equal, copies = shared_instants(identities, self._paths[files[events]])
@@ -186,8 +192,8 @@ class InputProfile:
 
     def _read(
         self, paths: Sequence[Path], suspects: NDArray[np.bool_], series: Hashes, low: int, high: int
-    ) -> Iterator[tuple[Hashes, Hashes, Indexes]]:
-        """The suspects' readings with hashes in a range: hash, content, and index in `_files`."""
+    ) -> Iterator[tuple[NDArray[Any], ...]]:
+        """The suspects' readings with hashes in a range: hash, content, index in `_files`, and minute."""
         first_file = 0
         for split, path, rows in zip(self._splits, paths, self._rows, strict=True):
             suspect, hashes = suspects[rows], series[rows]
@@ -196,7 +202,8 @@ class InputProfile:
                 points = points.compress(suspect.take(points["series"]))
                 instants = hashed([points["instant"], hashes.take(points["series"])])
                 own = np.flatnonzero((np.uint64(low) <= instants) & (instants <= np.uint64(high)))
-                yield instants[own], points["content"][own], points["file"][own] + first_file
+                files = points["file"][own].astype(np.uint32) + first_file
+                yield instants[own], points["content"][own], files, points["minute"][own]
             first_file += len(split.files)
 
 

@@ -22,6 +22,7 @@ from gateway.mapreduce.aggregates import Unsuitable
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.columnar.grouping import aggregated, job_obstacle, wanted_by, without_fields
 from gateway.mapreduce.columnar.scan import obstacle, scan
+from gateway.mapreduce.columnar.states import States
 from gateway.mapreduce.columnar.stored import scan_stored
 from gateway.mapreduce.compute.check import SAMPLE_RECORDS, find_violation
 from gateway.mapreduce.compute.files import OnSkipped, records_of_file
@@ -34,8 +35,9 @@ from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.model.counters import SLOW, Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.inputs import FOLLOWING, FileSplit, Selection
-from gateway.mapreduce.model.job import Job, wanted_of
+from gateway.mapreduce.model.job import COPY_MINUTES_PARAMETER, Job, wanted_of
 from gateway.mapreduce.model.keys import BadKey
+from gateway.mapreduce.model.once import Once, as_unique
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
 from gateway.mapreduce.model.query import TIMED, VALUE, reading
 from gateway.mapreduce.model.records import AnyRecord
@@ -86,9 +88,11 @@ class MapAttempt:
         files_bytes = sum(map(_file_bytes, files))
         if self._order.checks and (problem := self._checked()):
             raise JobFailed(f"job {self._order.job.name}: {problem}")
-        if not isinstance(self._operator, Grouping):
+        knows_copies = files and COPY_MINUTES_PARAMETER in self._order.job.parameters
+        grouping = self._job.operator if knows_copies else self._operator
+        if not isinstance(grouping, Grouping):
             return self._by_records()
-        mapped = self._aggregate(self._operator)
+        mapped = self._aggregate(grouping)
         if files_bytes >= NOTICE_BYTES_MIN:
             mapped.counters.update({SLOW + reason: n for reason, n in self._slow.items() if reason})
         return mapped
@@ -125,7 +129,7 @@ class MapAttempt:
         return self._outcome(collector, counters)
 
     def _by_columns(self, grouping: Grouping) -> Mapped:
-        counters, singles = Counters(), grouping.collector()
+        counters, singles = Counters(), self._operator.collector()
         with (
             connect(database_mb(self._job)) as database,
             counters,
@@ -136,7 +140,10 @@ class MapAttempt:
                 self._watermark_s = float(batch.t_event.max(initial=self._watermark_s))
                 self._check_time(self._watermark_s)
                 for run in aggregated(database, batch, grouping, self._budget_bytes):
-                    self._output.spill(run)
+                    if isinstance(self._operator, Once):
+                        self._output.spill(as_unique(run.pairs() if isinstance(run, States) else run))
+                    else:
+                        self._output.spill(run)
                 for record in others:
                     self._slow[reason] += 1
                     self._take_single(record, singles, counters)
@@ -159,6 +166,8 @@ class MapAttempt:
                         self._series.add(batch, value_field)
                     yield batch, self._series.watched(records), ""
             return
+        if isinstance(self._operator, Once):
+            wanted = wanted._replace(singly=self._operator.may_repeat)
         takes = wanted.selection.takes()
         for piece in scan(database, [given], wanted, self._on_skipped, self._budget_bytes):
             if profiler:

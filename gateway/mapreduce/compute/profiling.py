@@ -23,6 +23,7 @@ from gateway.mapreduce.compute.requests import MapRequest
 from gateway.mapreduce.compute.scratch import Scratch
 from gateway.mapreduce.model.inputs import FileSplit
 from gateway.mapreduce.model.job import Job, wanted_of
+from gateway.mapreduce.model.once import minute_of
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import SEQUENCE, VALUE
 from gateway.mapreduce.model.records import Record
@@ -101,7 +102,8 @@ class Profiler:
         value = batch.fields[self._measured[0]] if self._measured else batch.value
         points["series"] = self._profile.add(series_of(batch), batch.t_event, value.numbers)
         points["instant"], points["content"], compared = self.identify(batch)
-        points["file"] = batch.file
+        points["file"], points["minute"] = batch.file, minute_of(batch.t_event)
+        self._tally.minutes.update(points["minute"][~compared].tolist())
         self._points.write((points if compared.all() else points.compress(compared)).data)
 
     def identify(self, batch: Batch) -> tuple[Hashes, Hashes, Mask]:

@@ -288,7 +288,7 @@ class InputPlan(msgspec.Struct, frozen=True):
         If `message_bytes` is given, a group's names and layouts must fit into it.
         Grouping leaves at least `tasks_min` splits, because a mapper may be slow even on a small file.
         """
-        files_max = len(self.files) // tasks_min
+        files_max = min(len(self.files) // tasks_min, 1 << 16)  # profiles number them with 16 bits
         large = [each for each in self.files if _is_large(each, split_bytes)]
         divided = iter(mapping(partial(_divided, split_bytes), large))
         groups: list[list[FileSplit]] = []

@@ -10,6 +10,7 @@ import inspect
 import linecache
 import re
 import sys
+import zlib
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from types import ModuleType
@@ -43,6 +44,8 @@ TABLE_PARAMETER = "input.table"
 SAME_INSTANT_PARAMETER = "input.same_instant"
 """If it is set, a series in the input files may have several values at one instant. With `keep`, every
 copy of a reading counts, and with `once` only one. `output.copies` decides if it is not set."""
+COPY_MINUTES_PARAMETER = "input.copy_minutes"
+"""Limits `once` to the minutes in which a first run has found copies."""
 
 _LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
 _RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))
@@ -143,11 +146,13 @@ class Job:
         return part
 
 
+@dataclass(frozen=True, kw_only=True)
 class _JobCountingOnce(Job):
+    once: Once
+
     @property
     def does(self) -> Operator:
-        assert isinstance(self.operator, Grouping)
-        return Once(self.operator)
+        return self.once
 
 
 class JobSource(msgspec.Struct, frozen=True, array_like=True):
@@ -169,6 +174,7 @@ def load(source: JobSource) -> Job:
     job = _loaded.get(digest)
     if job is None:
         own = dict(source.parameters)
+        minutes = str(own.pop(COPY_MINUTES_PARAMETER, ""))
         if (same_instant := own.pop(SAME_INSTANT_PARAMETER, "keep")) not in ("keep", "once"):
             raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER} can only be set to keep or once")
         try:
@@ -185,7 +191,10 @@ def load(source: JobSource) -> Job:
         if same_instant == "once":
             if not isinstance(job.operator, Grouping):
                 raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER}=once needs .aggregate()")
-            job = _JobCountingOnce(**vars(job))
+            try:
+                job = _JobCountingOnce(**vars(job), once=Once(job.operator, minutes))
+            except (ValueError, zlib.error) as error:
+                raise JobFailed(f"job {source.name}: {COPY_MINUTES_PARAMETER}: {error}") from error
         _loaded.put(digest, job)
     return job
 

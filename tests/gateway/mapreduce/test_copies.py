@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from gateway.mapreduce import Count, Max, Observations
+from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.executors.local import run_local
 from topologies.running.job_runs import Outcome, run, source_of
 from underlay.data.tables.options import TableOptions
@@ -146,3 +147,15 @@ def test_exports_that_disagree_once_can_still_be_counted_without_copies(tmp_path
     with pytest.raises(InputError, match="same_instant=once"):
         run(source_of("hourly", BY_SITE, ONE_DEVICE), "local", files)
     assert counts(run(source_of("hourly", ONCE, ONE_DEVICE), "local", files)) == [51]
+
+
+@pytest.mark.parametrize("job", ["hourly", "percentiles", "count"])
+def test_columns_and_the_rows_of_an_overlap_add_up_to_the_whole(tmp_path, monkeypatch, job):
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", 0)
+    rows = [f"{1_717_200_000 + 20 * n},box{n % 2},{n % 7 if n % 300 else ''}\n" for n in range(1000)]
+    for name, some in {"whole": rows, "a": rows[:620], "b": rows[590:]}.items():
+        (tmp_path / f"{name}.csv").write_text("time,device,temperature\n" + "".join(some))
+    whole = run(source_of(job, {}), "local", [tmp_path / "whole.csv"])
+    parts = run(source_of(job, {}), "local", [tmp_path / "a.csv", tmp_path / "b.csv"])
+    assert parts.result.table() == whole.result.table()
+    assert len(parts.result.findings.tally.minutes) == 11

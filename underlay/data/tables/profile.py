@@ -137,10 +137,10 @@ def shared_instants(instants: Hashes, contents: Hashes) -> tuple[int, Hashes]:
 
     `instants` identifies the series and time of each reading, and `contents` its value.
     """
-    if not len(surplus := _surplus(instants)):
-        return 0, surplus
+    if not len(again := surplus(instants)):
+        return 0, again
     _, distinct = np.unique(hashed([instants, contents]), return_index=True)
-    return len(instants) - len(distinct), _surplus(instants[distinct])
+    return len(instants) - len(distinct), surplus(instants[distinct])
 
 
 def copies_between(instants: Hashes, contents: Hashes, sources: Hashes) -> int:
@@ -182,7 +182,7 @@ def hashed(columns: Iterable[Hashes]) -> Hashes:
     return hashes
 
 
-def _surplus(hashes: Hashes) -> Hashes:
+def surplus(hashes: Hashes) -> Hashes:
     """Each hash once for every occurrence after its first."""
     hashes = np.sort(hashes)
     return hashes[1:].compress(hashes[1:] == hashes[:-1])
