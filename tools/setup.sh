@@ -27,6 +27,7 @@ needed_packages() {
         "$python" -c 'import sys; print("python%d.%d-venv: to make .venv" % sys.version_info[:2])'
     echo "mininet iproute2 ethtool iputils-ping: to build emulated networks"
     echo "mosquitto: the star's MQTT broker (no service is started)"
+    echo "e2fsprogs: for disks that lose a program's unsynced writes in a crash"
     [[ $audience == dev ]] || return 0
     echo "bridge-utils tcpdump: to inspect networks"
     echo "mosquitto-clients libcoap3-bin redis-tools bind9-dnsutils curl: real clients for the tests"

@@ -132,6 +132,13 @@ class ProgramPlan(msgspec.Struct, frozen=True):
     restart_delay_s: float = RESTART_DELAY_S
     deferred: bool = False
     """Its first start waits for `control.start_deferred`, after the run has begun."""
+    lose_unsynced_writes: bool | None = None
+    """Whether a crash loses them. With None it does for a deferred program, if this machine allows it."""
+
+    @property
+    def wants_disk(self) -> bool:
+        """Whether its folder should be on a disk that can lose power."""
+        return self.deferred if self.lose_unsynced_writes is None else self.lose_unsynced_writes
 
 
 class DevicePlan(msgspec.Struct, frozen=True):

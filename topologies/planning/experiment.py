@@ -395,6 +395,7 @@ def spec_programs(experiment: Experiment) -> dict[str, tuple[ProgramPlan, ...]]:
             ready=Readiness(ready.port, ready.log, ready.command, ready.timeout_s) if ready else None,
             restart=settings.restart,
             restart_delay_s=settings.restart_delay_s,
+            lose_unsynced_writes=settings.lose_unsynced_writes,
         )
         for device in experiment.topology.devices(settings.devices, f"program[{n}].devices"):
             found[device] = (*found.get(device, ()), located(program, experiment.folder))

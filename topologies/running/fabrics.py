@@ -59,7 +59,17 @@ def choose_fabric(
 
 
 def require_enforceable(spec: Spec) -> None:
-    """Raises Unavailable for a limit or a fault, even a conditional one, that needs root on Mininet."""
+    """Raises Unavailable for a limit or a fault, even a conditional one, that needs root on Mininet.
+
+    So it does for a program that needs a disk of its own, if this machine cannot provide one.
+    """
+    for index, program in enumerate(spec.program):
+        if program.lose_unsynced_writes:
+            from underlay.emulation.run.program_disk import refusal  # needs Linux
+            from underlay.kernel.disk_image import obstacle
+
+            if problem := obstacle():
+                raise refusal(problem, f"program[{index}].lose_unsynced_writes")
     if is_root():
         return
     for index, device in enumerate(spec.device):

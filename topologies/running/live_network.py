@@ -20,7 +20,7 @@ from topologies.rules.specs import FAULT_NO_EFFECT
 from topologies.running.live import TRACE_BYTES_MAX
 from topologies.running.live_observations import StoredObservation, from_disk, from_tier
 from underlay.diagnostics import report
-from underlay.errors import BirdhouseError, InputError, RunFailed, unknown
+from underlay.errors import BirdhouseError, InputError, RunFailed, Unavailable, unknown
 from underlay.faults.requests import parse_request
 from underlay.trace import Record, read_written
 
@@ -38,6 +38,11 @@ class WaitTimeout(BirdhouseError, TimeoutError):
     """The condition of `LiveNetwork.wait_for` did not hold in time."""
 
 
+class _Endpoints(dict[str, "Endpoint"]):
+    def __missing__(self, name: str) -> Endpoint:
+        raise KeyError(f"there is no endpoint {name!r}; this network has {', '.join(self) or 'none'}")
+
+
 class LiveNetwork:
     """A network on Mininet that runs during a `with` block. `live` creates it, and threads may share it.
 
@@ -49,7 +54,7 @@ class LiveNetwork:
         self._timeout_s = timeout_s
         self._started: NetworkProcess | None = None
         self._programs: dict[str, list[str]] = {}
-        self._in_use = False
+        self._run_in_use = ""
 
     def __enter__(self) -> Self:
         return self.start()
@@ -68,22 +73,25 @@ class LiveNetwork:
         self._started = NetworkProcess(self._launch)
         try:
             self._await_start(self._not_ready, deadline_s)
+            if problem := self.status()["unenforced_limits"]:
+                raise Unavailable(problem, hint="remove the limits, or see `birdhouse doctor`")
             self._await_start(self._start_programs, deadline_s)
             self._programs = {name: list(each["programs"]) for name, each in self.status()["devices"].items()}
+            self._run_in_use = self.id
         except BaseException:
             self.stop()
             raise
-        self._in_use = True
         return self
 
     def stop(self) -> None:
         """End all processes, and delete the data unless `keep` was given. A second call does nothing.
 
-        Issues a RuntimeWarning for each process that failed while the network ran.
+        Issues a RuntimeWarning for each process that failed while the network ran, and for faults that this
+        machine could not carry out in full.
         """
-        in_use, self._in_use = self._in_use, False
+        run, self._run_in_use = self._run_in_use, ""
         try:
-            for failure in self._failures() if in_use else ():
+            for failure in (*self._failures(), *self._incomplete_faults(run)) if run else ():
                 warnings.warn(failure, RuntimeWarning, stacklevel=2)
         finally:
             if self._started is not None:
@@ -102,7 +110,7 @@ class LiveNetwork:
     @property
     def endpoints(self) -> dict[str, Endpoint]:
         """The forwarded ports by name, such as `http` and `mqtt`. Each has a `local_port` on 127.0.0.1."""
-        return {each.name: each for each in self._running.endpoints}
+        return _Endpoints({each.name: each for each in self._running.endpoints})
 
     def exec(
         self,
@@ -291,6 +299,22 @@ class LiveNetwork:
             )
             for name, each in last.items()
         ]
+
+    def _incomplete_faults(self, run: str) -> Iterator[str]:
+        from underlay.emulation.run import control
+        from underlay.kernel.disk_image import obstacle
+
+        try:
+            status = control.status(run)
+        except BirdhouseError:  # the network has ended
+            return
+        if status["unenforced_limits"]:
+            yield status["unenforced_limits"]
+        if programs := ", ".join(status["kept_unsynced_writes"]):
+            yield (
+                f"a crash kept the unsynced writes of {programs}, because {obstacle()} "
+                "(set lose_unsynced_writes = false to accept that)"
+            )
 
     def _traced(self, event: str, device: str | None = None) -> list[Record]:
         """The recent events of one kind in the trace of a device, or else of the supervisor."""

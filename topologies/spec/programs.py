@@ -60,6 +60,8 @@ class ProgramSettings(Table, frozen=True, kw_only=True):
     """Whether it starts again after it exits. With `on-failure` or `always`, status 0 is not a failure."""
     restart_delay_s: PositiveSeconds = RESTART_DELAY_S
     """The delay before a restart. It doubles, up to 30 s, while the program keeps exiting within 10 s."""
+    lose_unsynced_writes: bool | None = None
+    """Whether a crash loses unsynced writes to `{dir}`. Needs root. Default: under `live`, where possible."""
 
 
 def check_programs(programs: Sequence[ProgramSettings]) -> None:

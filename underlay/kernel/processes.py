@@ -32,6 +32,8 @@ _HOSTNAME_BYTES_MAX = 64
 _MS_REC = 0x4000
 _MS_PRIVATE = 0x4_0000
 _MS_BIND = 0x1000
+_MS_NOSUID, _MS_NODEV = 2, 4
+_MNT_DETACH, _UMOUNT_NOFOLLOW = 2, 8
 _PR_SET_PDEATHSIG = 1
 _PR_SET_NAME = 15
 _PR_SET_NO_NEW_PRIVS = 38
@@ -232,6 +234,16 @@ def bind_mount(source: Path, target: Path) -> None:
 def mount_tmpfs(target: Path, size_bytes: int) -> None:
     """Mount a tmpfs at `target`, in this process's mount namespace."""
     _mount(Path("tmpfs"), target, "tmpfs", 0, f"size={size_bytes}")
+
+
+def mount_ext4(device: Path, target: Path, options: str) -> None:
+    """Mount a block device at `target`, in this process's mount namespace."""
+    _mount(device, target, "ext4", _MS_NOSUID | _MS_NODEV, options)
+
+
+def unmount(target: Path) -> None:
+    """Remove a mount. Its file system lives on until its last open file is closed."""
+    _check(_libc.umount2(bytes(target), _MNT_DETACH | _UMOUNT_NOFOLLOW), f"cannot unmount {target}")
 
 
 def join(fd: int, kind: int) -> None:

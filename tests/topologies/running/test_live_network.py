@@ -40,7 +40,12 @@ PUBLISH_AT_ONCE = {
     "argv": ["mosquitto_pub", "-h", "hub", "-q", "0", "-t", "birdhouse/early/level", "-m", "1"],
     "expected_to_end": True,
 }
-BROKEN = {"name": "broken", "devices": "cam1", "argv": ["sh", "-c", "echo typo; exit 7"]}
+BROKEN = {
+    "name": "broken",
+    "devices": "cam1",
+    "argv": ["sh", "-c", "echo typo; exit 7"],
+    "ready": {"log": "never", "timeout_s": 999},
+}
 
 
 @pytest.fixture
@@ -133,6 +138,8 @@ def check_exec(net):
 
 
 def check_bad_arguments(net):
+    with pytest.raises(KeyError, match=r"no endpoint 'http'; this network has .*mqtt"):
+        net.endpoints["http"]
     for call, message in [
         (lambda: net.exec("hbu", ["true"]), "did you mean 'hub'"),
         (lambda: net.exec("hub", "ping sink"), "list of arguments"),

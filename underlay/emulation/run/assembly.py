@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import partial
+from functools import cached_property, partial
 
 from underlay.emulation.mininet.net import Network
 from underlay.emulation.run.cleanup import Journal
@@ -11,12 +11,14 @@ from underlay.emulation.run.layout import Layout
 from underlay.emulation.run.machine import Machine, Watcher
 from underlay.emulation.run.names import configure_names
 from underlay.emulation.run.processor import Processor
+from underlay.emulation.run.program_disk import ProgramDisk
 from underlay.emulation.run.programs import Program
 from underlay.hosting.incarnation import Incarnation
+from underlay.kernel import disk_image
 from underlay.kernel.cgroups import limit
 from underlay.kernel.reactor import Reactor
 from underlay.network import Device
-from underlay.plan import DevicePlan, Plan
+from underlay.plan import DevicePlan, Plan, ProgramPlan
 
 Hops = Mapping[str, Mapping[str, int]]
 """`hops[source][destination]`."""
@@ -104,9 +106,21 @@ class Assembly:
                 layout.logs / f"{device}-{program.name}.log",
                 self._journal.run,
                 self._neighbours[device],
+                self._disk(device, program),
             )
             for program in self._device_plan(device).programs
         ]
+
+    def _disk(self, device: str, program: ProgramPlan) -> ProgramDisk | None:
+        if not (program.lose_unsynced_writes or (program.wants_disk and self._has_disks)):
+            return None
+        disk = ProgramDisk(self._layout.devices.absolute() / device / program.name)
+        disk.pack(self._journal.directory)
+        return disk
+
+    @cached_property
+    def _has_disks(self) -> bool:
+        return not disk_image.obstacle()
 
     def _processor(self, device: Device, findings: list[str]) -> Processor:
         run, record = self._journal.run, partial(self._journal.record, "cgroup")

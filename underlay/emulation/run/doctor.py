@@ -16,6 +16,7 @@ import msgspec
 
 from underlay.emulation.run.broker_check import apparmor_remedy, broker_problem
 from underlay.errors import BirdhouseError, Unavailable
+from underlay.kernel import disk_image
 from underlay.kernel.cgroups import ROOT as CGROUPS
 from underlay.kernel.namespace import Namespace
 from underlay.kernel.processes import FORBIDDEN_HINT, end_init, fork, fork_init, open_pidfd, wait_for_exit
@@ -211,6 +212,13 @@ def _control_groups() -> Finding:
     return Finding("control groups", good, detail, "extra", "mount them writable to enable limits")
 
 
+def _disk_images() -> Finding:
+    problem = disk_image.obstacle()
+    detail = problem or "a crash can lose a program's unsynced writes"
+    remedy = "lose_unsynced_writes needs sudo, e2fsprogs and `modprobe loop`"
+    return Finding("disk images", not problem, detail, "extra", remedy)
+
+
 def _realtime() -> Finding:
     """Check in a child, so that this process keeps its priority."""
     good = wait_for_exit(fork(lambda: os._exit(0 if become_realtime(1) else 1))) == 0
@@ -232,7 +240,7 @@ def _cores() -> Finding:
 
 _PROBES: tuple[Callable[[], Finding], ...] = (
     _root, partial(_package, "Mininet"), partial(_package, "uvloop"), _namespaces, _taps, _pidfds, _mosquitto,
-    _cores, _realtime, _control_groups, _buffers, _mnexec, _netem, _htb,
+    _cores, _realtime, _control_groups, _disk_images, _buffers, _mnexec, _netem, _htb,
 )  # fmt: skip
 
 _RTM_NEWQDISC = 36

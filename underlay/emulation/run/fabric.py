@@ -13,7 +13,7 @@ import socket
 import sys
 import threading
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext, suppress
+from contextlib import AbstractContextManager, ExitStack, nullcontext, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
@@ -22,9 +22,11 @@ import msgspec
 from underlay.emulation.run.cleanup import Journal
 from underlay.emulation.run.control import add_system_path
 from underlay.emulation.run.messages import Ended, Notice, Started
+from underlay.emulation.run.program_disk import refusal, shared_disks, unpack_disks
 from underlay.errors import BirdhouseError, InputError, RunFailed, Unavailable
 from underlay.faults import SlowDevice, describe
 from underlay.hosting.logs import last_lines
+from underlay.kernel import disk_image
 from underlay.kernel.cgroups import needs_root
 from underlay.kernel.dilation import dilate
 from underlay.kernel.processes import end_init, fork_init, handling
@@ -81,6 +83,9 @@ class Emulation:
         """
         if not is_root():
             _refuse_limits(plan)
+        programs = [program for device in plan.devices.values() for program in device.programs]
+        if any(each.lose_unsynced_writes for each in programs) and (obstacle := disk_image.obstacle()):
+            raise refusal(obstacle)
         from underlay.emulation.run.layout import Layout
         from underlay.emulation.run.link_emulators import LINK_EMULATORS
         from underlay.emulation.run.supervisor import Options, Supervisor, supervise
@@ -94,6 +99,7 @@ class Emulation:
             journal.record("location", folder)
             if persistent:
                 layout.reuse()
+                unpack_disks(layout.devices)  # left by a killed run
             else:
                 layout.make(journal)
             sys.stdout.flush()
@@ -108,13 +114,14 @@ class Emulation:
 
             pid = fork_init(main)
             theirs.close()
-            try:
+            with ExitStack() as disks, ExitStack() as running:
+                running.callback(end_init, pid)
+                if any(each.wants_disk for each in programs):
+                    disks.enter_context(shared_disks(layout.devices, pid, journal.directory))
                 # Ctrl-C belongs to the command that runs in Mininet's command line.
                 with handling(signal.SIGINT, signal.SIG_IGN) if cli else nullcontext():
                     _await_end(ours, layout.logs / "supervisor.log", on_start, on_notice or _print_notice)
                 journal.finish()
-            finally:
-                end_init(pid)
 
 
 class Terminated(KeyboardInterrupt):

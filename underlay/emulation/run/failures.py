@@ -43,10 +43,12 @@ from underlay.kernel.cgroups import SHARE_MIN
 from underlay.network import seeded
 from underlay.plan import DevicePlan, Plan, absence, providers
 from underlay.trace import NODES, Event, ProcessEnded, ProcessRestarted
+from underlay.wording import abridged_list
 
 LISTED_MAX = 50
 """Events, and faults in force, that `status` lists. Its answer has to fit into one message."""
 _TEXT_CHARS_MAX = 200
+_NAMES_SHOWN = 5
 
 
 class Run(Protocol):
@@ -83,8 +85,21 @@ class Failures:
         self._events: deque[dict[str, Any]] = deque(maxlen=LISTED_MAX)
         for machine in machines.values():
             self._set_disk(machine)
+        self._unenforced = {
+            name: None
+            for name, device in self._devices.items()
+            if (device.cpu_share or device.memory_mb) and machines[name].processor.cgroup is None
+        }
         for timed in plan.faults:
-            self._obstacle(timed.fault)  # Creates control groups now, so that their faults are not late.
+            self._prepare(timed.fault)  # Creates control groups now, so that their faults are not late.
+
+    @property
+    def unenforced_limits(self) -> str:
+        """Says which devices run without a limit that the spec or its faults set. Empty if none does."""
+        if not self._unenforced:
+            return ""
+        devices = abridged_list(list(self._unenforced), _NAMES_SHOWN)
+        return f"control groups cannot enforce the CPU or memory limits of {devices} on this machine"
 
     def start(self) -> None:
         """Begin to record the devices' usage. Their boot does not count."""
@@ -131,7 +146,13 @@ class Failures:
             self._state.process_restarted(machine.name, program)
 
     def status(self) -> dict[str, Any]:
-        """The keys `cut`, `faults` and `events` of a run's status."""
+        """The part of a run's status that is about faults and limits."""
+        spared = [
+            f"{program.plan.name} on {name}"
+            for name, machine in self._machines.items()
+            for program in machine.programs
+            if program.kept_unsynced_writes
+        ]
         holds = list(self._state.holds.items())[-LISTED_MAX:]
         return {
             "cut": [list(pair) for pair in self._state.cut],
@@ -140,6 +161,8 @@ class Failures:
                 for number, fault in holds
             ],
             "events": list(self._events),
+            "unenforced_limits": self.unenforced_limits,
+            "kept_unsynced_writes": spared[:LISTED_MAX],
         }
 
     def _note(self, machine: Machine, sentence: str) -> None:
@@ -155,7 +178,7 @@ class Failures:
     ) -> Change:
         t_s = self._run.t()
         change = self._state.apply(fault, number, ends)
-        change.warning = change.warning or self._obstacle(fault)
+        change.warning = change.warning or self._prepare(fault)
         self._medium.follow(change)  # First, so that peers do not hear a crashed device close its sockets.
         self._record(change, t_s, until_s)
         if isinstance(fault, DeviceFault):
@@ -163,6 +186,13 @@ class Failures:
         if change.affects_routes and self._plan.route_convergence_s is not None:
             self._run.at(t_s + self._plan.route_convergence_s, self._run.network_changed())
         return change
+
+    def _prepare(self, fault: AnyFault) -> str:
+        """Like `_obstacle`, for a fault that cannot be refused."""
+        obstacle = self._obstacle(fault)
+        if obstacle and isinstance(fault, SlowDevice):
+            self._unenforced[fault.device] = None
+        return obstacle
 
     def _obstacle(self, fault: AnyFault) -> str:
         """Why the fault can have no effect in this run, or nothing."""

@@ -233,8 +233,7 @@ class Machine:
             self._reap()
         destroy_sockets(self.host.namespace)
         for program in self.programs:
-            if program.terminal is not None:
-                program.terminal.discard()
+            program.on_crash()
         self.up = self.paused = False
         self.failures.clear()
 

@@ -17,6 +17,7 @@ from subprocess import DEVNULL, Popen
 from typing import Any
 
 from underlay.emulation.run.pipes import Terminal, new_input, shared_file, started_file
+from underlay.emulation.run.program_disk import ProgramDisk
 from underlay.errors import InputError
 from underlay.kernel import dilation
 from underlay.kernel.processes import hostname
@@ -35,6 +36,7 @@ class Program:
         log: Path,
         run: str,
         neighbours: Sequence[str],
+        disk: ProgramDisk | None = None,
     ) -> None:
         self.plan = plan.dilated(dilation.factor()) if plan.dilated and dilation.factor() > 1 else plan
         self.log = log
@@ -43,9 +45,12 @@ class Program:
         self.process: Popen[bytes] | None = None
         self._host = host
         self._ip = ip
-        self._folder = folder
+        self._folder = disk.files if disk else folder
         self._run = run
         self._neighbours = neighbours
+        self._disk = disk
+        self.kept_unsynced_writes = False
+        """Whether a crash has spared files that it should have exposed to loss."""
         self.terminal = Terminal(log) if plan.pipe == "output" else None
         self.disk_lost = False
         """Its next start finds only the planned files."""
@@ -109,6 +114,15 @@ class Program:
             kill_group(self.process)
             self.process = None
 
+    def on_crash(self) -> None:
+        """Discard unread output and unsynced writes. The device's processes must have ended."""
+        if self.terminal is not None:
+            self.terminal.discard()
+        if self._disk is not None:
+            self._disk.crash()
+        elif self.plan.wants_disk and any(self._folder.glob("*")):
+            self.kept_unsynced_writes = True
+
     def ended(self) -> int:
         """Wait for the exit, and return the status or the negated signal number."""
         assert self.process is not None
@@ -120,6 +134,8 @@ class Program:
             target = self._folder / name
             target.parent.mkdir(parents=True, exist_ok=True)
             target.write_text(self._expand(text))
+        if self._disk is not None:
+            self._disk.sync()
 
     def _expand(self, text: str) -> str:
         return text.replace("{dir}", str(self._folder)).replace("{ip}", self._ip)

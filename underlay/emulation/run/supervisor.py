@@ -138,7 +138,10 @@ class Supervisor:
             self._wake_lag.summary(),
             self._failures.core_waits.mean_ms,
         )
-        validity = assess_validity(before, after, cpu, wake_lag, self._findings, wait_ms, self._given_up_s)
+        unenforced = self._failures.unenforced_limits
+        validity = assess_validity(
+            before, after, cpu, wake_lag, self._findings, wait_ms, self._given_up_s, unenforced
+        )
         self._layout.finish(t_s, validity)
 
     def t(self) -> float:
@@ -222,6 +225,8 @@ class Supervisor:
 
     def _open_to_user(self, network: Network) -> None:
         self._channel.send(msgspec.json.encode(Started()))
+        if self._failures.unenforced_limits:
+            self._notify(self._failures.unenforced_limits)
         if self._options.forwards:
             self._start_forwarder()
         if self._options.cli:

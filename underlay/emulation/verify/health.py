@@ -59,11 +59,13 @@ def assess_validity(
     findings: list[str],
     core_wait_ms: float | None = None,
     stopped_s: float | None = None,
+    unenforced: str = "",
 ) -> ValidityReport:
     """Return the worst validity of all checks.
 
     `before` is None if the links were not probed. `wake_lag` is the supervisor's and stands for the nodes'.
     `core_wait_ms` is that of `CoreWaits`. `stopped_s` is when the run was given up because it was late.
+    `unenforced` says which of the spec's limits were not enforced.
     """
     probed: Finding = ("not verified", "links were not probed before the run")
     if before:
@@ -82,7 +84,8 @@ def assess_validity(
         wake_lag.p99_ms / WAKE_LAG_MAX_MS,
         (core_wait_ms or 0.0) / MEAN_WAIT_MAX_MS,
     )
-    validity, reason = overall([probed, (after.validity, after.reason), *too_late])
+    limits: list[Finding] = [("invalid", unenforced)] if unenforced else []
+    validity, reason = overall([*limits, probed, (after.validity, after.reason), *too_late])
     return ValidityReport(
         validity=validity,
         reason=reason,

@@ -2,12 +2,14 @@
 
 import socket
 import sys
+from unittest.mock import Mock
 
 import pytest
 
 import birdhouse
-from underlay.emulation.run.service import next_delay_s
+from underlay.emulation.run.service import Service, next_delay_s
 from underlay.errors import RunFailed
+from underlay.plan import ProgramPlan
 
 ECHO = """
 import os, socket, sys, threading
@@ -57,6 +59,18 @@ def test_the_delay_doubles_up_to_a_limit_and_resets_after_a_stable_run():
     assert [next_delay_s(0.5, last_s, 1) for last_s in (0, 0.5, 16, 30)] == [0.5, 1, 30, 30]
     assert next_delay_s(0.5, 30, 10) == 0.5
     assert next_delay_s(60, 60, 1) == 60
+
+
+def test_a_program_without_a_check_is_watched_for_its_first_second(monkeypatch):
+    monkeypatch.setattr("underlay.emulation.run.service.monotonic", clock := Mock(return_value=0.0))
+    lives, dies = (Service(Mock(plan=ProgramPlan(name, ())), Mock(), Mock()) for name in "ab")
+    lives.on_start()
+    dies.on_start()
+    clock.return_value = 0.9
+    dies.on_exit(7, failed=True)
+    assert (lives.settling, dies.settling, dies.state) == (True, False, "failed")
+    clock.return_value = 1.1
+    assert not lives.settling
 
 
 @pytest.mark.emulation

@@ -1,0 +1,125 @@
+"""Keeps a program's folder on a disk image during a run, so that a crash can lose its unsynced writes.
+
+    devices/cam1/logger                     a link to .logger.disk/mount/files
+    devices/cam1/.logger.disk/image
+    devices/cam1/.logger.disk/mount/files   in the run's mount namespace, the program's files
+
+Outside that namespace nothing is mounted, and `files` is a link into it through /proc. So the same path
+works for the program and for a test.
+
+Whenever `logger` is a real folder, it has the data. Otherwise the image has. Each change between the two is
+one rename, so the next run can continue after a SIGKILL at any moment.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager, suppress
+from pathlib import Path
+
+from underlay.errors import RunFailed, Unavailable
+from underlay.kernel import disk_image
+from underlay.kernel.processes import CLONE_NEWNS, join, unshare_mounts
+from underlay.kernel.system import sync_path
+
+_VIEW = "devices"
+"""In a run's state folder: a link to the devices' folders as its processes see them."""
+
+
+def refusal(obstacle: str, key: str = "program.lose_unsynced_writes") -> Unavailable:
+    """The error for a program that cannot have a disk."""
+    problem = f"cannot give the program a disk of its own: {obstacle}"
+    return Unavailable(problem, key=key, hint="with false, a crash keeps its unsynced writes")
+
+
+class ProgramDisk:
+    """The disk for a program's `folder`. Use it only in a private mount namespace."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._home = folder.with_name(f".{folder.name}.disk")
+        self._image = disk_image.DiskImage(self._home / "image", self._home / "mount")
+        self.files = self._image.mount_point / "files"
+
+    def pack(self, state_folder: Path) -> None:
+        """Move the folder's files to a new image. Raises Unavailable."""
+        if self._folder.is_symlink():
+            raise refusal(f"{self._folder} is a symbolic link")
+        device = self._folder.parent
+        try:
+            self._folder.mkdir(parents=True, exist_ok=True)
+            self._image.mount_point.mkdir(parents=True)
+            self.files.symlink_to(state_folder / _VIEW / self.files.relative_to(device.parent))
+            self._image.create()
+            self._image.mount()
+            disk_image.copy(self._folder, self.files)
+            self.sync()
+            old = self._folder.rename(self._home / "old")
+            self._folder.symlink_to(self.files.relative_to(device))
+            shutil.rmtree(old)
+        except OSError as error:
+            raise refusal(str(error)) from error
+
+    def sync(self) -> None:
+        self._image.sync()
+
+    def crash(self) -> None:
+        """Lose the unsynced writes. The rest is readable at once, also while the device is down."""
+        self._image.cut_power()
+        self._image.mount()
+
+    def unpack(self) -> None:
+        """Move the files back to a real folder, and remove the image."""
+        if self._folder.is_symlink() or not self._folder.exists():
+            if not self._image.mount_point.is_mount():
+                if obstacle := disk_image.obstacle():
+                    raise OSError(obstacle)
+                self._image.mount()
+            new = self._home / "new"
+            shutil.rmtree(new, ignore_errors=True)
+            new.mkdir()
+            if self.files.exists():
+                disk_image.copy(self.files, new)
+            for path in (*new.rglob("*"), new):
+                if not path.is_symlink() and (path.is_file() or path.is_dir()):
+                    sync_path(path)
+            self._folder.unlink(missing_ok=True)
+            new.rename(self._folder)
+            sync_path(self._folder.parent)
+        if self._image.mount_point.is_mount():
+            self._image.unmount()
+        shutil.rmtree(self._home)
+
+
+@contextmanager
+def shared_disks(devices: Path, supervisor: int, state_folder: Path) -> Iterator[None]:
+    """Make a run's disks reachable from outside it. The block must end the run; then they are unpacked."""
+    with ExitStack() as stack:
+        namespace = None
+        with suppress(OSError):  # The supervisor may have failed already.
+            namespace = stack.enter_context(open(f"/proc/{supervisor}/ns/mnt", "rb")).fileno()
+            os.symlink(f"/proc/{supervisor}/root{devices.resolve()}", state_folder / _VIEW)
+        stack.callback(unpack_disks, devices, namespace)
+        yield
+
+
+def unpack_disks(devices: Path, namespace: int | None = None) -> None:
+    """Unpack the disks of a run that has ended. `namespace` may still have them mounted. Raises RunFailed."""
+    homes = sorted(devices.resolve().glob("*/.*.disk"))
+
+    def unpack() -> None:
+        unshare_mounts()
+        if namespace is not None:
+            join(namespace, CLONE_NEWNS)
+        for home in homes:
+            ProgramDisk(home.with_name(home.stem[1:])).unpack()
+
+    if homes:
+        try:
+            with ThreadPoolExecutor(1) as thread:  # Only that thread changes its mount namespace.
+                thread.submit(unpack).result()
+        except (OSError, Unavailable) as error:
+            raise RunFailed(f"cannot unpack the programs' disk images in {devices}: {error}") from error

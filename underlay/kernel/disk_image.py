@@ -1,0 +1,149 @@
+"""An ext4 file system in a sparse file, which can lose power.
+
+A loop device detaches itself when its file system is unmounted, and the end of a mount namespace unmounts it.
+So a caller in a private mount namespace leaves only the file behind, even after SIGKILL.
+
+Source: loop(4), ext4(5), and ioctl_xfs_goingdown(2), which ext4 implements as EXT4_IOC_SHUTDOWN.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import shutil
+import struct
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from time import monotonic, sleep
+
+from underlay.kernel.processes import mount_ext4, unmount
+from underlay.kernel.system import is_root
+from underlay.support.files import replacing
+
+SIZE_BYTES = 8 << 30
+LOOP_CONTROL = Path("/dev/loop-control")
+_RELEASE_TIMEOUT_S = 30.0
+_LOOP_CTL_GET_FREE, _LOOP_CONFIGURE, _LO_FLAGS_AUTOCLEAR = 0x4C82, 0x4C0A, 4
+_LOOP_CONFIG = struct.Struct("=I56xI240x")  # fd and info.lo_flags
+_EXT4_IOC_SHUTDOWN, _NOLOGFLUSH = 0x8004_587D, 2
+_FORMAT = (
+    "-q -F -t ext4 -b 4096 -m 0 -J size=16 -O sparse_super2,^resize_inode "
+    "-E lazy_itable_init=1,lazy_journal_init=1,nodiscard,num_backup_sb=0"
+)
+_MOUNT_OPTIONS = "noinit_itable,noauto_da_alloc"
+"""The first keeps the file sparse. Without the second, ext4 hides a missing fsync before a rename."""
+
+
+def obstacle() -> str:
+    """Why this process cannot mount an image, or nothing."""
+    if not is_root():
+        return "loop devices need root"
+    # Checked first, because using a missing driver would make the kernel load its module.
+    for module, listing in (("loop", "/proc/devices"), ("ext4", "/proc/filesystems")):
+        if module not in Path(listing).read_text().split():
+            return f"the kernel module {module} is not loaded"
+    if not shutil.which(_mke2fs()):
+        return "mke2fs, of the package e2fsprogs, is not installed"
+    try:
+        with open(os.memfd_create("probe"), "r+b") as file, _attached(file.fileno()):
+            return ""
+    except OSError as error:
+        return f"no loop device is available: {error}"
+
+
+class DiskImage:
+    """The image `file` and its mount point. All methods raise OSError."""
+
+    def __init__(self, file: Path, mount_point: Path) -> None:
+        self.file = file
+        self.mount_point = mount_point
+        self._device: int | None = None
+        """The number of the loop device that `mount` attached."""
+
+    def create(self) -> None:
+        self.file.touch(mode=0o600, exist_ok=False)
+        os.truncate(self.file, SIZE_BYTES)
+        _run(_mke2fs(), *_FORMAT.split(), self.file)
+
+    def mount(self) -> None:
+        """Mount it, which replays its journal. Waits for the kernel to release a killed run's mount."""
+        deadline_s = monotonic() + _RELEASE_TIMEOUT_S
+        while self._is_attached() and monotonic() < deadline_s:
+            sleep(0.02)
+        with _opened(self.file, os.O_RDWR) as file:
+            # The loop device keeps the file open, and so holds this lock until it detaches.
+            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            with _attached(file) as (path, number):
+                mount_ext4(path, self.mount_point, _MOUNT_OPTIONS)
+                self._device = number
+
+    def unmount(self) -> None:
+        self._device = None
+        unmount(self.mount_point)
+
+    def sync(self) -> None:
+        _run("sync", "--file-system", self.mount_point)
+
+    def cut_power(self) -> None:
+        """Discard what has not reached the image, and unmount it."""
+        with _opened(self.mount_point, os.O_RDONLY | os.O_DIRECTORY) as root:
+            # On any other descriptor, the call would shut down one of this machine's file systems.
+            if os.fstat(root).st_dev != self._device:
+                raise OSError(f"{self.file} is not mounted at {self.mount_point}")
+            fcntl.ioctl(root, _EXT4_IOC_SHUTDOWN, struct.pack("=I", _NOLOGFLUSH))
+        self.unmount()
+        if self._is_attached():  # Somebody has a file open. The old mount must not write to the next one's.
+            with replacing(self.file) as new:
+                copy(self.file, new)
+
+    def _is_attached(self) -> bool:
+        with _opened(self.file, os.O_RDWR) as file:
+            try:
+                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                return True
+            return False
+
+
+def copy(source: Path, target: Path) -> None:
+    """Copy a file or folder. Unlike shutil, this keeps holes, owners, hard links and special files."""
+    _run("cp", "--archive", "--no-target-directory", source, target)
+
+
+@contextmanager
+def _attached(file: int) -> Iterator[tuple[Path, int]]:
+    """Attach a free loop device, and give its path and number. Only a mount keeps it after the block."""
+    with _opened(LOOP_CONTROL, os.O_RDWR) as control:
+        while True:
+            path = Path(f"/dev/loop{fcntl.ioctl(control, _LOOP_CTL_GET_FREE)}")
+            with _opened(path, os.O_RDWR) as device:
+                try:
+                    fcntl.ioctl(device, _LOOP_CONFIGURE, _LOOP_CONFIG.pack(file, _LO_FLAGS_AUTOCLEAR))
+                except OSError as error:
+                    if error.errno == errno.EBUSY:  # Another process took it first.
+                        continue
+                    raise
+                yield path, os.fstat(device).st_rdev
+                return
+
+
+@contextmanager
+def _opened(path: Path, flags: int) -> Iterator[int]:
+    fd = os.open(path, flags | os.O_NOFOLLOW)
+    try:
+        yield fd
+    finally:
+        os.close(fd)
+
+
+def _mke2fs() -> str:
+    return shutil.which("mke2fs") or "/sbin/mke2fs"
+
+
+def _run(*argv: str | Path) -> None:
+    done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+    if done.returncode:
+        raise OSError(done.stderr.decode(errors="replace").strip() or f"{argv[0]} failed")
