@@ -20,8 +20,7 @@ from pathlib import Path
 from time import monotonic, sleep
 
 from underlay.kernel.processes import mount_ext4, unmount
-from underlay.kernel.system import is_root
-from underlay.support.files import replacing
+from underlay.kernel.system import is_root, sync_path
 
 SIZE_BYTES = 8 << 30
 LOOP_CONTROL = Path("/dev/loop-control")
@@ -96,8 +95,11 @@ class DiskImage:
             fcntl.ioctl(root, _EXT4_IOC_SHUTDOWN, struct.pack("=I", _NOLOGFLUSH))
         self.unmount()
         if self._is_attached():  # Somebody has a file open. The old mount must not write to the next one's.
-            with replacing(self.file) as new:
-                copy(self.file, new)
+            new = self.file.with_suffix(".new")
+            copy(self.file, new)
+            sync_path(new)
+            new.replace(self.file)
+            sync_path(self.file.parent)
 
     def _is_attached(self) -> bool:
         with _opened(self.file, os.O_RDWR) as file:
