@@ -26,6 +26,7 @@ import os
 import signal
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Collection
 from contextlib import suppress
@@ -33,6 +34,7 @@ from pathlib import Path
 
 import msgspec
 
+from edge.mqtt.broker_log import BrokerLog
 from edge.mqtt.clean_start import CLEAN_START, MQTT_5_HEADER, client_id_of, new_persistent_session
 from edge.mqtt.client_packets import packet, string
 from edge.mqtt.frames import packet_size
@@ -46,6 +48,7 @@ DELIVERED_SAVE_S = 1.0
 """Deliveries are saved within this time, so that a restarted broker repeats only the most recent ones."""
 RETRY_S = 1.0
 _POLL_S = 0.01
+_HOSTS = Path("/etc/hosts")
 _CHUNK_BYTES = 1 << 16
 _CONNECT, _PUBACK, _PUBREC, _PUBCOMP, _SUBSCRIBE, _PINGREQ, _DISCONNECT = 1, 4, 5, 7, 8, 12, 14
 _NEVER_EXPIRES = b"\x11\xff\xff\xff\xff"
@@ -215,7 +218,9 @@ class _Saver:
         return None
 
 
-async def _serve(config: ProxyConfig, ip: str, folder: Path, broker: subprocess.Popen[bytes]) -> None:
+async def _serve(
+    config: ProxyConfig, ip: str, folder: Path, broker: subprocess.Popen[bytes], log: BrokerLog
+) -> None:
     for session in config.sessions:
         client = await _Client.connect(config.broker_port, session.client_id, persistent=True)
         await client.subscribe(session.filters, session.qos)
@@ -246,6 +251,7 @@ async def _serve(config: ProxyConfig, ip: str, folder: Path, broker: subprocess.
             return
 
         peer = writer.get_extra_info("peername")
+        log.on_client(peer[0] if peer else "an unknown address", to_broker.get_extra_info("sockname")[1])
         is_guest = peer is None or peer[0] == GUEST_IP
         reserved = [session.client_id for session in config.sessions] if is_guest else []
 
@@ -280,14 +286,19 @@ async def _run(config: ProxyConfig, ip: str, configuration: Path) -> int:
     restart_expiry(configuration.parent / DATABASE_FILE, int(time.time()))
     loop, changed = asyncio.get_running_loop(), asyncio.Event()
     loop.add_signal_handler(signal.SIGCHLD, changed.set)
-    broker = subprocess.Popen(["mosquitto", "-c", configuration], preexec_fn=prepare)  # noqa: PLW1509 - no threads
+    command = ["mosquitto", "-c", str(configuration)]
+    broker = subprocess.Popen(command, stderr=subprocess.PIPE, preexec_fn=prepare)  # noqa: PLW1509 - no threads yet
+    log = BrokerLog(_HOSTS.read_text(errors="replace") if _HOSTS.exists() else "")
+    copying = threading.Thread(target=log.copy, args=(broker.stderr,), daemon=True)
+    copying.start()
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, broker.terminate)
-    serving = asyncio.create_task(_serve(config, ip, configuration.parent, broker))
+    serving = asyncio.create_task(_serve(config, ip, configuration.parent, broker, log))
     serving.add_done_callback(lambda _: broker.kill())
     while broker.poll() is None:
         await changed.wait()
         changed.clear()
+    copying.join()
     # A broken connection to mosquitto only means that it has ended.
     error = serving.exception() if serving.done() else None
     if error and not isinstance(error, EOFError | ConnectionError):

@@ -1,0 +1,54 @@
+"""Rewrites the log of a mosquitto behind a proxy, where every client seems to connect from 127.0.0.1."""
+
+# ruff: noqa: TID251 - part of a program, not of a node
+
+from __future__ import annotations
+
+import re
+import sys
+import time
+from collections.abc import Iterable
+from contextlib import suppress
+
+_LINE = re.compile(r"(\d+): (.*)\n?")
+_CONNECTED = re.compile(r"New client connected from [\d.]+:(\d+) as (.*) \(p\d+, c(\d), k(\d+).*")
+_NOISE = (
+    "New connection from ",
+    "Client <unknown> closed its connection",  # the check whether the broker listens
+    "Warning: Mosquitto should not be run as root",
+)
+
+
+class BrokerLog:
+    """`hosts` is the text of a hosts(5) file, which names the devices."""
+
+    def __init__(self, hosts: str) -> None:
+        entries = (line.split() for line in hosts.splitlines())
+        self._names = {words[0]: words[1].partition(".")[0] for words in entries if len(words) > 1}
+        self._origins: dict[int, str] = {}
+
+    def on_client(self, ip: str, proxy_port: int) -> None:
+        """The proxy has connected to mosquitto from this port, for the client at `ip`."""
+        self._origins[proxy_port] = self._names.get(ip, ip)
+
+    def copy(self, lines: Iterable[bytes]) -> None:
+        """Write mosquitto's lines to stderr."""
+        for line in lines:
+            with suppress(OSError):  # A full disk must not block the broker.
+                sys.stderr.write(self._rewrite(line.decode(errors="replace")))
+
+    def _rewrite(self, line: str) -> str:
+        if not (stamped := _LINE.fullmatch(line)):
+            return line
+        unix_s, text = stamped.groups()
+        if text.startswith(_NOISE):
+            return ""
+        if connected := _CONNECTED.fullmatch(text):
+            port, client, clean, keep_alive_s = connected.groups()
+            if origin := self._origins.pop(int(port), None):
+                session = "clean" if clean == "1" else "persistent"
+                details = f"{session} session, keep-alive {keep_alive_s} s"
+                text = f"Client {client} connected from {origin} ({details})."
+            else:
+                text = f"Client {client} connected (internal to the broker)."
+        return f"{time.strftime('%H:%M:%S', time.localtime(int(unix_s)))} {text}\n"
