@@ -77,9 +77,10 @@ def powered(
     own = {key: value for each in settings for key, value in overrides(each.power).items()}
     volts = _last(settings, "battery_volts", profile.battery_volts)
     converter_ratio = own.pop("converter_ratio", profile.converter_ratio)
-    own_j = _capacity_j(settings, volts)
-    battery_j = own_j or (None if role in _ON_MAINS else profile.battery_j)
-    lost_ratio = own.pop("self_discharge_ratio", 0.0 if own_j else profile.self_discharge_ratio)
+    battery_j = _capacity_j(settings, volts)
+    if battery_j is None and profile.battery_j and role not in _ON_MAINS:
+        battery_j = profile.battery_j * (volts / profile.battery_volts)  # the same mAh at any voltage
+    lost_ratio = own.pop("self_discharge_ratio", profile.self_discharge_ratio)
     given_ratio = _last(settings, "listen_ratio")
     device = replace(device, battery_j=battery_j, radio=_main_radio(uses, given_ratio))
     if not (uses or battery_j or device.sleep):

@@ -34,7 +34,7 @@ class PowerSettings(Table, frozen=True, kw_only=True):
     converter_ratio: Annotated[float, msgspec.Meta(ge=0.01, le=1)] | None = None
     """Efficiency of a switching converter. It applies to the profiles' currents, not to those set here."""
     self_discharge_ratio: Ratio | None = None
-    """Share of a full battery that is lost in a year. Default: 0 if the spec sets the capacity."""
+    """Share of a full battery that is lost in a year. Default: the profile's, at any capacity."""
 
 
 class RadioSettings(Table, frozen=True, kw_only=True):

@@ -45,10 +45,10 @@ def run(tmp_path):
     return summary
 
 
-def life_s(board, radio, awake_s, radio_mas):
-    """Of 2000 mAh, with a reading every 300 s."""
+def life_s(board, radio, awake_s, radio_mas, lost_ratio):
+    """Of 2000 mAh, with a reading every 300 s and a self-discharge of `lost_ratio` a year."""
     cycle_mas = board.awake_ma * (board.boot_s + board.reading_s + awake_s) + radio_mas
-    return 2000 * 3600 / (cycle_mas / 300 + board.sleep_ma + radio.sleep_ma)
+    return 2000 * 3600 / (cycle_mas / 300 + board.sleep_ma + radio.sleep_ma + lost_ratio * 2000 / 8760)
 
 
 def codes(summary):
@@ -58,7 +58,9 @@ def codes(summary):
 @pytest.mark.parametrize("architecture", ["unconfirmed", "star"])
 def test_esp32_on_wifi(run, architecture):
     board, radio = device_profile("esp32").board, radio_profiles()["esp32-wifi"]
-    expected_s = life_s(board, radio, radio.connect_s, radio.connect_s * (radio.connect_ma - radio.cpu_ma))
+    expected_s = life_s(
+        board, radio, radio.connect_s, radio.connect_s * (radio.connect_ma - radio.cpu_ma), 0.2
+    )
     assert run(SLEEPER, architecture=architecture).energy.lifetime_s == pytest.approx(expected_s, rel=0.1)
 
 
@@ -74,7 +76,9 @@ LORAWAN_MEDIA = [
 def test_lorawan_class_a(run, medium, power, awake_s):
     """A 12-byte payload takes 62 ms at SF7. Each of the two receive windows lasts six symbols."""
     board, radio = device_profile("sensor-node").board, radio_profiles()["sx1276"]
-    expected_s = life_s(board, radio, awake_s, 0.062 * radio.transmit_ma + 12 * 1.024e-3 * radio.receive_ma)
+    expected_s = life_s(
+        board, radio, awake_s, 0.062 * radio.transmit_ma + 12 * 1.024e-3 * radio.receive_ma, 0.01
+    )
     settings = medium | {"sensor.0.payload_bytes": 12}
     found = run(SLEEPER | {"profile": "sensor-node", "power": power}, "lorawan-sf7", **settings).energy
     assert found.lifetime_s == pytest.approx(expected_s, rel=0.03), found.by_device["cam1"]
@@ -133,7 +137,7 @@ def test_lte_m_pays_for_its_tail_while_the_board_sleeps(run):
     board, radio = device_profile("sensor-node").board, radio_profiles()["lte-m-module"]
     radio_mas = radio.connect_s * radio.connect_ma + radio.tail_s * radio.tail_ma
     found = run(SLEEPER | {"profile": "sensor-node"}, "lte-m").energy
-    assert found.lifetime_s == pytest.approx(life_s(board, radio, radio.connect_s, radio_mas), rel=0.1)
+    assert found.lifetime_s == pytest.approx(life_s(board, radio, radio.connect_s, radio_mas, 0.01), rel=0.1)
     assert found.awake_ratio * 300 < radio.tail_s / 2
 
 
@@ -293,7 +297,7 @@ def test_parts_add_up_and_a_second_radio_never_lengthens_life(run, seed):
 
 
 def test_the_times_of_all_states_add_up_to_the_run(run):
-    power = {"awake_ma": 1, "sleep_ma": 1, "reading_ma": 0}
+    power = {"awake_ma": 1, "sleep_ma": 1, "reading_ma": 0, "self_discharge_ratio": 0}
     radio = {f"{state}_ma": 2 for state in ("transmit", "receive", "listen", "sleep", "connect", "tail")}
     found = run(SLEEPER | {"power": power, "radio": radio}, "lte-m", "star").energy
     assert found.battery_mean_ma == pytest.approx(3)
@@ -319,3 +323,21 @@ def test_tables_merge_and_keys_without_effect_are_reported(run):
         "device[2].power.sleep_ma",
         "device[3].panel_w",
     }
+
+
+@pytest.mark.parametrize(
+    ("keys", "mah", "lost_ratio"),
+    [
+        ({"battery_mah": 1200}, 1200, 0.01),
+        ({"battery_j": 12_960}, 1000, 0.01),
+        ({"battery_volts": 3.0}, 2392, 0.01),
+        ({"power": {"self_discharge_ratio": 0.03}}, 2392, 0.03),
+        ({"battery_mah": 1200, "power": {"self_discharge_ratio": 0}}, 1200, 0),
+        ({"battery_mah": 1200, "profile": "server"}, 1200, 0.2),
+    ],
+)
+def test_setting_one_property_of_a_battery_keeps_the_others(run, keys, mah, lost_ratio):
+    node = run({"profile": "sensor-node"} | keys, "802.11ah").energy.by_device["cam1"]
+    assert node.mean_ma * node.lifetime_s / 3600 == pytest.approx(mah, rel=1e-3)
+    lost_ma = node.mean_ma * node.parts_w.get("self_discharge", 0) / node.mean_w
+    assert lost_ma == pytest.approx(lost_ratio * mah / 8760, rel=1e-3)
