@@ -88,11 +88,16 @@ def given(
 def swept(settings: Mapping[str, Any] | None) -> dict[str, list[Any]]:
     """The values of each key. A value that is no list stands for itself.
 
+    Several names for `architectures` are one list, because every study compares its architectures anyway.
+
     >>> swept({"seed": range(2), "deadline_s": 5, "links.radio.profile": "lora-sf7"})
     {'seed': [0, 1], 'deadline_s': [5], 'links.radio.profile': ['lora-sf7']}
     """
     values = {key: plain(value, key) for key, value in _settings(settings).items()}
-    return {key: value if isinstance(value, list) else [value] for key, value in values.items()}
+    lists = {key: value if isinstance(value, list) else [value] for key, value in values.items()}
+    if (names := lists.get("architectures")) and all(isinstance(name, str) for name in names):
+        lists["architectures"] = [names]
+    return lists
 
 
 def single(settings: Mapping[str, Any] | None) -> list[Override]:

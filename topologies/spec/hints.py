@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
-from typing import Any
+from typing import Any, get_args
 
 from msgspec import inspect
 
-from topologies.spec.model import Spec
+from topologies.spec import shorthands
+from topologies.spec.model import ObservationKind, Spec
 from topologies.spec.programs import PORTS_HINT, READY_HINT
+from underlay.errors import suggestion
 
 
 def for_toml(text: str) -> str | None:
@@ -25,7 +27,18 @@ def for_value(key: str, found: Any, problem: str) -> str | None:
         return f"for {found:g} %, write {found / 100:g}"
     if match := re.fullmatch(r"program\[\d+\]\.(ready|ready\.command|ports)(\[\d+\])?", key):
         return PORTS_HINT if match[1] == "ports" else READY_HINT
+    if isinstance(found, str) and shorthands.as_list(re.findall(r"[^.\[\]]+", key), found) != found:
+        return f'write ["{found}"]'
     return None
+
+
+def for_sensor_kind(kind: str) -> str:
+    """For a kind that is not built in. A similar name may be a typo, or another quantity."""
+    kinds = sorted(get_args(ObservationKind))
+    listed = f"one of {', '.join(kinds)}"
+    other = 'another quantity, use "temperature" with its payload_bytes, or replay your readings with `file`'
+    closest = suggestion(kind, kinds, listed)
+    return f"{listed}; for {other}" if closest == listed else f"{closest} For {other}"
 
 
 def is_top_level(key: str, value: Any) -> bool:

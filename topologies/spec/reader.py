@@ -13,14 +13,14 @@ from contextlib import contextmanager
 from copy import deepcopy
 from os import PathLike
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, TypeVar, get_args
 
 import msgspec
 import tomli_w
 from msgspec import inspect
 
 from gateway.delivery.routing.config import Routing
-from topologies.spec import hints
+from topologies.spec import hints, shorthands
 from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.changes import TIER_HINT, check_clients
 from topologies.spec.expectations import parse_expectations
@@ -172,9 +172,12 @@ def put(raw: dict[str, Any], key: str, value: Any) -> None:
             at = at[_index(at, part, key)]
         else:
             following = ([*above, last])[n + 1]
-            at = at.setdefault(part, [] if following.isdigit() else {})
+            at[part] = shorthands.as_table(part, at.get(part, [] if following.isdigit() else {}))
+            at = at[part]
         if not isinstance(at, dict | list):
-            raise InputError(f"{part!r} is a value, not a table", key=key)
+            hint = f"set {'.'.join(above[: n + 1])} itself"
+            raise InputError(f"{part!r} is a value, not a table", key=key, hint=hint)
+    value = shorthands.as_list([*above, last], value)
     if isinstance(at, list):
         at[_index(at, last, key)] = value
     else:
@@ -362,7 +365,9 @@ def _check_sensors(spec: Spec) -> None:
             raise InputError("is missing", key=f"sensor[{n}].file", hint="`columns` and `table` require it")
         if not sensor.kind:
             raise InputError("is missing", key=f"sensor[{n}].kind")
-        _check_keys(inspect.type_info(ObservationKind), sensor.kind, f"sensor[{n}].kind")
+        if sensor.kind not in get_args(ObservationKind):
+            hint = hints.for_sensor_kind(sensor.kind)
+            raise InputError(f"{sensor.kind!r} is not known", key=f"sensor[{n}].kind", hint=hint)
 
 
 def _check_rules(spec: Spec) -> None:

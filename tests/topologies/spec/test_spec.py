@@ -63,7 +63,8 @@ BAD_SPECS = {
     ),
     "an unknown kind of observation": (
         '[[sensor]]\nkind = "temprature"\nperiod_s = 1',
-        "s.toml: sensor[0].kind: 'temprature' is not known (did you mean 'temperature'?)",
+        "s.toml: sensor[0].kind: 'temprature' is not known (did you mean 'temperature'? For another "
+        'quantity, use "temperature" with its payload_bytes, or replay your readings with `file`)',
     ),
     "a run without end": (
         "duration_s = inf",
@@ -262,3 +263,31 @@ def test_the_spec_package_exports_the_types_of_the_spec():
     from topologies import spec
 
     assert (spec.Spec, spec.LinkSettings) == (Spec, LinkSettings)
+
+
+@pytest.mark.parametrize(
+    ("short", "full"),
+    [
+        (("architectures", "gossip"), ("architectures", ["gossip"])),
+        (("network.sink_at", "cam1"), ("network.sink_at", ["cam1"])),
+        (("device.0.sleep.batch", 2), ("device.0.sleep", {"batch": 2})),
+        (("device[0].sleep.wake_on", "motion"), ("device.0.sleep", {"wake_on": ["motion"]})),
+        (("device.0.track.name", "oak"), ("device.0.track", {"file": "site.csv", "name": "oak"})),
+    ],
+)
+def test_an_override_expands_short_forms(short: tuple[str, object], full: tuple[str, object]) -> None:
+    text = 'network.shape = "star"\ndevice = [{ devices = "cam1", sleep = true, track = "site.csv" }]'
+    assert parse_spec(text, [short]) == parse_spec(text, [full]) != parse_spec(text)
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [
+        ('architectures = "star"', 'write ["star"]'),
+        ('sensor = [{ kind = "co2", period_s = 9 }]', 'use "temperature" with its payload_bytes'),
+    ],
+)
+def test_a_refusal_shows_what_works(text: str, hint: str) -> None:
+    with pytest.raises(InputError) as caught:
+        parse_spec(text)
+    assert hint in str(caught.value)

@@ -1,0 +1,59 @@
+"""Expands the short forms that an override may use or meet."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import cache
+from typing import Any
+
+from msgspec import inspect
+
+from topologies.spec.model import Spec
+
+
+def as_table(name: str, value: Any) -> Any:
+    """The table that the value of the key `name` is short for, or else the value."""
+    match name, value:
+        case "sleep", True:
+            return {}
+        case "track", str():
+            return {"file": value}
+    return value
+
+
+def as_list(path: Sequence[str], value: Any) -> Any:
+    """Text for a key that takes only a list of texts becomes a list of one."""
+    if not isinstance(value, str):
+        return value
+    kinds = list(_types_at(_spec_type(), path))
+    return [value] if kinds and all(map(_is_list_of_texts, kinds)) else value
+
+
+@cache
+def _spec_type() -> inspect.Type:
+    return inspect.type_info(Spec)
+
+
+def _is_list_of_texts(kind: inspect.Type) -> bool:
+    return isinstance(kind, inspect.VarTupleType) and any(
+        isinstance(item, inspect.StrType | inspect.LiteralType) for item in _types_at(kind.item_type, ())
+    )
+
+
+def _types_at(kind: inspect.Type, path: Sequence[str]) -> Iterator[inspect.Type]:
+    """The types that a key below `kind` may have, except None."""
+    match kind:
+        case inspect.Metadata():
+            yield from _types_at(kind.type, path)
+        case inspect.UnionType():
+            for each in kind.types:
+                if not isinstance(each, inspect.NoneType):
+                    yield from _types_at(each, path)
+        case _ if not path:
+            yield kind
+        case inspect.StructType():
+            for field in kind.fields:
+                if field.encode_name == path[0]:
+                    yield from _types_at(field.type, path[1:])
+        case inspect.VarTupleType(item_type=inner) | inspect.DictType(value_type=inner):
+            yield from _types_at(inner, path[1:])
