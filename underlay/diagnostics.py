@@ -43,10 +43,18 @@ class Diagnostic(msgspec.Struct, frozen=True):
     """The architectures that are affected. Empty if that makes no difference."""
     magnitude: float | None = None
     """How bad this case is, compared with others of the same code. A group shows its worst case."""
+    choices: tuple[str, ...] = ()
+    """The choices of a question that are affected, unless all are."""
+    cases: tuple[str, ...] = ()
+    """The further cases of a question that cause it."""
 
     def __str__(self) -> str:
         text = ": ".join(filter(None, (self.file, self.key, self.message)))
         affected = [abridged_list(each, _NAMES_SHOWN) for each in (self.subjects, self.architectures) if each]
+        for noun, names in (("choice", self.choices), ("case", self.cases)):
+            if names:
+                quoted = abridged_list([repr(name) for name in names], _NAMES_SHOWN)
+                affected.append(f"{noun}{'s' if names[1:] else ''} {quoted}")
         if affected:
             text += f" ({'; '.join(affected)})"
         return f"{text}. {self.hint}" if self.hint else text
@@ -104,7 +112,13 @@ def _merged(cases: list[Diagnostic]) -> Diagnostic:
     architectures = dict.fromkeys(name for case in cases for name in case.architectures)
     if not all(case.architectures for case in cases):
         architectures.clear()
-    return replace(worst_first[0], subjects=tuple(subjects), architectures=tuple(architectures))
+    return replace(
+        worst_first[0],
+        subjects=tuple(subjects),
+        architectures=tuple(architectures),
+        choices=tuple(dict.fromkeys(name for each in worst_first for name in each.choices)),
+        cases=tuple(dict.fromkeys(name for each in worst_first for name in each.cases)),
+    )
 
 
 def texts(diagnostics: Iterable[Diagnostic], severity: Severity = "warning") -> tuple[str, ...]:

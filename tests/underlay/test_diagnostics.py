@@ -56,3 +56,10 @@ def test_an_ignored_code_is_hidden_only_during_its_command():
 def test_only_warnings_are_logged_by_default(caplog):
     report([SLOW("x"), GUESS("y")])
     assert caplog.messages == ["warning[slow]: x"]
+
+
+def test_choices_and_cases_are_listed_apart_from_devices():
+    one = Diagnostic("far", "warning", "too far", subjects=("cam1",), choices=("a",))
+    other = Diagnostic("far", "warning", "too far", subjects=("cam2",), choices=("b",), cases=("rain",))
+    (merged,) = grouped([one, other])
+    assert str(merged) == "too far (cam1, cam2; choices 'a', 'b'; case 'rain')"

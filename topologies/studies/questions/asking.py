@@ -272,7 +272,7 @@ def _diagnose_cases(plan: QuestionPlan) -> Iterator[Diagnostic]:
     for case, diagnostics in found.items():
         for each in diagnostics:
             if (each.code, each.message) not in known:
-                yield msgspec.structs.replace(each, subjects=(f"case {case!r}", *each.subjects))
+                yield msgspec.structs.replace(each, cases=(case,))
 
 
 def _diagnose_choices(plan: QuestionPlan, cells: Mapping[str, Sequence[int]]) -> Iterator[Diagnostic]:
@@ -281,8 +281,8 @@ def _diagnose_choices(plan: QuestionPlan, cells: Mapping[str, Sequence[int]]) ->
     for choice, diagnostics in found.items():
         for each in diagnostics:
             is_common = all(any(other.code == each.code for other in own) for own in found.values())
-            named = (f"choice {choice!r}",) if plan.settings.choice and not is_common else ()
-            yield msgspec.structs.replace(each, subjects=(*named, *each.subjects))
+            named = (choice,) if plan.settings.choice and not is_common else ()
+            yield msgspec.structs.replace(each, choices=named)
 
 
 def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:

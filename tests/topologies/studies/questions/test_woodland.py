@@ -70,11 +70,11 @@ def test_a_weak_camera_that_delivers_is_at_the_edge_of_range(answer):
 
 
 def test_only_real_problems_are_warned_of_with_their_choice(answer):
-    warned = {each.code: each.subjects[0] for each in answer.diagnostics if each.severity == "warning"}
+    warned = {each.code: each.choices for each in answer.diagnostics if each.severity == "warning"}
     del warned["partial-cycle"]  # an hour is not a day
     assert warned == {
-        "never-in-range": "choice 'Wi-Fi with relays'",
-        "datagram-too-large": "choice 'LoRaWAN'",
+        "never-in-range": ("Wi-Fi with relays",),
+        "datagram-too-large": ("LoRaWAN",),
     }
 
 
