@@ -7,9 +7,9 @@ from collections.abc import Sequence
 
 from topologies.metrics.outages import Outage
 from underlay.faults import KINDS
-from underlay.wording import abridged_list, with_article
+from underlay.wording import with_article
 
-GROUPS_LETTERS_MAX = 32
+_SIDES_MAX = 3
 _NOUNS = {
     "empty-battery": "battery failure",
     "pause": "pause",
@@ -42,7 +42,7 @@ def describe_outage(outage: Outage, *, plural: bool = False) -> str:
     >>> describe_outage(Outage("crash", "hub", 40.0, 65.0))
     'the hub was down'
     """
-    subject, named = outage.subject, with_article(outage.subject)
+    named = with_article(outage.subject)
     match outage.kind:
         case "process-ended" if outage.cause.startswith("disk-"):
             state = outage.cause.removeprefix("disk-").replace("-", " ").replace("failed", "failing")
@@ -51,10 +51,33 @@ def describe_outage(outage: Outage, *, plural: bool = False) -> str:
             return f"a process on {named} was dead"
         case "partition" if len(outage.devices) == 1:
             return f"{named} was cut off"
-        case "partition" if len(subject) > GROUPS_LETTERS_MAX:
-            return f"the network was split at {abridged_list(outage.devices, 1)}"
+        case "partition":
+            return f"the network was split between {_sides(outage.groups)}"
     kind = KINDS[outage.detail if outage.kind == "crash" and outage.detail else outage.kind]
     return filled(kind.clause, named, plural=plural, service=outage.detail)
+
+
+def _sides(groups: Sequence[Sequence[str]]) -> str:
+    """
+    >>> _sides([["cam1", "cam2", "cam3"]])
+    'cam1 (with 2 more) and the rest'
+    >>> _sides([["cam1", "cam2"], ["hub"]])
+    'cam1 (with cam2) and the hub'
+    >>> _sides([["a"], ["b"], ["c"], ["d"]])
+    'a, b and 2 more groups'
+    """
+    sides = [_side(*map(with_article, group)) for group in groups]
+    if len(sides) == 1:
+        sides.append("the rest")
+    elif len(sides) > _SIDES_MAX:
+        sides[_SIDES_MAX - 1 :] = [f"{len(sides) - _SIDES_MAX + 1} more groups"]
+    return f"{', '.join(sides[:-1])} and {sides[-1]}"
+
+
+def _side(first: str, *others: str) -> str:
+    if len(others) > 1:
+        return f"{first} (with {len(others)} more)"
+    return f"{first} (with {others[0]})" if others else first
 
 
 def name_outages(outages: Sequence[Outage]) -> str:

@@ -51,6 +51,11 @@ class Outage(msgspec.Struct, frozen=True):
             msgspec.structs.force_setattr(self, "devices", tuple(re.split(r" [–→|] |, ", self.subject)))
 
     @property
+    def groups(self) -> list[list[str]]:
+        """The sides that a partition names. All other devices form one more."""
+        return [group.split(", ") for group in self.subject.split(" | ")]
+
+    @property
     def permanent(self) -> bool:
         return self.end_s is None and self.until_s is None
 

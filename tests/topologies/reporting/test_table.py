@@ -93,7 +93,7 @@ def test_swept_values_stay_readable_beside_a_large_partition(tmp_path):
     text = shown(runs, width=80)
     assert "…" not in text
     assert values in [line.split() for line in text.splitlines()]
-    assert "split at cam1 and 9 more" in " ".join(text.split())
+    assert "split between cam1 (with 9 more) and the rest" in " ".join(text.split())
     assert row(text, "by the end,")[-4:] == ["100 %"] * 4
 
 

@@ -140,7 +140,7 @@ def test_collisions_of_both_kinds_rank_as_one_reason():
 
 def test_a_split_store_is_described_without_nested_parentheses():
     split = Mechanism("split", members=3, faults=(Outage("partition", "a | b", 1.0, 2.0),))
-    assert clause([Finding("fault", mechanism=split)]).endswith("(the network was split into a | b)")
+    assert clause([Finding("fault", mechanism=split)]).endswith("(the network was split between a and b)")
 
 
 def test_a_single_frame_is_no_peak_of_the_duty_cycle(tmp_path):
