@@ -22,6 +22,8 @@ SHARE_TIE = 0.01
 """Shares that differ by at most this much are called alike."""
 RELATIVE_TIE = 0.1
 """Times and costs that differ by at most this part of the larger one are called alike."""
+TRADE_OFF_FACTOR = 1.25
+"""A loser's advantage in a cost or in battery life is reported from this factor on."""
 VARYING = "(details vary between runs)"
 
 
@@ -178,6 +180,7 @@ BYTES = Criterion(  # The rows of older campaigns have only the bytes on all lin
     "traffic", lambda row: row.get("air_bytes_per_delivered", row.get("bytes_per_delivered")), size
 )
 ENERGY = compared(figures.Cost.battery_energy_mean_j, "energy")
+BATTERY_LIFE = compared(figures.Cost.lifetime_s, "shortest battery life")
 
 
 def delivery_figure(runs: Sequence[RunRow]) -> Criterion:

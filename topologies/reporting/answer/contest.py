@@ -80,13 +80,19 @@ def _tie_breakers(field: Sequence[Contender], rate: Criterion) -> Iterator[Crite
         yield from (clients.AVAILABILITY, clients.THROUGHPUT, clients.MEAN_LATENCY)
         return
     yield from (by.DATA_LOST, *by.differing_kinds(field, rate).values(), by.HANDOVER)
-    if any(run.facts.battery_life_s for each in field for run in each.runs):
-        yield by.ENERGY
+    if any(run.facts.battery_life_s or _sleeps(run) for each in field for run in each.runs):
+        # Energy alone ignores capacity and panels, and counts a larger battery's self-discharge against it.
+        yield from (by.BATTERY_LIFE, by.ENERGY)
     costs = [*main_costs(field), _against_deadline(by.TAIL_LATENCY, field)]
     if by.swept_keys([run for each in field for run in each.runs]):  # architectures share their storage tier
         yield by.STORAGE_DOWN
         costs.append(_against_deadline(by.STORAGE_LATENCY, field))
     yield max(costs, key=lambda cost: _spread(field, cost))
+
+
+def _sleeps(run: by.RunRow) -> bool:
+    """Unlike `Facts`, this is also known in a campaign."""
+    return (run.row.get("awake_ratio") or 1.0) < 1
 
 
 def _spread(field: Sequence[Contender], criterion: Criterion) -> float:

@@ -233,10 +233,22 @@ def _weak_spots(found: Headline, rows: Sequence[RunRow]) -> Iterator[str]:
         yield f"{means([best], clients.STALE)} of the reads were stale{_in([best], found)}"
     if stuck := [each for each in found.field if any(run.row.get("changes_unfinished") for run in each.runs)]:
         yield f"a change had not finished when the run ended{_in(stuck, found)}"
-    if found.winner and (
-        lives_s := [run.facts.battery_life_s for run in best.runs if run.facts.battery_life_s]
-    ):
-        yield f"shortest battery life{_in([best], found)}: {battery_life(sum(lives_s) / len(lives_s))}"
+    if found.winner and any(run.facts.battery_life_s for run in best.runs):
+        yield from _battery_life(found.winner, found)
+
+
+def _battery_life(won: Winner, found: Headline) -> Iterator[str]:
+    """The winner's, and that of a contender which also delivers well and lasts much longer."""
+    best, life = won.leaders[0].contender, by.BATTERY_LIFE
+    if not (own_s := best.mean(life)):
+        return
+    text = f"{life.noun}{_in([best], found)}: {life.format(own_s)}"
+    floor = min(GOOD_RATE, found.ranks[0].mean - LARGE_GAP)
+    longest = ranked([best, *(rank.contender for rank in found.ranks if rank.mean >= floor)], life)[0]
+    if longest.mean >= by.TRADE_OFF_FACTOR * own_s:
+        yield f"{text}, against {life.format(longest.mean)} for {longest.name}"
+    elif found.by_setting or not (won.criterion is life and won.significant):  # or the winner's clause has it
+        yield text
 
 
 def _difference(won: Winner, rate: Criterion) -> Iterator[str]:

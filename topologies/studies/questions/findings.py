@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from topologies import figures
 from topologies.reporting.answer.contenders import (
+    TRADE_OFF_FACTOR,
     Contender,
     Criterion,
     Rank,
@@ -29,6 +30,8 @@ from topologies.statistics.differences import Difference
 
 WIDE = 5
 """Means that are alike count as undecided if their difference may be this many times a negligible one."""
+VIABLE_RATIO = 0.5
+"""A choice with less than this part of the best success rate is no alternative, however cheap it is."""
 _OF_ARRIVALS = ("reordered", "reordered_across", "lost", "stored_twice")
 """These are 0 in a run in which nothing arrives, but such a run says nothing about them."""
 
@@ -81,6 +84,14 @@ class Ranking(NamedTuple):
         if choice in self.leaders and not self.is_settled:
             return None
         return self.leaders == [choice]
+
+
+class TradeOff(NamedTuple):
+    """A choice that lost, but is better than the leader in less important figures."""
+
+    choice: Contender
+    gains: list[Criterion]
+    excluded_by: Criterion
 
 
 class Tally(NamedTuple):
@@ -185,16 +196,36 @@ def ranking(choices: Sequence[Contender], deciding: Sequence[Criterion]) -> Rank
     return Ranking(steps, [each.name for each in choices if each in left], unmeasured, lacking)
 
 
-def trade_offs(steps: Sequence[Step]) -> Iterator[tuple[Rank, Criterion, Criterion]]:
-    """For each step: the best excluded choice that would win it, its figure, and the one that excluded it."""
-    for n, step in enumerate(steps):
-        excluded_by = {rank.name: earlier.figure for earlier in steps[:n] for rank in earlier.worse}
-        excluded = [rank.contender for earlier in steps[:n] for rank in earlier.worse]
-        measured = [each for each in excluded if len(each.having(step.figure)) == len(each.runs)]
-        winner = step.best[0]
-        first = ranked([winner.contender, *measured], step.figure)[0]
-        if step.figure.differs([first.mean, winner.mean]):
-            yield first, step.figure, excluded_by[first.name]
+def trade_offs(found: Ranking, deciding: Sequence[Criterion]) -> Iterator[TradeOff]:
+    """The excluded choices that beat the leader in a later figure, the closest rival first.
+
+    A figure is listed only if the choice also beats all closer rivals in it. With a single leader, this
+    includes the figures that the ranking never reached.
+    """
+    if not found.steps or found.all_fail:
+        return
+    considered = deciding if len(found.leaders) == 1 else deciding[: len(found.steps)]
+    to_beat = [found.steps[-1].best[0].contender] * len(considered)
+    for n, step in reversed(list(enumerate(found.steps))):
+        is_rate = step.figure.share and step.figure.more_is_better
+        for rank in step.worse:
+            if is_rate and rank.mean < VIABLE_RATIO * step.best[0].mean:
+                continue
+            gains = []
+            for later, figure in enumerate(considered[n + 1 :], n + 1):
+                if _beats(rank.contender, to_beat[later], figure):
+                    to_beat[later] = rank.contender
+                    gains.append(figure)
+            if gains:
+                yield TradeOff(rank.contender, gains, step.figure)
+
+
+def _beats(one: Contender, other: Contender, figure: Criterion) -> bool:
+    """Significantly, and by enough to be worth reporting."""
+    if ranking([one, other], [figure]).leaders != [one.name]:
+        return False
+    low, high = sorted(rank.mean for rank in ranked([one, other], figure))
+    return figure.share or high >= TRADE_OFF_FACTOR * low
 
 
 def _step(ranks: Sequence[Rank], figure: Criterion) -> Step:

@@ -12,7 +12,7 @@ from topologies.reporting.answer.phrases import listed, span
 from topologies.spec.question import CASES_MAX, QuestionSettings
 from topologies.statistics.differences import points
 from topologies.studies.questions import findings
-from topologies.studies.questions.findings import Step
+from topologies.studies.questions.findings import Step, TradeOff
 from topologies.studies.questions.plan import AS_WRITTEN
 
 Cases = Mapping[str, Sequence[Contender]]
@@ -86,12 +86,10 @@ class _Choice:
 
     def answer(self) -> str:
         found = self.rankings[AS_WRITTEN]
-        parts = [self.verdict(AS_WRITTEN), *map(_evidence, found.steps)]
-        parts += [
-            f"in {figure.noun}, {rank.name} does better ({figure.format(rank.mean)}), but it was excluded "
-            f"for its {earlier.noun} ({values([rank.contender], earlier)})"
-            for rank, figure, earlier in findings.trade_offs(found.steps)
-        ]
+        verdict = self.verdict(AS_WRITTEN)
+        if others := [_trade_off(each, found.steps) for each in findings.trade_offs(found, self.figures)]:
+            verdict += f", but {'; '.join(others)}"
+        parts = [verdict, *map(_evidence, found.steps)]
         whose = joined(found.lacking or ["each choice"])
         parts += [f"{noun} is not measured in every run of {whose}" for noun in found.unmeasured]
         return " ".join(map(sentence, parts))
@@ -126,6 +124,19 @@ def _evidence(step: Step) -> str:
         return f"{step.figure.noun}: {best}" + (" for each" if len(step.best) > 1 else "")
     rival = values([step.rival.contender], step.figure, [step.best[0].contender, step.rival.contender])
     return f"{step.figure.noun}: {best}, against {rival}"
+
+
+def _trade_off(found: TradeOff, steps: Sequence[Step]) -> str:
+    """Includes the figure that the choice lost in, unless the evidence of a step gives it."""
+    leader = steps[-1].best[0].contender
+    gains = [
+        f"{figure.noun} ({values([found.choice], figure)}, against {values([leader], figure)})"
+        for figure in found.gains
+    ]
+    text = f"{found.choice.name} is better in {joined(gains)}"
+    if any(step.rival and step.rival.name == found.choice.name for step in steps):
+        return text
+    return f"{text}, with {found.excluded_by.noun} at {values([found.choice], found.excluded_by)}"
 
 
 class _Proposal(_Choice):

@@ -176,5 +176,19 @@ def test_an_excluded_choice_is_named_if_it_would_win_a_later_figure():
         lossy = choice("lossy", scheduled_ratio=[0.5] * 4, bytes_on_air=[size] * 4)
         return said(RANKS, [*cheap_and_dear([1.0] * 4), lossy])["Answer"]
 
-    assert "In bytes, lossy does better (10 B), but it was excluded for its delivery (50 %)." in answer(10)
-    assert all("excluded" not in answer(size) for size in (99, 500, None))
+    assert "but lossy is better in bytes (10 B, against 100 B)." in answer(10)
+    assert all("is better" not in answer(size) for size in (85, 99, 500, None))
+
+
+def test_a_winner_by_the_first_figure_is_named_with_what_it_costs():
+    columns = {"sure": (1.0, 900), "frugal": (0.96, 30), "lean": (0.8, 9)}
+    columns |= {"dominated": (0.9, 60), "useless": (0.1, 1)}
+    choices = [
+        choice(name, scheduled_ratio=[ratio] * 4, bytes_on_air=[size] * 4)
+        for name, (ratio, size) in columns.items()
+    ]
+    assert said(RANKS, choices)["Answer"] == (
+        "The best is sure, but frugal is better in bytes (30 B, against 900 B); "
+        "lean is better in bytes (9 B, against 900 B), with delivery at 80 %. "
+        "Delivery: 100 %, against 96.0 % for frugal."
+    )

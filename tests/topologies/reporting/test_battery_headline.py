@@ -1,0 +1,33 @@
+"""What a comparison of sleeping devices says about their batteries."""
+
+import birdhouse
+from topologies.reporting.answer.contenders import Facts, RunRow
+from topologies.reporting.answer.sentences import answer
+
+
+def row(name, rate, days, joules, *, facts=True):
+    values = {"scheduled": 10_000, "scheduled_ratio": rate, "deadline_s": 60, "awake_ratio": 0.01}
+    values |= {"lifetime_s": days * 86_400, "battery_energy_mean_j": joules}
+    return RunRow(name, {}, 1, 1.0, values, facts=Facts(battery_life_s=days * 86_400 if facts else None))
+
+
+def test_the_longer_life_wins_although_a_larger_battery_loses_more_energy():
+    for facts in (True, False):
+        rows = [row("small", 1, 1000, 200, facts=facts), row("large", 1, 6000, 250, facts=facts)]
+        assert answer(rows)[0] == (
+            "Large wins: 100 % on time, with shortest battery life 6000 days against 1000 days for small."
+        )
+
+
+def test_a_much_longer_life_is_named_if_its_contender_delivers_well():
+    rows = [row("sure", 1, 500, 90), row("frugal", 0.96, 5000, 9), row("mute", 0.1, 9000, 5)]
+    assert "battery life in sure: 500 days, against 5000 days for frugal." in " ".join(answer(rows))
+
+
+def test_several_names_for_architectures_are_no_sweep(tmp_path):
+    spec = {"network": {"shape": "star", "birdhouses": 1}, "sensor": [{"kind": "humidity", "period_s": 9}]}
+    settings = {"architectures": ["star", "unconfirmed"]}
+    found = birdhouse.compare(
+        spec, settings=settings, fabric="simulation", out=tmp_path / "out", report=False, workers=1
+    )
+    assert [run.folder.name for run in found.runs] == ["star", "unconfirmed"]
