@@ -290,7 +290,7 @@ class Geometric(GeneratedShape, frozen=True, tag="geometric", kw_only=True):
 
 
 class NetworkFile(Shape, frozen=True, tag="file", kw_only=True):
-    """A network from GraphML, GML, Mininet, MiniEdit, Cooja, a CSV of edges, or a map in GeoJSON or KML.
+    """A network from GraphML, GML, Mininet, MiniEdit, Cooja, a CSV of edges or points, GeoJSON or KML.
 
     A node without a role gets it from its name (`relay1`, `hub`, `sink`) or is a birdhouse. If there is no
     hub, the node with the highest betweenness becomes the hub. If there is no sink, one is added.

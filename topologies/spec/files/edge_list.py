@@ -1,6 +1,7 @@
 """Reads a table with one link per row: its two ends, and any link values or measurements.
 
 K7, the trace format of the 6TiSCH simulator, is such a table below one line of JSON.
+The rows of a table of points are passed to `sites.table`.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from topologies.spec.files.graph import FileGraph, file_error
 from topologies.spec.files.links import FILE_KEYS
 from topologies.spec.files.names import identifier, one_line
 from topologies.spec.files.quantities import factor, meaning_of, name_has_unit
+from topologies.spec.files.sites.table import has_coordinates, read_points
 from topologies.spec.files.survey_rows import MISSING, Survey
 from underlay.data.tables.encodings import encoding_of, unicode_form
 
@@ -49,9 +51,42 @@ def read_edge_list(path: Path, data: bytes) -> FileGraph:
             raise ValueError("it is not text")
         k7 = _K7.match(text)
         lines = re.split(r"\r*\n|\r", text[k7.end() :] if k7 else text)
-        return _graph([f"{line}\n" for line in lines], path, k7=bool(k7) or ".k7" in path.suffixes)
+        lines = [f"{line}\n" for line in lines]
+        return _points(lines, path) or _graph(lines, path, k7=bool(k7) or ".k7" in path.suffixes)
     except (ValueError, csv.Error) as error:
         raise file_error(f"cannot read {path} as a CSV of edges: {error}", _HINT) from error
+
+
+def _points(lines: list[str], path: Path) -> FileGraph | None:
+    """The table as points, if its header has coordinates and no ends of a link. Raises InputError."""
+    for separator in _SEPARATORS:
+        for start, header in islice(_rows(lines, separator, strict=False), _HEAD_ROWS):
+            if _named_ends(header) or _is_lettered(header):
+                return None
+            if has_coordinates(header) and not lines[start - 1].startswith(_SKIPPED):
+                rows = (
+                    (line, cells)
+                    for line, cells in _rows(lines, separator)
+                    if line > start and cells != header and (len(cells) == len(header) or cells[0][:1] != "#")
+                )
+                try:
+                    return read_points(header, rows)
+                except ValueError as error:
+                    hint = "write the header name,lat,lon and one point per line, in decimal degrees"
+                    raise file_error(f"cannot read {path} as a CSV of points: {error}", hint) from error
+    return None
+
+
+def _named_ends(header: list[str]) -> tuple[int, int] | None:
+    keys = [re.sub(r"[\W_]", "", cell.lower()) for cell in header]
+    sources, targets = (
+        [at for at, key in enumerate(keys) if end.fullmatch(key)] for end in (_SOURCE, _TARGET)
+    )
+    return (sources[0], targets[0]) if sources and targets else None
+
+
+def _is_lettered(header: list[str]) -> bool:
+    return bool(_LETTERED.fullmatch(" ".join(header[:2]).lower().replace("_", "")))
 
 
 def _graph(lines: list[str], path: Path, *, k7: bool) -> FileGraph:
@@ -126,12 +161,8 @@ def _header(lines: list[str]) -> tuple[str, _Row, tuple[int, int]]:
     heads = {each: list(islice(_rows(lines, each, strict=False), _HEAD_ROWS)) for each in _SEPARATORS}
     for separator, rows in heads.items():
         for row in rows:
-            keys = [re.sub(r"[\W_]", "", cell.lower()) for cell in row[1]]
-            sources, targets = (
-                [at for at, key in enumerate(keys) if end.fullmatch(key)] for end in (_SOURCE, _TARGET)
-            )
-            if sources and targets:
-                return separator, row, (sources[0], targets[0])
+            if ends := _named_ends(row[1]):
+                return separator, row, ends
     for separator, rows in heads.items():
         rows = [row for row in rows if not lines[row[0] - 1].startswith(_SKIPPED)]
         if not rows or len(rows[0][1]) < 2:
@@ -142,7 +173,7 @@ def _header(lines: list[str]) -> tuple[str, _Row, tuple[int, int]]:
                 raise ValueError("the header does not say which columns are the two ends")
             return separator, rows[0], (0, 1)
         # "a,b" and "node1,node2" are a header unless other lines use these names too.
-        if _LETTERED.fullmatch(" ".join(first[:2]).lower().replace("_", "")) and len(rows) > 1:
+        if _is_lettered(first) and len(rows) > 1:
             uses = sum(end in cells for _, cells in _rows(lines, separator) for end in first[:2])
             if uses == 2:
                 return separator, rows[0], (0, 1)
