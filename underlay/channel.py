@@ -113,8 +113,9 @@ class ChannelBase(ABC):
     def in_range(self, sender: str, hearer: str, time_s: float) -> bool:
         """Whether the signal is as strong as the hearer's radio needs."""
         coverage = self._coverage
-        return (
-            coverage is None or coverage.signal_dbm(sender, hearer, time_s) >= coverage.model.sensitivity_dbm
+        return coverage is None or (
+            (sender, hearer) not in coverage.unheard
+            and coverage.model.audible(coverage.signal_dbm(sender, hearer, time_s))
         )
 
     def _count_addressed(self, sender: str, addressees: Iterable[str] | None, size_bytes: int) -> None:
@@ -194,6 +195,8 @@ class ChannelModel(ChannelBase):
         arrival_s = self._hearers[sender, hearer].arrival_s(end_s, fragments)
         if (coverage := self._coverage) is not None:
             ratio = coverage.model.loss_ratio(coverage.signal_dbm(sender, hearer, end_s), fragments)
+            if (sender, hearer) in coverage.unheard:
+                ratio = 1.0
             if ratio and draw(self._key, sender, self._senders[sender].packets, hearer) < ratio:
                 arrival_s = LOST
         if arrival_s == LOST:

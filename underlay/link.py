@@ -117,6 +117,8 @@ class LinkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     ] = 1500
     measured: Series | None = None
     """A survey or a trace that decides which frames arrive. `loss_ratio` applies in addition."""
+    uplink_header_bytes: int = 0
+    """What the architecture `unconfirmed` adds to `elided_bytes`, unless the spec sets that key."""
 
     def __post_init__(self) -> None:
         for name, key in LINK_KEYS.items():
@@ -139,6 +141,8 @@ class LinkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         if given.get("fade_s") and given.get("burst_frames", 1.0) > 1.0:
             raise ValueError("set either fade_s or burst_frames, not both")
         kept = without_replaced({name: getattr(self, name) for name in LinkSpec.__struct_fields__}, given)
+        if "elided_bytes" in given:
+            del kept["uplink_header_bytes"]
         return LinkSpec(**{**kept, **given})
 
     @property

@@ -51,7 +51,7 @@ class SignalHops:
 
     def fixed(self, sender: str, target: str) -> float:
         """The count between devices that do not move. Two that sleep in class A never hear each other."""
-        if self._class_a.issuperset((sender, target)):
+        if self._class_a.issuperset((sender, target)) or (sender, target) in self._coverage.unheard:
             return TRANSMISSIONS_MAX
         return self._count(self._margin_db(sender, target, 0.0), self._handicap_db(sender, target))
 

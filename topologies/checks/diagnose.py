@@ -57,6 +57,7 @@ def _of_spec(experiment: Experiment) -> Iterator[Diagnostic]:
 def _of_architecture(experiment: Experiment) -> Iterator[Diagnostic]:
     yield from command_diagnostics(experiment.spec, experiment.options, experiment.folder)
     yield from radio.downlinks(experiment)
+    yield from radio.one_way_ranges(experiment)
     yield from radio.elided_payload(experiment)
     if not experiment.sources:
         return
@@ -72,6 +73,7 @@ def _of_architecture(experiment: Experiment) -> Iterator[Diagnostic]:
         yield from gossip_load.data_load(experiment, experiment.options)
     elif isinstance(experiment.options, UnconfirmedOptions):
         yield from workload.oversized_datagrams(experiment)
+        yield from radio.useless_batches(experiment)
         yield from radio.lockstep(experiment, experiment.options)
     elif experiment.protocol:
         yield from routes.neighbour_detours(experiment)

@@ -11,6 +11,7 @@ from edge.sensor import SensorConfig
 from edge.uplink_codec import FIXED_HEADER_BYTES
 from topologies.checks.workload import sent_rates
 from topologies.formats import seconds
+from topologies.network.access import is_lorawan
 from topologies.planning.airtime import (
     HEADER_BYTES,
     PACKET_BYTES,
@@ -114,11 +115,14 @@ def _packet_bytes(sensor: SensorConfig, device: str, *, fixed_header: bool) -> i
 
 
 def _extra_frames(hop: FirstHop, sensor: SensorConfig, size: int) -> Diagnostic | None:
-    """One more byte can cost minutes."""
-    if size > PACKET_BYTES or not (pauses_s := hop.spec.silence_s(size)):
+    """One more byte can cost minutes. LoRaWAN itself does not fragment, so there it always matters."""
+    pauses_s = hop.spec.silence_s(size)
+    if size > PACKET_BYTES or hop.spec.fragments(size) == 1 or not (pauses_s or is_lorawan(hop.profile)):
         return None
-    message = (
-        f"each {sensor.kind} observation needs several frames, with {seconds(pauses_s)} of duty-cycle pauses"
-    )
+    message = f"each {sensor.kind} observation needs several frames"
+    if pauses_s:
+        message += f", with {seconds(pauses_s)} of duty-cycle pauses"
+    else:
+        message += f", because one holds {hop.spec.mtu_bytes} bytes"
     hint = "Shorten the payload, or use a profile with larger frames."
     return rules.FRAGMENT_DELAY(message, hint, magnitude=pauses_s)

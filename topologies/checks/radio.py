@@ -10,9 +10,11 @@ from msgspec.structs import asdict
 from topologies.checks.first_hop import FirstHop, first_hops
 from topologies.checks.workload import sent_rates
 from topologies.network.access import is_lorawan
+from topologies.network.motion.reach import unheard_replies
 from topologies.planning.airtime import HEADER_BYTES, airtime_s, observation_bytes
 from topologies.planning.experiment import Experiment
 from topologies.rules import capacity as rules
+from topologies.rules.specs import ONE_WAY_RANGE, UNUSED_KEY
 from topologies.spec.options import UnconfirmedOptions
 from topologies.spec.profiles import link_profiles, radio_of
 from underlay.diagnostics import Diagnostic
@@ -76,7 +78,34 @@ def downlinks(experiment: Experiment) -> Iterator[Diagnostic]:
         class_a = set(channel.access.class_a if channel.access else ())
         if class_a and (experiment.architecture != "unconfirmed" or class_a & set(experiment.subscribers)):
             message = "class A devices receive no broadcasts and only one frame per uplink"
-            yield rules.CLASS_A_DOWNLINK(message, subjects=[channel.name])
+            hint = "LoRaWAN sensors usually send each reading once: add unconfirmed to `architectures`."
+            compared = "unconfirmed" in (experiment.architecture, *experiment.spec.architectures)
+            yield rules.CLASS_A_DOWNLINK(message, "" if compared else hint, subjects=[channel.name])
+
+
+def one_way_ranges(experiment: Experiment) -> Iterator[Diagnostic]:
+    if experiment.architecture != "unconfirmed":
+        for _, device in unheard_replies(experiment.topology.network, experiment.topology.sink):
+            message = "in range for sending, but never for replies and acknowledgements"
+            yield ONE_WAY_RANGE(message, "Raise tx_power_dbm at the other end.", subjects=[device])
+
+
+def useless_batches(experiment: Experiment) -> Iterator[Diagnostic]:
+    """Only for `unconfirmed`, which has no handshake that the observations of a batch could share."""
+    for device in experiment.topology.network.devices:
+        sleep, radios = experiment.sleep.get(device.name), device.power.radios if device.power else ()
+        if (
+            sleep
+            and sleep.batch > 1
+            and not any(each.radio.connect_s or each.radio.tail_s for each in radios)
+        ):
+            yield UNUSED_KEY(
+                "has no effect on airtime or energy, and only delays observations: each is sent in its "
+                "own packet, and the radio needs no connection",
+                "For several readings in one frame, multiply sensor.period_s and sensor.payload_bytes.",
+                key="device.sleep.interval_s" if sleep.interval_s else "device.sleep.batch",
+                subjects=[device.name],
+            )
 
 
 def lockstep(experiment: Experiment, options: UnconfirmedOptions) -> Iterator[Diagnostic]:

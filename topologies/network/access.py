@@ -8,6 +8,7 @@ from math import inf
 
 from msgspec.structs import replace
 
+from topologies.network.regions import REGIONS, regional_spec
 from topologies.network.roles import Roles
 from topologies.spec.graph import hops_from
 from topologies.spec.model import ChannelSettings, ExplicitChannel
@@ -15,7 +16,7 @@ from topologies.spec.profiles import LinkProfile, link_profile
 from underlay.errors import InputError
 from underlay.link import LinkSpec
 from underlay.network import Channel, Link
-from underlay.radio.access_rules import FREQUENCIES, STANDARDS, Access, Spreading
+from underlay.radio.access_rules import STANDARDS, Access, Spreading
 
 _APPLIES_TO = {
     "capture_db": ("aloha", "csma"),
@@ -53,7 +54,7 @@ def with_access(channel: Channel, settings: ChannelSettings, names: Roles, key: 
         spreading_factor=profile.spreading_factor,
         spreading=_spreading(channel, settings, profile, names, f"{key}.spreading_factors"),
         class_a=class_a,
-        frequencies=frequencies if isinstance(frequencies, int) else FREQUENCIES[frequencies],
+        frequencies=frequencies if isinstance(frequencies, int) else REGIONS[frequencies].frequencies,
     )
     spec = _without_access_delay(channel.spec, settings, profile) if csma else channel.spec
     return replace(channel, spec=spec, access=access)
@@ -149,5 +150,5 @@ def _spreading(
         framing = {"mtu_bytes": own.mtu_bytes, "overhead_bytes": own.overhead_bytes}
         rate_kbps = own.rate_kbps * channel.spec.rate_kbps / profile.rate_kbps
         spec = replace(channel.spec, **(framing | settings.given() | {"rate_kbps": rate_kbps}))
-        found |= dict.fromkeys(devices, Spreading(factor, spec))
+        found |= dict.fromkeys(devices, Spreading(factor, regional_spec(spec, settings, key, factor)))
     return tuple(found.items())

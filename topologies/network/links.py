@@ -16,6 +16,7 @@ from topologies.network.file_links import edge_settings, from_file, with_profile
 from topologies.network.measured import measured_channel, measured_link, without_unheard_pairs
 from topologies.network.motion.signals import signal_model
 from topologies.network.origins import Origins, keys_of
+from topologies.network.regions import regional_signal, regional_spec
 from topologies.network.roles import Roles
 from topologies.spec.files.links import AsymmetricEdge
 from topologies.spec.layout import Edge, Layout
@@ -271,9 +272,11 @@ def _channel(
 ) -> Channel:
     if settings.down is not None:
         raise InputError("a shared channel has no directions", key=f"{key}.down", hint="use separate links")
-    forward, _ = link_specs(settings, key, folder)
+    forward = regional_spec(link_specs(settings, key, folder)[0], settings, key)
     profile = settings.profile
-    signal = signal_model(settings.signal, profile or "ideal", f"{key}.signal") if settings.signal else None
+    signal = None
+    if settings.signal:
+        signal = signal_model(settings.signal, profile or "ideal", f"{key}.signal", regional_signal(settings))
     channel = Channel(name, forward, tuple(pairs), forward.duty_cycle_ratio, profile or "custom", signal)
     return with_losses(with_access(channel, settings, names, key), settings, names, key)
 

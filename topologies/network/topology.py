@@ -13,7 +13,13 @@ from topologies.network.file_links import with_joined_parts, with_overrides
 from topologies.network.leaves import check_leaves, leaves_of, sleep_of
 from topologies.network.links import build_links, class_of
 from topologies.network.measured import unheard_devices
-from topologies.network.motion.reach import heard_m, motion_diagnostics, silent_pairs, within_range
+from topologies.network.motion.reach import (
+    heard_m,
+    motion_diagnostics,
+    silent_pairs,
+    with_unheard_hops,
+    within_range,
+)
 from topologies.network.motion.signals import with_antennas
 from topologies.network.motion.tracks import tracks_of
 from topologies.network.origins import Origins
@@ -71,8 +77,9 @@ def build_topology(spec: Spec, folder: Path = Path()) -> Topology:
         devices = map(without_listen_waits, devices)
     else:
         channels = [without_peer_reception(each, leaves) for each in channels]
+    channels = [with_unheard_hops(each, tracks, spec) for each in channels]
     network = Network(placed(devices, tracks, spec), tuple(links), tuple(channels))
-    silent = silent_pairs(network, names, spec)
+    silent = silent_pairs(network, names)
     edges = _heard(network, silent)
     reached = hops_from(edges, names.sink, leaves) if silent else names.roles
     classes = ((edge, class_of(edge, names)) for edge in layout.edges)

@@ -31,6 +31,7 @@ from kv.workload.operator import NODE as OPERATOR
 from topologies.faults.timeline import timeline
 from topologies.faults.victims import crashing
 from topologies.network.topology import Topology, build_topology
+from topologies.network.uplink_headers import without_uplink_headers
 from topologies.planning.commands import check_commands, located
 from topologies.planning.flows.placement import traffic_nodes
 from topologies.planning.gateways import forwards_to, gateways_of, retention_of
@@ -209,10 +210,12 @@ def build_experiment(
     File names are relative to `folder`. Pass `topology` to reuse a network that is already built.
     """
     topology = topology or build_topology(spec, folder)
+    architecture, options = options_of(spec, name)
+    if architecture == "unconfirmed":
+        topology = replace(topology, network=without_uplink_headers(topology.network))
     has_signal = any(channel.signal for channel in topology.network.channels)
     if spec.route_metric == "signal" and (has_signal or topology.network.measured):
         topology = replace(topology, network=weighed(topology.network, spec.seed))
-    architecture, options = options_of(spec, name)
     protocol = None
     if architecture == PROTOCOL:
         protocol, options = _loaded_protocol(spec, name, folder)

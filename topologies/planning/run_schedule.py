@@ -12,6 +12,7 @@ import msgspec
 from edge.sensor import SensorConfig, Sensors
 from topologies.faults.timeline.schedule import Schedule
 from topologies.manifest import Manifest
+from topologies.network.motion.reach import unheard_replies
 from topologies.network.roles import Roles
 from topologies.planning.experiment import Experiment, options_of
 from topologies.planning.flows.placement import flows_of
@@ -166,6 +167,9 @@ def _link_tables(experiment: Experiment) -> dict[str, str]:
 def _contacts(experiment: Experiment) -> Iterator[tuple[str, str, list[Period]]]:
     network, duration_s = experiment.topology.network, experiment.spec.duration_s
     silent = experiment.topology.silent
+    if experiment.architecture in ("star", "caching"):  # Both stall without replies.
+        one_way = unheard_replies(network, experiment.topology.sink)
+        silent = silent.union(one_way, ((b, a) for a, b in one_way))
     if not any(device.track and device.track.moves for device in network.devices):
         yield from ((a, b, []) for a, b in sorted(silent) if a < b)
         return

@@ -10,7 +10,9 @@ LINK_OVERLOADED = Rule(
 SLOW_TRANSMISSION = Rule("slow-transmission", "warning", "The first hop alone exceeds the deadline.")
 SLEEP_DELAY = Rule("sleep-delay", "warning", "A sleeping device holds observations beyond the deadline.")
 FRAGMENT_LOSS = Rule("fragment-loss", "warning", "Many packets are lost because one of their fragments is.")
-FRAGMENT_DELAY = Rule("fragment-delay", "warning", "A duty cycle forces pauses between a packet's frames.")
+FRAGMENT_DELAY = Rule(
+    "fragment-delay", "warning", "A packet needs several frames on LoRaWAN or under a duty cycle."
+)
 DATAGRAM_TOO_LARGE = Rule("datagram-too-large", "warning", "`unconfirmed` discards what exceeds a datagram.")
 
 TCP_TIMEOUTS = Rule("tcp-timeouts", "warning", "A link is so slow that TCP's retransmissions can fill it.")

@@ -13,6 +13,9 @@ STORAGE_RING = Rule("storage-ring", "assumption", "Some storage hosts are two ho
 
 NEVER_IN_RANGE = Rule("never-in-range", "warning", "A device never has a radio path to the sink.")
 OUT_OF_RANGE = Rule("out-of-range", "warning", "A device has no radio path to the sink for part of the run.")
+ONE_WAY_RANGE = Rule(
+    "one-way-range", "warning", "A device reaches the sink, but is out of range for replies."
+)
 RANGE_CAPPED = Rule("range-capped", "warning", "`network.range_m` is shorter than the signal's range.")
 MOTION_IGNORED = Rule("motion-ignored", "warning", "A device has a fixed link, or moves outside the run.")
 

@@ -17,6 +17,7 @@ from topologies.spec.model import ChannelSettings, LinkClass, LinkSettings, Spec
 _Table = TypeVar("_Table", bound=LinkSettings)
 _BURST_FRAMES = {"wifi-edge": 6.0, "wifi-good": 2.0, "802.15.4-edge": 3.0, "leo": 20.0}
 _LORA_EXPONENT = 2.08
+_LORAWAN_ELIDED_BYTES = 71
 _NEVER_LISTENING = 1e-12
 """A `listen_ratio` of 0 did not make a device sleep."""
 _STORED_BESIDE = {
@@ -64,6 +65,8 @@ def _old(table: _Table) -> _Table:
     old: dict[str, Any] = {}
     if profile in _BURST_FRAMES and "fade_s" not in table.given():
         old["burst_frames"] = _BURST_FRAMES[profile]
+    if profile.startswith("lorawan-"):
+        old["elided_bytes"] = _LORAWAN_ELIDED_BYTES
     if table.opportunities_file:
         old["opportunity_bytes"] = 0
     if isinstance(table, ChannelSettings) and (not isinstance(table, LinkClass) or table.shared):

@@ -116,7 +116,8 @@ class ChannelSettings(LinkSettings, frozen=True, kw_only=True):
     """Members that never forward. The others are gateways, and each of them receives every uplink in range.
     With a `lorawan` profile, the default is the birdhouses and `class_a`. `[]` makes the channel a mesh."""
     frequencies: Annotated[int, msgspec.Meta(ge=1, le=96)] | Region | None = None
-    """How many frequencies `aloha` chooses from for each frame, or a LoRaWAN region for its default number.
+    """How many frequencies `aloha` chooses from for each frame, or a LoRaWAN region.
+    A region also sets the band, the duty cycle and the frame sizes of LoRa.
     The `lorawan` profiles have the 3 of `EU868`, and all others 1."""
     common: CommonLossSettings | None = None
     """The part of the loss that all receivers of a frame share, such as `{ loss_ratio = 0.1 }`."""
@@ -408,7 +409,8 @@ class Spec(_OptionTables, frozen=True, kw_only=True):
     idle_timers: Literal["workload", "fixed"] = "workload"
     """Default keep-alives and heartbeats follow the sensors' period and the deadline, unless `fixed`."""
     ideal_receivers: bool = False
-    """With `true`, no frame waits for a listen window, and LoRaWAN's end devices hear each other."""
+    """With `true`, no frame waits for a listen window, LoRaWAN's end devices hear each other, and a lower
+    spreading factor loses more frames but keeps its neighbours."""
     usage_interval_s: Annotated[int, msgspec.Meta(ge=1, le=100_000_000)] | None = None
     """Seconds between a simulation's usage records. Default: 1, or as needed for at most 600 intervals."""
     sun: SunSettings = SunSettings()

@@ -86,7 +86,7 @@ class Air:
 
     def noise_loss_ratio(self, frame: Transmission, hearer: str) -> float:
         """The probability that the frame is too weak, even without an overlap."""
-        if hearer not in frame.reach:
+        if hearer not in frame.reach or (self._coverage and (frame.sender, hearer) in self._coverage.unheard):
             return 1.0
         return self._coverage.model.loss_ratio(self._despread_dbm(frame, hearer)) if self._coverage else 0.0
 

@@ -17,10 +17,8 @@ from underlay.errors import InputError, suggestion, unknown
 from underlay.faults.catalogue import KINDS, PARAMETERS, AnyFault, lasts, with_parameters
 from underlay.faults.kinds import Degrade
 from underlay.faults.state import check_changes, directions
-from underlay.link import LinkSpec
+from underlay.link import LINK_KEYS
 from underlay.network import Network
-
-_LINK_FIGURES = [name for name in LinkSpec.__struct_fields__ if name not in ("opportunities_ms", "measured")]
 
 
 @with_parameters(bounded=True)
@@ -62,8 +60,8 @@ def parse_request(given: object) -> FaultRequest:
         problem, _, key = str(error).replace("`", "").partition(" - at $.")
         raise InputError(problem.replace("Expected", "expected").replace(" | null", ""), key=key) from error
     for name, value in settings.get("changes", {}).items():
-        if name not in _LINK_FIGURES:
-            raise InputError("unknown key", key=f"changes.{name}", hint=suggestion(name, _LINK_FIGURES))
+        if name not in LINK_KEYS:
+            raise InputError("unknown key", key=f"changes.{name}", hint=suggestion(name, LINK_KEYS))
         if value == inf:  # The trace is JSON, which has no infinity.
             raise InputError("must be finite", key="changes", hint="such as rate_kbps = 1e9")
     return request

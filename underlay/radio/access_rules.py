@@ -11,10 +11,6 @@ from underlay.link import LinkSpec
 AccessKind = Literal["queue", "aloha", "csma"]
 Region = Literal["EU868", "EU433", "IN865", "AS923", "US915", "AU915"]
 
-FREQUENCIES: dict[Region, int] = {"EU868": 3, "EU433": 3, "IN865": 3, "AS923": 2, "US915": 8, "AU915": 8}
-"""The default channels of LoRaWAN's regions: NUMB_DEFAULT_CHANNELS of LoRaMac. US915 and AU915 have 64, of
-which a network is assumed to use one sub-band."""
-
 _DATA_SHARE_MIN = 0.1
 """The part of a frame exchange that its bytes take at least. It bounds the net rate of a `Csma`."""
 DB_PER_FACTOR = 2.5

@@ -23,6 +23,7 @@ class Coverage:
     def __init__(self, model: SignalModel, tracks: Mapping[str, Track], seed: int) -> None:
         self.model = model
         self.tracks = tracks
+        self.unheard = frozenset(model.unheard)
         self._seed = seed
         self._antennas = dict(model.antennas)
         self._common = None if model.antennas or model.shadowing_db else model.budget(_USUAL, _USUAL)
@@ -62,11 +63,11 @@ class Coverage:
         elif self.ever_reaches(a, b, until_s) or (not self._symmetric and self.ever_reaches(b, a, until_s)):
             yield 0.0, until_s
 
-    def ever_reaches(self, sender: str, hearer: str, until_s: float) -> bool:
-        """Whether there is a contact in this direction."""
+    def ever_reaches(self, sender: str, hearer: str, until_s: float, margin_db: float = 0.0) -> bool:
+        """Whether there is a contact in this direction, at least `margin_db` above the sensitivity."""
         if not (self.tracks[sender].moves or self.tracks[hearer].moves):
-            return self.model.audible(self.signal_dbm(sender, hearer, 0.0))
-        return any(self._periods_within(self.reach_m(sender, hearer), sender, hearer, until_s))
+            return self.model.audible(self.signal_dbm(sender, hearer, 0.0) - margin_db)
+        return any(self._periods_within(self.reach_m(sender, hearer, margin_db), sender, hearer, until_s))
 
     def _periods_within(self, range_m: float, a: str, b: str, until_s: float) -> Iterator[Interval]:
         one, other = self.tracks[a], self.tracks[b]

@@ -68,6 +68,8 @@ class SignalModel(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_on
     extra_loss_db: float = 0.0
     antennas: tuple[tuple[str, Antenna], ...] = ()
     """The members that differ from the channel's values."""
+    unheard: tuple[tuple[str, str], ...] = ()
+    """Sender and hearer of the neighbours that are never in range. Their frames only interfere."""
 
     def __post_init__(self) -> None:
         if not self.rates or any(a[0] >= b[0] or a[1] > b[1] for a, b in pairwise(self.rates)):

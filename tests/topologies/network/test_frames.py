@@ -5,7 +5,12 @@ import pytest
 import birdhouse
 from tests.topologies.network.radio_runs import room, summary_of
 from tests.topologies.spec.lora import lora_airtime_ms
+from topologies.checks.diagnose import diagnose
+from topologies.checks.first_hop import first_hops
+from topologies.planning.experiment import build_experiment
+from topologies.spec.migration import with_old_defaults
 from topologies.spec.profiles import link_profile
+from topologies.spec.reader import load_spec
 
 ALONE = {"network.birdhouses": 10, "sensor.0.devices": "cam10", "sensor.0.period_s": 250}
 
@@ -32,12 +37,47 @@ def test_6lowpan_carries_85_bytes_of_udp_in_one_frame():
     assert [spec.fragments(28 + size) for size in (85, 86)] == [1, 2]
 
 
-@pytest.mark.parametrize(("architecture", "said"), [("unconfirmed", False), ("gossip", True)])
-def test_lorawans_compression_suits_only_unconfirmed(architecture, said, tmp_path):
-    settings = {"channel.0.profile": "lorawan-sf7", "architectures": [architecture]}
-    assert (
-        "payload-elided" in [d.code for d in birdhouse.check(room(tmp_path), settings=settings).diagnostics]
-    ) == said
+@pytest.mark.parametrize("shared", [False, True])
+@pytest.mark.parametrize(
+    ("architecture", "given", "elided_bytes", "warns"),
+    [
+        ("unconfirmed", {}, 71, False),
+        ("unconfirmed", {"elided_bytes": 28}, 28, False),
+        ("star", {}, 28, False),
+        ("gossip", {}, 28, False),
+        ("gossip", {"elided_bytes": 71}, 71, True),
+    ],
+)
+def test_lorawan_elides_only_the_headers_that_exist(
+    architecture, given, elided_bytes, warns, shared, tmp_path
+):
+    radio = {"profile": "lorawan-sf8", "shared": shared} | given
+    if shared:
+        radio["spreading_factors"] = {"cam1": 7}
+    spec = load_spec(room(tmp_path), [("channel", []), ("links.radio", radio)])
+    experiment = build_experiment(spec, architecture)
+    assert {hop.spec.elided_bytes for hop in first_hops(experiment).values()} == {elided_bytes}
+    assert ("payload-elided" in [each.code for each in diagnose(experiment)]) == warns
+
+
+def test_a_stored_run_keeps_its_lorawan_frames(tmp_path):
+    spec = with_old_defaults(load_spec(room(tmp_path), [("channel.0.profile", "lorawan-sf7")]))
+    assert first_hops(build_experiment(spec, "gossip"))["cam1"].spec.elided_bytes == 71
+
+
+@pytest.mark.parametrize(
+    ("profile", "sleep", "keys"),
+    [
+        ("lorawan-sf7", {"batch": 2}, ["device.sleep.batch"]),
+        ("lorawan-sf7", {"interval_s": 90}, ["device.sleep.interval_s"]),
+        ("lorawan-sf7", True, []),
+        ("wifi-good", {"batch": 2}, []),
+    ],
+)
+def test_warns_of_batches_that_save_nothing(profile, sleep, keys, tmp_path):
+    settings = {"channel.0.profile": profile, "device": [{"devices": "cam*", "sleep": sleep}]}
+    found = birdhouse.check(room(tmp_path), settings=settings).diagnostics
+    assert [each.key for each in found if each.code == "unused-key"] == keys
 
 
 @pytest.mark.parametrize(("settings", "added_ms"), [({}, 0), ({"channel.0.delay_ms": 6}, 6)])

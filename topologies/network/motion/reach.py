@@ -11,6 +11,7 @@ import msgspec
 
 from topologies.network.file_links import with_profile
 from topologies.network.motion.signals import range_bound_m, signal_model
+from topologies.network.regions import regional_signal
 from topologies.network.roles import Roles
 from topologies.rules import specs as rules
 from topologies.spec.files.graph import listed
@@ -40,7 +41,7 @@ def heard_m(spec: Spec, side_m: float) -> float:
     assert radio.signal is not None
     if any(each.track or each.position_m or each.position_deg for each in spec.device):
         return 2 * side_m  # They are not where the shape put them.
-    model = signal_model(radio.signal, radio.profile or "ideal", "links.radio.signal")
+    model = signal_model(radio.signal, radio.profile or "ideal", "links.radio.signal", regional_signal(radio))
     return max(1.0, range_bound_m(model, spec.device))
 
 
@@ -77,6 +78,24 @@ def within_range(
     if spare:
         _keep_connected(kept, edges, spare, leaves)
     return [_with_pairs(channel, pairs) for channel, pairs in zip(channels, kept, strict=True)]
+
+
+def with_unheard_hops(channel: Channel, tracks: Mapping[str, Track], spec: Spec) -> Channel:
+    """Mark the directions that are never in range, for the fabrics and the diagnostics alike.
+
+    Most such pairs are no neighbours. The others would still pass frames just below the sensitivity.
+    """
+    if channel.signal is None:
+        return channel
+    coverage, handicaps_db = Coverage(channel.signal, tracks, spec.seed), _handicaps_db(channel)
+    if spec.ideal_receivers:
+        handicaps_db = {}
+    unheard = tuple(
+        (a, b)
+        for a, b in _both_ways(channel.pairs)
+        if not coverage.ever_reaches(a, b, spec.duration_s, handicaps_db.get(a, 0.0))
+    )
+    return msgspec.structs.replace(channel, signal=msgspec.structs.replace(channel.signal, unheard=unheard))
 
 
 def _keep_connected(
@@ -233,6 +252,8 @@ def _range_diagnostics(network: Network, spec: Spec, unheard: Sequence[str]) -> 
             for line in _own_ranges(each, model, network.leaves)
             or [f"{each.name} reaches {model.range_m:,.0f} m{_site(model)}"]
         ]
+        if any(_handicaps_db(each).get(name) for each in channels for name in unheard):
+            why.append("a lower spreading factor has a shorter range")
         if any(network.leaves.intersection(each.members).difference(unheard) for each in channels):
             why.append("leaves and end devices do not forward")
         elif any(each.access and each.access.class_a for each in channels):
@@ -248,7 +269,7 @@ def _range_diagnostics(network: Network, spec: Spec, unheard: Sequence[str]) -> 
             yield rules.RANGE_CAPPED(message, "Remove it to use the signal's range.", key="network.range_m")
 
 
-def silent_pairs(network: Network, names: Roles, spec: Spec) -> frozenset[tuple[str, str]]:
+def silent_pairs(network: Network, names: Roles) -> frozenset[tuple[str, str]]:
     """The neighbours that join a device to the sink's part of the network, but never hear each other.
 
     They are out of range towards the sink for the whole run, or both in class A. Routes use them for want of
@@ -256,16 +277,26 @@ def silent_pairs(network: Network, names: Roles, spec: Spec) -> frozenset[tuple[
     """
     heard, silent = _both_ways((link.a, link.b) for link in network.links), list[tuple[str, str]]()
     for channel in network.channels:
-        coverage = network.coverage(channel, spec.seed)
+        unheard = set(channel.signal.unheard if channel.signal else ())
         class_a = set(channel.access.class_a if channel.access else ())
         for hop in _both_ways(channel.pairs):
-            awake = not class_a.issuperset(hop)
-            passes = awake and (coverage is None or coverage.ever_reaches(*hop, spec.duration_s))
-            (heard if passes else silent).append(hop)
+            (silent if hop in unheard or class_a.issuperset(hop) else heard).append(hop)
     if not silent:
         return frozenset()
     reached, working = senders_to(heard, names.sink, network.leaves), set(heard)
     return frozenset(_both_ways(hop for hop in silent if hop[0] not in reached and hop not in working))
+
+
+def unheard_replies(network: Network, sink: str) -> list[tuple[str, str]]:
+    """The hops that are out of range towards devices that reach the sink, but have no path back from it."""
+    unheard = [hop for each in network.channels if each.signal for hop in each.signal.unheard]
+    if not unheard:
+        return []
+    media = (pair for each in network.channels for pair in each.pairs)
+    heard = Counter(_both_ways([*media, *((link.a, link.b) for link in network.links)])) - Counter(unheard)
+    senders = senders_to(heard, sink, network.leaves)
+    hearers = senders_to(((b, a) for a, b in heard), sink, network.leaves)
+    return [(a, b) for a, b in unheard if a in hearers and b in senders and b not in hearers]
 
 
 def _cut_off_shares(network: Network, names: Roles, spec: Spec) -> list[tuple[str, float]]:

@@ -23,10 +23,12 @@ _ENVIRONMENT_KEYS = ("frequency_mhz", "height_m", "gateway_height_m")
 _SHADOWING_SIGMAS = 5
 
 
-def signal_model(settings: SignalSettings, profile: str, key: str) -> SignalModel:
-    """The profile's model with the spec's overrides. Raises InputError."""
+def signal_model(
+    settings: SignalSettings, profile: str, key: str, regional: Mapping[str, float] | None = None
+) -> SignalModel:
+    """The profile's model with the region's and then the spec's overrides. Raises InputError."""
     given = {name: value for name, value in asdict(settings).items() if value is not None}
-    values = _defaults(profile)
+    values = _defaults(profile) | dict(regional or {})
     site = values.pop("site", {})
     if given.keys().isdisjoint(_LOG_DISTANCE_KEYS):
         values |= site

@@ -80,6 +80,7 @@ def test_frames_lost_long_after_the_reading_are_found(architecture, sleep, tmp_p
         "links": {},
         "channel": [
             {"name": "air", "profile": "lorawan-sf12", "members": ["hub", "cam*"], "loss_ratio": 0.2}
+            | {"elided_bytes": 71}  # One frame for each reading, also under once.py.
         ],
         "sensor": [{"kind": "temperature", "period_s": 300}],
     }

@@ -80,8 +80,8 @@ def test_check_knows_the_range_of_a_lower_spreading_factor(spec, factor, warned)
         "channel.0.signal.exponent": 2.08,
         "channel.0.spreading_factors": {"cam1": factor},
     }
-    gap = found(spec, settings).get("out-of-range")
-    assert (gap is not None and (gap.subjects, gap.magnitude) == (("cam1",), 1)) == warned
+    gap = found(spec, settings).get("never-in-range")
+    assert (gap is not None and gap.subjects == ("cam1",)) == warned
 
 
 def test_a_run_is_silent_out_of_range_and_its_report_draws_the_way(spec, tmp_path):

@@ -1,0 +1,56 @@
+"""A LoRaWAN region sets the band, the duty cycle, the frame sizes and the power."""
+
+import pytest
+
+from tests.topologies.network.radio_runs import room, summary_of
+from tests.topologies.spec.lora import lora_airtime_ms
+from topologies.checks.diagnose import diagnose
+from topologies.planning.experiment import build_experiment
+from topologies.spec.reader import load_spec
+from underlay.errors import InputError
+
+US915 = {"channel.0.profile": "lorawan-sf10", "channel.0.frequencies": "US915"}
+
+
+def experiment_of(folder, **keys):
+    settings = US915 | {"device": [{"devices": "*", "position_m": [0, 0]}], "channel.0.signal": {}}
+    settings |= {f"channel.0.{key}": value for key, value in keys.items()}
+    return build_experiment(load_spec(room(folder), settings.items()), "unconfirmed")
+
+
+@pytest.mark.parametrize(
+    ("keys", "expected"),
+    [
+        ({}, (915, 14, 1, 11)),
+        ({"frequencies": "AU915"}, (915, 14, 1, 51)),
+        ({"frequencies": "EU433"}, (433, 12, 0.01, 51)),
+        ({"frequencies": 8}, (868, 14, 0.01, 51)),
+        ({"signal": {"frequency_mhz": 903}, "duty_cycle_ratio": 0.1, "mtu_bytes": 40}, (903, 14, 0.1, 40)),
+    ],
+)
+def test_a_region_supplies_what_the_spec_does_not_set(keys, expected, tmp_path):
+    (air,) = experiment_of(tmp_path, **keys).topology.network.channels
+    signal = air.signal
+    assert (signal.frequency_mhz, signal.tx_power_dbm, air.duty_cycle_ratio, air.spec.mtu_bytes) == expected
+
+
+@pytest.mark.parametrize("factor", [7, 8, 9, 10])
+def test_a_full_us915_frame_fits_the_dwell_time(factor, tmp_path):
+    (air,) = experiment_of(tmp_path, spreading_factors={"cam1": factor}).topology.network.channels
+    ((_, own),) = air.access.spreading
+    assert 370 < lora_airtime_ms(factor, own.spec.mtu_bytes + 13) <= 400
+
+
+def test_us915_refuses_factors_that_exceed_the_dwell_time(tmp_path):
+    with pytest.raises(InputError, match="US915 does not allow SF11"):
+        experiment_of(tmp_path, profile="lorawan-sf11")
+
+
+def test_warns_of_a_reading_that_exceeds_the_regions_frame(tmp_path):
+    assert "fragment-delay" in [each.code for each in diagnose(experiment_of(tmp_path))]
+
+
+def test_us915_has_no_duty_cycle(tmp_path):
+    """A frame of 0.37 s every 10 s is 3.7 % of the time."""
+    often = {"network.birdhouses": 1, "sensor.0.period_s": 10, "sensor.0.payload_bytes": 11}
+    assert summary_of(tmp_path, US915 | often).delivery.ratio == 1
