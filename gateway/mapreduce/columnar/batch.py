@@ -66,7 +66,7 @@ class Texts(NamedTuple):
 
     def test(self, accepts: Callable[[str], object]) -> Mask:
         """Which rows have an accepted text."""
-        return np.array([*map(accepts, self.values), False], bool).take(self.codes)
+        return np.array([*map(bool, map(accepts, self.values)), False], bool).take(self.codes)
 
 
 class Values(NamedTuple):

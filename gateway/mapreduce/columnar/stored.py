@@ -43,7 +43,7 @@ def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: 
     while chunk := _read(file, budget_bytes // _EXPANSION):
         builders = defaultdict[tuple[str, ...], _Builder](_Builder)
         others: list[Record] = []
-        decoded = defaultdict[str, dict[bytes, _Payload]](dict)
+        decoded = defaultdict[str, dict[bytes, _Payload | None]](dict)
         for (_, kind), found in groupby(chunk, attrgetter("id.device", "kind")):
             series = [each for each in found if since_s <= each.t_event < until_s]
             if not (series and takes(first := view.record(series[0]))):
@@ -51,8 +51,11 @@ def scan_stored(file: BinaryIO, wanted: Wanted, view: StoredView, budget_bytes: 
             known = decoded[kind]
             for each in series:
                 if each.payload not in known:
-                    known[each.payload] = _payload(view.record(each), wanted, view)
-            payloads = [known[each.payload] for each in series]
+                    is_foreign = view.is_foreign(view.record(each))
+                    known[each.payload] = None if is_foreign else _payload(view.record(each), wanted, view)
+            if not (series := [each for each in series if known[each.payload]]):
+                continue
+            payloads = list(filter(None, [known[each.payload] for each in series]))
             name, *other_names = dict.fromkeys([each.value_field for each in payloads])
             if name is None or other_names:
                 others += (view.with_columns(view.record(each)) for each in series)

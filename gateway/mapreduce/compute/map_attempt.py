@@ -64,7 +64,9 @@ class MapAttempt:
         self._job = job
         self._operator = job.does
         self._globals = JobGlobals(order.job)
-        self._view = StoredView(wanted_of(order.job, job))
+        self._view = StoredView(
+            wanted_of(order.job, job), counts_rows=job.counts_rows and not job.needs_sequence
+        )
         self._scratch = scratch
         self._progress = progress
         self._budget_bytes = budget_of(order, job)
@@ -162,8 +164,9 @@ class MapAttempt:
                 for batch, value_field, records in scan_stored(
                     stored, wanted, self._view, self._budget_bytes
                 ):
-                    if uses_value and value_field:
-                        self._series.add(batch, value_field)
+                    read = batch if uses_value else batch.take(batch.kind.test(self._view.operands))
+                    if len(read) and value_field:
+                        self._series.add(read, value_field)
                     yield batch, self._series.watched(records), ""
             return
         if isinstance(self._operator, Once):

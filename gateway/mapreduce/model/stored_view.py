@@ -16,7 +16,7 @@ from gateway.formats.reading import Reading, kind_name, stored_pattern
 from gateway.mapreduce.model.inputs import Selection
 from gateway.mapreduce.model.records import Record
 from gateway.readings import is_event
-from underlay.data.meaning import unit_name
+from underlay.data.meaning import key_of, plain_names, unit_name
 from underlay.data.tables.cells import number_of
 from underlay.data.tables.headings import heading_of
 from underlay.data.tables.views import Wanted, columns_called
@@ -41,8 +41,9 @@ def _is_converted(heading: str) -> bool:
 class StoredView:
     """Gives stored records the kinds and fields that one job names."""
 
-    def __init__(self, wanted: Wanted) -> None:
-        self._wanted = wanted
+    def __init__(self, wanted: Wanted, *, counts_rows: bool = False) -> None:
+        self._wanted, self._counts_rows = wanted, counts_rows and bool(wanted.columns)
+        self.operands = lru_cache(maxsize=1024)(self._find_operands)
         self._kinds = {kind: each for each in wanted.kinds if (kind := stored_kind(each)) not in wanted.kinds}
         self._sources = lru_cache(maxsize=1024)(self._find_sources)
 
@@ -51,7 +52,7 @@ class StoredView:
         takes = selection.takes()
         while size_bytes := int.from_bytes(file.read(4)):
             record = self.record(Observation.decode(file.read(size_bytes)))
-            if takes(record):
+            if takes(record) and not self.is_foreign(record):
                 yield self.with_columns(record)
 
     def record(self, observation: Observation) -> Record:
@@ -61,35 +62,39 @@ class StoredView:
         return record
 
     def with_columns(self, record: Record) -> Record:
-        """Add the fields that the job names. An object as a device sends it keeps its exact names."""
+        """Add the fields that the job names."""
         if not self._wanted.columns:
             return record
         fields, of_log = record.fields, is_event(record.payload)
-        if of_log or not fields.keys().isdisjoint(("value", "celsius", "percent")):
-            for name, source in self._sources(record.kind, tuple(fields)).items():
-                cell = fields[source]
-                if of_log and name in self._wanted.numbers and isinstance(cell, str):
-                    with suppress(ValueError):  # digits such as `045` are stored as text
-                        cell = number_of(cell, ".")
-                fields[name] = cell
+        if self.operands(record.kind):
+            _ = record.value  # `StoredSeries` checks the records whose value was read
+        for name, source in self._sources(record.kind, tuple(fields), of_log=of_log).items():
+            cell = fields[source]
+            if of_log and name in self._wanted.numbers and isinstance(cell, str):
+                with suppress(ValueError):  # digits such as `045` are stored as text
+                    cell = number_of(cell, ".")
+            fields[name] = cell
         return record
 
-    def _find_sources(self, kind: str, stored: tuple[Any, ...]) -> dict[str, Any]:
-        """The stored field for each name. A kind cannot be a key: the rest of its row are other records."""
+    def is_foreign(self, record: Record) -> bool:
+        """Whether a job that counts a table's rows finds none of its columns in a record."""
+        return self._counts_rows and self.with_columns(record).fields.keys().isdisjoint(self._wanted.columns)
+
+    def _find_operands(self, kind: str) -> list[str]:
+        """The aggregated names of a kind. It cannot be a key: the rest of its row are other records."""
+        headings = {name: heading_of(name)[0] for name in self._wanted.aggregated}
+        return [
+            name for name, own in headings.items() if kind_name(own) == kind or columns_called(own, [kind])
+        ]
+
+    def _find_sources(self, kind: str, stored: tuple[Any, ...], *, of_log: bool) -> dict[str, Any]:
+        """The stored field for each name. In an object as a device sends it, only the value gets another."""
         sources, headings = {}, list(map(str, stored))
+        imported = [each for each in ("value", "celsius", "percent") if each in stored]
+        values = imported or [each for each in headings if key_of(each) in plain_names(kind) - {""}]
         for name in self._wanted.columns:
-            value = (
-                "value"
-                if "value" in stored or _is_converted(name)
-                else "celsius"
-                if "celsius" in stored
-                else "percent"
-            )
-            is_operand = name in self._wanted.aggregated and value in stored
-            if len(places := columns_called(name, headings)) == 1:
+            if (of_log or imported or name in stored) and len(places := columns_called(name, headings)) == 1:
                 sources[name] = stored[places[0]]
-            elif is_operand and (
-                kind_name(own := heading_of(name)[0]) == kind or columns_called(own, [kind])
-            ):
-                sources[name] = value
+            elif values and name in self.operands(kind) and (values[0] == "value" or not _is_converted(name)):
+                sources[name] = values[0]
         return sources

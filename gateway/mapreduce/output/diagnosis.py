@@ -27,6 +27,7 @@ from gateway.mapreduce.model.job import (
     load,
     takes_parameter,
     usage_of,
+    wanted_of,
 )
 from gateway.mapreduce.model.joining import NearestJoin
 from gateway.mapreduce.model.operators import Field, Grouping
@@ -49,6 +50,7 @@ SAMPLE_RECORDS = 10_000
 SAMPLE_FILES = 6
 """Files sampled among those with the same header. `check_input` covers the rows of all."""
 _SHOWN_MAX = 8
+_STORED_FIELDS = "`birdhouse job sql 'describe source'` lists the stored fields"
 _FLAGS = ("true", "false", "yes", "no")
 _ATTRIBUTES = ("device", "kind", "sequence", "t_event", "t_gen", "value")
 
@@ -172,7 +174,9 @@ def _about_estimates(source: JobSource) -> Iterator[Diagnostic]:
 
 def _about_names(source: JobSource, tables: Sequence[FileSplit], result: Result) -> Iterator[Diagnostic]:
     job = load(source)
-    if not result.records:
+    if not result.records and job.counts_rows and not tables and (named := wanted_of(source, job).columns):
+        yield rules.NO_MATCH(f"no selected record has the field {_listed(named)} ({_STORED_FIELDS})")
+    elif not result.records:
         yield rules.NO_MATCH(_no_match(job.source, tables, _kind_parameter(source)))
     elif isinstance(join := job.mapper, NearestJoin):
         if not any(result.parts):
@@ -246,7 +250,7 @@ def _hint_if_unknown(name: str, tables: Sequence[FileSplit]) -> str:
         return ""
     headings = [each for table in tables if table.layout for each in table.layout.names if each != name]
     names = list(filter(None, (*headings, *known)))
-    return suggestion(name, names, f"records have {_listed(names)}")
+    return suggestion(name, names, f"records have {_listed(names)}" if tables else _STORED_FIELDS)
 
 
 def _sequence_problems(grouping: Grouping, tables: Sequence[FileSplit], result: Result) -> Iterator[str]:

@@ -92,7 +92,8 @@ def _about_conflicts(source: JobSource, findings: Findings, keep_flag: str) -> D
     if "fields" in usage_of(source).attributes:  # the job's own code may separate the rows
         return CONFLICTS(problem, hint)
     remedy = f"To count all values, use {keep_flag}"
-    if findings.repeated > findings.repeated_within_files and isinstance(job.operator, Grouping):
+    can_count_once = isinstance(job.operator, Grouping) and SAME_INSTANT_PARAMETER in keep_flag
+    if can_count_once and findings.repeated > findings.repeated_within_files:
         remedy = f"To count all values but no copies, use --set {SAME_INSTANT_PARAMETER}=once"
     raise BadFile(f"{problem}\n{hint} {remedy}. For detections, use --shape events.")
 

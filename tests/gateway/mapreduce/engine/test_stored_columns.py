@@ -14,7 +14,10 @@ from gateway.mapreduce.columnar.stored import scan_stored
 from gateway.mapreduce.compute import map_attempt
 from gateway.mapreduce.compute.scratch import DiskScratch
 from gateway.mapreduce.compute.tasks import MapRequest, ReduceRequest, map_with_retries, reduce_task
+from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.model.job import load
 from gateway.mapreduce.model.stored_view import StoredView
+from gateway.mapreduce.output.results import Result
 from gateway.readings import event_payload
 from tests.gateway.mapreduce.scene import IMPORT
 from underlay.data.tables import views
@@ -71,3 +74,37 @@ def test_columns_give_the_result_of_records(job, tmp_path, monkeypatch):
     expected = outcome(inf)
     monkeypatch.delattr(map_attempt.MapAttempt, "_by_records")
     assert outcome(0) == expected
+
+
+@pytest.fixture(params=[0, inf], ids=["columns", "records"])
+def over_store(request, tmp_path, monkeypatch):
+    monkeypatch.setattr(map_attempt, "COLUMNAR_BYTES_MIN", request.param)
+
+    def run(name, parameters, **payloads):
+        source, scratch = ready_made(name, parameters), DiskScratch(tmp_path, isolated=False)
+        for kind, series in payloads.items():
+            for n, payload in enumerate(series):
+                data = Observation(ObservationId("box", n), kind, n, n, payload).encode()
+                scratch.append("split", len(data).to_bytes(4) + data)
+        mapped = map_with_retries(MapRequest(source, "split", "m"), scratch)
+        reduce_task(ReduceRequest(source, tuple(f"m.{n}" for n in range(len(mapped.sizes))), "r"), scratch)
+        return Result.of(load(source), [(tmp_path / "r").read_bytes()], [mapped], [])
+
+    return run
+
+
+def test_a_heading_also_finds_the_live_readings_of_its_kind(over_store):
+    payloads = map(encode, [660, {"battery": 87, "co2": 640}, {"co2": 650}])
+    ((_, row),) = over_store("hourly", {"value": "CO2"}, co2=payloads, light=[encode(5)]).rows()
+    assert (row["n"], row["mean"]) == (3, 650)
+
+
+def test_a_series_that_a_heading_selects_is_checked(over_store):
+    result = over_store("hourly", {"value": "Light"}, light=map(encode, [5, -9999]), co2=[encode(-999)])
+    assert ["-9999" in name for name in result.counters] == [True]
+
+
+def test_a_count_by_a_column_leaves_out_other_tables(over_store):
+    events = [event_payload({"Species": name}) for name in ("wren", None, "wren")]
+    result = over_store("count", {"by": "species"}, event=events, light=[encode(5)] * 4)
+    assert dict(result.rows()) == {(None,): {"n": 1}, ("wren",): {"n": 2}}
