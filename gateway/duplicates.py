@@ -53,10 +53,15 @@ class Duplicates:
         """Whether this is a retry of an observation that was added."""
         if fingerprint in self._new.fingerprints or fingerprint in self._old.fingerprints:
             return True
-        earlier = self._same_number(observation) if undated else None
+        return undated and self.first_arrival_s(observation) is not None
+
+    def first_arrival_s(self, observation: Observation) -> float | None:
+        """The `t_event` of the undated observation that this one repeats, if any."""
+        earlier = self._same_number(observation)
         if earlier is None or observation.t_event - earlier.t_event > RETRY_WINDOW_S:
-            return False
-        return replace(observation, t_event=earlier.t_event).fingerprint() == earlier.fingerprint
+            return None
+        is_same = replace(observation, t_event=earlier.t_event).fingerprint() == earlier.fingerprint
+        return earlier.t_event if is_same else None
 
     def add(self, observation: Observation, fingerprint: bytes, *, undated: bool) -> None:
         """Remember a new observation."""

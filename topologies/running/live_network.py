@@ -187,11 +187,17 @@ class LiveNetwork:
         return "".join(_read(file) for name in names for file in files_of(self.folder / f"logs/{name}.log"))
 
     def log_tails(self, lines: int = LOG_LINES) -> dict[str, str]:
-        """The last lines of each log that is not empty, by file name. `birdhouse.log` lists failures."""
+        """The last lines of each log that is not empty, by file name. `birdhouse.log` lists failures.
+
+        The entry `events` has the recent faults, and why the sink last rejected a message.
+        """
         from underlay.hosting.logs import files_of
 
         logs = [self._process.log, *sorted(self.folder.glob("logs/*.log"))]
         texts = {log.name: "".join(map(_read, files_of(log))) for log in logs}
+        with suppress(BirdhouseError):  # the network may have ended
+            events = [f"{each['t']:.1f} s: {each['text']}" for each in self.status()["events"]]
+            texts["events"] = "\n".join([*events, *self._rejections()])
         return {name: "\n".join(text.splitlines()[-lines:]) for name, text in texts.items() if text}
 
     def observations(self, device: str | None = None, kind: str | None = None) -> list[StoredObservation]:

@@ -22,6 +22,7 @@ from edge.sleeping_star import SleepingStar
 from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
 from gateway.delivery.destinations.topics import paho_client
 from gateway.formats.decoder import Decoder, subscriptions
+from gateway.formats.sink_decoder import SinkDecoder
 from gateway.formats.source import Source
 from gateway.ingest.shards import ShardsConfig, shard_plan
 from topologies.planning.airtime import typical_bytes
@@ -75,7 +76,7 @@ def deploy(experiment: Experiment) -> Deployment:
         make = partial(gateway_client, config) if has_gateway else partial(Star, config)
         if experiment.unending and not has_gateway and device == experiment.topology.sink:
             # Users publish numbers and JSON to a live network, whether or not it has a gateway.
-            make = partial(_gateway_client, config, (), live=False)
+            make = partial(_sink_client, config)
         takes_part = config.publish is not None or config.subscribe is not None
         if device in experiment.sleep:
             sleeper = partial(SleepingStar, config)
@@ -107,6 +108,11 @@ def _gateway_client(config: StarConfig, sources: tuple[Source, ...], *, live: bo
     decoder = Decoder(sources)
     gateway = config.subscribe.deliver_to if live and config.subscribe else None
     return Star(config, decoder.by_topic, decoder.retained, report_to=gateway or "")
+
+
+def _sink_client(config: StarConfig) -> Star:
+    decoder = SinkDecoder()
+    return Star(config, decoder.by_topic, decoder.retained)
 
 
 class _Clients:
