@@ -21,5 +21,6 @@ TOKEN_READABLE = Rule("token-file-readable", "warning", "Every user of this mach
 
 ESTIMATE = Rule("approximate-result", "note", "A distinct count or a percentile is an estimate.")
 COPIES_DROPPED = Rule("copies-dropped", "note", "Readings that occur several times are counted once.")
+UNITS_CONVERTED = Rule("units-converted", "note", "Stored readings are converted to one unit.")
 ROWS_UNUSED = Rule("rows-unused", "note", "Some rows have no value, or the job does not select them.")
 SLOW_READ = Rule("slow-read", "note", "A large file was read row by row, which is slower than by column.")

@@ -22,6 +22,7 @@ from gateway.mapreduce.model.job import (
     COPY_MINUTES_PARAMETER,
     SAME_INSTANT_PARAMETER,
     SOURCE_BYTES_MAX,
+    UNIT_PARAMETER,
     Job,
     JobSource,
     Plain,
@@ -34,6 +35,7 @@ from gateway.mapreduce.model.once import pack_minutes
 from gateway.mapreduce.output.copies import must_count_once
 from gateway.mapreduce.output.diagnosis import diagnose, explaining_no_output, layouts_as_read, units_of
 from gateway.mapreduce.output.results import Result
+from gateway.mapreduce.output.stored_units import unit_targets
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
 from underlay.data.tables import times
 from underlay.data.tables.options import TableOptions
@@ -166,12 +168,21 @@ def run(
     if plan.tables and not result.findings:
         result = msgspec.structs.replace(result, findings=examine(source, plan.splits()))
     outcome = outcome_of(source, plan, result, state)
+    if corrections := _corrections(source, plan, result):
+        again = msgspec.structs.replace(source, parameters={**source.parameters, **corrections})
+        outcome = run(
+            again, executor, plan, at=at, workers=workers, scheduler=scheduler, on_progress=on_progress
+        )
+    return outcome
+
+
+def _corrections(source: JobSource, plan: InputPlan, result: Result) -> dict[str, str]:
+    """The parameters for a second run, if only the whole input has shown copies or mixed units."""
     if result.findings and must_count_once(source, plan.tables, result.findings):
         minutes = pack_minutes(result.findings.tally.minutes)
-        parameters = {**source.parameters, SAME_INSTANT_PARAMETER: "once", COPY_MINUTES_PARAMETER: minutes}
-        once = msgspec.structs.replace(source, parameters=parameters)
-        return run(once, executor, plan, at=at, workers=workers, scheduler=scheduler, on_progress=on_progress)
-    return outcome
+        return {SAME_INSTANT_PARAMETER: "once", COPY_MINUTES_PARAMETER: minutes}
+    targets = {} if plan.paths else unit_targets(source, result)
+    return {UNIT_PARAMETER + kind: unit for kind, unit in targets.items()}
 
 
 def outcome_of(source: JobSource, plan: InputPlan, result: Result, state: JobState | None = None) -> Outcome:

@@ -74,6 +74,7 @@ _SCALES = (
     {"A": "1", "mA": "1/1000"},
     {"m": "1", "mm": "1/1000", "cm": "1/100", "km": "1000", "in": "0.0254", "ft": "0.3048"},
     {"m/s": "1", "km/h": "5/18", "mph": "0.44704", "kn": "463/900"},
+    {"lx": "1", "klx": "1000"},
     {"ppm": "1", "ppb": "1/1000"},
 )
 """Units whose ratio is exact by definition. The first of each group is the preferred one."""

@@ -35,7 +35,7 @@ from gateway.mapreduce.compute.stored_series import StoredSeries
 from gateway.mapreduce.model.counters import SLOW, Counters
 from gateway.mapreduce.model.errors import JobFailed, describe_error
 from gateway.mapreduce.model.inputs import FOLLOWING, FileSplit, Selection
-from gateway.mapreduce.model.job import COPY_MINUTES_PARAMETER, Job, wanted_of
+from gateway.mapreduce.model.job import COPY_MINUTES_PARAMETER, Job, target_units, wanted_of
 from gateway.mapreduce.model.keys import BadKey
 from gateway.mapreduce.model.once import Once, as_unique
 from gateway.mapreduce.model.operators import Collector, Grouping, UserCodeError
@@ -65,7 +65,9 @@ class MapAttempt:
         self._operator = job.does
         self._globals = JobGlobals(order.job)
         self._view = StoredView(
-            wanted_of(order.job, job), counts_rows=job.counts_rows and not job.needs_sequence
+            wanted_of(order.job, job),
+            target_units(order.job),
+            counts_rows=job.counts_rows and not job.needs_sequence,
         )
         self._scratch = scratch
         self._progress = progress

@@ -22,7 +22,7 @@ from gateway.formats.values import times_in
 from gateway.mapreduce.aggregates import takes_numbers
 from gateway.mapreduce.columnar.batch import Batch
 from gateway.mapreduce.compute.profiling import RECORDS_MAX, series_of
-from gateway.mapreduce.model.counters import UNIT, WARNING
+from gateway.mapreduce.model.counters import UNIT, UNIT_CHANGE, WARNING
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
@@ -125,6 +125,10 @@ class StoredSeries:
         if self._mixes_kinds and len(kinds := sorted({series[1] for series in readings})) > 1:
             found.append((WARNING + about_kinds(kinds), sum(readings.values())))
         found += list(self._stated.items())[:_FIELDS_MAX]
+        mixed = (
+            series[1] for series, traits in traits_of.items() if len(traits[_Trait.UNIT].keys() - {""}) > 1
+        )
+        found += Counter(UNIT_CHANGE + kind for kind in mixed).most_common(_FIELDS_MAX)
         if self._empty:
             found.append((f"{WARNING}some records have no value", self._empty))
         return dict(found)

@@ -19,6 +19,8 @@ MISUSE = "warning about the job: "
 SLOW = "records read one by one, several times slower, because "
 UNIT = "readings that state a unit, of "
 """Followed by a kind, ` in ` and the unit."""
+UNIT_CHANGE = "series with several units, of "
+"""Followed by a kind."""
 ESTIMATED = "percentiles estimated with a rank error below "
 """Followed by a share of the values."""
 _staged: ContextVar[dict[str, int] | None] = ContextVar("staged", default=None)

@@ -46,6 +46,8 @@ SAME_INSTANT_PARAMETER = "input.same_instant"
 copy of a reading counts, and with `once` only one. `output.copies` decides if it is not set."""
 COPY_MINUTES_PARAMETER = "input.copy_minutes"
 """Limits `once` to the minutes in which a first run has found copies."""
+UNIT_PARAMETER = "input.unit."
+"""Followed by a kind: the unit to which its stored readings are converted."""
 
 _LINE_ATTRIBUTES = frozenset(("text", "file", "offset", "number"))
 _RECORD_ATTRIBUTES = frozenset(("device", "kind", "t_event", "fields"))
@@ -173,7 +175,7 @@ def load(source: JobSource) -> Job:
     digest = msgspec.msgpack.encode(source)
     job = _loaded.get(digest)
     if job is None:
-        own = dict(source.parameters)
+        own = {name: each for name, each in source.parameters.items() if not name.startswith(UNIT_PARAMETER)}
         minutes = str(own.pop(COPY_MINUTES_PARAMETER, ""))
         if (same_instant := own.pop(SAME_INSTANT_PARAMETER, "keep")) not in ("keep", "once"):
             raise JobFailed(f"job {source.name}: {SAME_INSTANT_PARAMETER} can only be set to keep or once")
@@ -205,6 +207,12 @@ def with_table(source: JobSource, table: TableOptions) -> JobSource:
         return source
     given = {**source.parameters, TABLE_PARAMETER: msgspec.json.encode(table).decode()}
     return msgspec.structs.replace(source, parameters=given)
+
+
+def target_units(source: JobSource) -> dict[str, str]:
+    """The values of `UNIT_PARAMETER`, by kind."""
+    names = (name for name in source.parameters if name.startswith(UNIT_PARAMETER))
+    return {name.removeprefix(UNIT_PARAMETER): str(source.parameters[name]) for name in names}
 
 
 def has_file_options(source: JobSource) -> bool:

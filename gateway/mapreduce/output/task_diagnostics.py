@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from gateway import rules
-from gateway.mapreduce.model.counters import ESTIMATED, MISUSE, SLOW, UNIT, WARNING
+from gateway.mapreduce.model.counters import ESTIMATED, MISUSE, SLOW, UNIT, UNIT_CHANGE, WARNING
 from gateway.mapreduce.output.results import Result
 from underlay.data.rules import MIXED_UNITS
 from underlay.diagnostics import Diagnostic
@@ -14,7 +14,7 @@ from underlay.wording import abridged_list, counted
 
 def user_counters(result: Result) -> dict[str, int]:
     """The counters of the job's own code."""
-    tags = (ESTIMATED, MISUSE, SLOW, UNIT, WARNING)
+    tags = (ESTIMATED, MISUSE, SLOW, UNIT, UNIT_CHANGE, WARNING)
     return {name: total for name, total in result.counters.items() if not name.startswith(tags)}
 
 
@@ -35,13 +35,18 @@ def task_diagnostics(result: Result) -> Iterator[Diagnostic]:
         yield rules.JOB_MISUSE(f"the job has a likely bug: {problem} ({counted(total, 'time')})")
     for reason, total in _tagged(result, SLOW):
         yield rules.SLOW_READ(f"read {counted(total, 'record')} one by one, which is slow, because {reason}")
+    for kind, units in stated_units(result).items():
+        if len(found := list(map(repr, units))) > 1:
+            yield MIXED_UNITS(f"readings of {kind!r} are in {abridged_list(found, 8)} and are not converted")
+
+
+def stated_units(result: Result) -> dict[str, list[str]]:
+    """The units of the stored readings that the job has used, by kind."""
     units: dict[str, list[str]] = {}
     for name, _ in _tagged(result, UNIT):
         kind, _, unit = name.partition(" in ")
-        units.setdefault(kind, []).append(repr(unit))
-    for kind, found in units.items():
-        if len(found) > 1:
-            yield MIXED_UNITS(f"readings of {kind!r} are in {abridged_list(found, 8)} and are not converted")
+        units.setdefault(kind, []).append(unit)
+    return units
 
 
 def _tagged(result: Result, tag: str) -> list[tuple[str, int]]:

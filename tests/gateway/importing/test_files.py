@@ -23,6 +23,7 @@ from gateway.mapreduce.model.inputs import BadFile
 from gateway.mapreduce.model.job import JobSource
 from gateway.service.client import client_of
 from tests.gateway.service.served import served
+from topologies.running.job_runs import run
 from topologies.running.job_sql import run_sql
 from underlay.security.credentials import Role
 
@@ -426,3 +427,17 @@ def test_an_import_resumes_after_an_interrupt_and_outlasts_its_gateway(service, 
     assert 10 <= len(values(service, "resumed")) < 50
     import_files(path, service.folder, on_progress=kill)
     assert values(service, "resumed") == list(range(200))
+
+
+def test_a_job_over_the_store_converts_only_the_units_that_it_would_mix(service):
+    client = client_of(service.folder, Role.ADMIN)
+    for device, value, unit in [("m1", 500, "W"), ("m1", 1.5, "kW"), ("m2", 2, "kW"), ("m3", 4, "W")]:
+        body = json.dumps({"value": value, "unit": unit, "time": 1_699_999_200 + value}).encode()
+        client.request("POST", f"/api/v1/topics/birdhouse/{device}/load", body)
+
+    def means(device):
+        outcome = run(ready_made("hourly", {"kind": "load", "device": device}), "birdhouse", at=client)
+        return [row["mean"] for _, row in outcome.result.rows()], [each.code for each in outcome.diagnostics]
+
+    assert means("m1") == ([1000], ["units-converted"])
+    assert means("m[23]") == ([2, 4], ["mixed-units"])
