@@ -8,7 +8,7 @@ tests use the code and the fields, never the text. Input that cannot be used rai
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from pathlib import Path
@@ -48,9 +48,24 @@ class Diagnostic(msgspec.Struct, frozen=True):
     cases: tuple[str, ...] = ()
     """The further cases of a question that cause it."""
 
+    @property
+    def statement(self) -> tuple[str, ...]:
+        """Equal for reports that say the same about the same subjects."""
+        return self.code, self.file, self.key, self.message, self.hint, *sorted(self.subjects)
+
+    @property
+    def problem(self) -> Hashable:
+        """Equal for reports that are shown as one."""
+        if self.choices or self.cases:
+            return self.statement, self.choices, bool(self.cases)
+        if self.magnitude is not None:
+            return self.code, self.file
+        return self.code, self.file, self.key, self.message, self.hint
+
     def __str__(self) -> str:
         text = ": ".join(filter(None, (self.file, self.key, self.message)))
-        affected = [abridged_list(each, _NAMES_SHOWN) for each in (self.subjects, self.architectures) if each]
+        architectures = () if self.choices else self.architectures  # a choice has only one
+        affected = [abridged_list(each, _NAMES_SHOWN) for each in (self.subjects, architectures) if each]
         for noun, names in (("choice", self.choices), ("case", self.cases)):
             if names:
                 quoted = abridged_list([repr(name) for name in names], _NAMES_SHOWN)
@@ -93,17 +108,12 @@ def grouped(diagnostics: Iterable[Diagnostic]) -> tuple[Diagnostic, ...]:
 
     Reports with a magnitude are cases of one problem if they share their code, and the worst supplies the
     text. Other reports are merged only if their texts are equal, so no distinct finding is lost.
+    A question's choices and cases are different networks, so their subjects and texts are never mixed.
     """
-    groups: dict[tuple[str, ...], list[Diagnostic]] = {}
+    groups: dict[Hashable, list[Diagnostic]] = {}
     for each in diagnostics:
-        groups.setdefault(_problem(each), []).append(each)
+        groups.setdefault(each.problem, []).append(each)
     return tuple(map(_merged, groups.values()))
-
-
-def _problem(found: Diagnostic) -> tuple[str, ...]:
-    if found.magnitude is not None:
-        return found.code, found.file
-    return found.code, found.file, found.key, found.message
 
 
 def _merged(cases: list[Diagnostic]) -> Diagnostic:
@@ -116,7 +126,6 @@ def _merged(cases: list[Diagnostic]) -> Diagnostic:
         worst_first[0],
         subjects=tuple(subjects),
         architectures=tuple(architectures),
-        choices=tuple(dict.fromkeys(name for each in worst_first for name in each.choices)),
         cases=tuple(dict.fromkeys(name for each in worst_first for name in each.cases)),
     )
 
@@ -132,7 +141,7 @@ class Collector:
     def __init__(self, show: Callable[[Diagnostic], None], ignored: Iterable[str] = ()) -> None:
         self.ignored = list(ignored)
         self._show = show
-        self._found: dict[tuple[str, ...], Diagnostic] = {}
+        self._found: dict[Hashable, Diagnostic] = {}
 
     @property
     def diagnostics(self) -> tuple[Diagnostic, ...]:
@@ -140,8 +149,8 @@ class Collector:
 
     def add(self, diagnostics: Iterable[Diagnostic]) -> None:
         for each in grouped(each for each in diagnostics if each.code not in self.ignored):
-            earlier = self._found.get(_problem(each))
-            self._found[_problem(each)] = _merged([earlier, each]) if earlier else each
+            earlier = self._found.get(each.problem)
+            self._found[each.problem] = _merged([earlier, each]) if earlier else each
             if earlier is None:
                 self._show(each)
 

@@ -61,5 +61,6 @@ def test_only_warnings_are_logged_by_default(caplog):
 def test_choices_and_cases_are_listed_apart_from_devices():
     one = Diagnostic("far", "warning", "too far", subjects=("cam1",), choices=("a",))
     other = Diagnostic("far", "warning", "too far", subjects=("cam2",), choices=("b",), cases=("rain",))
-    (merged,) = grouped([one, other])
-    assert str(merged) == "too far (cam1, cam2; choices 'a', 'b'; case 'rain')"
+    first, second = grouped([one, other])
+    assert str(first) == "too far (cam1; choice 'a')"
+    assert str(second) == "too far (cam2; choice 'b'; case 'rain')"

@@ -21,6 +21,7 @@ from topologies.metrics.flows import flow_results
 from topologies.metrics.ledger.accounts import Miss
 from topologies.metrics.ledger.books import Books
 from topologies.metrics.ledger.causes import Finding
+from topologies.metrics.ledger.profile_loss import assumed_loss
 from topologies.metrics.ledger.reasons import clause, faults_of, ranked_faults, reasons
 from topologies.metrics.ledger.totals import FATE_WORDS, Fates, Reason
 from topologies.metrics.outages import Outage
@@ -71,6 +72,8 @@ def why(folder: Path, subject: str | None = None, *, test: bool = False, trust: 
         trusted=trust,
     )
     found = list(_diagnostics(books))
+    if not subject:
+        found += assumed_loss(manifest, books.ledger)
     if test:
         suspects = [*ranked_faults([*misses, *in_storage]), *(() if subject else _store_faults(books, use))]
         own = result.subject if is_source else ""

@@ -33,7 +33,9 @@ def with_access(channel: Channel, settings: ChannelSettings, names: Roles, key: 
     unlimited = channel.spec.rate_kbps == inf
     kind = settings.access or ("queue" if unlimited else profile.access)
     for name, kinds in _APPLIES_TO.items():
-        if getattr(settings, name) is not None and kind not in kinds:
+        value = getattr(settings, name)
+        is_region = name == "frequencies" and isinstance(value, str)  # a fact of the site, whatever the radio
+        if value is not None and kind not in kinds and not is_region:
             hint = f'remove it, or set access = "{kinds[0]}"'
             raise InputError(f'has no effect with access = "{kind}"', key=f"{key}.{name}", hint=hint)
     class_a = _class_a(channel, settings, profile, names, f"{key}.class_a")
@@ -47,7 +49,7 @@ def with_access(channel: Channel, settings: ChannelSettings, names: Roles, key: 
     if csma and settings.retries is not None:
         csma = replace(csma, retries=settings.retries)
     capture_db = settings.capture_db or profile.capture_db
-    frequencies = settings.frequencies or ("EU868" if is_lorawan(channel.profile) and not csma else 1)
+    frequencies = 1 if csma else settings.frequencies or ("EU868" if is_lorawan(channel.profile) else 1)
     access = Access(
         csma=csma,
         capture_db=None if capture_db == "never" else capture_db,

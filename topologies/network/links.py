@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from itertools import combinations, pairwise
 from math import comb, inf
 from pathlib import Path
@@ -51,6 +51,7 @@ def build_links(
     for n, channel in enumerate(spec.channel):
         origins.apply(n, origins.declare(f"channel[{n}]", channel))
         _drop_link_only(origins, n)
+        _drop_region(origins, [n], channels[n], channel)
         channels[n] = measured_channel(channels[n], layout.edges, channel, f"channel[{n}]", spec)
         if not channel.pairs:
             channels[n] = without_unheard_pairs(channels[n], layout.edges)
@@ -228,6 +229,7 @@ def _links(
         own, pairs = with_profile(getattr(spec.links, name)), [(edge.a, edge.b) for edge in members]
         channel = measured_channel(_channel(name, own, pairs, key, names, folder), members, own, key, spec)
         channels.append(channel)
+        _drop_region(origins, map(frozenset, pairs), channel, own)
         if channel.measured and not channel.spec.loss_ratio:
             for pair in pairs:
                 _drop_loss_keys(origins, frozenset(pair))
@@ -236,6 +238,15 @@ def _links(
 
 def _drop_loss_keys(origins: Origins, target: Hashable) -> None:
     origins.drop(target, "the file's measurements decide the loss", LOSS_KEYS)
+
+
+def _drop_region(
+    origins: Origins, targets: Iterable[Hashable], channel: Channel, settings: ChannelSettings
+) -> None:
+    is_aloha = channel.access and not channel.access.csma
+    if settings.frequencies and not (is_aloha or regional_signal(settings)):
+        for target in targets:
+            origins.drop(target, "a region sets the band and its limits only for LoRa", ("frequencies",))
 
 
 def _drop_link_only(origins: Origins, target: Hashable) -> None:

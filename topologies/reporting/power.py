@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Collection, Mapping, Sequence
 from math import inf
 from statistics import fmean
+from typing import NamedTuple
 
-from topologies.formats import SECONDS_MAX, percent, seconds, watts
+from topologies.formats import SECONDS_MAX, SUSTAINED_S, percent, seconds, watts
 from topologies.metrics.energy import NodeEnergy
 from topologies.metrics.summary import Summary
 from underlay.energy_meter import PARTS
@@ -49,13 +51,46 @@ def mean_lives_s(summaries: Sequence[Summary]) -> dict[str, float]:
     return {name: fmean(each) for name, each in lives_s.items() if inf not in each}
 
 
+class ShortestLife(NamedTuple):
+    """The figure `lifetime_s` over several runs, with the device that most often decides it."""
+
+    mean_s: float
+    device: str
+    first_in: int
+    runs: int
+
+    def __str__(self) -> str:
+        after = f"after {seconds(self.mean_s)}"
+        if self.first_in == self.runs:
+            return f"{self.device} {after}"
+        return f"{after} on average ({self.device} in {self.first_in} of {self.runs} runs)"
+
+
+def shortest_life(
+    summaries: Sequence[Summary], weights: Sequence[float] = (), without: Collection[str] = ()
+) -> ShortestLife | None:
+    """The mean of each run's shortest life, by default with the runs' own weights. None if none runs out."""
+    lives_s, shares, firsts = [], [], Counter[str]()
+    for run, weight in zip(summaries, weights or [each.survivors.weight for each in summaries], strict=True):
+        if run.energy.lifetime_s is None:
+            continue
+        own_s = {
+            name: node.lifetime_s
+            for name, node in run.energy.by_device.items()
+            if node.battery and node.lifetime_s is not None and name not in without
+        }
+        lives_s.append(least_s := min(own_s.values(), default=SUSTAINED_S))
+        shares.append(weight)
+        firsts.update(name for name, life_s in own_s.items() if life_s == least_s)
+    return ShortestLife(fmean(lives_s, shares), *firsts.most_common(1)[0], len(lives_s)) if firsts else None
+
+
 def first_empty(summaries: Sequence[Summary]) -> str:
-    """The device with the shortest battery life, its power and the largest part. Empty if there is none."""
-    if not (lives_s := mean_lives_s(summaries)):
+    """The shortest battery life, with its device's power and the largest part. Empty if there is none."""
+    if not (life := shortest_life(summaries)):
         return ""
-    name = min(lives_s, key=lives_s.__getitem__)
+    name, text = life.device, str(life)
     parts = _mean_parts_w([run.energy.by_device[name] for run in summaries if name in run.energy.by_device])
-    text = f"{name} after {seconds(lives_s[name])}"
     return f"{text}, at {_in_words(parts, 1)}" if any(parts.values()) else text
 
 

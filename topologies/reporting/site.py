@@ -6,10 +6,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from topologies.formats import seconds
 from topologies.manifest import Manifest
 from topologies.metrics.summary import Summary
-from topologies.reporting.power import mean_lives_s
+from topologies.reporting.power import ShortestLife, mean_lives_s, shortest_life
 from topologies.schedule import RunSchedule, SitePlace
 from underlay.wording import abridged_list
 
@@ -23,6 +22,8 @@ class Site(NamedTuple):
     """Battery life, for the devices whose battery runs out."""
     at_edge: Sequence[str] = ()
     """The devices that delivered something although their signal is below the sensitivity."""
+    shortest: ShortestLife | None = None
+    shortest_in_range: ShortestLife | None = None
 
     @property
     def out_of_range(self) -> list[str]:
@@ -30,7 +31,7 @@ class Site(NamedTuple):
 
     @property
     def first_empty(self) -> str | None:
-        return min(self.lives_s, key=self.lives_s.__getitem__, default=None)
+        return self.shortest.device if self.shortest and self.shortest.device in self.places else None
 
     def sentences(self) -> list[str]:
         unheard = self.out_of_range
@@ -38,17 +39,15 @@ class Site(NamedTuple):
         found = [f"{label}: {abridged_list(names, 4)}." for label, names in groups.items() if names]
         uses_channel = any(place.next_hop for place in self.places.values())  # private links have no range
         found = [" ".join(found) or ("All are in range." if uses_channel else "Coverage is assumed.")]
-        if first := self.first_empty:
-            text = f"First empty battery: {first} after {seconds(self.lives_s[first])}"
-            heard = [(life_s, name) for name, life_s in self.lives_s.items() if name not in unheard]
-            if first in unheard and heard:  # its failed attempts say nothing about the others
-                life_s, name = min(heard)
-                text += f"; of those in range, {name} after {seconds(life_s)}"
+        if first := self.shortest:
+            text = f"First empty battery: {first}"
+            if first.device in unheard and self.shortest_in_range:  # failed attempts drained it
+                text += f"; of those in range, {self.shortest_in_range}"
             found.append(f"{text}.")
         return found
 
 
-def site_of(folder: Path, summaries: Sequence[Summary]) -> Site | None:
+def site_of(folder: Path, summaries: Sequence[Summary], weights: Sequence[float] = ()) -> Site | None:
     """The places of the run in `folder`, with the mean battery lives of `summaries`. None without places."""
     schedule = RunSchedule.read(folder)
     if schedule is None or len(schedule.site) < 2:
@@ -57,7 +56,11 @@ def site_of(folder: Path, summaries: Sequence[Summary]) -> Site | None:
     manifest = Manifest.read(folder)
     weak = [name for name, place in schedule.site.items() if not place.in_range]
     roles = {each.name: each.role for each in manifest.devices}
-    return Site(schedule.site, roles, lives_s, _delivering(weak, manifest, summaries))
+    site = Site(schedule.site, roles, lives_s, _delivering(weak, manifest, summaries))
+    return site._replace(
+        shortest=shortest_life(summaries, weights),
+        shortest_in_range=shortest_life(summaries, weights, without=set(site.out_of_range)),
+    )
 
 
 def _delivering(weak: Sequence[str], manifest: Manifest, summaries: Sequence[Summary]) -> list[str]:

@@ -15,3 +15,6 @@ JOB_TOO_EARLY = Rule(
 ASSUMED_DISK = Rule(
     "assumed-disk", "assumption", "A storage host has no `disk`, so its price is that of its profile's disk."
 )
+ASSUMED_LOSS = Rule(
+    "assumed-loss", "assumption", "The main reason for misses is the frame loss that a link profile assumes."
+)

@@ -48,8 +48,6 @@ class Case(msgspec.Struct, frozen=True):
     kills: int | None = None
     failures: FailureSet | None = None
     """None without `kills`, or while targeted victims are still unknown."""
-    title: str = ""
-    """What warnings call the run, if not by its architecture and settings."""
 
     @property
     def spec(self) -> Spec:
@@ -111,11 +109,13 @@ def run_comparison(
     repeat_late: bool,
     workers: int | None,
     announce: bool = True,
+    warn: bool = True,
 ) -> Comparison:
     """Run all cases. The comparison's folder appears at the end. Raises RunFailed.
 
     After an interrupt or a failed run, the folder holds the finished runs, if there are any.
     With `announce`, the fabric and each run get a progress line. Call it within `warnings_to`.
+    Without `warn`, the caller reports the diagnostics.
     """
     first = cases[0].spec
     chosen = fabric_of(cases, fabric)
@@ -130,7 +130,8 @@ def run_comparison(
     folder = new_folder(first.name, out)
     # What only other seeds or victims cause is reported with the results.
     samples = (case.with_victims() for case in cases if case.spec.seed == first.seed and not case.kills)
-    diagnostics.report(found for each in samples for found in known_before(each, chosen))
+    if warn:
+        diagnostics.report(found for each in samples for found in known_before(each, chosen))
     records: list[CaseRecord] = []
     stopped: BaseException | None = None
     with atomic_folder(folder) as partial:
@@ -156,11 +157,8 @@ def run_comparison(
             raise RunFailed(f"the results could not be written: {stopped}") from stopped
         raise stopped
     result = Comparison(folder)
-    titles = {name: case.title for name, case in zip(result.names(), cases, strict=True) if case.title}
-    diagnostics.report(
-        msgspec.structs.replace(each, architectures=tuple(titles.get(n, n) for n in each.architectures))
-        for each in result.diagnostics
-    )
+    if warn:
+        diagnostics.report(result.diagnostics)
     return result
 
 

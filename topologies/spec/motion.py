@@ -78,7 +78,8 @@ class SignalSettings(Table, frozen=True, kw_only=True):
     height_m: Height | None = None
     """The antenna height of the members that set none in a `[[device]]`. Default: 1.5."""
     gateway_height_m: Height | None = None
-    """Replaces `height_m` for members other than birdhouses. Default: 15 on LoRaWAN, 30 on cellular."""
+    """Replaces `height_m` for members other than birdhouses.
+    Default: 15 on LoRa, LoRaWAN and HaLow, 30 on cellular, and none with `range_m`."""
     extra_loss_db: Decibels | None = None
     """Added to every path, for example for an enclosure or as a fade margin."""
     range_m: Annotated[float, Meta(ge=1, le=1e6)] | None = None

@@ -30,6 +30,8 @@ def signal_model(
     given = {name: value for name, value in asdict(settings).items() if value is not None}
     values = _defaults(profile) | dict(regional or {})
     site = values.pop("site", {})
+    if "range_m" in given:  # it holds for every pair, unless the spec itself raises an antenna
+        site.pop("gateway_height_m", None)
     if given.keys().isdisjoint(_LOG_DISTANCE_KEYS):
         values |= site
     values |= given
@@ -53,6 +55,8 @@ def with_antennas(
         if (model := channel.signal) is None:
             yield channel
             continue
+        if all(names.roles[name] == "birdhouse" for name in channel.members):
+            model = replace(model, gateway_height_m=None)
         antennas = []
         for name in channel.members:
             values = {"height_m": None if names.roles[name] == "birdhouse" else model.gateway_height_m}
@@ -75,6 +79,11 @@ def range_bound_m(model: SignalModel, settings: Sequence[DeviceSettings]) -> flo
 
 def default_power_dbm(profile: str) -> float | None:
     return _defaults(profile).get("tx_power_dbm")
+
+
+def default_gateway_height_m(profile: str) -> float | None:
+    site: dict[str, float] = _defaults(profile).get("site", {})
+    return site.get("gateway_height_m")
 
 
 def _given(settings: Iterable[DeviceSettings], key: str) -> list[float]:

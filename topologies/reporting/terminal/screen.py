@@ -18,6 +18,7 @@ from rich.console import Console
 from rich.text import Text
 
 from topologies.formats import exact_seconds, run_span
+from topologies.metrics.ledger.profile_loss import assumed_loss
 from topologies.metrics.summary import Summary
 from topologies.reporting.answer.clients import THROUGHPUT, only_clients
 from topologies.reporting.answer.contenders import (
@@ -36,12 +37,13 @@ from topologies.reporting.diagnostics import diagnostics_of
 from topologies.reporting.grouping import architectures, counted, fabric_label
 from topologies.reporting.key_figures import entries, footnotes, heading
 from topologies.reporting.network_sketch import printable
-from topologies.reporting.power import first_empty, is_about_batteries, main_parts, mean_lives_s
+from topologies.reporting.power import first_empty, is_about_batteries, main_parts, shortest_life
 from topologies.reporting.shown_runs import ShownRun
 from topologies.reporting.terminal.screen_table import least_important, one_below_another, side_by_side
 from topologies.reporting.verdicts import severity
 from topologies.reporting.without_sensors import answer_to, only_traffic
 from topologies.rules.runs import NEVER_FAILED
+from underlay.diagnostics import visible
 from underlay.wording import abridged_list
 
 WIDTH = 80
@@ -88,6 +90,7 @@ class _Content:
             *_notes([*footnotes(self._figures), *_failures(runs)], priority=0),
             *_notes((str(d) for d in diagnostics_of(runs) if d.code == NEVER_FAILED.code), priority=1),
             *_notes(_causes(contenders), priority=3),
+            *_notes(_assumed_loss(runs), priority=3),
             *_notes(_power([run.summary for run in runs if run.row.k == k]), priority=4),
             *_notes(_degraded(runs), priority=5),
             *_notes(_jobs(runs), priority=6),
@@ -205,11 +208,19 @@ def _causes(contenders: Sequence[Contender]) -> Iterable[str]:
                 yield f"{label}{in_some(names, contenders)}: {cause}"
 
 
+def _assumed_loss(runs: Sequence[ShownRun]) -> Iterable[str]:
+    """Only what is true of all runs."""
+    first, *others = (
+        visible(assumed_loss(run.manifest, run.summary.ledger), run.manifest.ignore) for run in runs
+    )
+    return (str(each) for each in first if all(each in other for other in others))
+
+
 def _power(summaries: Sequence[Summary]) -> Iterable[str]:
     """Only for the contender whose battery is empty first. The table compares the contenders."""
     if is_about_batteries(summaries):
         groups = architectures(counted(summaries))
-        name = min(groups, key=lambda each: min(mean_lives_s(groups[each]).values(), default=inf))
+        name = min(groups, key=lambda each: life.mean_s if (life := shortest_life(groups[each])) else inf)
         if text := first_empty(groups[name]):
             yield f"first empty battery in {name}: {text}"
         if text := main_parts(groups[name]):

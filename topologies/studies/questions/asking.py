@@ -12,7 +12,6 @@ from typing import Any
 
 import msgspec
 
-from topologies.checks.diagnose import diagnose
 from topologies.given import AnySpec, single, whole
 from topologies.reporting.answer.contenders import Contender, RunRow
 from topologies.reporting.site import Site
@@ -23,6 +22,7 @@ from topologies.running.runner import OnMessage, quiet, warnings_to
 from topologies.spec.question import Kind
 from topologies.studies.questions import assumed_loss, deployment, details, file_of, mechanism, wording
 from topologies.studies.questions.cautions import broken, cautions
+from topologies.studies.questions.diagnostics import after_runs, before_runs
 from topologies.studies.questions.findings import criteria, deciding, rankings, tally
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan, plan_question
 from topologies.studies.questions.tables import table
@@ -113,7 +113,7 @@ def question(
     if fabric != "simulation":
         say(f"{len(plan.runs)} runs, {sum(each.spec.duration_s for each in plan.runs):g} s in total")
     with warnings_to(say) as collector:
-        collector.add(_diagnose_cases(plan))
+        collector.add(before_runs(plan))
         comparison = run_comparison(
             plan.runs,
             fabric=fabric,
@@ -124,7 +124,9 @@ def question(
             repeat_late=True,
             workers=workers,
             announce=fabric != "simulation",
+            warn=False,
         )
+        collector.add(after_runs(plan, comparison))
     found = _contenders(plan, comparison)
     sites = deployment.sites(plan, comparison)
     answer = msgspec.structs.replace(
@@ -206,6 +208,7 @@ def _notes(plan: QuestionPlan, cases: wording.Cases, comparison: Comparison) -> 
     if note := plan.settings.note:
         yield f"For the original question: {note}" if plan.is_changed else note
     yield from plan.remarks
+    yield from deployment.height_notes(plan)
     yield from assumed_loss.notes(plan, comparison)
     base = cases[AS_WRITTEN]
     if any(each.mean(figure) == inf for figure in deciding(plan.settings) for each in base):
@@ -262,27 +265,6 @@ def _wrapped(text: str, width: int) -> list[str]:
     """A number stays with its unit."""
     glued = re.sub(r"(?<=\d) (?=(%|m?s|[kMG]?B|m?J|[µm]?W|days)(?!\w))", "\0", text)
     return [row.replace("\0", " ") for row in wrap(glued, width, break_on_hyphens=False)]
-
-
-def _diagnose_cases(plan: QuestionPlan) -> Iterator[Diagnostic]:
-    """A diagnostic that the unchanged spec does not have names its case."""
-    found = {case: list(_diagnose_choices(plan, cells)) for case, cells in plan.cells.items()}
-    yield from (base := found.pop(AS_WRITTEN))
-    known = {(each.code, each.message) for each in base}
-    for case, diagnostics in found.items():
-        for each in diagnostics:
-            if (each.code, each.message) not in known:
-                yield msgspec.structs.replace(each, cases=(case,))
-
-
-def _diagnose_choices(plan: QuestionPlan, cells: Mapping[str, Sequence[int]]) -> Iterator[Diagnostic]:
-    """A diagnostic that only some choices have names them."""
-    found = {choice: diagnose(plan.runs[runs[0]].experiment) for choice, runs in cells.items()}
-    for choice, diagnostics in found.items():
-        for each in diagnostics:
-            is_common = all(any(other.code == each.code for other in own) for own in found.values())
-            named = (choice,) if plan.settings.choice and not is_common else ()
-            yield msgspec.structs.replace(each, choices=named)
 
 
 def _aligned(rows: Sequence[Sequence[str]]) -> list[str]:

@@ -5,21 +5,26 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from topologies.metrics.summary import Summary
+from topologies.network.motion.signals import default_gateway_height_m
+from topologies.network.topology import Topology
 from topologies.reporting.grouping import counted
 from topologies.reporting.power import is_about_batteries, main_parts
 from topologies.reporting.site import Site, site_of
 from topologies.results import Comparison
 from topologies.studies.questions.plan import AS_WRITTEN, QuestionPlan
-from topologies.studies.questions.wording import Line
+from topologies.studies.questions.wording import Line, joined
+from underlay.radio.path_loss import Antenna
 
 
 def sites(plan: QuestionPlan, comparison: Comparison) -> dict[str, Site]:
     """The site of each choice that has one."""
-    return {
-        choice: site
-        for choice, runs in _summaries(plan, comparison).items()
-        if (site := site_of(comparison.runs[plan.cells[AS_WRITTEN][choice][0]].folder, runs))
-    }
+    found = {}
+    for choice, indexes in plan.cells[AS_WRITTEN].items():
+        valid = [n for n in indexes if comparison.runs[n].summary.run.validity != "invalid"]
+        runs, weights = [comparison.runs[n].summary for n in valid], [plan.victims[n].weight for n in valid]
+        if site := site_of(comparison.runs[indexes[0]].folder, runs, weights):
+            found[choice] = site
+    return found
 
 
 def lines(plan: QuestionPlan, comparison: Comparison, found: Mapping[str, Site]) -> Iterator[Line]:
@@ -32,6 +37,29 @@ def lines(plan: QuestionPlan, comparison: Comparison, found: Mapping[str, Site])
         yield "Site", "\n".join(" ".join([f"{choice}:", *site.sentences()]) for choice, site in found.items())
     if powers:
         yield "Power", "\n".join(powers)
+
+
+def height_notes(plan: QuestionPlan) -> Iterator[str]:
+    """Says so if the choices' radios put the gateways at different default heights."""
+    found: dict[tuple[float, ...], list[str]] = {}
+    for choice, runs in plan.cells[AS_WRITTEN].items():
+        if heights_m := sorted(set(_default_heights_m(plan.runs[runs[0]].experiment.topology))):
+            found.setdefault(tuple(heights_m), []).append(choice)
+    if len(found) > 1:
+        parts = (f"{joined([f'{m:g} m' for m in each])} for {joined(names)}" for each, names in found.items())
+        yield (
+            f"The default height of a hub, relay or cell tower depends on the radio: {'; '.join(parts)}. "
+            "Set height_m in its [[device]]."
+        )
+
+
+def _default_heights_m(topology: Topology) -> Iterator[float]:
+    for channel in topology.network.channels:
+        if (model := channel.signal) and model.environment not in (None, "indoor"):
+            default_m, antennas = default_gateway_height_m(channel.profile), dict(model.antennas)
+            gateways = (name for name in channel.members if topology.roles[name] != "birdhouse")
+            if any(antennas.get(name, Antenna()).height_m == default_m for name in gateways):
+                yield default_m or model.height_m
 
 
 def _summaries(plan: QuestionPlan, comparison: Comparison) -> dict[str, list[Summary]]:

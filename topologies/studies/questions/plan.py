@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
 from copy import deepcopy
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -169,8 +170,10 @@ class _Specs:
     def of_choices(self, changes: Sequence[Override]) -> dict[str, Spec]:
         """Each spec has one architecture. Raises InputError."""
         if self._question.choice:
-            choices = self._question.choice.items()
-            found = {name: self._spec([*_flat(own), *changes]) for name, own in choices}
+            found = {}
+            for name, own in self._question.choice.items():
+                with _in_choice(name):
+                    found[name] = self._spec([*_flat(own), *changes])
             return {name: replace(spec, architectures=spec.architectures[:1]) for name, spec in found.items()}
         spec = self._spec(changes)
         return {name: replace(spec, architectures=(name,)) for name in spec.architectures}
@@ -227,6 +230,15 @@ class _Specs:
         return tomli_w.dumps(raw)
 
 
+@contextmanager
+def _in_choice(name: str) -> Iterator[None]:
+    try:
+        yield
+    except InputError as error:
+        problem = f"{error.problem}, in the choice {name!r}"
+        raise type(error)(problem, file=error.file, key=error.key, hint=error.hint) from error
+
+
 def _add_next_table(raw: Raw, key: str) -> None:
     """A choice or case adds a table to a list by naming the next index, as in `device.2.devices`."""
     name, *below = key.split(".")
@@ -281,17 +293,15 @@ def _add(plan: QuestionPlan, case: str, specs: Mapping[str, Spec], seeds: int, f
         labels |= {"choice": f"{number}-{_slug(choice)}"} if plan.settings.choice else {}
         point = Point({}, spec, file, range(spec.seed, spec.seed + seeds), None)
         first = len(plan.runs) + len(runs)
-        title = choice if case == AS_WRITTEN else f"{choice} with {case}"
-        runs += _runs(point, labels, title, average=plan.settings.average_victims)
+        with _in_choice(choice) if plan.settings.choice else nullcontext():
+            runs += _runs(point, labels, average=plan.settings.average_victims)
         cells[choice] = list(range(first, first + seeds))
     plan.runs += [run for run, _ in runs]
     plan.victims += [victims for _, victims in runs]
     plan.cells[case] = cells
 
 
-def _runs(
-    point: Point, labels: dict[str, str], title: str, *, average: bool
-) -> Iterator[tuple[Case, Victims]]:
+def _runs(point: Point, labels: dict[str, str], *, average: bool) -> Iterator[tuple[Case, Victims]]:
     versions = [(point.spec, Victims())] * len(point.seeds)
     if average:
         topology = point.topology
@@ -300,7 +310,7 @@ def _runs(
     for seed, (spec, victims) in zip(point.seeds, versions, strict=True):
         own = Point({}, spec, point.file, point.seeds, None) if victims.devices else point
         (experiment,) = own.experiments(seed)
-        yield Case(experiment, labels, title=title), victims
+        yield Case(experiment, labels), victims
 
 
 def _cases(question: QuestionSettings, selected: Sequence[str] | None) -> dict[str, list[Override]]:

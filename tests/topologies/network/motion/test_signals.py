@@ -12,6 +12,7 @@ from topologies.spec.motion import SignalSettings
 from topologies.spec.reader import parse_spec
 from underlay.errors import InputError
 from underlay.radio.environments import Environment, distance_at_m, path_loss_in
+from underlay.radio.path_loss import Antenna
 
 FAR = """
 duration_s = 3000
@@ -96,3 +97,8 @@ def test_rejects_contradictory_or_incomplete_keys(profile, keys, message):
 def test_warns_about_a_height_that_the_path_loss_ignores():
     topology = build_topology(parse_spec(FAR, [("device.0.height_m", 9), ("channel.0.signal.exponent", 2)]))
     assert "device[0].height_m" in [each.key for each in topology.diagnostics]
+
+
+def test_a_given_range_also_holds_between_birdhouses():
+    model = model_of("802.11ah", range_m=500)
+    assert model.budget(Antenna(), Antenna()).reach_m(model.sensitivity_dbm) == pytest.approx(500)

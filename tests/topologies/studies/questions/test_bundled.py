@@ -209,7 +209,7 @@ def test_a_store_that_never_started_is_not_taken_for_one_that_failed(tmp_path):
     assert "In 2 of 2 runs" in dict(answer.lines)["Caution"]
 
 
-def test_equally_saturated_links_are_all_named_and_warnings_name_choices(tmp_path):
+def test_equally_saturated_links_are_all_named_and_a_common_warning_comes_once(tmp_path):
     (file := tmp_path / "thin.toml").write_text("""
         duration_s = 20
         deadline_s = 2
@@ -228,4 +228,4 @@ def test_equally_saturated_links_are_all_named_and_warnings_name_choices(tmp_pat
     links = [f"cam{n} → hub" for n in range(1, 5)]
     assert answer.lines[0][1].startswith(f"4 links ({', '.join(links)}), each 100 % busy.")
     (backlog,) = (each for each in answer.diagnostics if each.code == "unsent-backlog")
-    assert (sorted(backlog.subjects), backlog.architectures) == (links, ("thin", "thin with echo"))
+    assert (sorted(backlog.subjects), backlog.choices, backlog.cases) == (links, (), ())
