@@ -16,7 +16,7 @@ from gateway.mapreduce.model.query import Observations
 from gateway.mapreduce.output.diagnosis import diagnose
 from gateway.mapreduce.output.results import Result
 from underlay.data.meaning import QUANTITIES, is_one_of
-from underlay.data.rules import COLUMN_GUESSED, DUPLICATES, NON_NUMERIC
+from underlay.data.rules import COLUMN_GUESSED, DUPLICATES, NON_NUMERIC, YEAR_GUESSED
 from underlay.data.tables.locations import InputName
 from underlay.data.tables.options import TableOptions
 from underlay.data.tables.schema import embedded
@@ -46,6 +46,10 @@ class InputFiles:
         self._plan = replace(plan, files=tuple(map(_as_stored, plan.files)))
         self.tables = self._plan.tables
         check_losses(self.tables, options)
+        for table in self.tables:
+            for each in table.layout.diagnostics if table.layout else ():
+                if each.code == YEAR_GUESSED.code:  # a second import would not replace the wrong dates
+                    raise BadFile(f"{each.message}. {each.hint}", file=table.name)
 
     def diagnostics(self, readings: int) -> Iterator[Diagnostic]:
         """Examine all rows. Raises BadFile if the files mix two series."""

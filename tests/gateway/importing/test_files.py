@@ -357,8 +357,9 @@ def test_the_command_counts_and_locates_bad_rows(service, tmp_path):
         ),
         ("b.jsonl", '{"time":1700000000,"value":1}\n{"time":\n', "line 2"),
         ("b.csv", "name,colour\nx,red\n", "column"),
+        ("b.csv", "time,light\n22-08-04 09:01,1\n", "--time-format ymd"),
     ],
-    ids=["two values at one instant", "broken JSON", "no readings"],
+    ids=["two values at one instant", "broken JSON", "no readings", "unclear year"],
 )
 def test_one_refused_file_keeps_all_out_of_the_store(service, tmp_path, name, text, words):
     paths = [write(tmp_path / "a.csv", HEADER + rows("refused", range(5))), write(tmp_path / name, text)]

@@ -239,10 +239,15 @@ def test_short_years(cells, form):
     assert detected().time_format == form
 
 
-@pytest.mark.parametrize("cells", [["22-08-04 09:01", "22-08-04 09:02"], ["22/08/04", "22/08/05"]])
-def test_a_year_that_may_be_at_either_end_is_an_error(cells):
+def test_one_dashed_date_is_read_as_released_with_a_warning():
+    Path("0.csv").write_text(dated(["13-03-24 09:01", "13-03-24 09:02"]))
+    layout = detected(timezone="UTC")
+    assert (layout.time_format, [each.code for each in layout.diagnostics]) == ("dmy", ["year-guessed"])
+
+
+def test_dates_that_may_be_daily_or_yearly_are_an_error():
     with pytest.raises(InputError, match=r"22 August 2004 or 4 August 2022.*ymd for the second"):
-        read([dated(cells)])
+        read([dated(["22/08/04", "22/08/05"])])
 
 
 @pytest.mark.parametrize(

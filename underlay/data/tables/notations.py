@@ -114,7 +114,11 @@ def with_notations(
         problem = f"the comma is read as the decimal separator, but {number!r} has a point"
         layout = layout.noting(rules.AMBIGUOUS_NUMBER(problem, "Use --decimal . to change that."))
     heading, sample = time_heading(layout), [time_cell(row, layout) for row in rows]
-    form = _time_format(own, group, sample)
+    year = times.shown_year_place(own.short_dates, (cell for each in group for cell in each.short_dates))
+    form = "ymd" if year == "first" else _time_format(own, group, sample)
+    if not year and own.short_dates[0][2] == "-":  # not an error, because released jobs read such files
+        problem = f"nothing shows whether {own.short_dates[0]!r} has the year last, as assumed, or first"
+        layout = layout.noting(rules.YEAR_GUESSED(problem, f"Use --time-format {form} or --time-format ymd."))
     zone, missing = own.zone, tuple(map(str, options.missing))
     layout = replace(layout, missing=missing, time_format=form, timezone=zone)
     if options.timezone and times.table_zone(options.timezone) != times.table_zone(zone):
@@ -138,8 +142,6 @@ def has_local_times(layout: Layout, rows: list[list[str]]) -> bool:
 
 def _time_format(own: Evidence, group: Collection[Evidence], sample: list[str]) -> str:
     forms = {each.time_format for each in group} - {""}
-    if times.has_year_first(own.short_dates, (cell for each in group for cell in each.short_dates)):
-        return "ymd"
     if own.time_format == "s" and (compact := times.compact_format(sample)[0]) in forms:
         return compact
     if own.time_format or not sample:

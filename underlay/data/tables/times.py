@@ -144,21 +144,21 @@ def detect_format(sample: Sequence[str], column: Sequence[str], *, unix: bool) -
         return form
     dates = short_dates(chain(sample, column))
     order, date = day_order(column)
-    return "ymd" if has_year_first(dates) else order or assumed_order(date, set())
+    return "ymd" if shown_year_place(dates) == "first" else order or assumed_order(date, set())
 
 
-def has_year_first(dates: tuple[str, ...], others: Iterable[str] = ()) -> bool:
-    """Decide by a file's `short_dates`, then by those of all files, then by convention. Raises InputError."""
-    if not dates:
-        return False
-    sign = dates[0][2]
-    place = year_place(dates)
-    if place in ("", "either"):
-        place = year_place(tuple(cell for cell in others if cell[2] == sign)) or place
+def shown_year_place(dates: tuple[str, ...], others: Iterable[str] = ()) -> str:
+    """`first` or `last`, by a file's `short_dates` or else those of all files. Empty without evidence.
+
+    Raises InputError if the evidence fits both.
+    """
     unclear = next((cell for cell in dates if cell[:2] != cell[6:8] and is_date(cell)), "")
-    if unclear and (place == "either" or (not place and sign == "-")):
+    place = year_place(dates) if dates else "last"
+    if place in ("", "either"):
+        place = year_place(tuple(cell for cell in others if cell[2] == dates[0][2])) or place
+    if unclear and place == "either":
         raise _ambiguous(unclear, ("dmy", "mdy", "ymd"))
-    return place == "first"
+    return place if unclear or place == "first" else "last"
 
 
 def assumed_order(date: str, orders: set[str]) -> str:
