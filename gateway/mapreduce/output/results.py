@@ -84,8 +84,8 @@ class Result(msgspec.Struct, frozen=True):
 
     def table(self) -> Table:
         """Convert the rows to named columns."""
-        if not any(self.parts):
-            return Table(tuple(dict.fromkeys((*self.key_names, *self.column_types))), (), len(self.key_names))
+        if not any(self.parts) and not self.key_names:
+            return Table(tuple(self.column_types), (), 0)
         pairs = sorted(chain.from_iterable(map(pairs_of, self.parts)), key=itemgetter(0))
         found = keys.unpack_all([key for key, _ in pairs])
         rows = list(map(msgspec.msgpack.Decoder().decode, map(itemgetter(1), pairs)))

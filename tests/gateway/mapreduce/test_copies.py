@@ -120,9 +120,9 @@ def test_once_is_refused_for_events_and_text(tmp_path: Path, job: str) -> None:
         run(source_of(job, {"input.same_instant": "once"}), "local", [export(tmp_path / "a.csv", range(5))])
 
 
-def test_the_count_of_a_file_without_rows_has_its_columns(tmp_path: Path) -> None:
+def test_an_empty_result_has_only_its_key_columns_as_released(tmp_path: Path) -> None:
     outcome = run(source_of("count", {"by": "place"}), "local", [export(tmp_path / "a.csv", [])])
-    assert outcome.result.table().csv() == "place,n\r\n"
+    assert outcome.result.table().csv() == "place\r\n"
 
 
 def test_devices_named_after_dates_are_reported_once(tmp_path: Path) -> None:
