@@ -26,9 +26,11 @@ class SinkDecoder(Decoder):
 
     def by_topic(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
         found = super().by_topic(topic, body, now, unix_now)
-        for each in found if is_json(body) else ():
-            if problem := validation_error(each, len(each.payload), now, _LIMITS):
-                raise Malformed(problem)
+        if found and is_json(body):
+            problems = [validation_error(each, len(each.payload), now, _LIMITS) for each in found]
+            if all(problems):
+                raise Malformed(problems[0])
+            found = [each for each, problem in zip(found, problems, strict=True) if not problem]
         return [self._dated(each) if type(each) is Undated else each for each in found]
 
     def _dated(self, observation: Observation) -> Observation:

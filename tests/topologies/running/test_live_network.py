@@ -237,7 +237,8 @@ def test_a_failed_start_leaves_nothing(scratch, options, error, message):
 def test_a_plain_sink_stores_a_retry_once_and_rejects_milliseconds(birdhouse_live):
     net = birdhouse_live({"network": {"shape": "star", "birdhouses": 1}}, "star")
     first, late = '{"sequence":1,"payload":39.2}', '{"sequence":2,"payload":1,"t_event":1262307600000}'
-    for text in (first, first, late, '{"sequence":1,"payload":7}'):  # the last follows a reboot
+    after_reboot = '{"sequence":1,"payload":7}'
+    for text in (first, first, late, f"[{late},{after_reboot}]"):
         publish = ["mosquitto_pub", "-h", "hub", "-q", "1", "-t", "birdhouse/pond/air", "-m", text]
         net.exec("cam1", publish, check=True)
     net.wait_for(lambda: any(each.payload == 7 for each in net.observations("pond")))
