@@ -45,8 +45,8 @@ quick: dev ## run the fast tests of each package, in under two minutes and witho
 
 # Tests run in parallel in the simulation, then on Mininet, where most of them need the machine to themselves.
 define run_tests
-	$(BIN)/python -m pytest -m "$(1) and not emulation and not netem" -n auto --dist worksteal
-	$(AS_ROOT) $(BIN)/python -m pytest -m "$(1) and emulation and patient" -n 3 --dist worksteal -p no:cacheprovider
+	$(BIN)/python -m pytest -m "$(1) and not root and not emulation and not netem" -n auto --dist worksteal
+	$(AS_ROOT) $(BIN)/python -m pytest -m "$(1) and (root and not emulation or emulation and patient)" -n 3 --dist worksteal -p no:cacheprovider
 	$(AS_ROOT) $(BIN)/python -m pytest -m "$(1) and emulation and not patient" -p no:cacheprovider
 endef
 

@@ -109,6 +109,8 @@ def _no_process_after_a_failure(request: pytest.FixtureRequest) -> Iterator[None
 def pytest_runtest_setup(item: pytest.Item) -> None:
     """Skip a test whose marks name something that this machine lacks, or fail it in CI."""
     missing = [*missing_programs(item), *missing_for_emulation(item)]
+    if os.geteuid() != 0 and any(map(item.get_closest_marker, ["root", "emulation", "netem"])):
+        missing.append("root")
     if missing:
         skip_or_fail(" and ".join(missing))
 
@@ -125,8 +127,6 @@ def missing_for_emulation(item: pytest.Item) -> Iterator[str]:
         return
     if netem and not has_netem():
         yield "a kernel with sch_netem (`make netem` boots one)"
-    if os.geteuid() != 0:
-        yield "root"
     if shutil.which("mnexec") is None:
         yield "Mininet's mnexec"
     if not os.path.exists("/dev/net/tun"):
