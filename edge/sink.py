@@ -19,7 +19,7 @@ from underlay.store import Abridged
 WHOLE_BYTES_MAX = 16_000_000
 """A simulated sink that holds this much keeps only the size and the fingerprint of further pictures."""
 SAMPLE_BYTES_MAX = 1024
-"""Maximum length of `Unreadable.sample`."""
+"""How much of a dead letter a listing shows."""
 UNREADABLE = "#"
 """Prefix of `Unreadable.id`. No observation id starts with it."""
 
@@ -49,9 +49,9 @@ class Unreadable(Message, frozen=True, array_like=True, tag=5):
     """The source address or topic."""
     reason: str
     sample: bytes
-    """The first `SAMPLE_BYTES_MAX` bytes of the payload."""
+    """The whole payload."""
     id: str = ""
-    """If set, the sink replies with `Kept(id)` once the report is durable."""
+    """If set, the sink replies with `Kept(id)` once the report is durable, or with `Busy`."""
 
 
 class BrokerState(Message, frozen=True, array_like=True, tag=7):
@@ -67,7 +67,7 @@ def report_unreadable(
 ) -> None:
     """Send `Unreadable` to the node `sink` on this device. The calling node's name is the ingest path."""
     node = ctx.address.partition("/")[2]
-    ctx.send(address(ctx.device, sink), Unreadable(node, sender, reason, payload[:SAMPLE_BYTES_MAX], id_))
+    ctx.send(address(ctx.device, sink), Unreadable(node, sender, reason, payload, id_))
 
 
 class _Durable(Message, frozen=True, array_like=True, tag=3):
