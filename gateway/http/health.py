@@ -8,6 +8,7 @@ from typing import Any
 
 from fastapi import FastAPI, Response
 
+from gateway.host_report import FetchReports, Reports
 from gateway.http.errors import json_response
 from gateway.http.node_client import NodeClient, NodeUnavailable
 from gateway.messages import DestinationStates, Devices, HealthCheck, HealthState, Readiness, RouteStates
@@ -16,8 +17,8 @@ from underlay.node import device_of
 READY_S_MAX = 0.9
 
 
-def add_health(app: FastAPI, node: NodeClient) -> None:
-    """Register the monitoring endpoints."""
+def add_health(app: FastAPI, node: NodeClient, host_reports: FetchReports | None = None) -> None:
+    """Register the monitoring endpoints. Only a service has `host_reports`."""
 
     @app.get("/healthz")
     async def healthy() -> Response:
@@ -42,6 +43,8 @@ def add_health(app: FastAPI, node: NodeClient) -> None:
             *_metrics("destination", _DESTINATION, await node.ask(DestinationStates(), alone=True)),
             *_health_metrics(await node.ask(HealthCheck())),
         ]
+        if host_reports is not None:
+            lines += _host_metrics(await host_reports())
         return Response("\n".join(lines) + "\n", media_type="text/plain; version=0.0.4; charset=utf-8")
 
 
@@ -106,6 +109,18 @@ def _health_metrics(health: HealthState) -> Iterator[str]:
     for attribute, name, help_ in _REPLICA:
         samples = ((labels, getattr(each, attribute)) for labels, each, _ in replicas)
         yield from _family(f"replica_{name}", help_, samples)
+
+
+def _host_metrics(reports: Reports) -> Iterator[str]:
+    rejections, expiries = [], []
+    for host, report in reports.items():
+        if report is None:
+            continue
+        rejections.append(({"host": host}, len(report.rejected)))
+        for certificate, unix_s in report.expires_unix_s.items():
+            expiries.append(({"host": host, "certificate": certificate}, unix_s))
+    yield from _family("settings_rejected", "Files and options that the host cannot use.", rejections)
+    yield from _family("certificate_expiry_timestamp_seconds", "When a certificate expires.", expiries)
 
 
 def _family(name: str, help_: str, samples: Iterable[tuple[dict[str, str], float | None]]) -> Iterator[str]:

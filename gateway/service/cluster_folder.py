@@ -56,6 +56,7 @@ class Machine(msgspec.Struct, frozen=True):
     hosts: tuple[str, ...]
     """The hosts that run here."""
     identity: Identity
+    credentials: Credentials
 
     @property
     def data(self) -> Path:
@@ -112,9 +113,9 @@ class Machine(msgspec.Struct, frozen=True):
 def open_machine(folder: Path, host: str = "") -> Machine:
     """Check that this host can be served from the folder. Writes nothing. Raises InputError."""
     cluster = load(folder)
-    machine = Machine(folder, cluster, _own_hosts(folder, cluster, host), identity_in(folder))
-    check_identity(machine.identity, cluster.certificate_names[machine.hosts[0]])
-    Credentials.load(machine.tokens)
+    hosts, identity = own_hosts(folder, cluster, host), identity_in(folder)
+    check_identity(identity, cluster.certificate_names[hosts[0]])
+    machine = Machine(folder, cluster, hosts, identity, Credentials.load(folder / TOKENS))
     check_stamp(machine.data, cluster, machine.hosts)
     if not (machine.data / STAMP).exists() and any(machine.data.glob("*/store")):
         raise InputError(f"holds data of unknown origin: no {STAMP}", file=machine.data, hint="move it away")
@@ -245,7 +246,8 @@ def _remove(paths: list[Path]) -> None:
             path.unlink()
 
 
-def _own_hosts(folder: Path, cluster: Cluster, host: str) -> tuple[str, ...]:
+def own_hosts(folder: Path, cluster: Cluster, host: str) -> tuple[str, ...]:
+    """The hosts that run from this folder, given `--host`. Raises InputError."""
     if cluster.local and host:
         raise InputError("this service runs all its hosts on one machine", file=folder, hint="omit --host")
     if cluster.local:
@@ -267,7 +269,7 @@ def _own_hosts(folder: Path, cluster: Cluster, host: str) -> tuple[str, ...]:
 def _update_local(folder: Path, ports: dict[str, int], check: Callable[[Cluster], None]) -> None:
     with changing(folder):
         cluster = load(folder)
-        check_stamp(folder / DATA, cluster, _own_hosts(folder, cluster, ""))
+        check_stamp(folder / DATA, cluster, own_hosts(folder, cluster, ""))
         if is_served(folder / DATA):
             raise InputError("is already served", file=folder, hint="stop that service, or use another --dir")
         changed = {name: port for name, port in ports.items() if getattr(cluster.ports, name) != port}

@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, cast
 
 from underlay.node import Address, device_of
-from underlay.security.tls import ADMIN, Identity
+from underlay.security.tls import ADMIN, Identity, common_name
 
 HANDSHAKE_TIMEOUT_S = 5.0
 PEER_NAME = "peer_name"
@@ -179,8 +179,7 @@ class _Layer(asyncio.Protocol, asyncio.Transport):
 
     def _shake_hands(self) -> None:
         self._tls.do_handshake()
-        certificate: Any = self._tls.getpeercert()
-        name = dict(field for part in certificate["subject"] for field in part).get("commonName", "")
+        name = common_name(self._tls.getpeercert())
         if problem := self._check(name):
             self._refuse(problem)
             return

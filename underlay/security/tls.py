@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ssl
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -52,6 +53,12 @@ def client_context(ca: Path) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     _trust(context, ca)
     return context
+
+
+def common_name(certificate: Any) -> str:
+    """The holder's name in a result of `getpeercert`."""
+    subject = dict(field for part in certificate["subject"] for field in part)
+    return str(subject.get("commonName", ""))
 
 
 def _trust(context: ssl.SSLContext, ca: Path) -> None:

@@ -1,0 +1,24 @@
+"""What a machine of a service reports about its settings. `gateway.service.reporting` transports it."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+
+import msgspec
+
+
+class HostReport(msgspec.Struct, frozen=True):
+    """The settings that one machine uses, and those that it cannot use."""
+
+    rejected: dict[str, str] = {}
+    """The reason for each rejected setting, by its file or option, such as `cluster.toml`."""
+    expires_unix_s: dict[str, float] = {}
+    """The end of each certificate's validity, by its file or option."""
+    client_ports: dict[str, int] = {}
+    """The ports in use, by protocol."""
+    node_ports: tuple[int, ...] = ()
+
+
+Reports = Mapping[str, HostReport | None]
+"""By host. None if the host does not answer."""
+FetchReports = Callable[[], Awaitable[Reports]]

@@ -1,0 +1,137 @@
+"""Carries a machine's `HostReport` from its supervisor to `kv status`, `/metrics` and `cluster revoke`.
+
+The supervisor posts the report on a `ReportBoard`. A node of the storage process serves it over mutual TLS.
+So a host without a gateway has a report too, and reading it needs no token.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import mmap
+import ssl
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
+from functools import partial
+from typing import ClassVar
+
+import msgspec
+
+from gateway.host_report import HostReport, Reports
+from gateway.service.cluster import NODE_PORTS, Cluster
+from underlay.errors import InputError
+from underlay.hosting.streams import Hello, framed
+from underlay.messages import MalformedMessage, Message, Protocol, Transport
+from underlay.node import Address, Context, Node
+from underlay.plan import NodePlan
+from underlay.security.tls import Identity, common_name
+
+REPORTER = "report"
+ANSWER_S = 2.0
+"""How long a host has to send its report."""
+_BOARD_BYTES = 64 * 1024
+
+
+class WrongHost(ConnectionError):
+    """A machine of this cluster answers, but as another host or generation."""
+
+
+class ReportBoard:
+    """Holds a report in memory that forked processes share. Unlike a file, it works on a full disk."""
+
+    def __init__(self) -> None:
+        self._memory = mmap.mmap(-1, _BOARD_BYTES)
+
+    def post(self, report: HostReport) -> None:
+        self._memory[:] = msgspec.json.encode(report).ljust(_BOARD_BYTES)
+
+    def read(self) -> HostReport | None:
+        """Return None before the first report, and possibly while one is being posted."""
+        try:
+            return msgspec.json.decode(self._memory[:], type=HostReport)
+        except (msgspec.DecodeError, UnicodeDecodeError):
+            return None
+
+
+class _Request(Message, frozen=True, array_like=True, tag=1):
+    transport: ClassVar[Transport] = "stream"
+
+
+class _Response(Message, frozen=True, array_like=True, tag=2):
+    transport: ClassVar[Transport] = "stream"
+    report: HostReport | None
+
+
+class _Reporter(Node):
+    protocol = Protocol(REPORTER, _Request, _Response)
+
+    def __init__(self, board: ReportBoard) -> None:
+        self._board = board
+
+    def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        if isinstance(message, _Request):
+            ctx.send(sender, _Response(self._board.read()))
+
+
+def reporter_plan(cluster: Cluster, board: ReportBoard) -> NodePlan:
+    return NodePlan(REPORTER, partial(_Reporter, board), reporter_port(cluster))
+
+
+def reporter_port(cluster: Cluster) -> int:
+    """The last node port, so that a command finds it without planning the other nodes."""
+    return cluster.ports.nodes + NODE_PORTS - 1
+
+
+async def reports_for_metrics(cluster: Cluster, identity: Identity, host: str, board: ReportBoard) -> Reports:
+    """This host's report, and those of the machines that have no `/metrics` of their own."""
+    others = []
+    if not cluster.local:
+        others = [name for name, other in cluster.hosts.items() if not other.gateway]
+    return {host: board.read(), **await fetch_reports(cluster, identity, others)}
+
+
+async def fetch_reports(cluster: Cluster, identity: Identity, hosts: Iterable[str]) -> Reports:
+    """Ask these hosts at the same time."""
+
+    async def ask(host: str) -> tuple[str, HostReport | None]:
+        try:
+            return host, await fetch_report(cluster, identity, host)
+        except (OSError, InputError):
+            return host, None
+
+    return dict(await asyncio.gather(*map(ask, hosts)))
+
+
+async def fetch_report(cluster: Cluster, identity: Identity, host: str) -> HostReport:
+    """Raises OSError without an answer, and InputError if `identity` is unusable."""
+    context, protocol = identity.peer_context(server=False), _Reporter.protocol
+    async with (
+        asyncio.timeout(ANSWER_S),
+        connect_to_host(cluster, host, reporter_port(cluster), context) as (reader, writer),
+    ):
+        writer.write(framed(msgspec.msgpack.encode(Hello(""))) + framed(protocol.encode(_Request())))
+        try:
+            length = int.from_bytes(await reader.readexactly(4))
+            response = protocol.decode(await reader.readexactly(min(length, protocol.bytes_max)))
+        except (EOFError, MalformedMessage):
+            response = None
+    if not isinstance(response, _Response) or response.report is None:
+        raise ConnectionError("it sent no report")
+    return response.report
+
+
+@asynccontextmanager
+async def connect_to_host(
+    cluster: Cluster, host: str, port: int, context: ssl.SSLContext
+) -> AsyncIterator[tuple[asyncio.StreamReader, asyncio.StreamWriter]]:
+    """Open a TLS connection that only the host's current machine may answer. Raises OSError."""
+    reader, writer = await asyncio.open_connection(cluster.hosts[host].address, port, ssl=context)
+    try:
+        certificate = writer.get_extra_info("peercert")
+        if certificate is None:
+            raise ConnectionResetError("it closed the connection")
+        name, expected = common_name(certificate), cluster.certificate_names[host]
+        if name != expected:
+            raise WrongHost(f"it is {name!r}, not {expected!r}")
+        yield reader, writer
+    finally:
+        writer.transport.abort()
