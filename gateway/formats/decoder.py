@@ -42,19 +42,22 @@ from underlay.support.bounded import BoundedMap
 JSON, MSGPACK = "application/json", "application/msgpack"
 SENML_JSON, SENML_CBOR = "application/senml+json", "application/senml+cbor"
 MEDIA_TYPES = (JSON, MSGPACK, SENML_JSON, SENML_CBOR)
+MALFORMED_TOPICS = ("birdhouse", "birdhouse/+", "birdhouse/+/+/+/#")
+"""Filters for the rest of our prefix. Unlike `birdhouse/#`, they do not overlap `FILTER`."""
 
 _CBOR_PACK = re.compile(rb"(?:[\x81-\x97\x9f]|\x98.|\x99..)[\xa1-\xb7\xbf]", re.DOTALL)
 """An array of maps. An observation in msgpack starts differently, with an array of arrays."""
 _MSGPACK_ARRAY = re.compile(rb"[\x91-\x9f\xdc]")
 _SERIES_MAX = 10_000
+_CLOCK_STEP_S_MIN = 1.0
 _LABELS_MAX, _LABEL_LETTERS_MAX = 8, 128
 _VARIES, _ABSENT = object(), "(absent)"
 _WRAPPERS = "values fields data readings measurements"
 
 
-def subscriptions(sources: Sequence[Source]) -> tuple[str, ...]:
+def subscriptions(sources: Sequence[Source], extra: Sequence[str] = ()) -> tuple[str, ...]:
     """A gateway's topic filters. `FILTER` is last, so that all are active once a birdhouse is heard."""
-    return disjoint([*(source.filter for source in sources), FILTER])
+    return disjoint([*(source.filter for source in sources), *extra, FILTER])
 
 
 class Decoder:
@@ -64,6 +67,7 @@ class Decoder:
         self._sources = sources
         self._arrival_ms = BoundedMap[tuple[str, str], int](_SERIES_MAX)
         """The last time given to a reading of each device and kind."""
+        self._last_arrival_s = 0.0
         self._labels = BoundedMap[tuple[str, str], dict[str, Any]](_SERIES_MAX)
         """The first value of each label of a series, or `_VARIES`."""
         self._repeated_s = BoundedMap[tuple[str, str], float](_SERIES_MAX)
@@ -90,12 +94,17 @@ class Decoder:
         return self._observations(read_pack(pack, unix_now), now, unix_now)
 
     def by_topic(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
-        """Decode a message with the first source that matches, if any. Raises Malformed."""
+        """Decode a message with the first source that matches. A foreign topic without one gives nothing.
+
+        Raises Malformed, also for a topic under our prefix that has too few or too many levels.
+        """
         if topic_matches(FILTER, topic):
             return self._by_content(topic, body, now, unix_now)
         for source in self._sources:
             if topic_matches(source.filter, topic):
                 return self._observations(source.read(topic, body, unix_now), now, unix_now)
+        if body and any(topic_matches(filter_, topic) for filter_ in MALFORMED_TOPICS):
+            raise Malformed("the topic must be birdhouse/DEVICE/KIND, or match a [[gateway.source]]")
         return []
 
     def retained(self, topic: str, body: bytes, now: float, unix_now: float) -> list[Observation]:
@@ -182,6 +191,10 @@ class Decoder:
 
     def _arrival_s(self, series: tuple[str, str], unix_now: float) -> float:
         """A new millisecond for each reading, so that a burst keeps its order and its equal values."""
+        if unix_now < self._last_arrival_s - _CLOCK_STEP_S_MIN:
+            # The clock was set back. Counting on from its wrong times would date readings in the future.
+            self._arrival_ms = BoundedMap(_SERIES_MAX)
+        self._last_arrival_s = unix_now
         arrival_ms = max(round(unix_now * 1000), self._arrival_ms.get(series, -1) + 1)
         self._arrival_ms.put(series, arrival_ms)
         return arrival_ms / 1000

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 import birdhouse
 from edge.mqtt.messages import topic_matches
-from gateway.formats.decoder import JSON, Decoder
+from gateway.formats.decoder import JSON, MALFORMED_TOPICS, Decoder, subscriptions
 from gateway.formats.documents import Malformed
 from gateway.formats.filters import disjoint
 from gateway.formats.reading import device_name, kind_name
@@ -200,6 +200,20 @@ def test_a_wanted_topic_matches_exactly_one_subscription():
         for topic in topics:
             if any(topic_matches(each, topic) for each in filters):
                 assert sum(topic_matches(each, topic) for each in disjoint(filters)) == 1
+
+
+@pytest.mark.parametrize("rest", ["", "/", "/cam1", "/cam1/level/", "/cam1/sensor/level", "/a/b/c/d"])
+def test_a_malformed_topic_under_our_prefix_is_subscribed_and_rejected(rest):
+    topic = f"birdhouse{rest}"
+    assert sum(topic_matches(each, topic) for each in subscriptions(SOURCES, MALFORMED_TOPICS)) == 1
+    with pytest.raises(Malformed, match="birdhouse/DEVICE/KIND"):
+        decode(topic, 21.5)
+
+
+def test_arrival_times_follow_a_clock_that_is_set_back():
+    decoder = Decoder()
+    clock_s = [NOW + 3600, NOW, NOW + 10]
+    assert [decoder.by_topic(OWN, b"1", 5.0, unix_s)[0].t_event for unix_s in clock_s] == clock_s
 
 
 PUBLISHING = """
