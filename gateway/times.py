@@ -1,29 +1,97 @@
-"""Times as senders write them: on the gateway's clock, in Unix seconds, or in ISO 8601."""
+"""The gateway's clocks, and times as senders write them: in seconds or in ISO 8601.
+
+`ctx.now` is monotonic, and serves for timers and durations. `ctx.unix_now` jumps when the machine's clock is
+set, as on a Raspberry Pi that reaches its time server after the service has started. A time that is stored or
+shown is *gateway time*: Unix time in a service, and seconds since the start in an experiment.
+"""
 
 from __future__ import annotations
 
 from contextlib import suppress
 from datetime import UTC
-from math import isnan
+from math import inf, isnan
+from typing import NamedTuple
 
+from underlay import clock
 from underlay.data.times import parse_iso
 
-UNIX_S_MIN = 1e9
-"""September 2001. A clock that counts from the start of a run does not get this far."""
+UNIX_S_MIN = clock.UNIX_S_MIN
+SKEW_S_MAX = 60.0
+"""Clocks that differ by less count as agreeing. A time that is further ahead is *in the future*."""
+_STEP_S_MIN = 0.5
+"""The two clocks are read one after the other, so their difference always varies a little."""
+
+
+class Moment(NamedTuple):
+    """A time in the past, in a form that stays right when the machine's clock is set.
+
+    What this process witnessed has only a monotonic time, so its date moves with the clock and its age stays.
+    What it read from a disk or a message has a date, which stays. That date may come from a wrong clock, but
+    the event cannot have happened after this process learned of it.
+    """
+
+    learned_s: float
+    """On the monotonic clock."""
+    date_s: float = inf
+    """In gateway time."""
+
+
+class GatewayClock:
+    """Converts monotonic times to dates, as of the last call of `update`."""
+
+    def __init__(self) -> None:
+        self._gateway_offset_s = 0.0
+        self._unix_offset_s = 0.0
+
+    def update(self, now: float, unix_now: float) -> bool:
+        """Take a reading of both clocks. Return whether the machine's clock was set since the last one."""
+        if abs(unix_now - now - self._unix_offset_s) < _STEP_S_MIN:
+            return False
+        self._gateway_offset_s = gateway_time(now, unix_now) - now
+        self._unix_offset_s = unix_now - now
+        return True
+
+    def unix_s(self, monotonic_s: float) -> float:
+        return monotonic_s + self._unix_offset_s
+
+    def gateway_s(self, monotonic_s: float) -> float:
+        return monotonic_s + self._gateway_offset_s
+
+    def date_s(self, moment: Moment) -> float:
+        """The gateway time of a moment."""
+        return min(moment.date_s, self.gateway_s(moment.learned_s))
+
+
+def gateway_time(now: float, unix_now: float) -> float:
+    """The present in gateway time. Only a service's monotonic clock starts at a Unix time.
+
+    >>> gateway_time(60.0, 1.7e9), gateway_time(1.6e9, 1.7e9)
+    (60.0, 1700000000.0)
+    """
+    return unix_now if now >= UNIX_S_MIN else now
+
+
+def future_begins_s(unix_now: float) -> float:
+    """The Unix time after which a date is in the future. A simulation runs in 1970, and cannot tell."""
+    return unix_now + SKEW_S_MAX if unix_now >= UNIX_S_MIN else inf
 
 
 def on_gateway_clock(t_gen: float, now: float, unix_now: float) -> float:
-    """Convert a `t_gen` that may be Unix time.
+    """Convert a `t_gen`, which is Unix time or gateway time, to the monotonic clock.
 
     >>> on_gateway_clock(1_700_000_000.0, 60.0, 1_700_000_010.0), on_gateway_clock(50.0, 60.0, 1.7e9)
     (50.0, 50.0)
     """
-    return t_gen - (unix_now - now) if t_gen >= UNIX_S_MIN else t_gen
+    if _is_run_time(t_gen, now):
+        return t_gen
+    return t_gen - (unix_now - now)
 
 
 def as_unix(t_gen: float, now: float, unix_now: float) -> float:
-    """Convert a `t_gen` that may be on the gateway's clock. The offset is rounded so that retries agree."""
-    return t_gen if t_gen >= UNIX_S_MIN else t_gen + round(unix_now - now)
+    """Convert a `t_gen` that may be gateway time. The offset is rounded so that retries agree."""
+    if _is_run_time(t_gen, now):
+        return t_gen + round(unix_now - now)
+    return t_gen
 
 
 def parse_time(text: str) -> float:
@@ -36,3 +104,7 @@ def parse_time(text: str) -> float:
         if not isnan(seconds := float(text)):
             return seconds
     return parse_iso(text, UTC).timestamp()
+
+
+def _is_run_time(t_gen: float, now: float) -> bool:
+    return t_gen < UNIX_S_MIN and now < UNIX_S_MIN

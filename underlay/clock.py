@@ -4,6 +4,9 @@ from __future__ import annotations
 
 import msgspec
 
+UNIX_S_MIN = 1e9
+"""September 2001. A clock that counts from the start of a run does not get this far."""
+
 
 class DeviceClock(msgspec.Struct, frozen=True):
     """Maps global run time to a device's own clock and back.

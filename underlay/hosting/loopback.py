@@ -21,7 +21,7 @@ from time import monotonic, time
 
 import msgspec
 
-from underlay.clock import DeviceClock
+from underlay.clock import UNIX_S_MIN, DeviceClock
 from underlay.errors import RunFailed, unknown
 from underlay.hosting.incarnation import Incarnation
 from underlay.hosting.logs import last_lines
@@ -88,7 +88,7 @@ class Site(msgspec.Struct, frozen=True):
                 **{node.name: node.port for plan in self.devices.values() for node in plan.nodes},
             },
             hops=dict.fromkeys(self.addresses, 1),
-            clock=DeviceClock(start_s=time()),
+            clock=DeviceClock(start_s=max(time(), UNIX_S_MIN)),  # a machine may boot in 1970
             duration_s=inf,
             usage_interval_s=1.0,
             store=self.store(device),
@@ -216,11 +216,11 @@ class _Process:
     """A device's child process."""
 
     def __init__(self, incarnation: Incarnation) -> None:
+        self.zero_s = monotonic()
+        """The monotonic time of the device's t = 0. Using its ready time would skew the clocks."""
         self.exit_fd, held = os.pipe()  # Only the child holds the other end, so its exit makes this readable.
         self.pid, self.channel = fork_device(incarnation, None, held)
         os.close(held)
-        self.zero_s = monotonic() - (time() - incarnation.clock.read(0.0))
-        """The monotonic time of the device's t = 0. Using its ready time would skew the clocks."""
 
     def collect(self) -> int:
         """Wait for the exit, and return the status or the negated signal number."""
