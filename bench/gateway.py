@@ -38,6 +38,7 @@ from gateway.node import Gateway
 from kv.client import Client
 from kv.tiers import Tier, tier
 from underlay.hosting.loopback import LocalDevices, Site, loopback_addresses
+from underlay.kernel.system import find_program
 from underlay.node import Context
 from underlay.plan import Binding, BindingPlan, DevicePlan, NodePlan
 
@@ -166,7 +167,9 @@ def mosquitto(count: int, folder: Path) -> float:
     """Payloads a second from one publisher through a broker to one subscriber, QoS 1."""
     config = folder / "mosquitto.conf"
     config.write_text(f"listener {ALONE_PORT} 127.0.0.1\nallow_anonymous true\nmax_queued_messages 0\n")
-    broker = subprocess.Popen(["mosquitto", "-c", str(config)], stderr=subprocess.DEVNULL)
+    broker = subprocess.Popen(
+        [find_program("mosquitto") or "mosquitto", "-c", str(config)], stderr=subprocess.DEVNULL
+    )
     try:
         time.sleep(0.5)
         common = ["-h", "127.0.0.1", "-p", str(ALONE_PORT), "-q", "1", "-t", "bench"]

@@ -17,6 +17,7 @@ from pathlib import Path
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.mosquitto import CONFIGURATION_FILE, configuration
 from edge.observation import Observation
+from underlay.kernel.system import find_program
 
 PUBLISHERS = 4
 WINDOW = 100
@@ -35,7 +36,8 @@ class Broker:
             text.replace("{dir}", str(folder)).replace("{ip}", address[0])
         )
         self._process = subprocess.Popen(
-            ["mosquitto", "-c", str(folder / CONFIGURATION_FILE)], stderr=subprocess.DEVNULL
+            [find_program("mosquitto") or "mosquitto", "-c", str(folder / CONFIGURATION_FILE)],
+            stderr=subprocess.DEVNULL,
         )
 
     def close(self) -> None:

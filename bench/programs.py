@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import shutil
 import sys
+
+from underlay.kernel.system import find_program
 
 PACKAGES = {
     "chromium": "chromium",
@@ -35,7 +36,7 @@ NEEDS = {
 def missing(*benchmarks: str) -> str:
     """Name the programs that these benchmarks lack, and their packages. Empty if none is missing."""
     needed = sorted({program for name in benchmarks for program in NEEDS.get(name, ())})
-    absent = [name for name in needed if not any(map(shutil.which, (name, *OTHER_NAMES.get(name, ()))))]
+    absent = [name for name in needed if not any(map(find_program, (name, *OTHER_NAMES.get(name, ()))))]
     packages = " ".join(sorted({PACKAGES[name] for name in absent}))
     return f"not installed: {', '.join(absent)} (sudo apt-get install {packages})" if absent else ""
 

@@ -26,6 +26,7 @@ import pytest
 
 from tests.needs import IN_CI, skip_or_fail
 from tests.processes import OWNER, end_processes_of, reset_signals
+from underlay.kernel.system import find_program
 
 # A slow machine is no failure: nothing here asserts timing, Hypothesis' deadline included.
 hypothesis.settings.register_profile("birdhouse", deadline=None, print_blob=True, derandomize=IN_CI)
@@ -117,7 +118,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 def missing_programs(item: pytest.Item) -> Iterator[str]:
     for marker in item.iter_markers("needs"):
-        if not any(map(shutil.which, marker.args)):
+        if not any(map(find_program, marker.args)):
             yield " or ".join(marker.args)
 
 

@@ -17,7 +17,7 @@ EXAMPLE = ROOT / "examples/micropython"
 
 @pytest.mark.emulation
 @pytest.mark.patient
-@pytest.mark.needs("mosquitto", "/usr/sbin/mosquitto")
+@pytest.mark.needs("mosquitto")
 @pytest.mark.parametrize(
     ("client", "status", "output"),
     [

@@ -18,6 +18,7 @@ def test_a_memory_limit_leaves_no_swap(
     tmp_path, monkeypatch, top, memory, swap, swap_limit, accounts_for_swap
 ):
     monkeypatch.setattr(cgroups, "ROOT", tmp_path)
+    monkeypatch.setattr(cgroups, "is_root", lambda: True)
     group = tmp_path / top / "birdhouse-run" / "cam1"
     group.mkdir(parents=True)
     (tmp_path / top / "cgroup.controllers").touch()

@@ -60,6 +60,7 @@ def test_no_wait_ends_before_its_dilated_time(wait):
 @pytest.mark.usefixtures("by_ten")
 def test_a_share_keeps_its_quota_in_a_longer_period(tmp_path, monkeypatch):
     monkeypatch.setattr(cgroups, "ROOT", tmp_path)
+    monkeypatch.setattr(cgroups, "is_root", lambda: True)
     (tmp_path / "cgroup.controllers").touch()
     cgroups.limit("run", "cam1", 0.25, None, lambda _: None)
     assert (tmp_path / "birdhouse-run/cam1/cpu.max").read_text() == "25000 1000000"

@@ -11,7 +11,6 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
-import shutil
 import struct
 import subprocess
 from collections.abc import Iterator
@@ -20,7 +19,7 @@ from pathlib import Path
 from time import monotonic, sleep
 
 from underlay.kernel.processes import mount_ext4, unmount
-from underlay.kernel.system import is_root, sync_path
+from underlay.kernel.system import find_program, is_root, sync_path
 
 SIZE_BYTES = 8 << 30
 LOOP_CONTROL = Path("/dev/loop-control")
@@ -44,7 +43,7 @@ def obstacle() -> str:
     for module, listing in (("loop", "/proc/devices"), ("ext4", "/proc/filesystems")):
         if module not in Path(listing).read_text().split():
             return f"the kernel module {module} is not loaded"
-    if not shutil.which(_mke2fs()):
+    if not find_program("mke2fs"):
         return "mke2fs, of the package e2fsprogs, is not installed"
     try:
         with open(os.memfd_create("probe"), "r+b") as file, _attached(file.fileno()):
@@ -65,7 +64,7 @@ class DiskImage:
     def create(self) -> None:
         self.file.touch(mode=0o600, exist_ok=False)
         os.truncate(self.file, SIZE_BYTES)
-        _run(_mke2fs(), *_FORMAT.split(), self.file)
+        _run(find_program("mke2fs") or "mke2fs", *_FORMAT.split(), self.file)
 
     def mount(self) -> None:
         """Mount it, which replays its journal. Waits for the kernel to release a killed run's mount."""
@@ -139,10 +138,6 @@ def _opened(path: Path, flags: int) -> Iterator[int]:
         yield fd
     finally:
         os.close(fd)
-
-
-def _mke2fs() -> str:
-    return shutil.which("mke2fs") or "/sbin/mke2fs"
 
 
 def _run(*argv: str | Path) -> None:

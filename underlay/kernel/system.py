@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
 import signal
 import sys
 import threading
@@ -21,6 +22,7 @@ POSIX = sys.platform != "win32"
 """Whether there are forks, signals, users and `fcntl`."""
 
 _MACOS = sys.platform == "darwin"
+_SYSTEM_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 _F_FULLFSYNC = 51
 _LATE_STATUS = 98
 DEADLINE_STATUS = -signal.SIGALRM if POSIX else _LATE_STATUS
@@ -43,6 +45,16 @@ def cores() -> int:
 
 def is_root() -> bool:
     return POSIX and os.geteuid() == 0
+
+
+def search_path() -> str:
+    """The user's PATH, then the folders that Debian puts only on root's. mosquitto is in one of them."""
+    return os.pathsep.join([os.environ.get("PATH") or os.defpath, *_SYSTEM_FOLDERS])
+
+
+def find_program(name: str) -> str | None:
+    """The path of a program on `search_path`, or None if it is not installed."""
+    return shutil.which(name, path=search_path())
 
 
 def before_fork(call: Callable[[], object]) -> None:

@@ -2,7 +2,6 @@
 
 import json
 import os
-import shutil
 
 import pytest
 import typer
@@ -10,6 +9,7 @@ import typer
 from birdhouse.cli.doctor import doctor
 from tests.edge.mqtt.loopback import needs_mosquitto
 from underlay.emulation.run import doctor as checks
+from underlay.kernel.system import find_program
 
 pytestmark = needs_mosquitto
 
@@ -19,7 +19,7 @@ def examine(tmp_path, monkeypatch, capsys):
     def finding(obstacle):
         wrapper = tmp_path / "bin" / "mosquitto"
         wrapper.parent.mkdir()
-        wrapper.write_text(f'#!/bin/sh\n[ "$1" = -c ] && {obstacle}\nexec {shutil.which("mosquitto")} "$@"\n')
+        wrapper.write_text(f'#!/bin/sh\n[ "$1" = -c ] && {obstacle}\nexec {find_program("mosquitto")} "$@"\n')
         wrapper.chmod(0o755)
         monkeypatch.setenv("PATH", str(wrapper.parent), prepend=os.pathsep)
         monkeypatch.setattr(checks, "_PROBES", (checks._mosquitto,))

@@ -52,7 +52,7 @@ def test_a_misspelled_preset_gets_a_suggestion():
 
 @pytest.mark.slow
 @pytest.mark.emulation
-@pytest.mark.needs("babeld", "/usr/sbin/babeld")
+@pytest.mark.needs("babeld")
 @pytest.mark.patient
 def test_babeld_finds_the_route_that_static_routes_lack(tmp_path):
     keys = {"route_convergence_s": "never", "fault": crash("relay1", at_s=0), "warmup_s": 2, "duration_s": 45}

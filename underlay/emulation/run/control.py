@@ -31,8 +31,8 @@ from underlay.kernel.processes import (
     join,
     wait_for_exit,
 )
+from underlay.kernel.system import search_path
 from underlay.kernel.user_namespace import join_owner_of
-from underlay.plan import SYSTEM_PATH
 
 SOCKET = "control.sock"
 TIMEOUT_S = 30.0
@@ -177,7 +177,7 @@ def namespaces_of(network_fd: int) -> tuple[int, int, int]:
 
 def add_system_path() -> None:
     """Let this process's children find tools such as `tc`, which an ordinary user's PATH often lacks."""
-    os.environ["PATH"] = f"{os.environ.get('PATH', os.defpath)}:{SYSTEM_PATH}"
+    os.environ["PATH"] = search_path()
 
 
 @contextmanager

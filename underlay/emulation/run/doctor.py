@@ -22,7 +22,7 @@ from underlay.kernel.namespace import Namespace
 from underlay.kernel.processes import FORBIDDEN_HINT, end_init, fork, fork_init, open_pidfd, wait_for_exit
 from underlay.kernel.realtime import become_realtime
 from underlay.kernel.rtnetlink import LOOPBACK, Request, attribute
-from underlay.kernel.system import is_root
+from underlay.kernel.system import find_program, is_root
 from underlay.kernel.tap import DEVICE as TUN
 from underlay.kernel.tap import open_tap
 from underlay.kernel.user_namespace import SUDO_HINT
@@ -175,7 +175,7 @@ def _has_discipline(name: str, options: bytes) -> bool:
 
 
 def _mosquitto(*, start: bool = False) -> Finding:
-    path = shutil.which("mosquitto", path=f"{os.environ.get('PATH', '')}:/usr/sbin:/usr/local/sbin")
+    path = find_program("mosquitto")
     install = "make setup, or: apt-get install mosquitto"
     if path is None:
         return Finding("mosquitto", False, "not installed", "star", install)

@@ -21,7 +21,8 @@ from underlay.emulation.run.program_disk import ProgramDisk
 from underlay.errors import InputError
 from underlay.kernel import dilation
 from underlay.kernel.processes import hostname
-from underlay.plan import SYSTEM_PATH, ProgramPlan
+from underlay.kernel.system import search_path
+from underlay.plan import ProgramPlan
 
 
 class Program:
@@ -77,7 +78,7 @@ class Program:
         argv = [self._expand(word) for word in command]
         environment = {
             **os.environ,
-            "PATH": f"{os.environ.get('PATH', '')}:{SYSTEM_PATH}",
+            "PATH": search_path(),
             "BIRDHOUSE_DEVICE": self._host.name,
             "BIRDHOUSE_IP": self._ip,
             "BIRDHOUSE_NEIGHBOURS": " ".join(self._neighbours),
