@@ -15,6 +15,8 @@ PAYLOAD_BYTES_MAX = 1024 * 1024
 """The largest payload that every dissemination, gateway and storage tier carries."""
 ENCODED_BYTES_MAX = PAYLOAD_BYTES_MAX + 256
 """Leaves room for the other fields of a valid observation."""
+DEAD_LETTERS = "_letters"
+"""The device under which a gateway stores dead letters. No valid observation has this name."""
 
 
 class ObservationId(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -66,8 +68,7 @@ class Observation(msgspec.Struct, frozen=True, array_like=True):
 
     def key(self) -> bytes:
         """The storage key `obs:{device}:kind:t_event:seq`, hash-tagged by device and ordered by time."""
-        device, kind = self.id.device.encode(), self.kind.encode()
-        return b"obs:{%b}:%b:%017.3f:%010d" % (device, kind, self.t_event, self.id.sequence)
+        return b"%b%017.3f:%010d" % (series_prefix(self.id.device, self.kind), self.t_event, self.id.sequence)
 
     def fingerprint(self) -> bytes:
         """A hash of key and payload: equal for retries, different for other contents under the same id.
@@ -79,6 +80,12 @@ class Observation(msgspec.Struct, frozen=True, array_like=True):
     def alternate_key(self) -> bytes:
         """The storage key to use if `key()` holds a different payload. Sorts directly after `key()`."""
         return alternate_key(self.key(), self.fingerprint())
+
+
+def series_prefix(device: str, kind: str) -> bytes:
+    """The start of all keys of a device and kind. Readers of `obs:*` do not see dead letters."""
+    space = "dead" if device == DEAD_LETTERS else "obs"
+    return f"{space}:{{{device}}}:{kind}:".encode()
 
 
 def alternate_key(key: bytes, fingerprint: bytes) -> bytes:

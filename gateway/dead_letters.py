@@ -1,21 +1,32 @@
-"""Dead letters: acknowledged input that cannot be stored, saved with the reason.
+"""Dead letters: input that cannot be stored as an observation, saved with the reason.
 
-The table is in the node's durable store. When it is full, the sender with the most letters loses its oldest,
-so that one sender cannot displace the others.
+A gateway that serves real senders wraps each letter that it acknowledges in an observation of the device
+`DEAD_LETTERS`. From there on a letter needs nothing of its own: it is spooled, split into chunks, replicated,
+backed up and expired like a photograph.
+
+Every gateway also has a table of the newest letters with their first bytes, for the dashboard. An experiment
+keeps no more than that, so that rejecting a flood puts no load on the store.
 """
 
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from itertools import islice
 
 import msgspec
 
-from edge.observation import Observation, ObservationId
+from edge.observation import DEAD_LETTERS, Observation, ObservationId
 from edge.sink import SAMPLE_BYTES_MAX
-from gateway.delivery.routing.routes import DEAD_LETTER
-from gateway.messages import DeadLetter
+from gateway.delivery.confirmation import Admission
+from gateway.delivery.routing.routes import DEAD_LETTER, DROP, STORE, Counts
+from gateway.delivery.spool import Refusal
+from gateway.delivery.writer import Writer
+from gateway.events import DeadLettered
+from gateway.ingest_log import IngestLog
+from gateway.messages import DeadLetter, Decision
 from gateway.validation import EVENT_S_MAX
+from underlay.node import Context
 from underlay.store import Store
 
 KEPT_MAX = 1000
@@ -24,11 +35,84 @@ _TEXT_MAX = 256
 PREFIX = b"d"
 _END = b"e"
 _SENT = b"n:dead-letters"
-"""Key of the sequence counter for letters that are routed to a destination."""
+"""Key of the sequence counter for wrapped letters."""
+
+
+class DeadLetterRouter:
+    """Sends dead letters where `to` says: to a destination, to the table, or nowhere.
+
+    Args:
+        whole: keep all of the input. What goes to the table then also goes to the store.
+    """
+
+    def __init__(
+        self, to: str, writers: Mapping[str, Writer], counts: Counts, log: IngestLog, *, whole: bool
+    ) -> None:
+        self.table = DeadLetterTable()
+        self._to = to
+        self._writers = writers
+        self._counts = counts
+        self._log = log
+        self._whole = whole
+
+    def admit(self, ctx: Context, letter: DeadLetter) -> Admission:
+        """Keep input whose sender waits for a reply, or refuse it if there is no room."""
+        if self._whole and self._to != DROP:
+            refusal = self._refusal(ctx, STORE, DEAD_LETTERS, len(letter.sample))
+            if refusal:
+                self._counts.refused += 1
+                return Admission(Decision(letter.id, "busy", refusal.reason, refusal.retry_after_s))
+        return Admission(Decision(letter.id, "dead-letter", letter.reason), self.keep(ctx, letter))
+
+    def keep(self, ctx: Context, letter: DeadLetter) -> bytes:
+        """Keep input even if the spools are full. Returns its fingerprint if it waits for the store."""
+        self._log.dead_letter(ctx, letter.door, letter.sender or letter.id, letter.reason)
+        return self._route(ctx, letter, whole=self._whole)
+
+    def note(self, ctx: Context, letter: DeadLetter) -> None:
+        """Record the first bytes of input that is not acknowledged."""
+        self._log.refused(ctx, letter.door, letter.sender, letter.reason)
+        self._route(ctx, letter, whole=False)
+
+    def on_returned(self, ctx: Context, destination: str, letter: DeadLetter) -> None:
+        """A destination has rejected a dead letter, which must not go there again."""
+        self.table.add(ctx.store, letter)
+        if self._whole and destination != STORE:
+            self._spool(ctx, STORE, _wrap(ctx, DEAD_LETTERS, letter))
+
+    def _route(self, ctx: Context, letter: DeadLetter, *, whole: bool) -> bytes:
+        short = truncated(letter)
+        ctx.emit(DeadLettered(short.id, short.reason))
+        self._counts.matched += 1
+        if self._to == DROP:
+            return b""
+        if self._to in self._writers:
+            wrapped = _wrap(ctx, ctx.device, letter if whole else short)
+            if not self._refusal(ctx, self._to, ctx.device, len(wrapped.encode())):
+                self._spool(ctx, self._to, wrapped)
+                return b""
+        self.table.add(ctx.store, letter)
+        if whole:
+            return self._spool(ctx, STORE, _wrap(ctx, DEAD_LETTERS, letter))
+        self._counts.written += 1
+        return b""
+
+    def _refusal(self, ctx: Context, destination: str, device: str, size_bytes: int) -> Refusal | None:
+        spool = self._writers[destination].spool
+        return spool.refusal(device, size_bytes, ctx.now, DEAD_LETTER, room_bytes=ctx.room_bytes)
+
+    def _spool(self, ctx: Context, destination: str, wrapped: Observation) -> bytes:
+        writer, fingerprint = self._writers[destination], wrapped.fingerprint()
+        writer.spool.add(ctx.store, wrapped, wrapped.encode(), ctx.now, DEAD_LETTER, fingerprint=fingerprint)
+        writer.pump(ctx)
+        return fingerprint
 
 
 class DeadLetterTable:
-    """The newest dead letters. Methods write to the store in the calling handler."""
+    """The newest dead letters, in the node's durable store. Methods write to it in the calling handler.
+
+    When it is full, the sender with the most letters loses its oldest, so that it cannot displace the others.
+    """
 
     def __init__(self) -> None:
         self._whose: dict[int, str] = {}
@@ -55,19 +139,6 @@ class DeadLetterTable:
             if not self._counts[most]:
                 del self._counts[most]
 
-    def as_observation(self, store: Store, gateway: str, letter: DeadLetter, unix_now: float) -> Observation:
-        """Wrap a letter for a destination: an observation from `gateway` whose payload is a msgpack map."""
-        number = int.from_bytes(store.get(_SENT) or b"", "big") + 1
-        store.put(_SENT, number.to_bytes(8, "big"))
-        said = msgspec.structs.asdict(truncated(letter))
-        return Observation(
-            ObservationId(gateway, number),
-            DEAD_LETTER,
-            min(max(0.0, unix_now), EVENT_S_MAX),
-            said.pop("at"),
-            msgspec.msgpack.encode(said),
-        )
-
     def newest(self, store: Store, limit: int) -> tuple[DeadLetter, ...]:
         """Return up to `limit` letters, newest first."""
         found = (store.get(_key(number)) for number in islice(reversed(self._whose), max(0, limit)))
@@ -77,6 +148,29 @@ class DeadLetterTable:
         whose = letter.id.rpartition(":")[0] or letter.sender
         self._whose[number] = whose
         self._counts[whose] += 1
+
+
+class Wrapped(msgspec.Struct, frozen=True):
+    """The payload of an observation that carries a dead letter."""
+
+    door: str
+    id: str
+    reason: str
+    sample: bytes
+    sender: str
+
+
+def _wrap(ctx: Context, device: str, letter: DeadLetter) -> Observation:
+    number = int.from_bytes(ctx.store.get(_SENT) or b"", "big") + 1
+    ctx.store.put(_SENT, number.to_bytes(8, "big"))
+    payload = Wrapped(letter.door, letter.id, letter.reason, letter.sample, letter.sender)
+    return Observation(
+        id=ObservationId(device, number),
+        kind=DEAD_LETTER,
+        t_event=min(max(0.0, ctx.unix_now), EVENT_S_MAX),
+        t_gen=letter.at,
+        payload=msgspec.msgpack.encode(payload),
+    )
 
 
 def truncated(letter: DeadLetter) -> DeadLetter:

@@ -13,7 +13,8 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from edge.observation import PAYLOAD_BYTES_MAX, Observation
+from edge.observation import Observation
+from gateway.validation import PAYLOAD_LIMIT_MAX
 from kv.operations import Command
 from underlay.node import Context
 
@@ -25,6 +26,8 @@ TRANSFERS_MAX = 4
 """Concurrent reads, and concurrent writes, of large observations. Each has one chunk in flight."""
 CHUNK_TRY_S = 4.0
 """Timeout of one attempt. With the usual one, a slow link fills up with repeated chunks."""
+_STORED_BYTES_MAX = 2 * PAYLOAD_LIMIT_MAX
+"""A dead letter holds a whole message, which can be larger than any payload."""
 
 Then = Callable[[Context, object], None]
 Call = Callable[[Context, Command, Then], None]
@@ -52,7 +55,7 @@ class Manifest(msgspec.Struct, frozen=True):
             manifest = msgspec.msgpack.decode(value, type=Manifest)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             return None
-        return manifest if 0 < manifest.payload_bytes <= PAYLOAD_BYTES_MAX else None
+        return manifest if 0 < manifest.payload_bytes <= _STORED_BYTES_MAX else None
 
     def encode(self) -> bytes:
         return msgspec.msgpack.encode(self)

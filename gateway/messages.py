@@ -24,8 +24,8 @@ class Decision(msgspec.Struct, frozen=True, array_like=True):
 
     id: str
     outcome: OutcomeName
-    """`kept`: durable. `duplicate`: a retry of a kept observation. `dead-letter`: invalid, but acknowledged
-    because a retry would fail too. `busy`: not accepted, so the sender should retry.
+    """`kept`: durable. `duplicate`: a retry of a kept observation. `dead-letter`: invalid, so it is set aside
+    with the reason. `busy`: not accepted, so the sender should retry.
     """
     reason: str = ""
     retry_after_s: float = 0.0
@@ -56,6 +56,23 @@ class Judged(Message, frozen=True, array_like=True, tag=2):
     transport = "local"
     token: int
     decisions: tuple[Decision, ...]
+
+
+class Refused(Message, frozen=True, array_like=True, tag=8):
+    """An endpoint has refused input without offering it. The node logs that."""
+
+    transport = "local"
+    door: str
+    sender: str
+    reason: str
+
+
+class Ignored(Message, frozen=True, array_like=True, tag=9):
+    """Messages were published under a topic that no source reads."""
+
+    transport = "local"
+    topic: str
+    count: int = 1
 
 
 # -- between gateways
@@ -137,7 +154,11 @@ class DeadLetters(Question, frozen=True, array_like=True, tag=True):
     limit: int = 100
 
 
-MergedQuestion = Devices | RouteStates | DestinationStates | DeadLetters
+class IgnoredTopics(Question, frozen=True, array_like=True, tag=True):
+    """A tuple of `IgnoredTopic`."""
+
+
+MergedQuestion = Devices | RouteStates | DestinationStates | DeadLetters | IgnoredTopics
 """Queries whose results are merged across peer gateways."""
 AnyQuestion = MergedQuestion | TimeRange | Fetch | StorageState | Readiness | HealthCheck
 
@@ -312,8 +333,15 @@ class HealthState(msgspec.Struct, frozen=True):
     """On the gateway's disk, after its reserve. None if unknown."""
 
 
+class IgnoredTopic(msgspec.Struct, frozen=True):
+    """An MQTT topic that no source reads, with its count since the gateway started."""
+
+    name: str
+    messages: int
+
+
 class DeadLetter(msgspec.Struct, frozen=True):
-    """Input that was not stored, with the reason."""
+    """Input that is not a valid observation, with the reason."""
 
     at: float
     """By the gateway's clock."""
@@ -321,6 +349,6 @@ class DeadLetter(msgspec.Struct, frozen=True):
     id: str
     reason: str
     sample: bytes
-    """The first bytes of the input."""
+    """The input. The gateway's table has only its first bytes."""
     sender: str = ""
     """The address or topic of input that could not be decoded."""

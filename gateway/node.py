@@ -14,12 +14,12 @@ from functools import partial
 import msgspec
 
 from edge.events import Stored
-from edge.observation import Arrived, Observation, Observed
+from edge.observation import DEAD_LETTERS, Arrived, Observation, Observed
 from edge.sink import BrokerState, Busy, Kept, Unreadable
 from gateway.audit import AUDIT, Audit
 from gateway.backoff import Backoff
-from gateway.dead_letters import DeadLetterTable, truncated
-from gateway.delivery.confirmation import CHECK, Confirmations, Ingest, Respond
+from gateway.dead_letters import DeadLetterRouter
+from gateway.delivery.confirmation import CHECK, Admission, Confirmations, Ingest, Respond
 from gateway.delivery.destinations.dispatch import LANES, Destinations, bounds_of, paced
 from gateway.delivery.destinations.parts import NextPart, Part, PartAssembler
 from gateway.delivery.destinations.store import Placement, StoreDestination
@@ -33,7 +33,6 @@ from gateway.delivery.undated import SharedDates
 from gateway.delivery.writer import Write, Writer
 from gateway.duplicates import Duplicates
 from gateway.events import (
-    DeadLettered,
     DestinationWritten,
     DroppedOldest,
     RoutedElsewhere,
@@ -42,6 +41,7 @@ from gateway.events import (
 )
 from gateway.import_writer import ImportWriter
 from gateway.imported import Import
+from gateway.ingest_log import IngestLog
 from gateway.messages import (
     NODE,
     Ask,
@@ -49,9 +49,11 @@ from gateway.messages import (
     Decision,
     HandedOn,
     HandOn,
+    Ignored,
     Inquire,
     Judged,
     Offered,
+    Refused,
     Told,
     Undated,
 )
@@ -89,6 +91,8 @@ class GatewayConfig(msgspec.Struct, frozen=True):
     """Acknowledge only what the store has, so that nothing acknowledged is lost with this gateway's disk."""
     follow_store: bool = False
     """Also list the devices and latest values that imports and other gateways write to the store."""
+    keep_dead_letters: bool = False
+    """For real senders: store dead letters whole, never drop a flood's surplus, and log what is refused."""
 
 
 class _Safe(Message, frozen=True, array_like=True, tag=900):
@@ -120,7 +124,10 @@ class Gateway(Node):
             entries_max=routing.spool_observations or bounds.entries_max,
         )
         batched = msgspec.structs.replace(bounds, batch_max=routing.batch_observations or bounds.batch_max)
-        stored = Spool(batched, STORE, self._table.leading_to(STORE))
+        to_store = self._table.leading_to(STORE)
+        if self._config.keep_dead_letters:
+            to_store += (self._table.dead_letter,)
+        stored = Spool(batched, STORE, to_store)
         self._tier = StoreDestination(self._client, self._on_stored)
         self._writers = {STORE: self._writer(STORE, STORE, self._tier.write, stored, writes_max)}
         for name, destination in self._config.routing.destination.items():
@@ -138,15 +145,23 @@ class Gateway(Node):
             stored, SharedDates(self._client, self._pump), self._monitor.outage, self._config.peers
         )
         self._duplicates = Duplicates()
-        self._dead = DeadLetterTable()
+        self._log = IngestLog(enabled=self._config.keep_dead_letters)
+        self._dead = DeadLetterRouter(
+            routing.dead_letter,
+            self._writers,
+            self._counters[DEAD_LETTER],
+            self._log,
+            whole=self._config.keep_dead_letters,
+        )
         self._queries = QueryHandler(
             self._client,
             self._registry,
             self._writers,
-            self._dead,
+            self._dead.table,
             self._table,
             self._counters,
             self._monitor,
+            self._log,
             self._config.peers,
         )
         self._parts = PartAssembler()
@@ -155,7 +170,7 @@ class Gateway(Node):
         self._sweeper = Sweeper(self._config.retention, self._client, stored, self._audit.on_expired)
 
     def on_start(self, ctx: Context) -> None:
-        self._dead.load(ctx.store)
+        self._dead.table.load(ctx.store)
         for writer in self._writers.values():
             writer.spool.load(ctx.store, ctx.now)
         self._adopt_orphans(ctx)
@@ -179,6 +194,7 @@ class Gateway(Node):
             case Offered(token, endpoint, observations):
                 self._decide(
                     ctx,
+                    endpoint,
                     observations,
                     lambda ctx, each: self._ingest(ctx, endpoint, each),
                     lambda ctx, decisions: ctx.when_durable(_Safe(sender, Judged(token, decisions))),
@@ -186,10 +202,12 @@ class Gateway(Node):
                 self._pump(ctx)
             case HandOn() | Part():
                 self._on_handed_on(ctx, sender, message)
-            case Unreadable(endpoint, by, reason, sample, id_):
-                self._dead_letter(ctx, DeadLetter(ctx.now, endpoint, "", reason, sample, by))
-                if id_:
-                    ctx.when_durable(_Safe(sender, Kept(id_)))
+            case Unreadable():
+                self._on_unreadable(ctx, sender, message)
+            case Refused(endpoint, client, reason):
+                self._log.refused(ctx, endpoint, client, reason)
+            case Ignored(topic, count):
+                self._log.ignored(ctx, topic, count)
             case Import():
                 ImportWriter(self._client, self._registry, self._sweeper, sender, message).run(ctx)
             case Ask():
@@ -238,9 +256,9 @@ class Gateway(Node):
             return
         refused = False
 
-        def ingest(ctx: Context, observation: Observation) -> Decision:
-            # Dropping a surplus acknowledges what the store does not have.
-            may_drop = Arrived.of(message).may_drop_surplus and not self._config.acknowledge_stored
+        def ingest(ctx: Context, observation: Observation) -> Admission:
+            must_keep = self._config.acknowledge_stored or self._config.keep_dead_letters
+            may_drop = Arrived.of(message).may_drop_surplus and not must_keep
             return self._ingest(ctx, endpoint, observation, may_drop_surplus=may_drop)
 
         def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
@@ -257,7 +275,7 @@ class Gateway(Node):
                 )
             ctx.send(sender, Busy(message.receipt, decision.retry_after_s))
 
-        self._decide(ctx, (message.observation,), ingest, respond)
+        self._decide(ctx, endpoint, (message.observation,), ingest, respond)
         if not refused:
             self._pump(ctx)
 
@@ -268,26 +286,55 @@ class Gateway(Node):
             return
         last: Decision | None = None
 
-        def ingest(ctx: Context, observation: Observation) -> Decision:
+        def ingest(ctx: Context, observation: Observation) -> Admission:
             nonlocal last
             if last and last.outcome == "busy":
-                return msgspec.structs.replace(last, id=str(observation.id))
-            last = self._ingest(ctx, NODE, observation, message.hops)
-            return last
+                return Admission(msgspec.structs.replace(last, id=str(observation.id)))
+            admission = self._ingest(ctx, NODE, observation, message.hops)
+            last = admission.decision
+            return admission
 
         def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
             ctx.when_durable(_Safe(sender, HandedOn(message.token, decisions)))
 
-        self._decide(ctx, message.observations, ingest, respond)
+        self._decide(ctx, NODE, message.observations, ingest, respond)
         self._pump(ctx)
 
-    def _decide(
-        self, ctx: Context, observations: Sequence[Observation], ingest: Ingest, respond: Respond
-    ) -> None:
-        if self._config.acknowledge_stored:
-            self._confirmations.submit(ctx, observations, ingest, respond)
+    def _on_unreadable(self, ctx: Context, sender: Address, message: Unreadable) -> None:
+        letter = DeadLetter(ctx.now, message.door, "", message.reason, message.sample, message.sender)
+
+        def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            (decision,) = decisions
+            if decision.outcome == "busy":
+                self._log.refused(ctx, message.door, message.sender, decision.reason)
+                ctx.send(sender, Busy(message.id, decision.retry_after_s))
+            else:
+                ctx.when_durable(_Safe(sender, Kept(message.id)))
+
+        if not message.id:
+            self._dead.note(ctx, letter)
+        elif self._config.acknowledge_stored:
+            self._confirmations.submit_letter(ctx, lambda ctx: self._dead.admit(ctx, letter), respond)
         else:
-            respond(ctx, tuple(ingest(ctx, each) for each in observations))
+            respond(ctx, (self._dead.admit(ctx, letter).decision,))
+
+    def _decide(
+        self,
+        ctx: Context,
+        endpoint: str,
+        observations: Sequence[Observation],
+        ingest: Ingest,
+        respond: Respond,
+    ) -> None:
+        def log_and_respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
+            if refusal := next((each for each in decisions if each.outcome == "busy"), None):
+                self._log.refused(ctx, endpoint, refusal.id.rpartition(":")[0], refusal.reason)
+            respond(ctx, decisions)
+
+        if self._config.acknowledge_stored:
+            self._confirmations.submit(ctx, observations, ingest, log_and_respond)
+        else:
+            log_and_respond(ctx, tuple(ingest(ctx, each).decision for each in observations))
 
     def _ingest(
         self,
@@ -297,7 +344,7 @@ class Gateway(Node):
         hops: int = 0,
         *,
         may_drop_surplus: bool = False,
-    ) -> Decision:
+    ) -> Admission:
         """Decide on one observation, and spool it or record a dead letter.
 
         Args:
@@ -318,7 +365,7 @@ class Gateway(Node):
         waiting = any(each.spool.holds(fingerprint) for each in self._writers.values())
         if waiting or self._duplicates.has(observation, fingerprint, undated=undated):
             self._registry.repeated(device, ctx.now)
-            return Decision(id_, "duplicate")
+            return Admission(Decision(id_, "duplicate"), fingerprint)
         routes = self._table.match(observation, len(data), now - made_s)
         refused = self._refusal(ctx, routes, device, len(data))
         if refused:
@@ -326,7 +373,7 @@ class Gateway(Node):
             if may_drop_surplus and refusal.others_fit:
                 return self._reject(ctx, DeadLetter(ctx.now, endpoint, id_, refusal.reason, data), device)
             self._counters[name].refused += 1
-            return Decision(id_, "busy", refusal.reason, refusal.retry_after_s)
+            return Admission(Decision(id_, "busy", refusal.reason, refusal.retry_after_s))
         for route in routes:
             self._counters[route.name].matched += 1
             if route.to != DROP:
@@ -335,12 +382,13 @@ class Gateway(Node):
             ctx.emit(RoutedElsewhere(id_, tuple(route.to for route in routes)))
         self._duplicates.add(observation, fingerprint, undated=undated)
         reused = self._registry.kept(observation, len(data), now, made_s)
-        return Decision(id_, "kept", _REUSED if reused else "")
+        return Admission(Decision(id_, "kept", _REUSED if reused else ""), fingerprint)
 
-    def _reject(self, ctx: Context, letter: DeadLetter, device: str) -> Decision:
-        self._registry.refused(device, ctx.now)
-        self._dead_letter(ctx, letter)
-        return Decision(letter.id, "dead-letter", letter.reason)
+    def _reject(self, ctx: Context, letter: DeadLetter, device: str) -> Admission:
+        admission = self._dead.admit(ctx, letter)
+        if admission.decision.outcome == "dead-letter":
+            self._registry.refused(device, ctx.now)
+        return admission
 
     def _refusal(
         self, ctx: Context, routes: tuple[Route, ...], device: str, size_bytes: int
@@ -377,25 +425,6 @@ class Gateway(Node):
         for writer in self._writers.values():
             writer.pump(ctx)
 
-    def _dead_letter(self, ctx: Context, letter: DeadLetter) -> None:
-        """Route a dead letter to its destination, or to the table if that spool is full."""
-        letter = truncated(letter)
-        ctx.emit(DeadLettered(letter.id, letter.reason))
-        route = self._table.dead_letter
-        counts = self._counters[route.name]
-        counts.matched += 1
-        if route.to in self._writers:
-            spool = self._writers[route.to].spool
-            found = self._dead.as_observation(ctx.store, ctx.device, letter, ctx.unix_now)
-            data = found.encode()
-            if not spool.refusal(ctx.device, len(data), ctx.now, route.name, room_bytes=ctx.room_bytes):
-                self._spool(ctx, route, found, data, found.fingerprint())
-                self._writers[route.to].pump(ctx)
-                return
-        if route.to != DROP:
-            self._dead.add(ctx.store, letter)
-            counts.written += 1
-
     # -- delivery
 
     def _writer(self, name: str, kind: str, write: Write, spool: Spool, lanes: int) -> Writer:
@@ -408,11 +437,11 @@ class Gateway(Node):
             self._counters[entry.route].dead_lettered += 1
             self._on_abandoned(ctx, name, entry, reason)
             letter = DeadLetter(ctx.now, name, entry.id, reason, data)
-            if entry.route == DEAD_LETTER:  # routing it again would loop
-                self._dead.add(ctx.store, letter)
+            if entry.route == DEAD_LETTER:
+                self._dead.on_returned(ctx, name, letter)
             else:
                 self._registry.refused(entry.device, ctx.now)
-                self._dead_letter(ctx, letter)
+                self._dead.keep(ctx, letter)
 
         return Writer(name, kind, spool, lanes, write, written, rejected)
 
@@ -424,8 +453,9 @@ class Gateway(Node):
             self._sweeper.stored(ctx, placement.key, data)
         if placement.key != entry.key:
             self._registry.moved(Observation.decode(data), placement.key)
-        self._audit.on_stored(ctx, placement.key, entry)
-        ctx.emit(Stored(entry.id))
+        if entry.device != DEAD_LETTERS:
+            self._audit.on_stored(ctx, placement.key, entry)
+            ctx.emit(Stored(entry.id))
         self._confirmations.on_finished(ctx, entry.fingerprint)
 
     def _on_abandoned(self, ctx: Context, destination: str, entry: Entry, reason: str) -> None:

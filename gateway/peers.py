@@ -20,6 +20,8 @@ from gateway.messages import (
     DestinationStates,
     Devices,
     DeviceState,
+    IgnoredTopic,
+    IgnoredTopics,
     Inquire,
     Latest,
     MergedQuestion,
@@ -33,7 +35,7 @@ TIMEOUT_S = 1.0
 RETRY_S = 5.0
 PART_BYTES_MAX = 32 * 1024
 
-Row = TypeVar("Row", DeviceState, RouteState, DestinationState)
+Row = TypeVar("Row", DeviceState, RouteState, DestinationState, IgnoredTopic)
 Rows = tuple[Any, ...]
 """The query determines the row type."""
 Respond = Callable[[Context, Rows], None]
@@ -181,6 +183,10 @@ def _destinations(a: DestinationState, b: DestinationState) -> DestinationState:
     )
 
 
+def _topics(a: IgnoredTopic, b: IgnoredTopic) -> IgnoredTopic:
+    return _summed(a, b, "messages")
+
+
 def _summed(a: Row, b: Row, *fields: str) -> Row:
     return msgspec.structs.replace(a, **{name: getattr(a, name) + getattr(b, name) for name in fields})
 
@@ -190,9 +196,11 @@ _ROW: dict[type[Any], type[Any]] = {
     RouteStates: RouteState,
     DestinationStates: DestinationState,
     DeadLetters: DeadLetter,
+    IgnoredTopics: IgnoredTopic,
 }
 _JOIN: dict[type[Any], Callable[[Any, Any], Any]] = {
     Devices: _devices,
     RouteStates: _routes,
     DestinationStates: _destinations,
+    IgnoredTopics: _topics,
 }

@@ -9,11 +9,12 @@ from math import isfinite
 
 import msgspec
 
-from edge.observation import PAYLOAD_BYTES_MAX, Observation
+from edge.observation import PAYLOAD_BYTES_MAX, Observation, series_prefix
 from edge.sink import BrokerState
 from gateway.dead_letters import DeadLetterTable
 from gateway.delivery.routing.routes import STORE, Counts, Route, Table
 from gateway.delivery.writer import Writer
+from gateway.ingest_log import IngestLog
 from gateway.large_observations import Manifest
 from gateway.messages import (
     Answer,
@@ -26,6 +27,7 @@ from gateway.messages import (
     GroupState,
     HealthCheck,
     HealthState,
+    IgnoredTopics,
     MergedQuestion,
     Page,
     Readiness,
@@ -61,6 +63,7 @@ class QueryHandler:
         table: Table,
         counters: Mapping[str, Counts],
         monitor: StoreMonitor,
+        log: IngestLog,
         peers: Sequence[str] = (),
     ) -> None:
         self._client = client
@@ -71,6 +74,7 @@ class QueryHandler:
         self._table = table
         self._counters = counters
         self._monitor = monitor
+        self._log = log
         self.brokers: dict[Address, BrokerState] = {}
         """The last report of each local node that subscribes to a broker."""
         self.peers = Peers(peers, self._own)
@@ -110,6 +114,8 @@ class QueryHandler:
                 return tuple(_destination(writer, ctx) for writer in self._writers.values())
             case DeadLetters(limit):
                 return self._dead.newest(ctx.store, limit)
+            case IgnoredTopics():
+                return self._log.ignored_topics()
 
     def _route(self, route: Route) -> RouteState:
         return RouteState(
@@ -151,7 +157,7 @@ class QueryHandler:
         )
 
     def _time_range(self, ctx: Context, wanted: TimeRange, respond: Respond) -> None:
-        prefix = prefix_of(wanted.device, wanted.kind)
+        prefix = series_prefix(wanted.device, wanted.kind)
         start = wanted.after or prefix + f"{wanted.since_s:017.3f}".encode()
         end = prefix + f"{wanted.until_s:017.3f}".encode()
         if not start.startswith(prefix) or not 1 <= wanted.limit <= PAGE_MAX:
@@ -206,11 +212,6 @@ class QueryHandler:
         self._client.call(ctx, (b"EXISTS", b""), done, deadline_s=DEADLINE_S)
 
 
-def prefix_of(device: str, kind: str) -> bytes:
-    """Return the common prefix of `Observation.key` for a device and kind."""
-    return f"obs:{{{device}}}:{kind}:".encode()
-
-
 def _destination(writer: Writer, ctx: Context) -> DestinationState:
     spool = writer.spool
     oldest_s = spool.oldest_s()
@@ -229,9 +230,9 @@ def _destination(writer: Writer, ctx: Context) -> DestinationState:
 
 
 def _page_length(values: list[bytes]) -> int:
-    """How many values fit in a page. Its large payloads may add up to the limit of one."""
+    """How many values fit in a page. It has one payload of any size, or large ones up to 1 MiB in all."""
     sizes = (manifest.payload_bytes if (manifest := Manifest.parse(value)) else 0 for value in values)
-    return sum(total <= PAYLOAD_BYTES_MAX for total in accumulate(sizes))
+    return max(1, sum(total <= PAYLOAD_BYTES_MAX for total in accumulate(sizes)))
 
 
 def _group(name: str, replicas: tuple[Address, ...], statuses: dict[Address, Status | None]) -> GroupState:

@@ -21,17 +21,34 @@ UNNUMBERED = SEQUENCE_MAX
 """The sequence number of readings whose sender gave none. It is constant, so that all gateways agree."""
 EVENT_S_MAX = 9_999_999_999.0
 """The year 2286; the time in a storage key has ten digits before the point."""
+BATCH_BYTES_MAX = 4 * 1024 * 1024
+"""A message may be this large whatever the limit of one payload is."""
+PAYLOAD_LIMIT_MAX = 64 * 1024 * 1024
+"""The highest limit that can be set. One storage command must be able to name all chunks of a payload."""
+_ENVELOPE_BYTES = 64 * 1024
 
 
 class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Limits on a valid observation."""
 
     size_bytes_max: int = ENCODED_BYTES_MAX
-    """The encoded size. The payload is limited to `PAYLOAD_BYTES_MAX` in any case."""
+    """The encoded size."""
     future_s_max: float = 86_400.0
     """How far `t_gen` may be ahead of the gateway's clock. This allows for badly set device clocks."""
     past_s_max: float | None = None
     """How far `t_gen` may be behind the gateway's clock. None means no limit."""
+    payload_bytes_max: int = PAYLOAD_BYTES_MAX
+
+    @staticmethod
+    def for_payloads(bytes_max: int) -> Limits:
+        """The limits that admit payloads up to this size."""
+        fields_bytes = ENCODED_BYTES_MAX - PAYLOAD_BYTES_MAX
+        return Limits(size_bytes_max=bytes_max + fields_bytes, payload_bytes_max=bytes_max)
+
+    @property
+    def message_bytes_max(self) -> int:
+        """The size of a message: a batch, or the largest payload as base64 in JSON."""
+        return max(BATCH_BYTES_MAX, self.payload_bytes_max * 4 // 3 + _ENVELOPE_BYTES)
 
 
 def validation_error(observation: Observation, size_bytes: int, now: float, limits: Limits) -> str:
@@ -65,8 +82,8 @@ def validation_error(observation: Observation, size_bytes: int, now: float, limi
 
 def size_error(observation: Observation, size_bytes: int, limits: Limits) -> str:
     """Return why an observation of that encoded size is too large, or an empty string."""
-    if len(observation.payload) > PAYLOAD_BYTES_MAX:
-        return f"the payload has {len(observation.payload)} bytes and the limit is {PAYLOAD_BYTES_MAX}"
+    if len(observation.payload) > limits.payload_bytes_max:
+        return f"the payload has {len(observation.payload)} bytes and the limit is {limits.payload_bytes_max}"
     if size_bytes > limits.size_bytes_max:
         return f"the observation has {size_bytes} bytes and the limit is {limits.size_bytes_max}"
     return ""

@@ -24,6 +24,7 @@ export class Tables {
     this.routes = rows("routes", ROUTES, ["to", "terms"])(showRoute);
     this.destinations = rows("destinations", DESTINATIONS, ["type", "trouble"])(showDestination);
     this.deadLetters = rows("dead-letters", DEAD_LETTERS, ["from", "door", "reason"])(showDeadLetter);
+    this.ignoredTopics = rows("ignored-topics", ["name", "messages"], [])(showIgnoredTopic);
   }
 
   show(state) {
@@ -35,6 +36,9 @@ export class Tables {
     this.destinations.show(state.destinations, (destination) => destination.name);
     byId("dead-letters-part").hidden = state.dead_letters.length === 0;
     this.deadLetters.show(state.dead_letters, (letter) => state.dead_letters.indexOf(letter));
+    const ignored = state.ignored_topics ?? [];
+    byId("ignored-topics-part").hidden = ignored.length === 0;
+    this.ignoredTopics.show(ignored, (topic) => topic.name);
   }
 }
 
@@ -85,6 +89,11 @@ function showDestination(cells, destination) {
   put(cells.waiting, destination.waiting ? waiting : "0");
   put(cells.oldest, destination.waiting ? duration(destination.oldest_s) : "");
   alerting(cells.trouble, destination.trouble || "none", Boolean(destination.trouble));
+}
+
+function showIgnoredTopic(cells, topic) {
+  put(cells.name, topic.name === "#" ? "all other topics" : topic.name);
+  put(cells.messages, figures(topic.messages));
 }
 
 function showDeadLetter(cells, letter) {

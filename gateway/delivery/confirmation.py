@@ -12,35 +12,46 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from edge.observation import Observation, ObservationId
+from edge.observation import DEAD_LETTERS, Observation, ObservationId
 from gateway.delivery.spool import RETRY_AFTER_S, Spool
-from gateway.delivery.undated import SharedDates
-from gateway.messages import Decision, Undated, Unidentified
+from gateway.delivery.undated import SharedDates, needs_shared_date
+from gateway.messages import Decision, Unidentified
 from gateway.validation import UNNUMBERED
 from underlay.node import Context, Timer
 
-WAIT_S_MAX = 10.0
-"""How long a reply waits for a store that has a majority. The endpoints' own timeouts are longer."""
+WAIT_S, WAIT_S_MAX = 10.0, 600.0
+"""How long a reply waits for a store that has a majority: with an empty spool, and at most."""
+STORE_BYTES_PER_S_MIN = 100_000
+"""The wait grows with the spool at this rate, so that a camera need not send its photograph again."""
 CHECK_S = 0.25
 CHECK: Timer = "confirmations"
 _SLOW = "the store has not confirmed the observation in time"
 
-Ingest = Callable[[Context, Observation], Decision]
+
+class Admission(NamedTuple):
+    """A decision, and the fingerprint under which its observation or dead letter may be spooled."""
+
+    decision: Decision
+    fingerprint: bytes = b""
+
+
+Ingest = Callable[[Context, Observation], Admission]
 Respond = Callable[[Context, tuple[Decision, ...]], None]
 
 
 @dataclass(eq=False)
 class _Request:
-    ingest: Ingest
     respond: Respond
-    deadline_s: float
+    started_s: float
     unsettled: dict[int, ObservationId]
     """By position in the request, like `decisions` and `fingerprints`."""
     decisions: dict[int, Decision] = field(default_factory=dict)
     fingerprints: dict[int, bytes] = field(default_factory=dict)
+    wait_s: float = WAIT_S
 
 
 class Confirmations:
@@ -69,32 +80,35 @@ class Confirmations:
         if not observations:
             respond(ctx, ())
             return
-        if not self._requests:
-            ctx.set_timer(CHECK, CHECK_S)
-        ids = {position: each.id for position, each in enumerate(observations)}
-        request = _Request(ingest, respond, ctx.now + WAIT_S_MAX, ids)
-        self._requests[request] = None
+        request = self._open(ctx, [each.id for each in observations], respond)
         for position, observation in enumerate(observations):
             if problem := self._outage(observation.id.device):
                 self._refuse(ctx, request, position, problem)
-            elif isinstance(observation, Undated):
-                self._dates.agree(ctx, observation, partial(self._ingest, request, position))
+            elif needs_shared_date(observation):
+                self._dates.agree(ctx, observation, partial(self._on_dated, ingest, request, position))
             else:
-                self._ingest(request, position, ctx, self._distinct(ctx, observation))
+                self._await(ctx, request, position, ingest(ctx, self._distinct(ctx, observation)))
+
+    def submit_letter(self, ctx: Context, admit: Callable[[Context], Admission], respond: Respond) -> None:
+        """Like `submit`, for the dead letter of input that could not be decoded."""
+        request = self._open(ctx, [ObservationId(DEAD_LETTERS, 0)], respond)
+        if problem := self._outage(DEAD_LETTERS):
+            self._refuse(ctx, request, 0, problem)
+        else:
+            self._await(ctx, request, 0, admit(ctx))
 
     def on_finished(self, ctx: Context, fingerprint: bytes, rejection: str = "") -> None:
-        """The store has the observation, or it never will for the reason `rejection`."""
+        """The store has the observation, or it has left the spool unwritten for the reason `rejection`."""
         for request, position in list(self._waiting.get(fingerprint, ())):
             if rejection:
-                request.decisions[position] = Decision(
-                    request.decisions[position].id, "dead-letter", rejection
-                )
-            self._settle(ctx, request, position)
+                self._refuse(ctx, request, position, rejection)
+            else:
+                self._settle(ctx, request, position)
 
     def check(self, ctx: Context) -> None:
         """Refuse what is overdue or has lost its majority. Call when the timer `CHECK` fires."""
         for request in list(self._requests):
-            overdue = _SLOW if ctx.now >= request.deadline_s else ""
+            overdue = _SLOW if ctx.now >= request.started_s + request.wait_s else ""
             for position, id_ in list(request.unsettled.items()):
                 if problem := self._outage(id_.device) or overdue:
                     self._refuse(ctx, request, position, problem)
@@ -108,22 +122,31 @@ class Confirmations:
         rank = sum(peer < ctx.device for peer in self._peers)
         return replace(observation, id=ObservationId(observation.id.device, UNNUMBERED - rank))
 
-    def _ingest(
-        self, request: _Request, position: int, ctx: Context, observation: Observation | None
+    def _open(self, ctx: Context, ids: Sequence[ObservationId], respond: Respond) -> _Request:
+        if not self._requests:
+            ctx.set_timer(CHECK, CHECK_S)
+        request = _Request(respond, ctx.now, dict(enumerate(ids)))
+        self._requests[request] = None
+        return request
+
+    def _on_dated(
+        self, ingest: Ingest, request: _Request, position: int, ctx: Context, observation: Observation | None
     ) -> None:
         if position not in request.unsettled:
             return
         if observation is None:
             self._refuse(ctx, request, position, _SLOW)
-            return
-        decision = request.decisions[position] = request.ingest(ctx, observation)
-        if decision.outcome in ("kept", "duplicate") and self._spool.holds(
-            fingerprint := observation.fingerprint()
-        ):
-            request.fingerprints[position] = fingerprint
-            self._waiting.setdefault(fingerprint, {})[request, position] = None
         else:
+            self._await(ctx, request, position, ingest(ctx, observation))
+
+    def _await(self, ctx: Context, request: _Request, position: int, admission: Admission) -> None:
+        request.decisions[position] = admission.decision
+        if not self._spool.holds(admission.fingerprint):
             self._settle(ctx, request, position)
+            return
+        request.fingerprints[position] = admission.fingerprint
+        request.wait_s = min(WAIT_S_MAX, WAIT_S + self._spool.size_bytes / STORE_BYTES_PER_S_MIN)
+        self._waiting.setdefault(admission.fingerprint, {})[request, position] = None
 
     def _refuse(self, ctx: Context, request: _Request, position: int, problem: str) -> None:
         request.decisions[position] = Decision(

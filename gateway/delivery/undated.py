@@ -7,6 +7,10 @@ arrival. If an earlier claim has the same hash, this is a retry, and it takes th
 Another hash means that the device has restarted its numbering. The gateway then changes `boot`, which is
 at `retry:{device}:kind`, so that all earlier claims cease to apply. The new value depends only on the old one
 and the observation, so gateways that notice the same restart agree.
+
+Two temperatures are often equal, but two photographs never are. So a picture needs no number: it claims
+`retry:{device}:kind:picture:hash:number`. That claim lasts longer, because a camera may retry only when it
+wakes up again, and the upload itself can take an hour.
 """
 
 from __future__ import annotations
@@ -20,6 +24,8 @@ from struct import Struct
 
 from edge.observation import Observation
 from gateway.duplicates import RETRY_WINDOW_S
+from gateway.messages import Undated, Unidentified
+from gateway.readings import JPEG_START
 from gateway.store_script import Script, run_script
 from gateway.validation import KIND, NAME
 from kv.client import Client
@@ -27,10 +33,18 @@ from kv.transactions import Transaction
 from underlay.node import Context
 
 BATCH_MAX = 64
+PICTURE_WINDOW_S = 86_400
 _CLAIM = Struct(">24sd")
 
 Dated = Callable[[Context, Observation | None], None]
 """Takes the observation with its agreed time, or None if the store did not answer."""
+
+
+def needs_shared_date(observation: Observation) -> bool:
+    """Whether the sender gave no time, but a retry can be recognised."""
+    if isinstance(observation, Unidentified):
+        return observation.payload.startswith(JPEG_START)
+    return isinstance(observation, Undated)
 
 
 class SharedDates:
@@ -47,10 +61,18 @@ class SharedDates:
             dated(ctx, observation)  # it will become a dead letter
             return
         series = f"retry:{{{observation.id.device}}}:{observation.kind}".encode()
+        if observation.payload.startswith(JPEG_START):
+            script = _claim_picture(series, observation)
+            run_script(ctx, self._client, script, partial(self._on_picture_claimed, dated))
+            return
         queue = self._queues.setdefault(series, deque())
         queue.append((observation, dated))
         if len(queue) == 1:
             self._start(ctx, series)
+
+    def _on_picture_claimed(self, dated: Dated, ctx: Context, picture: Observation | None) -> None:
+        dated(ctx, picture)
+        self._after_batch(ctx)
 
     def _start(self, ctx: Context, series: bytes) -> None:
         batch = [observation for observation, _ in islice(self._queues[series], BATCH_MAX)]
@@ -89,6 +111,19 @@ def _claim(series: bytes, batch: list[Observation]) -> Script[list[float]]:
             break
         times.append(_CLAIM.unpack(claim)[1])
     return times
+
+
+def _claim_picture(series: bytes, picture: Observation) -> Script[Observation]:
+    """Return the picture with the time of its first arrival."""
+    hash_, t_event = _hash(picture.payload), picture.t_event
+    key = b"%b:picture:%b:%d" % (series, hash_, picture.id.sequence)
+    is_first = yield (b"SET", key, _CLAIM.pack(hash_, t_event), b"NX", b"EX", b"%d" % PICTURE_WINDOW_S), ""
+    if not is_first:
+        claim = yield (b"GET", key), ""
+        if claim is not None and len(claim) == _CLAIM.size:
+            _, t_event = _CLAIM.unpack(claim)
+    t_gen = picture.t_gen - (picture.t_event - t_event)
+    return Observation(picture.id, picture.kind, t_event, t_gen, picture.payload)
 
 
 def _hash(data: bytes) -> bytes:

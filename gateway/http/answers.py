@@ -9,7 +9,7 @@ import msgspec
 from gateway.mapreduce.engine import messages
 from gateway.mapreduce.output.results import Table
 from gateway.mapreduce.output.task_diagnostics import task_diagnostics
-from gateway.messages import DestinationState, HealthState, OutcomeName, RouteState
+from gateway.messages import DestinationState, HealthState, IgnoredTopic, OutcomeName, RouteState
 from underlay.diagnostics import Diagnostic
 from underlay.faults import AnyFault
 
@@ -51,6 +51,28 @@ class ObservationPage(msgspec.Struct):
     """Pass `next` as `after` to get the following page; null on the last page."""
 
     observations: list[StoredObservation]
+    next: str | None
+
+
+class StoredDeadLetter(msgspec.Struct):
+    """Input that was acknowledged at the Unix time `at`, and is not a valid observation.
+
+    If it could be decoded, `observation` is the result, and `input` is the same in msgpack.
+    """
+
+    at: float
+    door: str
+    id: str
+    sender: str
+    reason: str
+    input: bytes
+    observation: StoredObservation | None
+
+
+class DeadLetterPage(msgspec.Struct):
+    """Pass `next` as `after` to get the following page; null on the last page."""
+
+    letters: list[StoredDeadLetter]
     next: str | None
 
 
@@ -257,6 +279,7 @@ class DashboardState(msgspec.Struct):
     leaders: dict[str, str]
     health: HealthState | None = None
     """Only without an emulated network. `now` is then Unix time."""
+    ignored_topics: list[IgnoredTopic] = []
 
 
 class JobList(msgspec.Struct):

@@ -12,6 +12,7 @@ from gateway.dashboard import CONTENT_SECURITY_POLICY, page_files
 from gateway.formats.source import Source
 from gateway.http.auth import add_auth
 from gateway.http.body_reader import BodyReader
+from gateway.http.downloads import PacedResponses
 from gateway.http.errors import Problem, add_error_handlers, tagged_response
 from gateway.http.health import add_health
 from gateway.http.imports import add_imports
@@ -25,6 +26,7 @@ from gateway.http.reads import add_reads
 from gateway.http.state import Feed
 from gateway.http.supervisor_client import SupervisorClient
 from gateway.validation import Limits
+from underlay.hosting.uploads import Uploads
 from underlay.security.credentials import Credentials
 
 
@@ -38,6 +40,7 @@ def make_app(
     limits: Limits | None = None,
     sources: tuple[Source, ...] = (),
     credentials: Credentials | None = None,
+    uploads: Uploads | None = None,
 ) -> FastAPI:
     """Create the application.
 
@@ -50,14 +53,16 @@ def make_app(
         limits: the gateway's limits. Larger observations are refused.
         sources: the mappings for messages that are posted under a topic.
         credentials: a service's tokens, instead of `token` and `trusted`.
+        uploads: receives the bodies of requests.
     """
     app = FastAPI(
         title="Birdhouse gateway", version="1", docs_url=None, redoc_url=None, openapi_url="/openapi.json"
     )
     feed = Feed(desk, running)
-    bodies = BodyReader()
+    bodies = BodyReader(uploads)
     add_auth(app, token, trusted, credentials)
     app.add_middleware(HeadAsGet)
+    app.add_middleware(PacedResponses)
     add_error_handlers(app)
     add_ingest(app, desk, bodies, limits or Limits(), sources)
     add_imports(app, desk, bodies)

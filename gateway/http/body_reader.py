@@ -9,44 +9,36 @@ from contextlib import asynccontextmanager
 from fastapi import Request
 
 from gateway.http.errors import Problem
+from underlay.hosting.uploads import NoSpace, Stalled, TooLarge, Uploads
 
-SMALL_BYTES = 64 * 1024
-"""Every request may buffer this much, regardless of other requests."""
-SHARED_BYTES_MAX = 16 * 1024 * 1024
-"""The shared budget for bytes beyond `SMALL_BYTES`. Decoding a body takes several times its size."""
 COMPRESSED = ("gzip", "x-gzip", "deflate")
 _PIECE_BYTES = 16 * 1024
 _GZIP_OR_ZLIB = 32 + zlib.MAX_WBITS
 
 
 class BodyReader:
-    """Reads request bodies within a per-request limit and a shared memory budget."""
+    """Reads request bodies through `uploads`, which bounds their time and memory."""
 
-    def __init__(self, shared_bytes_max: int = SHARED_BYTES_MAX) -> None:
-        self.large_bytes = 0
-        self._shared_bytes_max = shared_bytes_max
+    def __init__(self, uploads: Uploads | None = None) -> None:
+        self._uploads = uploads or Uploads()
 
     @asynccontextmanager
     async def read(self, request: Request, bytes_max: int) -> AsyncIterator[bytes]:
-        """Yield the body, which uses the budget until the block ends. Raises Problem at either limit."""
+        """Yield the body, which uses the memory budget until the block ends. Raises Problem."""
         length = request.headers.get("content-length", "0")
         if not length.isdecimal() or int(length) > bytes_max:
-            raise _too_large(bytes_max)
-        body = bytearray()
-        counted = 0
+            raise Problem(413, str(TooLarge(bytes_max)))
         try:
-            async for chunk in _bounded(_content(request, bytes_max), bytes_max):
-                body += chunk
-                more = max(0, len(body) - SMALL_BYTES) - counted
-                if more and self.large_bytes + more > self._shared_bytes_max:
-                    raise Problem(503, "too many large requests are in progress", retry_after_s=1.0)
-                counted += more
-                self.large_bytes += more
-            whole = bytes(body)
-            del body
-            yield whole
-        finally:
-            self.large_bytes -= counted
+            async with self._uploads.receive(_content(request, bytes_max), bytes_max) as body:
+                yield body
+        except TooLarge as error:
+            raise Problem(413, str(error)) from error
+        except Stalled as error:
+            problem = Problem(408, str(error))
+            problem.headers["Connection"] = "close"
+            raise problem from error
+        except NoSpace as error:
+            raise Problem(503, str(error), retry_after_s=1.0) from error
 
 
 async def _content(request: Request, bytes_max: int) -> AsyncIterator[bytes]:
@@ -67,12 +59,8 @@ async def _bounded(chunks: AsyncIterator[bytes], bytes_max: int) -> AsyncIterato
     async for chunk in chunks:
         size_bytes += len(chunk)
         if size_bytes > bytes_max:
-            raise _too_large(bytes_max)
+            raise TooLarge(bytes_max)
         yield chunk
-
-
-def _too_large(bytes_max: int) -> Problem:
-    return Problem(413, f"the body exceeds the limit of {bytes_max} bytes")
 
 
 async def decompressed(chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

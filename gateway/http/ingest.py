@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from math import ceil
 
@@ -16,11 +17,11 @@ from gateway.formats.documents import Malformed
 from gateway.formats.source import Source
 from gateway.http.body_reader import BodyReader
 from gateway.http.errors import Problem, json_response
-from gateway.http.node_client import NodeClient
-from gateway.validation import Limits, size_error
+from gateway.http.node_client import NodeClient, NodeUnavailable
+from gateway.validation import BATCH_BYTES_MAX, Limits, size_error
 from underlay.kernel.dilation import unix_s
 
-BODY_BYTES_MAX = 4 * 1024 * 1024
+BODY_BYTES_MAX = BATCH_BYTES_MAX
 _ALIASES = {"application/x-msgpack": MSGPACK, "application/vnd.msgpack": MSGPACK}
 
 
@@ -33,28 +34,30 @@ def add_ingest(
     @app.post("/api/v1/observations")
     async def offer(request: Request) -> Response:
         """Submit one observation, a batch or a SenML pack. Returns 200 once all are durable."""
-        media_type = request.headers.get("content-type", JSON).partition(";")[0].strip().lower()
-        media_type = _ALIASES.get(media_type, media_type)
-        if media_type not in MEDIA_TYPES:
-            raise Problem(415, f"{media_type} is not supported: use one of {', '.join(MEDIA_TYPES)}")
-        return await ingest(request, partial(decoder.by_media_type, media_type))
+        with _logging_refusals(node, _client_of(request)):
+            media_type = request.headers.get("content-type", JSON).partition(";")[0].strip().lower()
+            media_type = _ALIASES.get(media_type, media_type)
+            if media_type not in MEDIA_TYPES:
+                raise Problem(415, f"{media_type} is not supported: use one of {', '.join(MEDIA_TYPES)}")
+            return await ingest(request, partial(decoder.by_media_type, media_type))
 
     @app.post("/api/v1/topics/{topic:path}")
     async def publish(request: Request, topic: str) -> Response:
         """Submit what a device would publish under this MQTT topic, such as `birdhouse/shed/temperature`."""
-        if problem := decoder.topic_problem(topic):
-            raise Problem(404, problem)
-        return await ingest(request, partial(decoder.by_topic, topic))
+        with _logging_refusals(node, topic):
+            if problem := decoder.topic_problem(topic):
+                raise Problem(404, problem)
+            return await ingest(request, partial(decoder.by_topic, topic))
 
     async def ingest(
         request: Request, decode: Callable[[bytes, float, float], list[Observation]]
     ) -> Response:
-        async with bodies.read(request, BODY_BYTES_MAX) as body:
+        async with bodies.read(request, limits.message_bytes_max) as body:
             try:
                 observations = decode(body, node.now(), unix_s())
             except Malformed as error:
-                node.unreadable(request.client.host if request.client else "", str(error), body)
-                raise Problem(400, error.problem, where=error.where) from error
+                node.unreadable(_client_of(request), str(error), body)
+                return json_response(Problem(400, error.problem, where=error.where).document, 400)
             _check_sizes(observations, limits)
             decisions = await node.offer(observations)
         document = {"verdicts": [msgspec.structs.asdict(decision) for decision in decisions]}
@@ -64,6 +67,19 @@ def add_ingest(
         after_s = max(decision.retry_after_s for decision in busy)
         flooding = all(decision.reason.endswith(OVER_SHARE) for decision in busy)
         return json_response(document, 429 if flooding else 503, {"Retry-After": str(ceil(after_s))})
+
+
+@contextmanager
+def _logging_refusals(node: NodeClient, sender: str) -> Iterator[None]:
+    try:
+        yield
+    except (Problem, NodeUnavailable) as error:
+        node.refused(sender, str(error))
+        raise
+
+
+def _client_of(request: Request) -> str:
+    return request.client.host if request.client else ""
 
 
 def _check_sizes(observations: list[Observation], limits: Limits) -> None:

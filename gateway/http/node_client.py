@@ -7,13 +7,16 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from edge.observation import Observation
-from edge.sink import SAMPLE_BYTES_MAX, Unreadable
+from edge.sink import Unreadable
+from gateway.delivery.confirmation import WAIT_S_MAX
 from gateway.imported import Import, Imported
-from gateway.messages import Answer, AnyQuestion, Ask, Decision, Judged, Offered
+from gateway.messages import Answer, AnyQuestion, Ask, Decision, Fetch, Judged, Offered, Refused, TimeRange
 from underlay.messages import Message
 
 TIMEOUT_S = 15.0
 """Longer than the node's own timeouts, so that its more specific error arrives first."""
+TRANSFER_TIMEOUT_S = TIMEOUT_S + WAIT_S_MAX
+"""For requests that may move photographs. The node gives up much sooner if the store makes no progress."""
 PENDING_MAX = 512
 
 
@@ -33,7 +36,7 @@ class RequestTracker:
         self._number = 0
         self._waiting: dict[int, asyncio.Future[Any]] = {}
 
-    async def _request(self, numbered: Callable[[int], Message]) -> Any:
+    async def _request(self, numbered: Callable[[int], Message], *, transfers: bool = False) -> Any:
         """Return a request's reply. Raises NodeUnavailable, or NodeError if the reply has a `problem`."""
         if len(self._waiting) >= PENDING_MAX:
             raise NodeUnavailable("too many requests are in progress")
@@ -41,7 +44,7 @@ class RequestTracker:
         future = self._waiting[number] = asyncio.get_running_loop().create_future()
         try:
             self._send(numbered(number))
-            reply = await asyncio.wait_for(future, TIMEOUT_S)
+            reply = await asyncio.wait_for(future, TRANSFER_TIMEOUT_S if transfers else TIMEOUT_S)
         except TimeoutError as error:
             raise NodeUnavailable("the gateway does not answer") from error
         finally:
@@ -69,7 +72,9 @@ class NodeClient(RequestTracker):
     async def offer(self, observations: Sequence[Observation]) -> tuple[Decision, ...]:
         """Return one decision per observation, once all are durable or refused."""
         offered = tuple(observations)
-        reply: Judged = await self._request(lambda number: Offered(number, self._endpoint, offered))
+        reply: Judged = await self._request(
+            lambda number: Offered(number, self._endpoint, offered), transfers=True
+        )
         return reply.decisions
 
     async def store(self, readings: tuple[Imported, ...]) -> Any:
@@ -79,12 +84,17 @@ class NodeClient(RequestTracker):
 
     async def ask(self, question: AnyQuestion, *, alone: bool = False) -> Any:
         """Return the query's result, merged across peer gateways unless `alone`. Raises NodeError."""
-        answer: Answer = await self._request(lambda number: Ask(number, question, alone))
+        transfers = isinstance(question, Fetch | TimeRange)
+        answer: Answer = await self._request(lambda number: Ask(number, question, alone), transfers=transfers)
         return answer.body
 
     def unreadable(self, sender: str, reason: str, sample: bytes) -> None:
         """Record undecodable input as a dead letter."""
-        self._send(Unreadable(self._endpoint, sender, reason, sample[:SAMPLE_BYTES_MAX]))
+        self._send(Unreadable(self._endpoint, sender, reason, sample))
+
+    def refused(self, sender: str, reason: str) -> None:
+        """Log why input was refused."""
+        self._send(Refused(self._endpoint, sender, reason))
 
     def on_message(self, message: Message) -> None:
         """Complete the request that this message answers, if any."""

@@ -19,7 +19,7 @@ from gateway.http.answers import JobState
 from gateway.http.jobs import JobRequest
 from gateway.imported import ImportCounts
 from gateway.mapreduce.engine.messages import SplitPlan
-from gateway.messages import DeadLetter, DestinationState, RouteState
+from gateway.messages import DeadLetter, DestinationState, IgnoredTopic, RouteState
 from underlay.faults import KINDS
 from underlay.faults.requests import FaultRequest
 
@@ -56,6 +56,8 @@ _ANSWERS: dict[str, Content] = {
     "GET /routes": {JSON: list[RouteState]},
     "GET /destinations": {JSON: list[DestinationState]},
     "GET /dead-letters": {JSON: list[DeadLetter]},
+    "GET /dead-letters/stored": {JSON: answers.DeadLetterPage},
+    "GET /ignored-topics": {JSON: list[IgnoredTopic]},
     "GET /storage": {JSON: list[answers.StorageGroup]},
     "GET /network": {JSON: answers.NetworkState},
     "POST /faults": {JSON: answers.InjectedFault},

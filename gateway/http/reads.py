@@ -13,24 +13,28 @@ import msgspec
 from fastapi import FastAPI, Query, Request, Response
 from fastapi.responses import StreamingResponse
 
-from edge.observation import Observation
+from edge.observation import DEAD_LETTERS, Observation, series_prefix
+from gateway.dead_letters import Wrapped
+from gateway.delivery.routing.routes import DEAD_LETTER
 from gateway.formats.documents import to_document
 from gateway.http import state
+from gateway.http.answers import DeadLetterPage, StoredDeadLetter, StoredObservation
 from gateway.http.charts import read_chart
 from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.node_client import NodeClient
+from gateway.large_observations import stored_observation
 from gateway.messages import (
     DeadLetters,
     DestinationStates,
     Devices,
     DeviceState,
     Fetch,
+    IgnoredTopics,
     Page,
     RouteStates,
     StorageState,
     TimeRange,
 )
-from gateway.queries import prefix_of
 from gateway.readings import JPEG_START, to_cell
 from gateway.times import parse_time
 from gateway.validation import EVENT_S_MAX
@@ -84,8 +88,7 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
         format: str = "json",  # noqa: A002 - the parameter's name in the address
     ) -> Response:
         """List observations by `t_event`: one page (json), or the whole range as a stream (ndjson, csv)."""
-        since_s, until_s = _bound(since, "since", 0.0), _bound(until, "until", EVENT_S_MAX + 1)
-        wanted = TimeRange(device, kind, since_s, until_s, limit, _page_start(after, prefix_of(device, kind)))
+        wanted = _time_range(device, kind, since, until, limit, after)
         if format == "json":
             page: Page = await node.ask(wanted)
             following = _page_token(page.next) or None
@@ -121,8 +124,25 @@ def add_reads(app: FastAPI, node: NodeClient) -> None:
 
     @app.get("/api/v1/dead-letters")
     async def dead_letters(limit: Annotated[int, Query(ge=1, le=1000)] = 100) -> Response:
-        """List the input that was not stored, newest first, with the reasons."""
+        """List the newest rejected input, with the reasons and the first bytes."""
         return json_response(await node.ask(DeadLetters(limit)))
+
+    @app.get("/api/v1/dead-letters/stored")
+    async def stored_dead_letters(
+        since: Annotated[str, Query(description="Unix seconds or ISO 8601; inclusive.")] = "",
+        until: Annotated[str, Query(description="Unix seconds or ISO 8601; exclusive.")] = "",
+        limit: Annotated[int, Query(ge=1, le=1000)] = 100,
+        after: str = "",
+    ) -> Response:
+        """Get a page of the acknowledged dead letters with their whole input, oldest first."""
+        page: Page = await node.ask(_time_range(DEAD_LETTERS, DEAD_LETTER, since, until, limit, after))
+        letters = [_stored_letter(each) for each in page.observations]
+        return json_response(DeadLetterPage(letters, _page_token(page.next) or None))
+
+    @app.get("/api/v1/ignored-topics")
+    async def ignored_topics() -> Response:
+        """List the MQTT topics that no source reads, with their numbers of messages."""
+        return json_response(await node.ask(IgnoredTopics()))
 
     @app.get("/api/v1/storage")
     async def storage() -> Response:
@@ -156,6 +176,25 @@ def _image(request: Request, observation: Observation) -> Response:
     if not observation.payload.startswith(JPEG_START):
         raise Problem(415, f"this {observation.kind} observation is not a JPEG image")
     return tagged_response(request, observation.payload, "image/jpeg")
+
+
+def _stored_letter(observation: Observation) -> StoredDeadLetter:
+    letter = msgspec.msgpack.decode(observation.payload, type=Wrapped)
+    rejected = stored_observation(letter.sample) if letter.id else None
+    return StoredDeadLetter(
+        at=observation.t_event,
+        door=letter.door,
+        id=letter.id,
+        sender=letter.sender,
+        reason=letter.reason,
+        input=letter.sample,
+        observation=StoredObservation(**to_document(rejected)) if rejected else None,
+    )
+
+
+def _time_range(device: str, kind: str, since: str, until: str, limit: int, after: str) -> TimeRange:
+    since_s, until_s = _bound(since, "since", 0.0), _bound(until, "until", EVENT_S_MAX + 1)
+    return TimeRange(device, kind, since_s, until_s, limit, _page_start(after, series_prefix(device, kind)))
 
 
 def _bound(text: str, where: str, default_s: float) -> float:

@@ -21,6 +21,8 @@ _READ = (
     "GET /api/v1/routes",
     "GET /api/v1/destinations",
     "GET /api/v1/dead-letters",
+    "GET /api/v1/dead-letters/stored",
+    "GET /api/v1/ignored-topics",
     "GET /api/v1/storage",
 )
 

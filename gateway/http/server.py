@@ -9,7 +9,7 @@ import asyncio
 import logging
 import socket
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from typing import Any, cast
 
@@ -21,6 +21,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from gateway.formats.source import Source
 from gateway.http.app import make_app
 from gateway.http.auth import Peer
+from gateway.http.downloads import PIECE_BYTES
 from gateway.http.job_client import JobClient
 from gateway.http.node_client import NodeClient
 from gateway.http.supervisor_client import NetworkInfo, SupervisorClient
@@ -28,6 +29,7 @@ from gateway.mapreduce.engine.messages import JOBS
 from gateway.messages import NODE
 from gateway.validation import Limits
 from underlay.hosting.secure_listener import Caller, SecureListener
+from underlay.hosting.uploads import STALL_S, Uploads
 from underlay.messages import Message
 from underlay.node import Node
 from underlay.plan import BindingHost, BindingPlan
@@ -52,14 +54,14 @@ class HttpConfig(msgspec.Struct, frozen=True):
     connections_max: int = 200
     """Above this limit, the connection that has been idle longest is closed."""
     request_s: float = 20.0
-    """The time allowed to complete a request, counted from connecting or from the last response. It also
-    limits how long a client may stop reading a response.
-    """
+    """The time allowed for the headers of a connection's first request."""
     limits: Limits = Limits()
     """The same as the gateway's: larger observations are refused with 413."""
     sources: tuple[Source, ...] = ()
     access: Access | None = None
     """TLS, roles and the owner rule, instead of `token`."""
+    stall_s: float = STALL_S
+    """After those headers, how long a client may stop sending a request or reading a response."""
 
 
 class HttpBinding:
@@ -85,6 +87,7 @@ class HttpBinding:
             limits=config.limits,
             sources=config.sources,
             credentials=config.access.credentials if config.access else None,
+            uploads=Uploads(host.folder, config.stall_s),
         )
         listener = socket.create_server((config.ip or host.ip, config.port), backlog=128)
         self.address: tuple[str, int] = listener.getsockname()
@@ -92,7 +95,7 @@ class HttpBinding:
         logging.getLogger("uvicorn.error").addHandler(logging.NullHandler())  # do not log client errors
         limiter = _ConnectionLimiter(config.connections_max)
 
-        protocol = partial(_TimeoutProtocol, limiter, config.request_s)
+        protocol = partial(_TimeoutProtocol, limiter, config)
         self._server = _Server(
             uvicorn.Config(
                 app,
@@ -170,12 +173,12 @@ class _ConnectionLimiter:
 
 
 class _TimeoutProtocol(H11Protocol):
-    """Closes a connection that is too slow to send its request or to read its response."""
+    """Closes a connection that is too slow to send its headers or to read. `Uploads` times the body."""
 
     def __init__(
         self,
         limiter: _ConnectionLimiter,
-        timeout_s: float,
+        timeouts: HttpConfig,
         *args: Any,
         caller: Caller | None = None,
         **kwargs: Any,
@@ -185,19 +188,35 @@ class _TimeoutProtocol(H11Protocol):
         if caller is not None:
             self.app_state = {"peer": Peer(caller.is_owner, self._on_authenticated)}
         self._limiter = limiter
-        self._timeout_s = timeout_s
+        self._timeouts = timeouts
         self._deadline: asyncio.TimerHandle | None = None
         self._unread: asyncio.TimerHandle | None = None
 
     @property
+    def is_handled(self) -> bool:
+        """Whether the application is working on a request."""
+        cycle = cast("Any", self.cycle)  # None before the first request, whatever uvicorn declares
+        return cycle is not None and not cycle.response_complete
+
+    @property
     def awaits_response(self) -> bool:
         """Whether the request is complete and the response is not."""
-        cycle = cast("Any", self.cycle)  # None before the first request, whatever uvicorn declares
-        return cycle is not None and not cycle.more_body and not cycle.response_complete
+        return self.is_handled and not self.cycle.more_body
 
     def connection_made(self, transport: Any) -> None:
         super().connection_made(transport)
-        self._begin()
+        # With large buffers, a slow reader would show no progress for minutes.
+        transport.set_write_buffer_limits(PIECE_BYTES)
+        if hasattr(socket, "TCP_NOTSENT_LOWAT"):
+            with suppress(OSError):
+                connection = transport.get_extra_info("socket")
+                connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, 4 * PIECE_BYTES)
+        self._begin(self._timeouts.request_s)
+
+    def data_received(self, data: bytes) -> None:
+        if self.is_handled:  # A long upload is not idle.
+            self._mark_active()
+        super().data_received(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
         if self._caller is not None:
@@ -209,7 +228,7 @@ class _TimeoutProtocol(H11Protocol):
 
     def on_response_complete(self) -> None:
         if not self.transport.is_closing():
-            self._begin()
+            self._begin(self._timeouts.stall_s)
         super().on_response_complete()
 
     def send_400_response(self, msg: str) -> None:
@@ -230,7 +249,7 @@ class _TimeoutProtocol(H11Protocol):
 
     def pause_writing(self) -> None:
         super().pause_writing()
-        self._unread = self.loop.call_later(self._timeout_s, self.transport.abort)
+        self._unread = self.loop.call_later(self._timeouts.stall_s, self.transport.abort)
 
     def resume_writing(self) -> None:
         if self._unread is not None:
@@ -238,9 +257,12 @@ class _TimeoutProtocol(H11Protocol):
             self._unread = None
         super().resume_writing()
 
-    def _begin(self) -> None:
+    def _begin(self, timeout_s: float) -> None:
         self._end()
-        self._deadline = self.loop.call_later(self._timeout_s, self._on_deadline)
+        self._deadline = self.loop.call_later(timeout_s, self._on_deadline)
+        self._mark_active()
+
+    def _mark_active(self) -> None:
         if self._caller is None or not self._caller.is_stranger:  # A stranger must not evict a client.
             self._limiter.enter(self)
 
@@ -255,7 +277,7 @@ class _TimeoutProtocol(H11Protocol):
             self._deadline = None
 
     def _on_deadline(self) -> None:
-        if self.awaits_response:
-            self._deadline = self.loop.call_later(self._timeout_s, self._on_deadline)
+        if self.is_handled:
+            self._deadline = self.loop.call_later(self._timeouts.stall_s, self._on_deadline)
         else:
             self.transport.abort()

@@ -18,6 +18,7 @@ from gateway.messages import (
     GroupState,
     HealthCheck,
     HealthState,
+    IgnoredTopics,
     Latest,
     RouteStates,
     StorageState,
@@ -99,6 +100,7 @@ class Feed:
             "elections": seen.get("elections", []),
             "leaders": polled | leaders,
             "health": health,
+            "ignored_topics": await self._node.ask(IgnoredTopics()),
         }
 
     async def _ask_storage(self, problems: list[str]) -> None:

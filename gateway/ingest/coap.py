@@ -43,11 +43,11 @@ from edge.coap.messages import (
 )
 from edge.coap.model import ModelEndpoint
 from edge.observation import Observation
-from edge.sink import SAMPLE_BYTES_MAX, Unreadable
+from edge.sink import Unreadable
 from gateway.formats import decoder
 from gateway.formats.documents import Malformed
 from gateway.formats.source import Source
-from gateway.messages import NODE, Decision, Judged, Offered
+from gateway.messages import NODE, Decision, Judged, Offered, Refused
 from gateway.validation import Limits, size_error
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address
@@ -136,6 +136,9 @@ class CoapIngest(Node):
     def _on_asked(self, ctx: Context, asked: Asked) -> None:
         found = self._read(ctx, asked)
         if isinstance(found, Representation):
+            if found.payload:
+                reason = found.payload.decode(errors="replace")
+                ctx.send(address(ctx.device, NODE), Refused("coap", asked.client, reason))
             ctx.send(ENDPOINT, Respond(asked.exchange, found, tuning=self._tuning))
             return
         self._waiting[asked.exchange] = None
@@ -153,8 +156,7 @@ class CoapIngest(Node):
         try:
             observations: list[Observation] = decode(asked.payload, ctx.now, ctx.unix_now)
         except Malformed as error:
-            sample = asked.payload[:SAMPLE_BYTES_MAX]
-            ctx.send(address(ctx.device, NODE), Unreadable("coap", asked.client, str(error), sample))
+            ctx.send(address(ctx.device, NODE), Unreadable("coap", asked.client, str(error), asked.payload))
             return _text_response(BAD_REQUEST, str(error))
         if not observations and asked.path[0] == RESOURCE:
             return _text_response(BAD_REQUEST, "send at least one observation")

@@ -19,6 +19,7 @@ from gateway.delivery.routing.config import Routing
 from gateway.delivery.routing.routes import STORE
 from gateway.delivery.routing.targets import OnDisk
 from gateway.retention.sweeper import Retention
+from gateway.validation import PAYLOAD_LIMIT_MAX, Limits
 from kv.paxos import Settings
 from kv.redis.router import NODE as ROUTER
 from kv.sharding.config import REPLICAS_MAX
@@ -77,6 +78,13 @@ class Storage(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     keep_bytes: Annotated[int, msgspec.Meta(ge=1)] | None = None
 
 
+class Ingest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What the gateways accept."""
+
+    payload_bytes: Annotated[int, msgspec.Meta(ge=1024, le=PAYLOAD_LIMIT_MAX)] = 16 * 1024 * 1024
+    """The size of the largest photograph or other payload."""
+
+
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The content of `cluster.toml`."""
 
@@ -88,6 +96,12 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     gateway: Routing = Routing()
     local: bool = False
     """Whether all hosts run on one machine, from one folder."""
+    ingest: Ingest = Ingest()
+
+    @property
+    def limits(self) -> Limits:
+        """The limits of every gateway and its endpoints."""
+        return Limits.for_payloads(self.ingest.payload_bytes)
 
     @property
     def tier(self) -> Tier:
@@ -208,7 +222,7 @@ def from_tables(tables: dict[str, Any]) -> Cluster:
     hosts = tables.get("hosts")
     for name, host in hosts.items() if isinstance(hosts, dict) else ():
         _check_host(name, _convert(host, Host, f"hosts.{name}"))
-    for key, kind in (("ports", Ports), ("storage", Storage), ("gateway", Routing)):
+    for key, kind in (("ports", Ports), ("storage", Storage), ("gateway", Routing), ("ingest", Ingest)):
         _convert(tables.get(key, {}), kind, key)
     cluster: Cluster = _convert(tables, Cluster, "")
     _check_addresses(cluster)

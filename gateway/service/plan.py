@@ -10,6 +10,7 @@ import msgspec
 from edge.coap.access import CoapAccess
 from gateway.delivery.destinations.dispatch import bindings as destination_bindings
 from gateway.delivery.routing.config import live_sources
+from gateway.delivery.spool import Bounds
 from gateway.deployment import with_job_stubs, with_unprivileged_jobs
 from gateway.formats.source import Source
 from gateway.http.server import HttpConfig, http_binding
@@ -93,25 +94,32 @@ def _gateway(machine: Machine, device: str, access: Access, options: Options) ->
     at = {each.name: each for each in client_endpoints(cluster, (cluster.devices[device],), options)}
     sources = live_sources(routing.source, [routing])
     config = GatewayConfig(
-        routing=routing,
+        limits=cluster.limits,
+        routing=msgspec.structs.replace(routing, spool_bytes=_spool_bytes(cluster)),
         peers=tuple(each for each in cluster.gateways if each != device),
         retention=cluster.retention(device),
         durable_registry=True,
         acknowledge_stored=True,
         follow_store=True,
+        keep_dead_letters=True,
     )
     node = NodePlan(NODE, partial(Gateway, _connect(cluster), config), 0)
     title = machine.folder.name if cluster.local else cluster.devices[device]
     http = http_binding(
-        HttpConfig(at["http"].port, at["http"].ip, sources=sources, access=access),
+        HttpConfig(at["http"].port, at["http"].ip, limits=cluster.limits, sources=sources, access=access),
         NetworkInfo(title, storage=cluster.tier.kind),
     )
     coap = CoapAccess(access.credentials, at["coap"].ip if options.open_coap else "", at["coap"].ip)
     return merge_plans(
         DevicePlan((node,), (http, *destination_bindings(routing.destination))),
-        coap_ingest_plan(port=at["coap"].port, sources=sources, access=coap),
+        coap_ingest_plan(limits=cluster.limits, port=at["coap"].port, sources=sources, access=coap),
         _mqtt(cluster, at.get("mqtt"), access, options, sources),
     )
+
+
+def _spool_bytes(cluster: Cluster) -> int:
+    """A route or a device may get only half of a spool, and the largest message must fit there."""
+    return max(cluster.gateway.spool_bytes or Bounds().bytes_max, 4 * cluster.ingest.payload_bytes)
 
 
 def _mqtt(

@@ -3,12 +3,18 @@
 from functools import partial
 from random import Random
 
+import msgspec
 import pytest
 
-from edge.observation import Observation, ObservationId
+from edge.observation import DEAD_LETTERS, Observation, ObservationId
+from edge.sink import Unreadable
+from gateway.delivery.routing.config import Routing
+from gateway.delivery.routing.routes import Route
+from gateway.delivery.spool import Bounds
 from gateway.formats.decoder import Decoder
-from gateway.messages import NODE, Offered, Undated
+from gateway.messages import NODE, Devices, Ignored, IgnoredTopics, Offered, TimeRange, Undated
 from gateway.node import Gateway, GatewayConfig
+from gateway.validation import Limits
 from kv.tiers import tier
 from tests.gateway.scene import HOSTS, Endpoint, Scene, ToGateway, client_of, ids, seen
 from underlay.faults import Crash, Heal, LoseDisk, Partition, Restart
@@ -18,8 +24,8 @@ from underlay.plan import DevicePlan, NodePlan
 class Pair(Scene):
     """The gateways `sink` and `other`."""
 
-    def __init__(self, kind="paxos", *, stored=True):
-        config = partial(GatewayConfig, acknowledge_stored=stored)
+    def __init__(self, kind="paxos", *, stored=True, **settings):
+        config = partial(GatewayConfig, acknowledge_stored=stored, keep_dead_letters=True, **settings)
         make = partial(Gateway, partial(client_of, tier(kind, HOSTS)), config(peers=("sink",)))
         other = DevicePlan((NodePlan(NODE, make, 7000), NodePlan("endpoint", Endpoint, 7003)))
         super().__init__(kind, config(peers=("other",)), {"other": other})
@@ -40,6 +46,21 @@ class Pair(Scene):
 
     def undated(self, number, payload):
         return Undated(ObservationId("cam1", number), "temperature", self.world.now, self.world.now, payload)
+
+    def read(self, device, kind):
+        """The payloads of all pages."""
+        pages = [self.ask(TimeRange(device, kind, limit=1000), 3.0)]
+        while pages[-1].next:
+            pages.append(self.ask(TimeRange(device, kind, limit=1000, after=pages[-1].next), 3.0))
+        return [each.payload for page in pages for each in page.observations]
+
+    def letters(self):
+        return [msgspec.msgpack.decode(each)["sample"] for each in self.read(DEAD_LETTERS, "dead-letter")]
+
+    def unreadable(self, name, data):
+        self.world.inject(
+            "sink/gateway", Unreadable("mqtt", "topic", "why", data, name), sender="sink/feeder"
+        )
 
     def payloads(self):
         values = self.do(b"BH.RANGE", b"obs:{cam1}:", b"obs:{cam1};", b"1000")[2]
@@ -114,3 +135,63 @@ def test_readings_that_two_gateways_stamp_alike_are_all_stored():
         scene.through(gateway, *bare, *seen(1, size_bytes=size_bytes), for_s=0.0)
     scene.run(1.0)
     assert sorted(scene.payloads()) == [b"\x01", b"\x01", b"x", b"xx"]
+
+
+def test_a_large_picture_is_stored_once_through_any_gateway():
+    scene = Pair(limits=Limits.for_payloads(2_000_000))
+    first, second = (b"\xff\xd8" + Random(seed).randbytes(1_200_000) for seed in (1, 2))
+    for gateway, picture in (("sink", first), ("sink", second), ("sink", first), ("other", first)):
+        raw = Decoder().by_topic("birdhouse/cam1/photograph", picture, scene.world.now, scene.world.now)
+        assert scene.through(gateway, *raw, for_s=3.0) == ["kept"]
+        scene.destroy(gateway)
+        scene.run(3.0)
+    assert scene.read("cam1", "photograph") == [first, second]
+
+
+def test_all_acknowledged_dead_letters_are_whole_after_the_gateway_loses_its_disk():
+    scene = Pair()
+    invalid, large = seen(*range(-1100, 0)), Random(1).randbytes(1_200_000)
+    assert scene.through("sink", *invalid, for_s=3.0) == ["dead-letter"] * 1100
+    scene.unreadable("#1", large)
+    while not scene.kept:
+        assert scene.world.now < 30
+        scene.run(0.002)
+    scene.destroy("sink")
+    scene.run(3.0)
+    assert scene.letters() == [*(each.encode() for each in invalid), large]
+    assert not scene.stored
+    assert scene.ask(Devices()) == ()
+
+
+def test_no_dead_letter_is_acknowledged_without_a_majority(capsys):
+    scene = Pair()
+    for host in HOSTS[1:]:
+        scene.world.apply(Crash(host))
+    scene.unreadable("#1", b"?")
+    assert scene.through("sink", *seen(-1), for_s=12.0) == ["busy"]
+    assert not scene.kept
+    assert f"http: refused cam1: {scene.decisions[0].reason}\n" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("stored", [True, False], ids=["serve", "up"])
+def test_dead_letters_without_room_are_refused_and_leave_room_for_readings(stored):
+    scene = Pair(stored=stored, bounds=Bounds(entries_max=4))
+    outcomes = scene.through("sink", *seen(-1, -2, -3, -4, 5))
+    assert outcomes == ["dead-letter", "dead-letter", "dead-letter", "busy", "kept"]
+    assert scene.letters() == [each.encode() for each in seen(-1, -2, -3)]
+
+
+def test_what_a_full_route_drops_is_not_acknowledged():
+    scene = Pair(routing=Routing((Route("store", overflow="drop-oldest", spool_max_observations=1),)))
+    assert scene.through("sink", *seen(1, 2)) == ["busy", "kept"]
+
+
+def test_ignored_topics_of_all_gateways_are_counted_in_bounded_memory(capsys):
+    scene = Pair()
+    for number in range(250):
+        scene.world.inject("sink/gateway", Ignored(f"porch/\n{number}"))
+    scene.world.inject("other/gateway", Ignored("porch/\n0", 5))
+    scene.run(0.1)
+    counts = {each.name: each.messages for each in scene.ask(IgnoredTopics())}
+    assert (len(counts), counts["porch/\n0"], counts["porch/\n1"], counts["#"]) == (201, 6, 1, 50)
+    assert len(capsys.readouterr().err.splitlines()) == 2

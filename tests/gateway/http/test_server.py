@@ -7,17 +7,14 @@ import json
 import select
 import socket
 from collections.abc import Iterator
-from contextlib import AsyncExitStack, ExitStack, suppress
+from contextlib import ExitStack, suppress
 
 import httpx
 import pytest
-from fastapi import Request
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from gateway.http.app import make_app
-from gateway.http.body_reader import SMALL_BYTES, BodyReader
-from gateway.http.errors import Problem
 from gateway.http.job_client import JobClient
 from gateway.http.node_client import NodeClient
 from gateway.http.server import HttpConfig
@@ -33,7 +30,7 @@ NO_JOBS = JobClient(lambda _: None)
 @pytest.fixture(scope="module")
 def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A server whose request timeout never expires during a test."""
-    config = HttpConfig(request_s=3600.0, connections_max=CONNECTIONS_MAX)
+    config = HttpConfig(request_s=3600.0, stall_s=3600.0, connections_max=CONNECTIONS_MAX)
     with running(Cluster(tmp_path_factory.mktemp("server"), http=config)) as made:
         yield made
 
@@ -41,7 +38,7 @@ def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 @pytest.fixture(scope="module")
 def short_timeout(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A server without storage. On a stalled machine, it may time out any client at any point."""
-    made = Cluster(tmp_path_factory.mktemp("timeout"), http=HttpConfig(request_s=0.5))
+    made = Cluster(tmp_path_factory.mktemp("timeout"), http=HttpConfig(request_s=0.5, stall_s=0.5))
     with made.hosts:
         made.start()
         yield made
@@ -155,38 +152,6 @@ def test_a_client_that_does_not_read_is_cut_off(short_timeout: Cluster) -> None:
         with suppress(httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError):
             assert still_serves(short_timeout)
             break
-
-
-def request_with(*chunks: bytes) -> Request:
-    """A request whose body comes in these chunks."""
-    left = list(chunks)
-
-    async def receive() -> dict[str, object]:
-        chunk = left.pop(0)
-        return {"type": "http.request", "body": chunk, "more_body": bool(left)}
-
-    return Request({"type": "http", "headers": []}, receive)
-
-
-def test_large_bodies_share_a_bound_and_small_ones_always_have_room() -> None:
-    large, small = b"x" * (2 * SMALL_BYTES), b"x" * SMALL_BYTES
-
-    async def go() -> None:
-        bodies = BodyReader(shared_bytes_max=2 * SMALL_BYTES)
-        async with AsyncExitStack() as held:
-            for _ in range(2):
-                assert await held.enter_async_context(bodies.read(request_with(large), 1 << 20)) == large
-            with pytest.raises(Problem) as refused:
-                await held.enter_async_context(bodies.read(request_with(small, b"x"), 1 << 20))
-            assert refused.value.status == 503
-            assert refused.value.headers == {"Retry-After": "1"}
-            assert await held.enter_async_context(bodies.read(request_with(small), 1 << 20)) == small
-            assert bodies.large_bytes == 2 * SMALL_BYTES
-        assert bodies.large_bytes == 0
-        async with bodies.read(request_with(large), 1 << 20) as body:
-            assert body == large
-
-    asyncio.run(go())
 
 
 @pytest.mark.parametrize(

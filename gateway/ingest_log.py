@@ -1,0 +1,58 @@
+"""Tells the owner about input that did not become a reading: in the log, and as counts of unread topics."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections import Counter
+from contextlib import suppress
+
+from gateway.messages import IgnoredTopic
+from underlay.hosting.notices import NoticeLimit
+from underlay.node import Context
+
+TOPICS_MAX = 200
+OTHER_TOPICS = "#"
+"""Stands for all topics after the first `TOPICS_MAX`. Nobody can publish under this name."""
+_TEXT_MAX = 256
+_DETAILS = re.compile(r"\d+|'[^']*'")
+
+
+class IngestLog:
+    """Writes to standard error if `enabled`. Senders retry, so each reason appears only now and then."""
+
+    def __init__(self, *, enabled: bool) -> None:
+        self._enabled = enabled
+        # Each kind of line has a limit of its own, so that a chatty device cannot hide a full disk.
+        self._refusals, self._letters, self._topics = NoticeLimit(), NoticeLimit(), NoticeLimit()
+        self._ignored: Counter[str] = Counter()
+
+    def refused(self, ctx: Context, endpoint: str, sender: str, reason: str) -> None:
+        """The sender got a failure."""
+        self._write(ctx, self._refusals, f"{endpoint}: refused", sender, reason)
+
+    def dead_letter(self, ctx: Context, endpoint: str, sender: str, reason: str) -> None:
+        self._write(ctx, self._letters, f"{endpoint}: dead letter from", sender, reason)
+
+    def ignored(self, ctx: Context, topic: str, count: int) -> None:
+        """Count messages under a topic that no source reads."""
+        topic = topic[:_TEXT_MAX]
+        if topic not in self._ignored:
+            reason = "no source reads this topic; /api/v1/ignored-topics lists all such topics"
+            self._write(ctx, self._topics, "mqtt: not storing", topic, reason)
+            if len(self._ignored) >= TOPICS_MAX:
+                topic = OTHER_TOPICS
+        self._ignored[topic] += count
+
+    def ignored_topics(self) -> tuple[IgnoredTopic, ...]:
+        return tuple(IgnoredTopic(topic, count) for topic, count in self._ignored.items())
+
+    def _write(self, ctx: Context, limit: NoticeLimit, action: str, sender: str, reason: str) -> None:
+        reason = reason[:_TEXT_MAX]
+        if not self._enabled or not limit.admits(action + _DETAILS.sub("", reason), ctx.now):
+            return
+        line = f"{action} {sender[:_TEXT_MAX]}: {reason}"
+        if not line.isprintable():
+            line = repr(line)
+        with suppress(OSError):  # The log may be on a full disk.
+            print(line, file=sys.stderr, flush=True)
