@@ -24,6 +24,7 @@ from edge.mqtt.packets import MQTT_5
 from edge.mqtt.paho_binding import PahoBinding
 from edge.mqtt.session import SessionConfig
 from tests import waiting
+from underlay.kernel.system import find_program
 from underlay.messages import Message
 from underlay.node import Address, Node, Timer, Work
 from underlay.store import OrderedMap
@@ -54,7 +55,7 @@ class Broker:
         """Start it, and wait until it accepts connections. This blocks the loop, so that no client tries
         to connect in between."""
         argv = [part.format(**self._places) for part in self._plan.argv]
-        self._process = subprocess.Popen(argv, stderr=subprocess.DEVNULL)
+        self._process = subprocess.Popen(argv, executable=find_program(argv[0]), stderr=subprocess.DEVNULL)
         waiting.until(self._accepts)
 
     def kill(self) -> None:
