@@ -58,7 +58,7 @@ class Duplicates:
     def first_arrival_s(self, observation: Observation) -> float | None:
         """The `t_event` of the undated observation that this one repeats, if any."""
         earlier = self._same_number(observation)
-        if earlier is None or observation.t_event - earlier.t_event > RETRY_WINDOW_S:
+        if earlier is None or abs(observation.t_event - earlier.t_event) > RETRY_WINDOW_S:
             return None
         is_same = replace(observation, t_event=earlier.t_event).fingerprint() == earlier.fingerprint
         return earlier.t_event if is_same else None

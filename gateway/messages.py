@@ -219,6 +219,13 @@ class Latest(msgspec.Struct, frozen=True):
     """The storage key, for `Fetch`."""
     payload: bytes = b""
     """Empty if the payload exceeds 1 KiB."""
+    t_rank: float | None = None
+    """Replaces a `t_event` that was in the future on arrival; see `gateway.registry`."""
+
+    @property
+    def rank(self) -> tuple[float, float]:
+        """The observation with the highest rank is the latest."""
+        return self.t_event if self.t_rank is None else self.t_rank, self.t_event
 
 
 class DeviceState(msgspec.Struct, frozen=True):

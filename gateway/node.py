@@ -62,7 +62,7 @@ from gateway.recovery import RECOVER, Recovery
 from gateway.registry import Registry
 from gateway.retention.sweeper import SWEEP, Retention, Sweeper
 from gateway.store_monitor import StoreMonitor
-from gateway.times import on_gateway_clock
+from gateway.times import gateway_time, on_gateway_clock
 from gateway.validation import Limits, validation_error
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
@@ -139,7 +139,8 @@ class Gateway(Node):
             self._writers[name] = self._writer(name, type_of(destination), write, spool, lanes)
         self._paces = {writer.pace: writer for writer in self._writers.values()}
         self._registry = Registry()
-        self._recovery = Recovery(self._client, self._registry, follow=self._config.follow_store)
+        follow = self._config.follow_store or self._config.retention.enabled
+        self._recovery = Recovery(self._client, self._registry, stored, follow=follow)
         self._monitor = StoreMonitor(self._client, always=self._config.acknowledge_stored)
         self._confirmations = Confirmations(
             stored, SharedDates(self._client, self._pump), self._monitor.outage, self._config.peers
@@ -170,6 +171,7 @@ class Gateway(Node):
         self._sweeper = Sweeper(self._config.retention, self._client, stored, self._audit.on_expired)
 
     def on_start(self, ctx: Context) -> None:
+        self._registry.update_clock(ctx.now, ctx.unix_now)
         self._dead.table.load(ctx.store)
         for writer in self._writers.values():
             writer.spool.load(ctx.store, ctx.now)
@@ -180,12 +182,13 @@ class Gateway(Node):
         self._pump(ctx)
         self._audit.on_start(ctx)
         if self._config.durable_registry:
-            self._registry.load(ctx.store)
+            self._registry.load(ctx.store, ctx.now)
         if self._config.follow_store or (self._config.durable_registry and self._table.leading_to(STORE)):
             self._recovery.run(ctx)
         self._monitor.on_start(ctx)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        self._registry.update_clock(ctx.now, ctx.unix_now)
         match message:
             case Observed():
                 self._on_observed(ctx, sender, message)
@@ -301,7 +304,14 @@ class Gateway(Node):
         self._pump(ctx)
 
     def _on_unreadable(self, ctx: Context, sender: Address, message: Unreadable) -> None:
-        letter = DeadLetter(ctx.now, message.door, "", message.reason, message.sample, message.sender)
+        letter = DeadLetter(
+            gateway_time(ctx.now, ctx.unix_now),
+            message.door,
+            "",
+            message.reason,
+            message.sample,
+            message.sender,
+        )
 
         def respond(ctx: Context, decisions: tuple[Decision, ...]) -> None:
             (decision,) = decisions
@@ -360,7 +370,9 @@ class Gateway(Node):
         if not problem and hops > HOPS_MAX:
             problem = f"forwarded through {hops} gateways: their routes form a loop"
         if problem:
-            return self._reject(ctx, DeadLetter(ctx.now, endpoint, id_, problem, data), device)
+            return self._reject(
+                ctx, DeadLetter(gateway_time(ctx.now, ctx.unix_now), endpoint, id_, problem, data), device
+            )
         fingerprint, undated = observation.fingerprint(), isinstance(observation, Undated)
         waiting = any(each.spool.holds(fingerprint) for each in self._writers.values())
         if waiting or self._duplicates.has(observation, fingerprint, undated=undated):
@@ -371,7 +383,11 @@ class Gateway(Node):
         if refused:
             name, refusal = refused
             if may_drop_surplus and refusal.others_fit:
-                return self._reject(ctx, DeadLetter(ctx.now, endpoint, id_, refusal.reason, data), device)
+                return self._reject(
+                    ctx,
+                    DeadLetter(gateway_time(ctx.now, ctx.unix_now), endpoint, id_, refusal.reason, data),
+                    device,
+                )
             self._counters[name].refused += 1
             return Admission(Decision(id_, "busy", refusal.reason, refusal.retry_after_s))
         for route in routes:
@@ -381,7 +397,8 @@ class Gateway(Node):
         if not hops and all(route.to != STORE for route in routes):
             ctx.emit(RoutedElsewhere(id_, tuple(route.to for route in routes)))
         self._duplicates.add(observation, fingerprint, undated=undated)
-        reused = self._registry.kept(observation, len(data), now, made_s)
+        for_tier = any(route.to == STORE for route in routes)
+        reused = self._registry.kept(observation, len(data), now, made_s, for_tier=for_tier)
         return Admission(Decision(id_, "kept", _REUSED if reused else ""), fingerprint)
 
     def _reject(self, ctx: Context, letter: DeadLetter, device: str) -> Admission:
@@ -436,7 +453,7 @@ class Gateway(Node):
         def rejected(ctx: Context, entry: Entry, data: bytes, reason: str) -> None:
             self._counters[entry.route].dead_lettered += 1
             self._on_abandoned(ctx, name, entry, reason)
-            letter = DeadLetter(ctx.now, name, entry.id, reason, data)
+            letter = DeadLetter(gateway_time(ctx.now, ctx.unix_now), name, entry.id, reason, data)
             if entry.route == DEAD_LETTER:
                 self._dead.on_returned(ctx, name, letter)
             else:

@@ -161,7 +161,7 @@ def merge(question: MergedQuestion, parts: Iterable[Sequence[Any]]) -> Rows:
 def _devices(a: DeviceState, b: DeviceState) -> DeviceState:
     latest: dict[str, Latest] = {each.kind: each for each in a.latest}
     for each in b.latest:
-        if each.kind not in latest or latest[each.kind].t_event < each.t_event:
+        if each.kind not in latest or latest[each.kind].rank < each.rank:
             latest[each.kind] = each
     return msgspec.structs.replace(
         _summed(a, b, "kept", "duplicates", "dead_letters", "reused_numbers"),

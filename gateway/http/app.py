@@ -10,6 +10,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from gateway.dashboard import CONTENT_SECURITY_POLICY, page_files
 from gateway.formats.source import Source
+from gateway.host_report import FetchReports
 from gateway.http.auth import add_auth
 from gateway.http.body_reader import BodyReader
 from gateway.http.downloads import PacedResponses
@@ -40,6 +41,7 @@ def make_app(
     limits: Limits | None = None,
     sources: tuple[Source, ...] = (),
     credentials: Credentials | None = None,
+    host_reports: FetchReports | None = None,
     uploads: Uploads | None = None,
 ) -> FastAPI:
     """Create the application.
@@ -53,6 +55,7 @@ def make_app(
         limits: the gateway's limits. Larger observations are refused.
         sources: the mappings for messages that are posted under a topic.
         credentials: a service's tokens, instead of `token` and `trusted`.
+        host_reports: a service's certificates and rejected settings, for the metrics.
         uploads: receives the bodies of requests.
     """
     app = FastAPI(
@@ -69,7 +72,7 @@ def make_app(
     add_reads(app, desk)
     add_network(app, running, feed, bodies)
     add_jobs(app, jobs, bodies)
-    add_health(app, desk)
+    add_health(app, desk, host_reports)
     _add_dashboard(app)
     add_openapi_schemas(app)
     return app

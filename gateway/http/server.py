@@ -19,6 +19,7 @@ import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from gateway.formats.source import Source
+from gateway.host_report import FetchReports
 from gateway.http.app import make_app
 from gateway.http.auth import Peer
 from gateway.http.downloads import PIECE_BYTES
@@ -60,6 +61,7 @@ class HttpConfig(msgspec.Struct, frozen=True):
     sources: tuple[Source, ...] = ()
     access: Access | None = None
     """TLS, roles and the owner rule, instead of `token`."""
+    host_reports: FetchReports | None = None
     stall_s: float = STALL_S
     """After those headers, how long a client may stop sending a request or reading a response."""
 
@@ -87,6 +89,7 @@ class HttpBinding:
             limits=config.limits,
             sources=config.sources,
             credentials=config.access.credentials if config.access else None,
+            host_reports=config.host_reports,
             uploads=Uploads(host.folder, config.stall_s),
         )
         listener = socket.create_server((config.ip or host.ip, config.port), backlog=128)

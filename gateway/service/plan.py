@@ -11,7 +11,7 @@ from edge.coap.access import CoapAccess
 from gateway.delivery.destinations.dispatch import bindings as destination_bindings
 from gateway.delivery.routing.config import live_sources
 from gateway.delivery.spool import Bounds
-from gateway.deployment import with_job_stubs, with_unprivileged_jobs
+from gateway.deployment import with_unprivileged_jobs
 from gateway.formats.source import Source
 from gateway.http.server import HttpConfig, http_binding
 from gateway.http.supervisor_client import NetworkInfo
@@ -28,6 +28,7 @@ from gateway.service.cluster_folder import Machine
 from gateway.service.mqtt_intake import NAME as MQTT_INGEST
 from gateway.service.options import Options
 from gateway.service.ports import Endpoint, client_endpoints
+from gateway.service.reporting import REPORTER, ReportBoard, reporter_plan, reporter_port, reports_for_metrics
 from kv.client import Client
 from kv.redis.binding import Listener, redis_port
 from kv.tiers import Tier
@@ -35,25 +36,24 @@ from underlay.hosting.loopback import Site
 from underlay.node import Context
 from underlay.plan import DevicePlan, NodePlan, merge_plans
 from underlay.security.access import Access
-from underlay.security.credentials import Credentials
 
 _NODES = (WORKER, NODE, JOBS, STUB, COAP_INGEST, MQTT_INGEST)
 """In the order of their ports. All machines must agree on it, so new nodes go last."""
 
 
-def site_of(machine: Machine, options: Options) -> Site:
-    """Plan this machine's devices. Writes nothing. Raises InputError for unusable keys or tokens."""
+def site_of(machine: Machine, options: Options, board: ReportBoard | None = None) -> Site:
+    """Plan this machine's devices. They serve the report on `board`. Writes nothing."""
     cluster = machine.cluster
-    access = Access(Credentials.load(machine.tokens), machine.identity, options.certificate)
-    access.check()
+    access = Access(machine.credentials, machine.identity, options.certificate)
+    board = board or ReportBoard()
     jobs, ports = _jobs(cluster), node_ports(cluster)
     devices = {}
     for device, host in cluster.devices.items():
         if host in machine.hosts:
-            is_storage = device == host
-            own = (
-                _storage(machine, host, access) if is_storage else _gateway(machine, device, access, options)
-            )
+            if device == host:
+                own = _storage(machine, host, access, board)
+            else:
+                own = _gateway(machine, device, access, options, board)
             devices[device] = _with_ports(merge_plans(own, jobs[device]), ports)
     return Site(
         machine.data,
@@ -67,7 +67,8 @@ def site_of(machine: Machine, options: Options) -> Site:
 
 def node_ports(cluster: Cluster) -> dict[str, int]:
     """The port of every node."""
-    return cluster.node_ports | {node: port for port, node in enumerate(_NODES, cluster.first_free_port)}
+    others = {node: port for port, node in enumerate(_NODES, cluster.first_free_port)}
+    return cluster.node_ports | others | {REPORTER: reporter_port(cluster)}
 
 
 def all_endpoints(cluster: Cluster, hosts: tuple[str, ...], options: Options) -> list[Endpoint]:
@@ -78,18 +79,21 @@ def all_endpoints(cluster: Cluster, hosts: tuple[str, ...], options: Options) ->
 
 
 def _jobs(cluster: Cluster) -> dict[str, DevicePlan]:
-    coordinator = cluster.gateways[0]
-    engine = jobs_plan(coordinator, cluster.tier.hosts, _connect(cluster))
-    return with_unprivileged_jobs(with_job_stubs(engine, coordinator, cluster.gateways))
+    first, *others = cluster.gateways
+    engine = jobs_plan(first, cluster.tier.hosts, _connect(cluster), other_coordinators=others)
+    return with_unprivileged_jobs(engine)
 
 
-def _storage(machine: Machine, host: str, access: Access) -> DevicePlan:
+def _storage(machine: Machine, host: str, access: Access, board: ReportBoard) -> DevicePlan:
     advertised = machine.cluster.redis_endpoints
     listener = Listener(*advertised[host], advertised=advertised, access=access)
-    return DevicePlan(machine.store_nodes(host), (redis_port(advertised, [listener]),))
+    nodes = (*machine.store_nodes(host), reporter_plan(machine.cluster, board))
+    return DevicePlan(nodes, (redis_port(advertised, [listener]),))
 
 
-def _gateway(machine: Machine, device: str, access: Access, options: Options) -> DevicePlan:
+def _gateway(
+    machine: Machine, device: str, access: Access, options: Options, board: ReportBoard
+) -> DevicePlan:
     cluster, routing = machine.cluster, machine.cluster.gateway
     at = {each.name: each for each in client_endpoints(cluster, (cluster.devices[device],), options)}
     sources = live_sources(routing.source, [routing])
@@ -105,8 +109,16 @@ def _gateway(machine: Machine, device: str, access: Access, options: Options) ->
     )
     node = NodePlan(NODE, partial(Gateway, _connect(cluster), config), 0)
     title = machine.folder.name if cluster.local else cluster.devices[device]
+    reports = partial(reports_for_metrics, cluster, machine.identity, cluster.devices[device], board)
     http = http_binding(
-        HttpConfig(at["http"].port, at["http"].ip, limits=cluster.limits, sources=sources, access=access),
+        HttpConfig(
+            at["http"].port,
+            at["http"].ip,
+            limits=cluster.limits,
+            sources=sources,
+            access=access,
+            host_reports=reports,
+        ),
         NetworkInfo(title, storage=cluster.tier.kind),
     )
     coap = CoapAccess(access.credentials, at["coap"].ip if options.open_coap else "", at["coap"].ip)
