@@ -95,6 +95,7 @@ class Client(Generic[Ctx]):
         self.patience = patience or RetryPolicy()
         self._name = name
         self._free = deque(_Lane() for _ in range(lanes))
+        self._reserved = _Lane()
         self._queue: deque[_Call[Ctx]] = deque()
         self._calls: dict[int, _Call[Ctx]] = {}
         self._asked: dict[int, _Call[Ctx]] = {}
@@ -119,6 +120,7 @@ class Client(Generic[Ctx]):
         group: str = "",
         to: Address = "",
         try_s: float | None = None,
+        reserved: bool = False,
     ) -> None:
         """Submit a command. `done(ctx, reply)` is called by the deadline, and never synchronously.
 
@@ -128,6 +130,7 @@ class Client(Generic[Ctx]):
             group: the group to ask, for a command without keys.
             to: ask only this replica, even if it is not the leader.
             try_s: timeout of one attempt; defaults to the retry policy's.
+            reserved: write in an extra lane, which others cannot occupy. Only one call at a time may do so.
         """
         keys = keys_of(command) if command and command[0] in COMMANDS and len(command) > 1 else ()
         call = _Call(self._next(ctx), command, done, group, to, stale, slot_of(keys[0]) if keys else None)
@@ -143,6 +146,8 @@ class Client(Generic[Ctx]):
         ctx.set_timer((self._name, "deadline", call.number), deadline_s)
         if call.is_read:
             self._ask(ctx, call)
+        elif reserved:
+            self._start_write(ctx, self._reserved, call)
         else:
             self._queue.append(call)
             self._fill_lanes(ctx)
@@ -297,12 +302,14 @@ class Client(Generic[Ctx]):
 
     def _fill_lanes(self, ctx: Ctx) -> None:
         while self._queue and self._free:
-            lane, call = self._free.popleft(), self._queue.popleft()
-            if not lane.session:
-                lane.session = ctx.rng.getrandbits(63) + 1
-            lane.sequence += 1
-            call.lane, call.session, call.sequence = lane, lane.session, lane.sequence
-            self._ask(ctx, call)
+            self._start_write(ctx, self._free.popleft(), self._queue.popleft())
+
+    def _start_write(self, ctx: Ctx, lane: _Lane, call: _Call[Ctx]) -> None:
+        if not lane.session:
+            lane.session = ctx.rng.getrandbits(63) + 1
+        lane.sequence += 1
+        call.lane, call.session, call.sequence = lane, lane.session, lane.sequence
+        self._ask(ctx, call)
 
     def _ask(self, ctx: Ctx, call: _Call[Ctx]) -> None:
         replica = call.to or call.hint or self._replica(ctx, call)
@@ -380,7 +387,7 @@ class Client(Generic[Ctx]):
             ctx.cancel_timer((self._name, kind, call.number))
         if reply.replica and not call.stale:
             self._leaders[group_of(reply.replica)] = reply.replica
-        if call.lane is not None:
+        if call.lane is not None and call.lane is not self._reserved:
             self._free.append(call.lane)
             self._fill_lanes(ctx)
         elif call in self._queue:

@@ -70,7 +70,8 @@ async def _fill(client: Connection, path: Path) -> int:
                     expired += 1
 
     batches = _batches(commands())
-    await asyncio.gather(*(_write(client.store, batches) for _ in range(_LANES)))
+    running: dict[asyncio.Event, bytes] = {}
+    await asyncio.gather(*(_write(client.store, batches, running) for _ in range(_LANES)))
     return expired
 
 
@@ -90,11 +91,31 @@ def _batches(commands: Iterable[Command]) -> Iterator[list[Command]]:
         yield batch
 
 
-async def _write(store: Store, batches: Iterator[list[Command]]) -> None:
+async def _write(store: Store, batches: Iterator[list[Command]], running: dict[asyncio.Event, bytes]) -> None:
+    """Work as one lane. `running` has the first key of each unfinished batch of all lanes."""
     for batch in batches:
-        if len(batch) == 1:
-            value_of(await store.do(batch[0]))
-            continue
-        for outcome in await store.transaction(*batch):
-            if outcome.failure:
-                raise StoreFailed(outcome.failure)
+        earlier = [event for event, key in running.items() if _may_refer(batch[-1][1], key)]
+        finished = asyncio.Event()
+        running[finished] = batch[0][1]
+        for event in earlier:
+            await event.wait()
+        await _write_batch(store, batch)
+        del running[finished]
+        finished.set()
+
+
+def _may_refer(key: bytes, earlier: bytes) -> bool:
+    """A key may describe earlier keys of its slot with another prefix, as `obs:` does `chunk:`.
+
+    The running service must not see it before them, or it would take them for deleted.
+    """
+    return slot_of(key) == slot_of(earlier) and key.partition(b"{")[0] != earlier.partition(b"{")[0]
+
+
+async def _write_batch(store: Store, batch: list[Command]) -> None:
+    if len(batch) == 1:
+        value_of(await store.do(batch[0]))
+        return
+    for outcome in await store.transaction(*batch):
+        if outcome.failure:
+            raise StoreFailed(outcome.failure)
