@@ -138,9 +138,11 @@ def _mqtt(
     cluster: Cluster, local: Endpoint | None, access: Access, options: Options, sources: tuple[Source, ...]
 ) -> DevicePlan | None:
     if options.broker is not None:
-        return mqtt.remote_plan(options.broker, f"birdhouse-{cluster.id}", _connect(cluster), sources, 0)
+        client_id = f"birdhouse-{cluster.id}"
+        return mqtt.remote_plan(options.broker, client_id, _connect(cluster), sources, 0, cluster.limits)
     if local is not None:
-        return mqtt.local_plan(mqtt.Listener(local.ip, local.port, access), sources, 0)
+        listener = mqtt.Listener(local.ip, local.port, access, cluster.limits)
+        return mqtt.local_plan(listener, sources, 0, _connect(cluster))
     return None
 
 

@@ -15,6 +15,7 @@ from gateway.http.app import make_app
 from gateway.http.server import HttpBinding, HttpConfig
 from tests.underlay.security.ports import IP, access_in, as_guest, connect, read_to_end, running
 from underlay.errors import InputError
+from underlay.security.access import check_own_certificate
 from underlay.security.credentials import Credentials, Role
 
 ACCESS = "/api/v1/access"
@@ -114,7 +115,7 @@ def test_strangers_run_out_of_time(tmp_path, monkeypatch):
 def test_the_users_certificate_is_served_by_name(tmp_path):
     own = access_in(tmp_path / "own", "birds.test")
     access = access_in(tmp_path, own_certificate=(own.identity.certificate, own.identity.key))
-    access.check()
+    check_own_certificate(*access.own_certificate)
     with (
         serving(access) as port,
         connect(port, own, name="birds.test") as named,
@@ -123,7 +124,7 @@ def test_the_users_certificate_is_served_by_name(tmp_path):
         assert (status(named), status(by_ip)) == (200, 200)
     access_in(tmp_path / "own", days=-1)
     with pytest.raises(InputError, match="expired"):
-        access.check()
+        check_own_certificate(*access.own_certificate)
 
 
 def test_the_client_skips_dead_and_unverified_gateways(tmp_path):
