@@ -1,21 +1,32 @@
-"""Finds each series' newest observation in the storage tier, and adds it to the registry.
+"""Keeps the registry's latest observations in line with the storage tier.
 
-A gateway needs this once if its disk is new, and regularly if imports or other gateways also write there.
-The cost follows the number of series, not their length: only slots whose key count has changed are visited,
-and the end of a series is found by bisecting its times.
+A gateway needs this once if its disk is new, and regularly if others write or delete there: imports, other
+gateways and retention. The cost follows the number of series, not their length, because only slots that have
+changed are visited.
+
+The tier does not say when an observation arrived. Take a device whose clock is two hours ahead, and which
+then fails. For two hours, its readings pass from the future into the past one by one, and each looks as if it
+had just arrived. So we remember which range of a series was in the future at the last visit, also on disk,
+and do not take a key in that range for a new one.
 """
 
 from __future__ import annotations
 
-import re
+from collections.abc import Container
+from dataclasses import dataclass, field
+
+import msgspec
 
 from edge.observation import Observation
 from gateway.large_observations import Manifest, stored_observation
-from gateway.registry import Registry
+from gateway.registry import LatestEntry, Registry
+from gateway.series_ends import END_MS, OBSERVATION_KEY, Ends, Series, next_keys, time_ms
 from gateway.store_script import Script, run_script
+from gateway.times import GatewayClock, future_begins_s
 from kv.client import Client
-from kv.slots import SLOTS
+from kv.slots import SLOTS, slot_of
 from underlay.node import Context, Timer
+from underlay.store import prefix_end
 from underlay.support.bounded import BoundedMap
 
 RECOVER: Timer = "recover"
@@ -25,54 +36,108 @@ PAUSE_S_PER_SERIES = 0.02
 """A round that visited many series is followed by a longer pause, which limits the load on the store."""
 FULL_ROUNDS = 20
 """All slots are visited this often, because deletions can hide new keys from a count."""
-PAGE_KEYS = 32
 SERIES_MAX = 100_000
 _WINDOW_SLOTS = 2048
-_END_MS = 10**13
-_KEY = re.compile(rb"(obs:\{[^{}]+\}:[^:]+:)(\d{13})\.(\d{3}):")
 _COMPLETE = b"n:registry-complete"
 """Present once the registry includes what was stored before it began."""
+_ENDS = b"n:ends:"
+"""Followed by the prefix of a series that reaches into the future, or did so before its last change."""
+
+
+@dataclass
+class _Round:
+    """One search of the tier. Its findings are applied together at its end."""
+
+    started_s: float
+    future_ms: int
+    visited_series: int = 0
+    found: list[tuple[Observation, bytes, int]] = field(default_factory=list)
+    """With their keys and sizes."""
+    deleted: list[LatestEntry] = field(default_factory=list)
+    changed: list[tuple[bytes, Ends, Ends]] = field(default_factory=list)
+    """The prefixes of series, with their old and new ends."""
 
 
 class Recovery:
-    """Searches the tier once in the life of a gateway's disk, or again and again if `follow`."""
+    """Searches the tier once in the life of a gateway's disk, or again and again if `follow`.
 
-    def __init__(self, client: Client[Context], registry: Registry, *, follow: bool = False) -> None:
+    `spooled` has the keys that are still on their way to the tier.
+    """
+
+    def __init__(
+        self, client: Client[Context], registry: Registry, spooled: Container[bytes], *, follow: bool = False
+    ) -> None:
         self._client = client
         self._registry = registry
+        self._spooled = spooled
         self._follow = follow
+        self._clock = GatewayClock()
         self._counts: dict[int, int] = {}
         """The number of keys in each slot at its last visit."""
-        self._newest = BoundedMap[bytes, bytes](SERIES_MAX)
-        """The last key of each series, by its prefix."""
-        self._found: list[tuple[Observation, bytes, int]] = []
-        """With their keys and sizes."""
+        self._ends = BoundedMap[bytes, Ends](SERIES_MAX)
+        """By the series' prefix."""
         self._rounds = 0
-        self._visited = 0
+        self._round = _Round(started_s=0.0, future_ms=END_MS)
+        self._complete_s: float | None = None
+        """When the last complete round began. Keys that it did not see are newer."""
 
     def run(self, ctx: Context) -> None:
         """Call at the start, and when the timer `RECOVER` fires."""
-        if self._follow or ctx.store.get(_COMPLETE) is None:
-            self._visited = 0
-            self._rounds += 1
-            if self._rounds % FULL_ROUNDS == 0:
-                self._counts.clear()
-            run_script(ctx, self._client, self._search(), self._on_searched)
+        if not self._follow and ctx.store.get(_COMPLETE) is not None:
+            return
+        self._registry.update_clock(ctx.now, ctx.unix_now)
+        expected_s = self._clock.unix_s(ctx.now)
+        self._clock.update(ctx.now, ctx.unix_now)
+        if self._rounds == 0:
+            for key, data in ctx.store.scan(_ENDS, prefix_end(_ENDS)):
+                self._ends.put(key.removeprefix(_ENDS), msgspec.msgpack.decode(data, type=Ends))
+        elif ctx.unix_now > future_begins_s(expected_s):
+            self._start_over(ctx)
+        self._rounds += 1
+        if self._rounds % FULL_ROUNDS == 0:
+            self._counts.clear()
+        future_ms = int(min(future_begins_s(ctx.unix_now) * 1000, END_MS))
+        self._round = _Round(started_s=ctx.now, future_ms=future_ms)
+        run_script(ctx, self._client, self._search(), self._on_searched)
+
+    def _start_over(self, ctx: Context) -> None:
+        """Our clock was behind, so what seemed to be in the future may have been dated correctly."""
+        for key, _ in list(ctx.store.scan(_ENDS, prefix_end(_ENDS))):
+            ctx.store.delete(key)
+        self._ends.clear()
+        self._counts.clear()
+        self._complete_s = None
 
     def _on_searched(self, ctx: Context, slots: int | None) -> None:
-        for observation, key, size_bytes in self._found:
-            self._registry.found(observation, key, ctx.now, ctx.unix_now, size_bytes)
-        self._found.clear()
+        self._apply_findings(ctx)
         if slots != SLOTS:
             ctx.set_timer(RECOVER, RETRY_S)
         elif self._follow:
-            ctx.set_timer(RECOVER, min(PAUSE_S_MAX, max(PAUSE_S_MIN, PAUSE_S_PER_SERIES * self._visited)))
+            self._complete_s = self._round.started_s
+            pause_s = PAUSE_S_PER_SERIES * self._round.visited_series
+            ctx.set_timer(RECOVER, min(PAUSE_S_MAX, max(PAUSE_S_MIN, pause_s)))
         else:
             ctx.store.put(_COMPLETE, b"1")
+
+    def _apply_findings(self, ctx: Context) -> None:
+        new_future_keys = set()
+        for prefix, old, new in self._round.changed:
+            if new.last_future > max(old.last_past, old.last_future):
+                new_future_keys.add(new.last_future)
+            if old.last_future or new.last_future:
+                ctx.store.put(_ENDS + prefix, msgspec.msgpack.encode(new))
+            elif ctx.store.get(_ENDS + prefix) is not None:
+                ctx.store.delete(_ENDS + prefix)
+        for entry in self._round.deleted:
+            self._registry.deleted(entry)
+        for observation, key, size_bytes in self._round.found:
+            absent_s = self._complete_s if key in new_future_keys else None
+            self._registry.found(observation, key, ctx.now, ctx.unix_now, size_bytes, absent_s)
 
     def _search(self) -> Script[int]:
         """Return the number of slots that the groups serve. It differs from `SLOTS` while some move."""
         yield (b"EXISTS", b""), ""  # any read fills the client's directory
+        entries = self._stored_entries()
         served = 0
         for group in list(self._client.directory.groups):
             for first in range(0, SLOTS, _WINDOW_SLOTS):
@@ -80,24 +145,52 @@ class Recovery:
                 _, ends, slots, counts = yield command, group
                 served += sum(ends[1::2]) - sum(ends[::2]) + len(ends) // 2
                 for slot, count in zip(slots, counts, strict=True):
-                    if self._counts.get(slot) != count:
-                        yield from self._visit(group, slot)
+                    in_slot = entries.pop(slot, [])
+                    if self._counts.get(slot) != count or not all(entry.verified for entry in in_slot):
+                        yield from self._visit_slot(group, slot, in_slot)
                         self._counts[slot] = count
+        for slot, in_slot in entries.items():  # these slots are empty, or moving
+            self._counts.pop(slot, None)
+            self._round.deleted += yield from _missing(in_slot)
         return served
 
-    def _visit(self, group: str, slot: int) -> Script[None]:
+    def _stored_entries(self) -> dict[int, list[LatestEntry]]:
+        """The registry's observations that have reached the tier, by slot."""
+        entries: dict[int, list[LatestEntry]] = {}
+        for entry in self._registry.entries():
+            if entry.for_tier and entry.latest.key not in self._spooled:
+                entries.setdefault(slot_of(entry.latest.key), []).append(entry)
+        return entries
+
+    def _visit_slot(self, group: str, slot: int, entries: list[LatestEntry]) -> Script[None]:
+        missing = yield from _missing(entries)
         after = b"obs:{"
-        while keys := (yield from _keys(group, slot, b"obs:{", after, 1)):
+        while keys := (yield from next_keys(group, slot, b"obs:{", after, 1)):
             after = keys[0]
-            if parts := _KEY.match(after):  # users have keys there too
-                self._visited += 1
+            if parts := OBSERVATION_KEY.match(after):  # users have keys there too
                 prefix = parts[1]
-                known = self._newest.get(prefix, b"")
-                last = yield from _last_key(group, slot, prefix, max(after, known))
-                if last != known:
-                    self._take(last, (yield (b"GET", last), ""))
-                    self._newest.put(prefix, last)
+                device, _, kind = prefix.decode(errors="replace").removeprefix("obs:{").partition("}:")
+                entry = self._registry.entry(device, kind.removesuffix(":"))
+                has_latest = entry is not None and entry not in missing
+                yield from self._visit_series(Series(group, slot, prefix), has_latest=has_latest)
                 after = prefix + b"\xff"
+        self._round.deleted += missing
+
+    def _visit_series(self, series: Series, *, has_latest: bool) -> Script[None]:
+        """Read the series' new ends, or both ends if the registry needs a latest observation."""
+        self._round.visited_series += 1
+        old = self._ends.get(series.prefix, Ends())
+        new = yield from series.ends(self._round.future_ms, old)
+        past = new.last_past
+        if has_latest and past and old.first_future <= past <= old.last_future:
+            past = yield from series.last_key(time_ms(old.first_future), old.last_past)
+        for key in (past, new.last_future):
+            is_known = has_latest and key in (old.last_past, old.last_future)
+            if key and not is_known:
+                self._take(key, (yield (b"GET", key), ""))
+        if new != old:
+            self._ends.put(series.prefix, new)
+            self._round.changed.append((series.prefix, old, new))
 
     def _take(self, key: bytes, value: bytes | None) -> None:
         manifest = Manifest.parse(value)
@@ -105,26 +198,14 @@ class Recovery:
         if observation is not None and key.startswith(observation.key()):
             # The length of a long payload takes up to three more bytes in msgpack.
             chunked = manifest.payload_bytes + (3 if manifest.payload_bytes >> 16 else 1) if manifest else 0
-            self._found.append((observation, key, len(observation.encode()) + chunked))
+            self._round.found.append((observation, key, len(observation.encode()) + chunked))
 
 
-def _keys(group: str, slot: int, prefix: bytes, after: bytes, count: int) -> Script[list[bytes]]:
-    keys = yield (b"BH.KEYS", b"%d" % slot, b"%d" % count, after), group
-    return [key for key in keys if key.startswith(prefix)]
-
-
-def _last_key(group: str, slot: int, prefix: bytes, last: bytes) -> Script[bytes]:
-    """Return the last key of the series that includes the key `last`."""
-    after, end_ms = last, _END_MS
-    while page := (yield from _keys(group, slot, prefix, after, PAGE_KEYS)):
-        after = page[-1]
-        last = max(filter(_KEY.match, page), default=last)
-        parts = _KEY.match(after)
-        while parts and len(page) == PAGE_KEYS and end_ms - (time_ms := int(parts[2] + parts[3])) > 1:
-            middle_ms = (time_ms + end_ms) // 2
-            later = yield from _keys(group, slot, prefix, prefix + b"%013d.%03d" % divmod(middle_ms, 1000), 1)
-            if later and _KEY.match(later[0]):
-                after = last = later[0]
-                break
-            end_ms = middle_ms
-    return last
+def _missing(entries: list[LatestEntry]) -> Script[list[LatestEntry]]:
+    """Return the entries that the tier no longer has."""
+    missing = []
+    for entry in entries:
+        entry.verified = bool((yield (b"EXISTS", entry.latest.key), ""))
+        if not entry.verified:
+            missing.append(entry)
+    return missing

@@ -1,20 +1,35 @@
-"""Per-device counters and newest observations, in bounded memory.
+"""Per-device counters and latest observations, in bounded memory.
 
-The newest observations can also be kept in the device's store, under `l:<device>/<kind>`. They are written
+The latest observation of a series is the one with the highest `t_event`. By that rule alone, one reading that
+is dated ten hours ahead would stay the latest for ten hours. So a reading that was in the future when it
+arrived ranks `SKEW_S_MAX` before its arrival. Any current reading beats it, and a device whose clock is
+always ahead still shows what it sent last. Likewise, a reading is never younger than its arrival.
+
+The latest observations can also be kept in the device's store, under `l:<device>/<kind>`. They are written
 in the handler that spools the observation, so the two are durable together.
+
+`now` is always the monotonic clock. Results and saved rows are in gateway time (`gateway.times`).
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from math import inf
+from dataclasses import dataclass
 
 import msgspec
+from msgspec.structs import replace
 
 from edge.intervals import Intervals
 from edge.observation import Observation, ObservationId
 from gateway.messages import DeviceState, Latest
-from gateway.times import on_gateway_clock
+from gateway.times import (
+    SKEW_S_MAX,
+    UNIX_S_MIN,
+    GatewayClock,
+    Moment,
+    future_begins_s,
+    on_gateway_clock,
+)
 from gateway.validation import NAME, UNNUMBERED_MIN
 from underlay.store import Store, prefix_end
 
@@ -25,18 +40,38 @@ KINDS_MAX = 64
 PAYLOAD_BYTES_MAX = 1024
 """Larger payloads are not cached."""
 PREFIX = b"l:"
+_UNKNOWN_S = 0.0
+"""The rank and date of an observation in the future whose arrival is unknown. Anything known is later."""
 
-_Saved = tuple[Latest, float]
-"""With the device's newest `t_gen` at that time, on the gateway's clock."""
+
+@dataclass(eq=False)
+class LatestEntry:
+    """The latest observation of one series."""
+
+    device: str
+    latest: Latest
+    arrival: Moment
+    for_tier: bool
+    """Whether it was routed to the storage tier. If so, it is only valid until it is deleted there."""
+    verified: bool = False
+    """Whether `gateway.recovery` has seen it in the tier."""
+
+
+class _Saved(msgspec.Struct, array_like=True):
+    latest: Latest
+    newest_s: float
+    """When the device's newest observation of any kind was generated."""
+    for_tier: bool = False
 
 
 class _DeviceRecord:
-    def __init__(self) -> None:
+    def __init__(self, last_heard: Moment) -> None:
         self.numbers = Intervals()
         self.kept = self.duplicates = self.dead_letters = self.reused_numbers = 0
-        self.last_heard = 0.0
-        self.newest = -inf
-        self.latest: dict[str, Latest] = {}
+        self.last_heard = last_heard
+        self.newest: Moment | None = None
+        self.entries: dict[str, LatestEntry] = {}
+        """By kind."""
 
 
 class Registry:
@@ -46,116 +81,210 @@ class Registry:
         self._devices: OrderedDict[str, _DeviceRecord] = OrderedDict()
         """Least recently seen first."""
         self._store: Store | None = None
+        self._clock = GatewayClock()
 
     def __len__(self) -> int:
         return len(self._devices)
 
-    def load(self, store: Store) -> None:
-        """Restore the newest observations from a store, and keep them there from now on."""
+    def update_clock(self, now: float, unix_now: float) -> None:
+        """Call before the other methods. Corrects the saved dates if the machine's clock was set."""
+        if self._clock.update(now, unix_now):
+            for entry in self.entries():
+                self._save(entry)
+
+    def load(self, store: Store, now: float) -> None:
+        """Restore the latest observations from a store, and keep them there from now on."""
         self._store = store
         rows = [
             msgspec.msgpack.decode(data, type=_Saved) for _, data in store.scan(PREFIX, prefix_end(PREFIX))
         ]
-        for latest, newest in sorted(rows, key=lambda row: row[0].t_kept):
-            known = self._known(ObservationId.parse(latest.id).device, latest.t_kept)
-            known.newest = max(known.newest, newest)
-            known.latest[latest.kind] = latest
+        for row in sorted(rows, key=lambda row: row.latest.t_kept):
+            latest, newest_s = row.latest, row.newest_s
+            # Release 0.3.0 saved dates in the future as they came.
+            if latest.t_kept >= UNIX_S_MIN and latest.rank[0] > future_begins_s(self._clock.unix_s(now)):
+                latest = replace(latest, t_rank=latest.t_kept - SKEW_S_MAX)
+            if newest_s > self._clock.gateway_s(now):
+                newest_s = latest.t_kept
+            device, arrival = ObservationId.parse(latest.id).device, Moment(now, latest.t_kept)
+            record = self._heard(device, arrival)
+            record.newest = self._later(record.newest, Moment(now, newest_s))
+            entry = record.entries[latest.kind] = LatestEntry(device, latest, arrival, row.for_tier)
+            if self._dated(entry) != row.latest or newest_s != row.newest_s:
+                self._save(entry)
+
+    def kept(
+        self, observation: Observation, size_bytes: int, now: float, made_s: float, *, for_tier: bool = False
+    ) -> bool:
+        """Count a new observation, made at `made_s` on the monotonic clock. True if it reuses a number."""
+        device, sequence = observation.id.device, observation.id.sequence
+        record = self._heard(device, Moment(now))
+        record.kept += 1
+        reused = sequence < UNNUMBERED_MIN and sequence in record.numbers
+        record.reused_numbers += reused
+        record.numbers.add(sequence)
+        record.numbers.drop_lowest(GAPS_MAX)
+        if now - made_s <= SKEW_S_MAX:
+            made = Moment(min(now, made_s))
+        else:  # it is old, unless it turns out that our clock is ahead
+            made = Moment(now, self._clock.gateway_s(made_s))
+        record.newest = self._later(record.newest, made)
+        entry = LatestEntry(
+            device, _latest(observation, observation.key(), size_bytes), Moment(now), for_tier
+        )
+        before = record.entries.get(observation.kind)
+        if before is None or self._rank(before) <= self._rank(entry):
+            self._put(entry)
+        return reused
 
     def found(
-        self, observation: Observation, key: bytes, now: float, unix_now: float, size_bytes: int
+        self,
+        observation: Observation,
+        key: bytes,
+        now: float,
+        unix_now: float,
+        size_bytes: int,
+        absent_s: float | None = None,
     ) -> None:
-        """Add an observation that the tier holds at `key`. Its `t_gen` stands for its unknown arrival."""
-        device, made_s = observation.id.device, min(now, on_gateway_clock(observation.t_gen, now, unix_now))
-        known = self._devices.get(device)
-        if known is None and len(self._devices) >= DEVICES_MAX:
-            return
-        known = known or self._known(device, made_s)
-        known.last_heard, known.newest = max(known.last_heard, made_s), max(known.newest, made_s)
-        before = known.latest.get(observation.kind)
-        if before.t_event < observation.t_event if before else len(known.latest) < KINDS_MAX:
-            latest = _latest(observation, size_bytes, made_s)
-            self._set_latest(device, msgspec.structs.replace(latest, key=key))
+        """Add an observation that the tier holds at `key`. Its own times stand for its unknown arrival.
 
-    def kept(self, observation: Observation, size_bytes: int, now: float, made_s: float) -> bool:
-        """Count a new observation, made at `made_s` on the gateway's clock. True if it reuses a number."""
-        known = self._known(observation.id.device, now)
-        known.kept += 1
-        reused = observation.id.sequence < UNNUMBERED_MIN and observation.id.sequence in known.numbers
-        known.reused_numbers += reused
-        known.numbers.add(observation.id.sequence)
-        known.numbers.drop_lowest(GAPS_MAX)
-        known.newest = max(known.newest, made_s)
-        before = known.latest.get(observation.kind)
-        if before.t_event <= observation.t_event if before else len(known.latest) < KINDS_MAX:
-            self._set_latest(observation.id.device, _latest(observation, size_bytes, now))
-        return reused
+        If they are in the future, `absent_s` does: a recent monotonic time at which the tier did not have it.
+        """
+        self.update_clock(now, unix_now)
+        device, latest = observation.id.device, _latest(observation, key, size_bytes)
+        future_s = future_begins_s(unix_now)
+        if observation.t_event <= future_s:
+            t_gen = observation.t_gen if observation.t_gen <= future_s else observation.t_event
+            made_s = on_gateway_clock(t_gen, now, unix_now)
+            is_recent = now - SKEW_S_MAX <= made_s <= now  # then its clock agrees with ours, right or wrong
+            arrival = Moment(made_s if is_recent else now, self._clock.gateway_s(made_s))
+        elif UNIX_S_MIN <= observation.t_gen <= future_s:
+            arrival = Moment(min(now, on_gateway_clock(observation.t_gen, now, unix_now)))
+        elif absent_s is not None:
+            arrival = Moment(absent_s)
+        else:
+            arrival, latest = Moment(now, _UNKNOWN_S), replace(latest, t_rank=_UNKNOWN_S)
+        if device in self._devices or len(self._devices) < DEVICES_MAX:
+            self._add_found(LatestEntry(device, latest, arrival, for_tier=True))
 
     def moved(self, observation: Observation, key: bytes) -> None:
         """The observation was stored under its alternate key."""
-        known = self._devices.get(observation.id.device)
-        latest = known.latest.get(observation.kind) if known else None
-        if known and latest and latest.key.startswith(observation.key()):
-            self._set_latest(observation.id.device, msgspec.structs.replace(latest, key=key))
+        entry = self.entry(observation.id.device, observation.kind)
+        if entry and entry.latest.key.startswith(observation.key()):
+            entry.latest = replace(entry.latest, key=key)
+            self._save(entry)
+
+    def deleted(self, entry: LatestEntry) -> None:
+        """The tier no longer has this observation. Its device stays, so that its silence remains visible."""
+        if self.entry(entry.device, entry.latest.kind) is entry:
+            del self._devices[entry.device].entries[entry.latest.kind]
+            if self._store is not None:
+                self._store.delete(_key(entry))
 
     def repeated(self, device: str, now: float) -> None:
         """Count a duplicate."""
-        self._known(device, now).duplicates += 1
+        self._heard(device, Moment(now)).duplicates += 1
 
     def refused(self, device: str, now: float) -> None:
         """Count a dead letter, unless the device name is invalid."""
         if not NAME.match(device):
             return
         if device in self._devices or len(self._devices) < DEVICES_MAX:
-            self._known(device, now).dead_letters += 1
+            self._heard(device, Moment(now)).dead_letters += 1
+
+    def entry(self, device: str, kind: str) -> LatestEntry | None:
+        """Return the latest observation of a series."""
+        record = self._devices.get(device)
+        return record.entries.get(kind) if record else None
+
+    def entries(self) -> list[LatestEntry]:
+        """Return the latest observation of every series."""
+        return [entry for record in self._devices.values() for entry in record.entries.values()]
 
     def states(self, now: float) -> tuple[DeviceState, ...]:
         """Return all devices, sorted by name."""
         return tuple(
             DeviceState(
                 name=name,
-                kept=known.kept,
-                duplicates=known.duplicates,
-                dead_letters=known.dead_letters,
-                last_heard=known.last_heard,
-                age_s=max(0.0, now - known.newest) if known.latest else now,
-                latest=tuple(known.latest[kind] for kind in sorted(known.latest)),
-                reused_numbers=known.reused_numbers,
+                kept=record.kept,
+                duplicates=record.duplicates,
+                dead_letters=record.dead_letters,
+                last_heard=self._clock.date_s(record.last_heard),
+                age_s=self._clock.gateway_s(now) - self._newest_s(record),
+                latest=tuple(self._dated(record.entries[kind]) for kind in sorted(record.entries)),
+                reused_numbers=record.reused_numbers,
             )
-            for name, known in sorted(self._devices.items())
+            for name, record in sorted(self._devices.items())
         )
 
-    def _set_latest(self, device: str, latest: Latest) -> None:
-        known = self._devices[device]
-        known.latest[latest.kind] = latest
+    def _add_found(self, entry: LatestEntry) -> None:
+        record = self._devices.get(entry.device) or self._heard(entry.device, entry.arrival)
+        before = record.entries.get(entry.latest.kind)
+        if before and before.latest.key == entry.latest.key and before.latest.t_rank != _UNKNOWN_S:
+            # Its arrival is already known, and the estimate would be worse.
+            if not before.for_tier:
+                before.for_tier = True
+                self._save(before)
+        elif before is None or self._rank(before) < self._rank(entry):
+            record.last_heard = self._later(record.last_heard, entry.arrival)
+            record.newest = self._later(record.newest, entry.arrival)
+            self._put(entry)
+
+    def _rank(self, entry: LatestEntry) -> tuple[float, float]:
+        learned_s = self._clock.unix_s(entry.arrival.learned_s)
+        rank_s, t_event = entry.latest.rank
+        if rank_s > future_begins_s(learned_s):
+            rank_s = learned_s - SKEW_S_MAX
+        return rank_s, t_event
+
+    def _dated(self, entry: LatestEntry) -> Latest:
+        """The observation with its arrival and rank by the clock as it is set now."""
+        rank_s, t_event = self._rank(entry)
+        t_rank = None if rank_s == t_event else rank_s
+        return replace(entry.latest, t_kept=self._clock.date_s(entry.arrival), t_rank=t_rank)
+
+    def _later(self, first: Moment | None, second: Moment) -> Moment:
+        return max(first or second, second, key=self._clock.date_s)
+
+    def _newest_s(self, record: _DeviceRecord) -> float:
+        return _UNKNOWN_S if record.newest is None else self._clock.date_s(record.newest)
+
+    def _put(self, entry: LatestEntry) -> None:
+        entries = self._devices[entry.device].entries
+        if entry.latest.kind in entries or len(entries) < KINDS_MAX:
+            entries[entry.latest.kind] = entry
+            self._save(entry)
+
+    def _save(self, entry: LatestEntry) -> None:
         if self._store is not None:
-            self._store.put(_key(device, latest.kind), msgspec.msgpack.encode((latest, known.newest)))
+            row = _Saved(self._dated(entry), self._newest_s(self._devices[entry.device]), entry.for_tier)
+            self._store.put(_key(entry), msgspec.msgpack.encode(row))
 
-    def _known(self, device: str, now: float) -> _DeviceRecord:
-        known = self._devices.get(device)
-        if known is None:
+    def _heard(self, device: str, moment: Moment) -> _DeviceRecord:
+        record = self._devices.get(device)
+        if record is None:
             if len(self._devices) >= DEVICES_MAX:
-                name, forgotten = self._devices.popitem(last=False)
+                _, forgotten = self._devices.popitem(last=False)
                 if self._store is not None:
-                    for kind in forgotten.latest:
-                        self._store.delete(_key(name, kind))
-            known = self._devices[device] = _DeviceRecord()
+                    for entry in forgotten.entries.values():
+                        self._store.delete(_key(entry))
+            record = self._devices[device] = _DeviceRecord(moment)
         self._devices.move_to_end(device)
-        known.last_heard = now
-        return known
+        record.last_heard = moment
+        return record
 
 
-def _key(device: str, kind: str) -> bytes:
-    return PREFIX + f"{device}/{kind}".encode()
+def _key(entry: LatestEntry) -> bytes:
+    return PREFIX + f"{entry.device}/{entry.latest.kind}".encode()
 
 
-def _latest(observation: Observation, size_bytes: int, now: float) -> Latest:
+def _latest(observation: Observation, key: bytes, size_bytes: int) -> Latest:
     return Latest(
         id=str(observation.id),
         kind=observation.kind,
         t_event=observation.t_event,
         t_gen=observation.t_gen,
-        t_kept=now,
+        t_kept=_UNKNOWN_S,  # see `Registry._dated`
         size_bytes=size_bytes,
-        key=observation.key(),
+        key=key,
         payload=observation.payload if len(observation.payload) <= PAYLOAD_BYTES_MAX else b"",
     )

@@ -85,7 +85,7 @@ def test_a_large_observation_is_found_with_its_size():
 def test_a_forgotten_device_leaves_the_disk_too(monkeypatch):
     monkeypatch.setattr(registry, "DEVICES_MAX", 2)
     devices, store = registry.Registry(), OrderedMap()
-    devices.load(store)
+    devices.load(store, 0.0)
     for now, name in enumerate("abac"):
         devices.kept(made(name, now, "motion"), 40, now, now)
     assert [key for key, _ in store.scan(b"l:", b"l;")] == [b"l:a/motion", b"l:c/motion"]

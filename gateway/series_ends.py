@@ -1,0 +1,87 @@
+"""Finds where a stored series ends, by bisecting the times in its keys."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+
+import msgspec
+
+from gateway.store_script import Script
+
+PAGE_KEYS = 32
+END_MS = 10**13
+"""Later than every `t_event`."""
+OBSERVATION_KEY = re.compile(rb"(obs:\{[^{}]+\}:[^:]+:)(\d{13})\.(\d{3}):")
+"""Its groups are the series' prefix, the seconds and the milliseconds."""
+
+
+class Ends(msgspec.Struct, frozen=True, array_like=True):
+    """The keys on both sides of the present. Each is empty if there is no such key."""
+
+    last_past: bytes = b""
+    first_future: bytes = b""
+    last_future: bytes = b""
+
+
+@dataclass(frozen=True)
+class Series:
+    """The observations whose keys start with `prefix`."""
+
+    group: str
+    slot: int
+    prefix: bytes
+
+    def ends(self, future_ms: int, known: Ends) -> Script[Ends]:
+        """Find the ends, if the future begins at `future_ms`. Those of an earlier search shorten this one."""
+        boundary = self._key_at(future_ms)
+        last = yield from self.last_key(END_MS, known.last_past)
+        if last < boundary:
+            return Ends(last_past=last)
+        last_past = yield from self.last_key(future_ms, known.last_past)
+        future = yield from self._keys(boundary, END_MS, 1)
+        return Ends(last_past=last_past, first_future=min(future, default=last), last_future=last)
+
+    def last_key(self, end_ms: int, known: bytes = b"") -> Script[bytes]:
+        """Find the last key before `end_ms`, or nothing. It starts at `known` if that still exists."""
+        last = b""
+        if known:
+            last = yield from self._last_key_after(known[:-1], end_ms)
+        if not last:
+            last = yield from self._last_key_after(self.prefix, end_ms)
+        return last
+
+    def _last_key_after(self, after: bytes, end_ms: int) -> Script[bytes]:
+        last = b""
+        while page := (yield from self._keys(after, end_ms, PAGE_KEYS)):
+            after = page[-1]
+            last = max(filter(OBSERVATION_KEY.match, page), default=last)  # users have keys there too
+            if len(page) < PAGE_KEYS or after != last:
+                continue
+            while end_ms - time_ms(last) > 1:
+                middle_ms = (time_ms(last) + end_ms) // 2
+                later = yield from self._keys(self._key_at(middle_ms), end_ms, 1)
+                if later and OBSERVATION_KEY.match(later[0]):
+                    after = last = later[0]
+                    break
+                end_ms = middle_ms
+        return last
+
+    def _keys(self, after: bytes, end_ms: int, count: int) -> Script[list[bytes]]:
+        keys = yield from next_keys(self.group, self.slot, self.prefix, after, count)
+        return [key for key in keys if key < self._key_at(end_ms)]
+
+    def _key_at(self, at_ms: int) -> bytes:
+        return self.prefix + b"%013d.%03d" % divmod(at_ms, 1000)
+
+
+def time_ms(key: bytes) -> int:
+    """The `t_event` in an observation's key, or 0 for another key."""
+    parts = OBSERVATION_KEY.match(key)
+    return int(parts[2] + parts[3]) if parts else 0
+
+
+def next_keys(group: str, slot: int, prefix: bytes, after: bytes, count: int) -> Script[list[bytes]]:
+    """Of the `count` keys of a slot that follow `after`, those that start with `prefix`."""
+    keys = yield (b"BH.KEYS", b"%d" % slot, b"%d" % count, after), group
+    return [key for key in keys if key.startswith(prefix)]
