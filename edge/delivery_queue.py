@@ -1,7 +1,8 @@
 """Delivers observations to the local sink or gateway, and retries those that it rejects.
 
 The sink answers each `Arrived` with `Kept` or `Busy` (`edge.sink`). After `Busy`, the observations of that
-source device are retried in their original order. Other devices are not delayed.
+source device are retried in their original order. Other devices are not delayed. A report of unreadable input
+is retried too.
 
 The queue is unbounded. The caller must limit it, using `pending` and `pending_from`, because only the caller
 can slow down its source.
@@ -16,7 +17,7 @@ from typing import Generic, TypeVar
 
 from edge.events import Acknowledged, Discarded
 from edge.observation import Arrived, Observation, ObservationId
-from edge.sink import Busy
+from edge.sink import Busy, Unreadable
 from underlay.node import Context, Timer, address
 
 RETRY_TIMER: Timer = "offer-again"
@@ -58,6 +59,10 @@ class DeliveryQueue(Generic[Item]):
         self._queues: dict[str, _DeviceQueue[Item]] = {}
         self._id_of: dict[str, ObservationId] = {}
         """The observation of each pending receipt."""
+        self._reports: dict[str, Unreadable] = {}
+        """The unconfirmed reports, by id."""
+        self._reports_due_s: dict[str, float] = {}
+        """When to repeat each report that got `Busy`."""
         self._wake_s = inf
         """When the retry timer fires."""
 
@@ -86,8 +91,18 @@ class DeliveryQueue(Generic[Item]):
         else:
             queue.waiting[id_] = item
 
+    def report(self, ctx: Context, id_: str, sender: str, reason: str, payload: bytes) -> None:
+        """Send `Unreadable` until the sink confirms `id_`. With an empty `id_`, send it once."""
+        node = ctx.address.partition("/")[2]
+        report = Unreadable(door=node, sender=sender, reason=reason, sample=payload, id=id_)
+        if id_:
+            self._reports[id_] = report
+        ctx.send(address(ctx.device, self._sink), report)
+
     def on_kept(self, ctx: Context, id_: str) -> bool:
-        """Remove a confirmed observation. Returns whether it was pending."""
+        """Remove a confirmed observation or report. Returns whether it was a pending observation."""
+        if self._reports.pop(id_, None):
+            self._reports_due_s.pop(id_, None)
         kept = self._id_of.get(id_)
         if kept is None:
             return False
@@ -98,6 +113,9 @@ class DeliveryQueue(Generic[Item]):
 
     def on_busy(self, ctx: Context, busy: Busy) -> None:
         """Requeue everything in flight from that device, since the sink also rejects the later ones."""
+        if busy.id in self._reports:
+            self._reports_due_s[busy.id] = ctx.now + busy.retry_after_s
+            self._schedule_retry(ctx, self._reports_due_s[busy.id])
         refused = self._id_of.get(busy.id)
         if refused is None:
             return
@@ -110,11 +128,17 @@ class DeliveryQueue(Generic[Item]):
         self._schedule_retry(ctx, queue.due_s)
 
     def on_timer(self, ctx: Context) -> None:
-        """Resume the devices whose retry time has passed."""
+        """Resume the devices and reports whose retry time has passed."""
         self._wake_s = inf
         for device in list(self._queues):
             self._send_waiting(ctx, device)
         dues_s = [queue.due_s for queue in self._queues.values() if queue.due_s > ctx.now]
+        for id_, due_s in list(self._reports_due_s.items()):
+            if due_s > ctx.now:
+                dues_s.append(due_s)
+            else:
+                del self._reports_due_s[id_]
+                ctx.send(address(ctx.device, self._sink), self._reports[id_])
         self._schedule_retry(ctx, min(dues_s, default=inf))
 
     def _send_waiting(self, ctx: Context, device: str) -> None:

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from edge.events import AuditBegan, Audited, AuditEnded, Copy, FoundStored, Stored
 from edge.observation import Observation, Observed
 from underlay.messages import Message, Protocol
-from underlay.node import Address, Context, Node, Timer, address
+from underlay.node import Address, Context, Node, Timer
 from underlay.store import Abridged
 
 WHOLE_BYTES_MAX = 16_000_000
@@ -60,14 +60,6 @@ class BrokerState(Message, frozen=True, array_like=True, tag=7):
     transport = "local"
     connected: bool
     problem: str = ""
-
-
-def report_unreadable(
-    ctx: Context, sink: str, sender: str, reason: str, payload: bytes, id_: str = ""
-) -> None:
-    """Send `Unreadable` to the node `sink` on this device. The calling node's name is the ingest path."""
-    node = ctx.address.partition("/")[2]
-    ctx.send(address(ctx.device, sink), Unreadable(node, sender, reason, payload, id_))
 
 
 class _Durable(Message, frozen=True, array_like=True, tag=3):
@@ -130,7 +122,7 @@ class Sink(Node):
                     ctx.emit(Audited((_copy(key, data),)))
                 ctx.send(reply_to, Kept(receipt))
             case Unreadable(id=id) if id:
-                ctx.send(sender, Kept(id))  # the sender has traced it, and a sink has no dead letters
+                ctx.send(sender, Kept(id))  # the sender has traced it, and an experiment keeps no more
 
     def _value(self, ctx: Context, observation: Observation) -> bytes:
         data = observation.encode()

@@ -51,7 +51,7 @@ from edge.mqtt.outbox import Entry, Outbox, WhenFull
 from edge.mqtt.qos2 import Orphans
 from edge.mqtt.session import Session, SessionConfig
 from edge.observation import Observation, Observed
-from edge.sink import SAMPLE_BYTES_MAX, UNREADABLE, BrokerState, Busy, Kept, report_unreadable
+from edge.sink import SAMPLE_BYTES_MAX, UNREADABLE, BrokerState, Busy, Kept
 from underlay.holdings import Holder, Holding
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address
@@ -69,7 +69,7 @@ QOS0_PENDING_BYTES_MAX = 32_000_000
 """The same limit for the size of their payloads."""
 
 _TOPIC_CHARS_MAX = 256
-"""Topics can have 65,535 bytes, so reports truncate them."""
+"""Topics can have 65,535 bytes, so the trace truncates them."""
 REPUBLISH = "unheard"
 
 Decode = Callable[[str, bytes, float, float], list[Observation]]
@@ -444,14 +444,17 @@ class Subscriber:
 
     def _on_received(self, ctx: Context, message: Received) -> None:
         waiting = _Unacknowledged(message.broker, message.token)
+        full = len(self._pending_acks) >= QOS0_PENDING_MAX or self._pending_bytes >= QOS0_PENDING_BYTES_MAX
+        must_drop = full and message.token is None
         try:
             observations = self._read(ctx, message)
         except msgspec.DecodeError as error:
             observations = []
-            self._on_unreadable(ctx, message, str(error), waiting)
-        full = len(self._pending_acks) >= QOS0_PENDING_MAX or self._pending_bytes >= QOS0_PENDING_BYTES_MAX
+            ctx.emit(Malformed(message.topic[:_TOPIC_CHARS_MAX], str(error)[:SAMPLE_BYTES_MAX]))
+            if not must_drop:
+                self._on_unreadable(ctx, message, str(error), waiting)
         for observation in observations:
-            if full and message.token is None:
+            if must_drop:
                 ctx.emit(Discarded(str(observation.id), "queue-full"))
             # MQTT 3.1.1 echoes a device's own messages. A device with a sink publishes none.
             elif self._deliveries or observation.id.device != ctx.device:
@@ -479,14 +482,14 @@ class Subscriber:
             self._deliveries.offer(ctx, observation, observation, receipt)
 
     def _on_unreadable(self, ctx: Context, message: Received, reason: str, waiting: _Unacknowledged) -> None:
-        topic = message.topic[:_TOPIC_CHARS_MAX]
-        ctx.emit(Malformed(topic, reason[:SAMPLE_BYTES_MAX]))
-        if not self._config.deliver_to:
+        if not self._deliveries:
             return
         self._unreadable += 1
         name = f"{UNREADABLE}{self._unreadable}"
         self._wait_for(name, waiting)
-        report_unreadable(ctx, self._config.deliver_to, topic, reason, message.payload, name)
+        self._pending_sizes[name] = len(message.payload)
+        self._pending_bytes += len(message.payload)
+        self._deliveries.report(ctx, name, message.topic, reason, message.payload)
 
     def _wait_for(self, receipt: str, waiting: _Unacknowledged) -> None:
         messages = self._pending_acks.setdefault(receipt, [])

@@ -35,7 +35,7 @@ from edge.delivery_queue import DeliveryQueue
 from edge.events import Delivered, Discarded, Tuned
 from edge.intervals import GAPS_MAX, Intervals
 from edge.observation import Observation
-from edge.sink import UNREADABLE, Busy, report_unreadable
+from edge.sink import UNREADABLE, Busy
 from underlay.node import Context
 from underlay.trace import Malformed
 
@@ -301,10 +301,10 @@ class Collector:
         if position is not None:
             self._progress[source].hold(position)
             name = f"{UNREADABLE}{source}/{position}"
-        if self._config.deliver_to:
+        if self._deliveries:
             if name:
                 self._pending[name] = [(source, position or 0, 0)]
-            report_unreadable(ctx, self._config.deliver_to, f"{source}/{LOG}", reason, payload, name)
+            self._deliveries.report(ctx, name, f"{source}/{LOG}", reason, payload)
 
     def _has_room(self, source: str) -> bool:
         if self._deliveries is None:

@@ -38,7 +38,7 @@ from edge.gossip.messages import (
     Receipt,
 )
 from edge.observation import Observation, Observed
-from edge.sink import Busy, Kept, report_unreadable
+from edge.sink import Busy, Kept
 from underlay.holdings import Holder, Holding, record_drop, undelivered_test
 from underlay.messages import Message
 from underlay.node import Address, Context, Timer, device_of
@@ -296,8 +296,8 @@ class GossipPeer(Checking, Holder):
     def _on_unreadable(self, ctx: Context, key: ItemId, reason: str, data: bytes) -> None:
         ctx.emit(Discarded("?", "malformed"))
         ctx.emit(Malformed(key.stream.device, reason))
-        if self.config.deliver_to:
-            report_unreadable(ctx, self.config.deliver_to, key.stream.device, reason, data)
+        if self._deliveries:
+            self._deliveries.report(ctx, "", key.stream.device, reason, data)
 
     # Sleeping neighbours
 

@@ -10,7 +10,7 @@ from edge.mqtt.messages import (
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.packets import PublishPacket
 from edge.observation import Observation, ObservationId, Observed
-from edge.sink import Kept, Unreadable
+from edge.sink import Busy, Kept, Unreadable
 from edge.star import QOS0_PENDING_MAX, PublishConfig
 from tests.edge.narrow import Narrow
 from tests.edge.star_network import Network, ids
@@ -94,6 +94,20 @@ def test_an_unreadable_message_is_acknowledged_after_the_sink_confirms_it() -> N
     assert acknowledged(network) == 0
     network.wire.tell("sink/star", "sink/sink", Kept(told.id))
     network.wire.run(1.0)
+    assert acknowledged(network) == 1
+
+
+def test_an_unreadable_message_is_reported_whole_until_the_sink_has_room() -> None:
+    network = Network()
+    silent = network.wire.contexts["sink/sink"].node = Silent()
+    payload = b"hello" * 1000
+    network.wire.tell("cam/@mqtt", "cam/star", Publish("hub", 99, "birdhouse/cam/motion", payload, 1, False))
+    network.wire.run(1.0)
+    network.wire.tell("sink/star", "sink/sink", Busy(silent.heard[0].id, 2.0))
+    network.wire.run(10.0)
+    assert [report.sample for report in silent.heard] == [payload, payload]
+    assert acknowledged(network) == 0
+    network.wire.tell("sink/star", "sink/sink", Kept(silent.heard[1].id))
     assert acknowledged(network) == 1
 
 
