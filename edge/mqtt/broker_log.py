@@ -19,6 +19,12 @@ _NOISE = (
 )
 
 
+def log_line(text: str) -> None:
+    """Add a line of the proxy's own."""
+    with suppress(OSError):  # A full disk must not end the broker.
+        sys.stderr.write(f"{time.strftime('%H:%M:%S')} {text}\n")
+
+
 class BrokerLog:
     """`hosts` is the text of a hosts(5) file, which names the devices."""
 

@@ -1,11 +1,12 @@
 """Runs mosquitto behind a proxy that passes an acknowledgement on only after mosquitto has saved its state.
 
-mosquitto alone loses acknowledged messages in four ways, whatever its settings:
+mosquitto alone loses acknowledged messages in five ways, whatever its settings:
 
 - It acknowledges a message before it saves it. So the proxy holds back PUBACK, PUBREC and PUBCOMP until a
   save that began after them has ended. One save serves all clients that wait (group commit).
 - It acknowledges a message that has no subscriber, and MQTT 3.1.1 cannot tell the publisher. So the sinks'
   persistent sessions are created before the proxy accepts its first client.
+- It acknowledges a message that does not fit into the sink's queue. See `edge.mqtt.sink_queue`.
 - It counts its own downtime towards the expiry of sessions. See `edge.mqtt.saved_sessions`.
 - It does not save a session that began with Clean Start. See `edge.mqtt.clean_start`.
 
@@ -30,16 +31,21 @@ import threading
 import time
 from collections.abc import Callable, Collection
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 
 import msgspec
 
-from edge.mqtt.broker_log import BrokerLog
+from edge.mqtt.broker_log import BrokerLog, log_line
 from edge.mqtt.clean_start import CLEAN_START, MQTT_5_HEADER, client_id_of, new_persistent_session
 from edge.mqtt.client_packets import packet, string
 from edge.mqtt.frames import packet_size
-from edge.mqtt.mosquitto import LOOPBACK, ProxyConfig
-from edge.mqtt.saved_sessions import restart_expiry
+from edge.mqtt.ignored_topics import REPORT_TOPIC, IgnoredTopics
+from edge.mqtt.messages import topic_matches
+from edge.mqtt.mosquitto import LOOPBACK, ProxyConfig, SinkSession, find_mosquitto
+from edge.mqtt.packet_scanner import ACKNOWLEDGEMENTS, CONNECT, PUBLISH, PacketScanner, ScannedPacket
+from edge.mqtt.saved_sessions import restart_expiry, subscribed_filters
+from edge.mqtt.sink_queue import Admissions, SinkQueue
 from underlay.kernel.processes import die_with_parent
 from underlay.kernel.users import GUEST_IP
 
@@ -47,10 +53,13 @@ DATABASE_FILE = "mosquitto.db"
 DELIVERED_SAVE_S = 1.0
 """Deliveries are saved within this time, so that a restarted broker repeats only the most recent ones."""
 RETRY_S = 1.0
+_RECHECK_RATIO = 100
+"""The pause between measurements of a queue that stays full, relative to the time that one takes."""
+_REPORT_S = 1.0
 _POLL_S = 0.01
 _HOSTS = Path("/etc/hosts")
 _CHUNK_BYTES = 1 << 16
-_CONNECT, _PUBACK, _PUBREC, _PUBCOMP, _SUBSCRIBE, _PINGREQ, _DISCONNECT = 1, 4, 5, 7, 8, 12, 14
+_SUBSCRIBE, _UNSUBSCRIBE, _PINGREQ, _DISCONNECT = 8, 10, 12, 14
 _NEVER_EXPIRES = b"\x11\xff\xff\xff\xff"
 _RECEIVE_ONE = b"\x21\0\1"
 """A Receive Maximum of 1. Without it, the broker would send a sink's whole queue to the proxy."""
@@ -58,34 +67,6 @@ _HEADER_BYTES_MAX = 5
 _CONNECT_BYTES_MAX = 100_000
 """The proxy does not buffer a larger CONNECT."""
 _NO_LOCAL, _RETAINED_IF_NEW = 0x04, 0x10
-
-
-class AcknowledgementScanner:
-    """Follows the packet boundaries in one direction of a connection, without buffering packets."""
-
-    def __init__(self) -> None:
-        self._skip_bytes = 0
-        self._length = 0
-        self._shift: int | None = None
-        """The position of the next bits of the Remaining Length. None outside that field."""
-
-    def finds_one_in(self, chunk: bytes) -> bool:
-        """Whether a PUBACK, PUBREC or PUBCOMP begins in the stream's next bytes."""
-        found, at = False, self._skip_bytes
-        while at < len(chunk):
-            byte = chunk[at]
-            at += 1
-            if self._shift is None:
-                found |= byte >> 4 in (_PUBACK, _PUBREC, _PUBCOMP)
-                self._length = self._shift = 0
-            elif byte & 0x80:
-                self._length |= (byte & 0x7F) << self._shift
-                self._shift = min(self._shift + 7, 21)  # mosquitto disconnects after a longer field
-            else:
-                at += self._length | byte << self._shift
-                self._shift = None
-        self._skip_bytes = at - len(chunk)
-        return found
 
 
 class _Client:
@@ -105,7 +86,7 @@ class _Client:
         flags, properties = (0, _NEVER_EXPIRES + _RECEIVE_ONE) if persistent else (CLEAN_START, b"")
         header = MQTT_5_HEADER + bytes((flags, 0, 0, len(properties))) + properties
         try:
-            await client._exchange(_CONNECT << 4, header + string(client_id.encode()))
+            await client._exchange(CONNECT << 4, header + string(client_id.encode()))
         except BaseException:
             client._writer.close()
             raise
@@ -116,6 +97,13 @@ class _Client:
         await self._exchange(
             _SUBSCRIBE << 4 | 2, b"\0\1\0" + b"".join(string(f.encode()) + options for f in filters)
         )
+
+    async def unsubscribe(self, filter_: str) -> None:
+        await self._exchange(_UNSUBSCRIBE << 4 | 2, b"\0\1\0" + string(filter_.encode()))
+
+    def publish(self, topic: str, payload: bytes) -> None:
+        """Publish with QoS 0."""
+        self._writer.write(packet(PUBLISH << 4, string(topic.encode()) + b"\0" + payload))
 
     async def ping(self) -> None:
         await self._exchange(_PINGREQ << 4, b"")
@@ -152,7 +140,7 @@ async def _read_connect(reader: asyncio.StreamReader, broker_port: int, reserved
     Raises ConnectionAbortedError if the client may be using one of the `reserved` identifiers.
     """
     header, length = await read_header(reader)
-    examined = header[0] == _CONNECT << 4 and length <= _CONNECT_BYTES_MAX
+    examined = header[0] == CONNECT << 4 and length <= _CONNECT_BYTES_MAX
     body = await reader.readexactly(length) if examined else b""
     if reserved and client_id_of(body) in (None, *reserved):
         raise ConnectionAbortedError("the client identifier is reserved")
@@ -164,9 +152,12 @@ async def _read_connect(reader: asyncio.StreamReader, broker_port: int, reserved
 
 
 class _Saver:
-    """Makes mosquitto save, for all who wait at that time."""
+    """Makes mosquitto save, for all who wait at that time, and measures a queue that may be full."""
 
-    def __init__(self, request_save: Callable[[], None], client: _Client, database: Path) -> None:
+    def __init__(
+        self, request_save: Callable[[], None], client: _Client, database: Path, queue: SinkQueue
+    ) -> None:
+        self._queue = queue
         self._request_save = request_save
         self._client = client
         self._database = database
@@ -184,20 +175,30 @@ class _Saver:
         self._timer = self._timer or asyncio.get_running_loop().call_later(DELIVERED_SAVE_S, self._wanted.set)
 
     async def run(self) -> None:
-        clock = asyncio.get_running_loop().time
+        loop = asyncio.get_running_loop()
+        clock = loop.time
+        recheck: asyncio.TimerHandle | None = None
         while await self._wanted.wait():
             self._wanted.clear()
             if self._timer:
                 self._timer.cancel()
+            if recheck:
+                recheck.cancel()
             ended, self._next, self._timer = self._next, asyncio.Event(), None
-            began_s = clock()
+            began_s, settled = clock(), self._queue.settled
             while not await self._save():
-                print("the broker cannot save, so it acknowledges nothing", file=sys.stderr)
+                log_line("The broker cannot save, so it acknowledges nothing.")
                 await asyncio.sleep(RETRY_S)
                 began_s = clock()
             ended.set()
             # mosquitto serves nobody while it saves. A long queue must leave it half of the time to deliver.
             await asyncio.sleep(clock() - began_s)
+            if self._queue.may_be_full:
+                await self._queue.measure(self._database, settled_before=settled)
+            if self._queue.may_be_full:
+                # Room can appear unnoticed: messages expire, or the save overtook the sink's last PUBACKs.
+                pause_s = max(RETRY_S, _RECHECK_RATIO * (clock() - began_s))
+                recheck = loop.call_later(pause_s, self._wanted.set)
 
     async def _save(self) -> bool:
         """mosquitto saves at the end of a turn of its loop: it writes a new file, syncs it and renames it.
@@ -218,60 +219,140 @@ class _Saver:
         return None
 
 
-async def _serve(
-    config: ProxyConfig, ip: str, folder: Path, broker: subprocess.Popen[bytes], log: BrokerLog
-) -> None:
-    for session in config.sessions:
-        client = await _Client.connect(config.broker_port, session.client_id, persistent=True)
-        await client.subscribe(session.filters, session.qos)
-        await client.disconnect()
-    control = await _Client.connect(config.broker_port)
-    saver = _Saver(lambda: broker.send_signal(signal.SIGUSR1), control, folder / DATABASE_FILE)
+class _Proxy:
+    """Carries the clients' connections to mosquitto."""
 
-    async def copy(
-        reader: asyncio.StreamReader, writer: asyncio.StreamWriter, *, to_client: bool, first: bytes = b""
-    ) -> None:
-        scanner = AcknowledgementScanner()
-        with suppress(OSError):
-            while chunk := first or await reader.read(_CHUNK_BYTES):
-                first = b""
-                if scanner.finds_one_in(chunk):
-                    if to_client:
-                        await saver.saved()
-                    else:
-                        saver.save_soon()
-                writer.write(chunk)
-                await writer.drain()
+    def __init__(self, config: ProxyConfig, saver: _Saver, queue: SinkQueue, log: BrokerLog) -> None:
+        self._broker_port = config.broker_port
+        self._saver = saver
+        self._queue = queue
+        self._log = log
+        self._subscribed: tuple[str, ...] = ()
+        self._read: tuple[str, ...] = ()
+        for session in config.sessions:
+            self._subscribed += session.filters
+            self._read += session.read_filters or session.filters
+        self._ignored = IgnoredTopics()
 
-    async def on_client(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def on_client(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            from_broker, to_broker = await asyncio.open_connection(LOOPBACK, config.broker_port)
+            from_broker, to_broker = await asyncio.open_connection(LOOPBACK, self._broker_port)
         except OSError:
             writer.close()
             return
 
         peer = writer.get_extra_info("peername")
-        log.on_client(peer[0] if peer else "an unknown address", to_broker.get_extra_info("sockname")[1])
+        self._log.on_client(
+            peer[0] if peer else "an unknown address", to_broker.get_extra_info("sockname")[1]
+        )
         is_guest = peer is None or peer[0] == GUEST_IP
-        reserved = [session.client_id for session in config.sessions] if is_guest else []
+        reserved = self._queue.client_ids if is_guest else ()
+        admissions = Admissions(self._queue)
 
         async def upstream() -> None:
+            scanner = PacketScanner()
             with suppress(OSError, EOFError):
-                first = await _read_connect(reader, config.broker_port, reserved)
-                await copy(reader, to_broker, to_client=False, first=first)
+                chunk = await _read_connect(reader, self._broker_port, reserved)
+                while chunk:
+                    await self._to_broker(chunk, scanner, admissions, to_broker)
+                    if admissions.unanswered:
+                        # Answers that the client does not read are not settled, and must not pile up.
+                        with suppress(OSError):
+                            await writer.drain()
+                    chunk = await reader.read(_CHUNK_BYTES)
             with suppress(OSError):
                 to_broker.write_eof()  # mosquitto reads the rest, and then closes
 
         sending = asyncio.create_task(upstream())
-        await copy(from_broker, writer, to_client=True)
-        if reader.at_eof() or reader.exception():  # the client has left, but its last messages may wait here
-            await sending
+        with suppress(OSError):
+            await self._to_client(from_broker, admissions, writer)
         sending.cancel()
         writer.close()
         to_broker.close()
+        if admissions.on_closed():
+            self._saver.save_soon()
 
-    await asyncio.start_server(on_client, ip, config.port, backlog=4096)
-    await saver.run()
+    async def report_ignored(self, client: _Client) -> None:
+        while True:
+            await asyncio.sleep(_REPORT_S)
+            if counts := self._ignored.take_unreported():
+                client.publish(REPORT_TOPIC, msgspec.json.encode(counts))
+
+    async def _to_broker(
+        self, chunk: bytes, scanner: PacketScanner, admissions: Admissions, writer: asyncio.StreamWriter
+    ) -> None:
+        """Only a packet's last byte waits for room, so a slow or stalled upload reserves none."""
+        written = 0
+        for last_at, request in scanner.ending_in(chunk):
+            self._note(request)
+            load = admissions.on_request(request, for_sink=self._is_for_sink(request))
+            if load is None:
+                continue
+            if load.messages and self._queue.must_wait:
+                writer.write(chunk[written:last_at])
+                written = last_at
+                if not self._queue.is_known:
+                    await self._saver.saved()  # the first measurement follows
+                await self._queue.wait_for_room()
+            admissions.admit(load)
+        writer.write(chunk[written:])
+        await writer.drain()
+
+    async def _to_client(
+        self, reader: asyncio.StreamReader, admissions: Admissions, writer: asyncio.StreamWriter
+    ) -> None:
+        """Read until mosquitto closes. The last messages of a client that has left may still be under way."""
+        scanner = PacketScanner()
+        while chunk := await reader.read(_CHUNK_BYTES):
+            responses = [response for _, response in scanner.ending_in(chunk)]
+            for response in responses:
+                admissions.on_response(response)
+            if any(response.type in ACKNOWLEDGEMENTS for response in responses):
+                await self._saver.saved()
+            if not writer.is_closing():
+                writer.write(chunk)
+                with suppress(OSError):
+                    await writer.drain()
+
+    def _note(self, request: ScannedPacket) -> None:
+        if request.type in ACKNOWLEDGEMENTS:
+            self._saver.save_soon()
+        elif request.type == PUBLISH and not _may_match(self._read, request.topic):
+            self._ignored.count(request.topic)
+
+    def _is_for_sink(self, request: ScannedPacket) -> bool:
+        """Other topics never wait: a gateway must be able to publish in order to make room."""
+        return request.type == PUBLISH and _may_match(self._subscribed, request.topic)
+
+
+@lru_cache(maxsize=256)
+def _may_match(filters: tuple[str, ...], topic: str) -> bool:
+    """An empty topic stands for an alias, which may mean any topic."""
+    return not topic or any(topic_matches(filter_, topic) for filter_ in filters)
+
+
+async def _prepare_session(session: SinkSession, broker_port: int, database: Path) -> None:
+    """Subscribe to exactly the session's filters. One of an earlier start could deliver a second copy."""
+    client = await _Client.connect(broker_port, session.client_id, persistent=True)
+    await client.subscribe(session.filters, session.qos)
+    for filter_ in subscribed_filters(database, session.client_id):
+        if filter_ not in session.filters:
+            await client.unsubscribe(filter_)
+    await client.disconnect()
+
+
+async def _serve(
+    config: ProxyConfig, ip: str, folder: Path, broker: subprocess.Popen[bytes], log: BrokerLog
+) -> None:
+    database = folder / DATABASE_FILE
+    for session in config.sessions:
+        await _prepare_session(session, config.broker_port, database)
+    control = await _Client.connect(config.broker_port)
+    queue = SinkQueue(config)
+    saver = _Saver(lambda: broker.send_signal(signal.SIGUSR1), control, database, queue)
+    proxy = _Proxy(config, saver, queue, log)
+    await asyncio.start_server(proxy.on_client, ip, config.port, backlog=4096)
+    await asyncio.gather(saver.run(), proxy.report_ignored(control))
 
 
 async def _run(config: ProxyConfig, ip: str, configuration: Path) -> int:
@@ -286,7 +367,7 @@ async def _run(config: ProxyConfig, ip: str, configuration: Path) -> int:
     restart_expiry(configuration.parent / DATABASE_FILE, int(time.time()))
     loop, changed = asyncio.get_running_loop(), asyncio.Event()
     loop.add_signal_handler(signal.SIGCHLD, changed.set)
-    command = ["mosquitto", "-c", str(configuration)]
+    command = [find_mosquitto() or "mosquitto", "-c", str(configuration)]
     broker = subprocess.Popen(command, stderr=subprocess.PIPE, preexec_fn=prepare)  # noqa: PLW1509 - no threads yet
     log = BrokerLog(_HOSTS.read_text(errors="replace") if _HOSTS.exists() else "")
     copying = threading.Thread(target=log.copy, args=(broker.stderr,), daemon=True)

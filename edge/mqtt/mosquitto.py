@@ -10,7 +10,6 @@ Source: mosquitto.conf(5), mosquitto 2.0.
 
 from __future__ import annotations
 
-import shutil
 import sys
 from collections.abc import Callable
 from functools import partial
@@ -21,7 +20,8 @@ from msgspec.structs import replace
 
 from edge.mqtt.model_broker import BrokerConfig, ModelBroker
 from edge.mqtt.packets import BROKER, PORT
-from underlay.plan import SYSTEM_PATH, ProgramPlan
+from underlay.kernel.system import find_program
+from underlay.plan import ProgramPlan
 
 CONFIGURATION_FILE = "mosquitto.conf"
 MESSAGE_BYTES_MAX = 4 * 1024 * 1024
@@ -32,6 +32,9 @@ NEVER_EXPIRES = 0xFFFF_FFFF
 """The session expiry interval that means no expiry (MQTT 5, 3.1.2.11.2)."""
 _WINDOW_MAX = 0xFFFF
 """No client can exceed this window, because there are no more packet identifiers."""
+_SPARE_MESSAGES, _SPARE_BYTES = 1000, MESSAGE_BYTES_MAX
+"""mosquitto's queues are this much longer than the proxy allows, because a will cannot be made to wait."""
+_SETTING_MAX = 2**31 - 1
 LOOPBACK = "127.0.0.1"
 BEHIND_PROXY_PORT = 11_883
 """Where mosquitto listens on the device's loopback interface, if a proxy has its usual port."""
@@ -43,6 +46,8 @@ class SinkSession(msgspec.Struct, frozen=True):
     client_id: str
     filters: tuple[str, ...]
     qos: int
+    read_filters: tuple[str, ...] = ()
+    """The topics that the sink stores, if `filters` are wider."""
 
 
 class ProxyConfig(msgspec.Struct, frozen=True):
@@ -51,11 +56,14 @@ class ProxyConfig(msgspec.Struct, frozen=True):
     port: int
     broker_port: int
     sessions: tuple[SinkSession, ...]
+    queue_messages_max: int
+    queue_bytes_max: int
+    """Publishers wait while this much is queued for the sessions. 0 means no limit."""
 
 
 def find_mosquitto() -> str | None:
     """The broker's path, if it is installed. An ordinary user's PATH often lacks its folder."""
-    return shutil.which("mosquitto") or shutil.which("mosquitto", path=SYSTEM_PATH)
+    return find_program("mosquitto")
 
 
 def mosquitto(config: BrokerConfig, *, port: int = PORT) -> ProgramPlan:
@@ -78,10 +86,20 @@ def durable_mosquitto(
     broker_port: int = BEHIND_PROXY_PORT,
 ) -> ProgramPlan:
     """Return the plan of a broker that loses nothing that it acknowledged (`edge.mqtt.durable_broker`)."""
-    proxy = msgspec.json.encode(ProxyConfig(port, broker_port, sessions)).decode()
+    proxy = ProxyConfig(
+        port=port,
+        broker_port=broker_port,
+        sessions=sessions,
+        queue_messages_max=min(config.max_queued, _SETTING_MAX - _SPARE_MESSAGES),
+        queue_bytes_max=min(config.max_queued_bytes, _SETTING_MAX - _SPARE_BYTES),
+    )
     # mosquitto refuses a message beyond its window with a PUBREC, which means success in MQTT 3.1.1.
     # Its limit on the life of sessions would also apply to the sink's.
     unlimited = replace(config, max_in_flight=_WINDOW_MAX, session_expiry_s=NEVER_EXPIRES)
+    if proxy.queue_messages_max:
+        unlimited = replace(unlimited, max_queued=proxy.queue_messages_max + _SPARE_MESSAGES)
+    if proxy.queue_bytes_max:
+        unlimited = replace(unlimited, max_queued_bytes=proxy.queue_bytes_max + _SPARE_BYTES)
     text = configuration(replace(unlimited, autosave_on_changes=False), broker_port)
     return ProgramPlan(
         name=BROKER,
@@ -89,7 +107,7 @@ def durable_mosquitto(
             sys.executable,
             "-Pm",
             "edge.mqtt.durable_broker",
-            proxy,
+            msgspec.json.encode(proxy).decode(),
             "{ip}",
             f"{{dir}}/{CONFIGURATION_FILE}",
         ),

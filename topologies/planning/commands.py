@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
@@ -18,7 +17,8 @@ from topologies.spec.architectures.program import PROGRAM, ProgramOptions
 from topologies.spec.model import ProgramSettings, Spec
 from underlay.diagnostics import Diagnostic
 from underlay.errors import InputError
-from underlay.plan import SYSTEM_PATH, ProgramPlan
+from underlay.kernel.system import find_program
+from underlay.plan import ProgramPlan
 
 SPEC_DIR = "{spec_dir}"
 _SCRIPT = re.compile(r"[\w./-]+\.(py|sh|js|mjs|ts|rb|pl|lua|php|jar|exs)")
@@ -120,8 +120,7 @@ def _word_problems(word: str, folder: Path, *, is_command: bool, is_script: bool
 
 
 def _is_installed(command: str) -> bool:
-    search_path = f"{os.environ.get('PATH', '')}:{SYSTEM_PATH}"
-    return "/" not in command and bool(shutil.which(command, path=search_path))
+    return "/" not in command and bool(find_program(command))
 
 
 def _expanded(value: Any, folder: Path) -> Any:

@@ -12,10 +12,7 @@ from itertools import count
 
 import paho.mqtt.client as paho
 import pytest
-from hypothesis import given
-from hypothesis import strategies as st
 
-from edge.mqtt.durable_broker import AcknowledgementScanner
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.mosquitto import SinkSession, durable_mosquitto
 from tests.edge.mqtt.loopback import free_port, needs_mosquitto
@@ -28,12 +25,22 @@ WINDOW = 20
 class Broker:
     def __init__(self, folder):
         self.port, self.folder, self.log = free_port(), folder, folder / "log"
-        inner = next(port for port in iter(free_port, None) if port != self.port)
-        sessions = (SinkSession("sink", ("other/#", "data/+"), 1),)
-        plan = durable_mosquitto(BrokerConfig(max_queued=0), sessions, port=self.port, broker_port=inner)
+        self._inner = next(port for port in iter(free_port, None) if port != self.port)
+        self.configure()
+        self.start()
+
+    def configure(self, filters=("other/#", "data/+"), **limits):
+        sessions = (SinkSession("sink", filters, 1),)
+        config = BrokerConfig(**{"max_queued": 0, **limits})
+        plan = durable_mosquitto(config, sessions, port=self.port, broker_port=self._inner)
         self._argv = [self._expanded(word) for word in plan.argv]
         for name, text in plan.files.items():
-            (folder / name).write_text(self._expanded(text))
+            (self.folder / name).write_text(self._expanded(text))
+
+    def restart(self, **settings):
+        with dialled(self):
+            self.kill("mosquitto")
+        self.configure(**settings)
         self.start()
 
     def _expanded(self, text):
@@ -270,15 +277,66 @@ def test_a_malformed_connect_only_ends_its_connection(broker):
     assert "Traceback" not in broker.log.read_text()
 
 
-@given(st.lists(st.tuples(st.integers(1, 14), st.sampled_from([0, 2, 127, 128, 20_000]))), st.data())
-def test_acknowledgements_are_found_however_the_stream_is_cut(packets, data):
-    lengths = {0: b"\0", 2: b"\2", 127: b"\x7f", 128: b"\x80\1", 20_000: b"\xa0\x9c\1"}
-    stream, starts = b"", []
-    for kind, size in packets:
-        starts += [len(stream)] if kind in (4, 5, 7) else []
-        stream += bytes([kind << 4]) + lengths[size] + b"\x40" * size  # the body looks like PUBACKs
-    scanner, at = AcknowledgementScanner(), 0
-    while at < len(stream):
-        end = at + data.draw(st.sampled_from([1, 2, 3, 130, 30_000]))
-        assert scanner.finds_one_in(stream[at:end]) == any(at <= start < end for start in starts)
-        at = end
+@needs_mosquitto
+@pytest.mark.parametrize(
+    ("qos", "limit", "key"),
+    [(1, {"max_queued": 10}, "broker_queue_messages"), (2, {"max_queued_bytes": 1000}, "broker_queue_bytes")],
+)
+def test_publishers_wait_while_the_sinks_queue_is_full(broker, qos, limit, key):
+    broker.restart(**limit)
+    payloads = [b"%100d" % number for number in range(25)]
+    with connected(broker, "a", clean=False) as client:
+        sent = [client.publish("data/a", payload, qos) for payload in payloads]
+
+        def acknowledged():
+            return sum(message.is_published() for message in sent)
+
+        for starts in (1, 2):
+            until(lambda starts=starts: broker.log.read_text().count(key) == starts or acknowledged() > 10)
+            with connected(broker, "b") as other:
+                until(other.publish("unread/b", "does not wait", qos).is_published)
+            until(lambda: acknowledged() >= 10)
+            assert acknowledged() == 10
+            if starts == 1:
+                broker.restart(**limit)
+        received = []
+        with connected(
+            broker, "sink", clean=False, on_message=lambda _c, _d, got: received.append(got.payload)
+        ):
+            until(lambda: acknowledged() == len(payloads) <= len(received))
+    assert sorted(received) == payloads
+
+
+@needs_mosquitto
+def test_a_burst_far_beyond_the_queue_loses_nothing(broker):
+    """The publishers write all at once, so mosquitto lags behind the proxy."""
+    broker.restart(max_queued=1500)
+    burst = b"".join(packet(0x32, b"\0\6data/a" + struct.pack("!H", number)) for number in range(1, 1501))
+    received = []
+    with ExitStack() as stack:
+        for name in (b"a", b"b", b"c"):
+            stack.enter_context(dialled(broker))(connect(name, 4) + burst)
+        until(lambda: "is full with 1500 " in broker.log.read_text())
+        with connected(broker, "sink", clean=False, on_message=lambda *_: received.append(1)):
+            until(lambda: len(received) == 4500)
+
+
+@needs_mosquitto
+def test_a_stalled_upload_takes_no_room(broker):
+    broker.restart(max_queued=1)
+    with dialled(broker) as exchange:
+        exchange(connect(b"a", 4) + packet(0x32, b"\0\6data/a\0\1payload")[:-1])
+        assert queued(broker) == []
+
+
+@needs_mosquitto
+def test_the_topic_of_a_removed_source_is_counted_and_no_longer_queued(broker):
+    with connected(broker, "a") as client:
+        until(client.publish("data/a", "before", 1).is_published)
+    broker.restart(filters=("data/+",))
+    with connected(broker, "a") as client:
+        for _ in range(10):
+            sent = client.publish("other/a", "after", 1)
+        until(sent.is_published)
+    assert queued(broker) == [b"before"]
+    assert "No source reads 'other/a', so its messages are not stored: 10 so far" in broker.log.read_text()

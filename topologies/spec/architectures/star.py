@@ -46,8 +46,9 @@ class StarOptions(Options, frozen=True):
     queue_messages: PositiveInt | None = None
     """Limit on the number of observations in a birdhouse's queue. By default only `queue_bytes` limits it."""
     broker_queue_bytes: _BrokerInt | None = None
-    """Capacity of the broker's queue for one subscriber. New messages are dropped when it is full. By default
-    it holds `queue_bytes` or 4 MB for each birdhouse, but at least 256 MiB and at most 2 GiB."""
+    """Capacity of the broker's queue for one subscriber. When it is full, an experiment drops new messages,
+    and under `up` publishers wait for the sink. By default it holds `queue_bytes` or 4 MB for each birdhouse,
+    but at least 256 MiB and at most 2 GiB."""
     broker_queue_messages: _BrokerInt | None = None
     """Limit on the number of messages in that queue. By default there is none; mosquitto's own is 1000."""
     in_flight_max: Annotated[int, msgspec.Meta(ge=1, le=32_767)] | None = None
