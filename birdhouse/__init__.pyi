@@ -67,6 +67,7 @@ from topologies.running.job_api import QueryResult as QueryResult
 from topologies.running.job_api import query as query
 from topologies.running.live_network import LiveNetwork as LiveNetwork
 from topologies.running.live_network import WaitTimeout as WaitTimeout
+from topologies.running.live_observations import StoredDeadLetter as StoredDeadLetter
 from topologies.running.live_observations import StoredObservation as StoredObservation
 from topologies.spec.architectures import Options as Options
 from topologies.spec.model import Spec as Spec

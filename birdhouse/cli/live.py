@@ -141,10 +141,21 @@ def exec_(
     raise typer.Exit(execute(node, command, in_run))
 
 
-def logs(node: NodeArgument, in_run: RunOption = None) -> None:
+def logs(
+    node: NodeArgument,
+    in_run: RunOption = None,
+    dead_letters: Annotated[
+        bool,
+        typer.Option("--dead-letters", help="Print the dead letters of a sink without a gateway, as JSON."),
+    ] = False,
+) -> None:
     """Print the output of a device's processes in the running network."""
-    from topologies.running.live import log_files
+    from birdhouse.cli.tables import print_json
+    from topologies.running.live import log_files, sink_dead_letters
 
+    if dead_letters:
+        print_json(sink_dead_letters(node, in_run))
+        return
     for path in log_files(node, in_run):
         print(f"==> {path.name} <==")
         sys.stdout.write(path.read_text(encoding="utf-8", errors="replace"))

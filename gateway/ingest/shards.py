@@ -36,6 +36,7 @@ from edge.star import SubscribeConfig, Subscriber
 from gateway.delivery.destinations.topics import paho_client
 from gateway.formats.decoder import Decoder, subscriptions
 from gateway.formats.source import Source
+from gateway.ingest.ignored import forward_ignored
 from gateway.ingest.precedence import FailureDetector, preference, shard_of
 from gateway.messages import NODE
 from underlay.messages import Message, Protocol
@@ -69,12 +70,14 @@ class ShardsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Further topics to read. Used only without `devices`."""
     report_broker: bool = False
     """Whether `deliver_to` gets a `BrokerState` with every heartbeat, and subscriptions are traced."""
+    extra_filters: tuple[str, ...] = ()
+    """Topics to subscribe to besides those of `sources`."""
 
     @property
     def filters(self) -> tuple[tuple[str, ...], ...]:
         """The topic filters of each shard."""
         if not self.devices:
-            return (subscriptions(self.sources),)
+            return (subscriptions(self.sources, self.extra_filters),)
         found: list[list[str]] = [[] for _ in range(self.shards)]
         for device in self.devices:
             found[shard_of(device, self.shards)].append(f"birdhouse/{device}/+")
@@ -143,6 +146,7 @@ class Shard(Node):
             case Disconnected():
                 self._on_disconnected(ctx, message)
             case Received() | Kept() | Busy() | Subscribed():
+                forward_ignored(ctx, message)
                 self._subscriber.on_message(ctx, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:

@@ -24,6 +24,7 @@ from gateway.history import RecordingClient
 from gateway.ingest.share import NODE as SHARE
 from gateway.messages import NODE as GATEWAY
 from gateway.node import Gateway, GatewayConfig
+from gateway.plain_sink import ValidatingSink
 from kv.client import Client, RetryPolicy
 from kv.tiers import Tier
 from kv.workload.clients import NODE as CLIENTS
@@ -345,7 +346,10 @@ def _storage_nodes(experiment: Experiment) -> Iterator[tuple[str, NodePlan]]:
     """A plain sink, or the users of the storage tier: gateways, clients and the operator."""
     tier, topology = experiment.tier, experiment.topology
     if tier is None:
-        yield topology.sink, _node(SINK, Sink, _read_back_at_s(experiment, topology.sink))
+        if experiment.unending:
+            yield topology.sink, _node(SINK, ValidatingSink)
+        else:
+            yield topology.sink, _node(SINK, Sink, _read_back_at_s(experiment, topology.sink))
         return
     client = client_of if experiment.unending else _recording_client_of
     for device in experiment.gateways:
@@ -363,6 +367,7 @@ def _gateway_config(experiment: Experiment, device: str) -> GatewayConfig:
         routing=routing,
         retention=retention_of(spec, experiment.gateways, device),
         upstream_timeout_s=experiment.timing.upstream_timeout_s(device, forwards_to(routing)),
+        keep_dead_letters=experiment.unending,
         durable_registry=experiment.unending,
     )
     if device not in sinks:

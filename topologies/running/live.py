@@ -18,12 +18,13 @@ from topologies.running.fabrics import choose_fabric, enforcer_of
 from topologies.running.runner import OnMessage
 from topologies.spec.reader import errors_in_file
 from underlay.diagnostics import report, visible
-from underlay.errors import InputError
+from underlay.errors import InputError, unknown
 from underlay.faults.requests import parse_request
 from underlay.kernel.system import LINUX, require_linux
 
 if TYPE_CHECKING:
     from topologies.planning.deployment import Endpoint
+    from topologies.running.live_observations import StoredDeadLetter
     from underlay.emulation.run.control import Injected
     from underlay.emulation.run.link_emulators import EnforcerName
 
@@ -158,6 +159,18 @@ def log_files(node: str, run: str | None = None) -> list[Path]:
     from underlay.emulation.run import control
 
     return control.logs(node, choose_run(run))
+
+
+def sink_dead_letters(node: str, run: str | None = None) -> list[StoredDeadLetter]:
+    """The dead letters on the disk of a sink that has no gateway."""
+    require_linux("a live network")
+    from topologies.running.live_observations import letters_from_disk
+    from underlay.emulation.run import control
+
+    status = control.status(choose_run(run))
+    if node not in status["devices"]:
+        raise unknown("device", node, status["devices"])
+    return letters_from_disk(Path(status["folder"]) / "devices" / node / "store")
 
 
 def inject(keys: Mapping[str, Any], run: str | None = None) -> Injected:

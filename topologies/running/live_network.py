@@ -18,7 +18,14 @@ from gateway.api_client import ApiClient, ApiError
 from kv.client.tcp_client import StoreFailed
 from topologies.rules.specs import FAULT_NO_EFFECT
 from topologies.running.live import TRACE_BYTES_MAX
-from topologies.running.live_observations import StoredObservation, from_disk, from_tier
+from topologies.running.live_observations import (
+    StoredDeadLetter,
+    StoredObservation,
+    from_disk,
+    from_tier,
+    letters_from_disk,
+    letters_from_tier,
+)
 from underlay.diagnostics import report
 from underlay.errors import BirdhouseError, InputError, RunFailed, Unavailable, unknown
 from underlay.faults.requests import parse_request
@@ -214,6 +221,16 @@ class LiveNetwork:
         wanted = (each for each in found if device in (None, each.device) and kind in (None, each.kind))
         return sorted(wanted, key=lambda each: (each.device, each.kind, each.t_event, each.sequence))
 
+    def dead_letters(self) -> list[StoredDeadLetter]:
+        """The acknowledged input that was invalid or unreadable, whole and oldest first.
+
+        Raises StoreFailed if a fault makes it unreadable.
+        """
+        running = self._running
+        if running.gateways:
+            return letters_from_tier(self._api(running.sinks))
+        return letters_from_disk(self.folder / "devices" / running.sinks[0] / "store")
+
     def wait_for(
         self, condition: Callable[[], _Value | None], timeout_s: float = 30.0, what: str = ""
     ) -> _Value:
@@ -290,9 +307,8 @@ class LiveNetwork:
 
     def _rejections(self) -> Iterator[str]:
         """A broker acknowledges a message that the sink then rejects, so its sender cannot tell."""
-        running = self._running
-        for sink in running.sinks:
-            if rejected := self._traced("dead-lettered" if running.gateways else "malformed", sink):
+        for sink in self._running.sinks:
+            if rejected := self._traced("dead-lettered", sink):
                 yield f"last message that {sink} rejected: {rejected[-1]['reason']}"
 
     def _failures(self) -> list[str]:

@@ -1,4 +1,4 @@
-"""Reads the observations that a live network has stored, from its storage tier or the sink's disk."""
+"""Reads the observations and dead letters of a live network, from its storage tier or the sink's disk."""
 
 from __future__ import annotations
 
@@ -13,9 +13,11 @@ from urllib.parse import quote
 
 import msgspec
 
-from edge.observation import Observation
+from edge.observation import DEAD_LETTERS, Observation
 from gateway.api_client import ApiClient, ApiError
+from gateway.dead_letters import Wrapped
 from gateway.formats.documents import to_document
+from gateway.messages import NODE as GATEWAY
 from gateway.registry import DEVICES_MAX, KINDS_MAX
 from kv.client.tcp_client import StoreFailed
 from topologies.planning.experiment import SINK
@@ -40,6 +42,20 @@ class StoredObservation(msgspec.Struct, frozen=True):
     """A number, dict or list as in the HTTP API. Anything else, such as a photograph, is bytes."""
 
 
+class StoredDeadLetter(msgspec.Struct, frozen=True):
+    """Input that a live network has acknowledged, and that is not a valid observation."""
+
+    at: float
+    """When it arrived, in Unix seconds."""
+    sender: str
+    """The topic or address of input that could not be decoded."""
+    reason: str
+    input: bytes
+    """The whole message, or else `observation` in msgpack."""
+    observation: StoredObservation | None
+    """The invalid observation, if the message could be decoded."""
+
+
 def from_tier(
     api: ApiClient, gateways: Sequence[ApiClient], device: str | None, kind: str | None
 ) -> list[StoredObservation]:
@@ -56,8 +72,46 @@ def from_tier(
         raise StoreFailed(f"cannot read the stored observations: {error}") from error
 
 
+def letters_from_tier(api: ApiClient) -> list[StoredDeadLetter]:
+    """Raises StoreFailed."""
+    letters = []
+    try:
+        for listed in _paged(api, "/api/v1/dead-letters/stored", "letters"):
+            wrapped = msgspec.convert({**listed, "sample": listed["input"]}, Wrapped)
+            letters.append(_letter(listed["at"], wrapped))
+    except ApiError as error:
+        raise StoreFailed(f"cannot read the dead letters: {error}") from error
+    return letters
+
+
 def from_disk(path: Path) -> list[StoredObservation]:
-    """Read a copy of the sink's disk, because opening a disk repairs it. Raises StoreFailed."""
+    """Raises StoreFailed."""
+    return [_decoded(to_document(stored)) for stored in _read_disk(path) if stored.id.device != DEAD_LETTERS]
+
+
+def letters_from_disk(path: Path) -> list[StoredDeadLetter]:
+    """Raises StoreFailed."""
+    return [
+        _letter(stored.t_event, msgspec.msgpack.decode(stored.payload, type=Wrapped))
+        for stored in _read_disk(path)
+        if stored.id.device == DEAD_LETTERS
+    ]
+
+
+def _letter(at: float, wrapped: Wrapped) -> StoredDeadLetter:
+    observation = None
+    if wrapped.id:
+        observation = _decoded(to_document(Observation.decode(wrapped.sample)))
+    return StoredDeadLetter(
+        at=at, sender=wrapped.sender, reason=wrapped.reason, input=wrapped.sample, observation=observation
+    )
+
+
+def _read_disk(path: Path) -> list[Observation]:
+    """Read a copy of the sink's disk, because opening a disk repairs it."""
+    in_tier = InputError("this network has a storage tier", hint="use GET /api/v1/dead-letters/stored")
+    if path.is_dir():
+        raise in_tier
     for _ in range(_COPIES_MAX):
         with tempfile.TemporaryDirectory() as folder:
             try:
@@ -66,8 +120,10 @@ def from_disk(path: Path) -> list[StoredObservation]:
                 return []
             with closing(Disk(copy)) as disk:
                 if not disk.damaged:
+                    if any(disk.store(GATEWAY).scan()):
+                        raise in_tier
                     stored = disk.store(SINK).scan()
-                    return [_decoded(to_document(Observation.decode(data))) for _, data in stored]
+                    return [Observation.decode(data) for _, data in stored]
     raise StoreFailed("cannot read the stored observations: the sink's disk is damaged")
 
 
@@ -85,11 +141,15 @@ def _listed(gateway: ApiClient, device: str | None) -> list[tuple[str, str]]:
 
 
 def _series(api: ApiClient, device: str, kind: str) -> Iterator[StoredObservation]:
-    path = f"/api/v1/devices/{quote(device, safe='')}/{quote(kind, safe='')}/observations?limit=1000&after="
+    path = f"/api/v1/devices/{quote(device, safe='')}/{quote(kind, safe='')}/observations"
+    return map(_decoded, _paged(api, path, "observations"))
+
+
+def _paged(api: ApiClient, path: str, field: str) -> Iterator[dict[str, Any]]:
     after: str | None = ""
     while after is not None:
-        page = msgspec.json.decode(api.request("GET", path + after))
-        yield from map(_decoded, page["observations"])
+        page = msgspec.json.decode(api.request("GET", f"{path}?limit=1000&after={after}"))
+        yield from page[field]
         after = page["next"]
 
 

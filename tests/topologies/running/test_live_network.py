@@ -17,6 +17,7 @@ import pytest
 import birdhouse
 from gateway.api_client import ApiClient, ApiError
 from tests.waiting import PATIENCE_S, until
+from topologies.running.live import sink_dead_letters
 from underlay.emulation.run.cleanup import state_directory
 
 pytestmark = [pytest.mark.emulation, pytest.mark.patient]
@@ -89,6 +90,8 @@ def test_two_networks_outlive_the_threads_that_started_them(scratch):
             )
         processes = processes_of(plain.id) + processes_of(stored.id)
         until(lambda: plain.observations("early") and stored.observations("early"))
+        check_dead_letters(plain)
+        check_dead_letters(stored)
         check_tier(stored)
         check_exec(plain)
         check_bad_arguments(plain)
@@ -99,6 +102,25 @@ def test_two_networks_outlive_the_threads_that_started_them(scratch):
     assert not list(scratch.iterdir())
     with pytest.raises(birdhouse.RunFailed, match="stopped"):
         plain.status()
+
+
+def check_dead_letters(net):
+    picture = b"\xff\xd8\xff" + bytes(1_100_000) + b"\xff\xd9"
+    sent = {"birdhouse/owl/sensor/air": b"21.5", "birdhouse/owl/photograph": picture, "garden/owl": b"1"}
+    for topic, payload in sent.items():
+        publish = ["mosquitto_pub", "-h", "hub", "-q", "1", "-t", topic, "-s"]
+        net.exec("hub", publish, input=payload, text=False, check=True)
+    net.wait_for(lambda: len(net.dead_letters()) >= 2, PATIENCE_S)
+    misplaced, oversized = net.dead_letters()[:2]
+    assert (misplaced.sender, misplaced.input) == ("birdhouse/owl/sensor/air", b"21.5")
+    assert oversized.observation.payload == picture
+    assert "No source reads 'garden/owl'" in net.logs("hub")
+    if "http" in net.endpoints:
+        api = ApiClient([f"http://127.0.0.1:{net.endpoints['http'].local_port}"])
+        ignored = net.wait_for(lambda: json.loads(api.request("GET", "/api/v1/ignored-topics")), PATIENCE_S)
+        assert ignored == [{"name": "garden/owl", "messages": 1}]
+        with pytest.raises(birdhouse.InputError, match="storage tier"):
+            sink_dead_letters("sink", net.id)
 
 
 def check_tier(net):
@@ -243,6 +265,9 @@ def test_a_plain_sink_stores_a_retry_once_and_rejects_milliseconds(birdhouse_liv
         net.exec("cam1", publish, check=True)
     net.wait_for(lambda: any(each.payload == 7 for each in net.observations("pond")))
     assert [each.payload for each in net.observations("pond")] == [39.2, 7]
+    command = [sys.executable, "-m", "birdhouse", "logs", "sink", "--dead-letters", "--run", net.id]
+    letters = json.loads(subprocess.check_output(command))
+    assert [letter["observation"]["t_event"] for letter in letters] == [1262307600000] * 2
     net.fault("crash", device="cam1")
     assert "crash cam1" in net.log_tails()["events"]
     net.wait_for(lambda: "t_event 1262307600000.0 is out of range" in net.log_tails()["events"])

@@ -12,6 +12,7 @@ from math import ceil, inf
 import msgspec
 
 from edge.mqtt.frames import carries_publish
+from edge.mqtt.ignored_topics import REPORT_TOPIC
 from edge.mqtt.messages import CLIENT
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import SILENCE_KEEPALIVES, ModelClient
@@ -19,11 +20,11 @@ from edge.mqtt.mosquitto import NEVER_EXPIRES, SinkSession, durable_mosquitto, m
 from edge.mqtt.packets import PORT
 from edge.mqtt.session import SessionConfig
 from edge.sleeping_star import SleepingStar
-from edge.star import PublishConfig, Star, StarConfig, SubscribeConfig
+from edge.star import FILTER, PublishConfig, Star, StarConfig, SubscribeConfig
 from gateway.delivery.destinations.topics import paho_client
-from gateway.formats.decoder import Decoder, subscriptions
-from gateway.formats.sink_decoder import SinkDecoder
+from gateway.formats.decoder import MALFORMED_TOPICS, Decoder, subscriptions
 from gateway.formats.source import Source
+from gateway.ingest.ignored import GatewayStar
 from gateway.ingest.shards import ShardsConfig, shard_plan
 from topologies.planning.airtime import typical_bytes
 from topologies.planning.architectures import Deployment
@@ -72,7 +73,8 @@ def deploy(experiment: Experiment) -> Deployment:
     devices = {}
     for device in experiment.topology.roles:
         has_gateway = experiment.tier is not None and device in experiment.topology.sinks
-        config = clients.config(device, subscriptions(sources if has_gateway else ()))
+        extra = _extra_filters(experiment) if device in experiment.topology.sinks else ()
+        config = clients.config(device, subscriptions(sources if has_gateway else (), extra))
         make = partial(gateway_client, config) if has_gateway else partial(Star, config)
         if experiment.unending and not has_gateway and device == experiment.topology.sink:
             # Users publish numbers and JSON to a live network, whether or not it has a gateway.
@@ -100,18 +102,46 @@ def _durable_broker(experiment: Experiment, clients: _Clients, sources: tuple[So
     assert isinstance(experiment.options, StarOptions)
     # The gateways of a live network share one shard.
     client_id = "gateways-shard0" if experiment.has_several_sinks else experiment.topology.sink
-    filters = subscriptions(sources if experiment.tier is not None else ())
-    return durable_mosquitto(clients.broker, (SinkSession(client_id, filters, experiment.options.qos),))
+    if experiment.tier is None:
+        sources = ()
+    session = SinkSession(
+        client_id=client_id,
+        filters=subscriptions(sources, _extra_filters(experiment)),
+        qos=experiment.options.qos,
+        read_filters=(FILTER, *_malformed_topics(experiment), *(source.filter for source in sources)),
+    )
+    return durable_mosquitto(clients.broker, (session,))
+
+
+def _extra_filters(experiment: Experiment) -> tuple[str, ...]:
+    """What a sink subscribes to besides readings."""
+    if not experiment.unending:
+        return ()
+    if experiment.tier is None:
+        return _malformed_topics(experiment)
+    return (*_malformed_topics(experiment), REPORT_TOPIC)
+
+
+def _malformed_topics(experiment: Experiment) -> tuple[str, ...]:
+    """The filters whose messages become dead letters. A gateway's own output must not come back as such."""
+    routings = experiment.gateways.values()
+    return tuple(
+        filter_
+        for filter_ in MALFORMED_TOPICS
+        if not any(routing.publishes_to(filter_) for routing in routings)
+    )
 
 
 def _gateway_client(config: StarConfig, sources: tuple[Source, ...], *, live: bool) -> Star:
     decoder = Decoder(sources)
     gateway = config.subscribe.deliver_to if live and config.subscribe else None
-    return Star(config, decoder.by_topic, decoder.retained, report_to=gateway or "")
+    if gateway:
+        return GatewayStar(config, decoder.by_topic, decoder.retained, report_to=gateway)
+    return Star(config, decoder.by_topic, decoder.retained)
 
 
 def _sink_client(config: StarConfig) -> Star:
-    decoder = SinkDecoder()
+    decoder = Decoder()
     return Star(config, decoder.by_topic, decoder.retained)
 
 
@@ -279,6 +309,7 @@ def _shards(
         timeout_s=share.timeout_s,
         qos=options.qos,
         sources=sources,
+        extra_filters=_extra_filters(experiment),
         report_broker=experiment.unending,
         session=msgspec.structs.replace(
             session, receive_maximum=session.receive_maximum or _BROKER.max_in_flight
