@@ -16,7 +16,8 @@ class HostReport(msgspec.Struct, frozen=True):
     """The end of each certificate's validity, by its file or option."""
     client_ports: dict[str, int] = {}
     """The ports in use, by protocol."""
-    node_ports: tuple[int, ...] = ()
+    node_ports: dict[str, int] = {}
+    """By node. One that gets only local messages does not listen."""
 
 
 Reports = Mapping[str, HostReport | None]

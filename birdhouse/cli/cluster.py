@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -19,11 +20,14 @@ if TYPE_CHECKING:
 app = typer.Typer(
     name="cluster",
     cls=Commands,
-    help="Set up `birdhouse serve` on several machines, and replace them.",
+    help="Set up `birdhouse serve` on several machines, and replace or revoke them.",
     no_args_is_help=True,
 )
 
 DirOption = Annotated[Path, typer.Option("--dir", metavar="DIR", help="The administrator's folder.")]
+DeadlineOption = Annotated[
+    float, typer.Option("--deadline", metavar="S", min=0.1, max=86400.0, help="Seconds to wait.")
+]
 
 
 @app.command()
@@ -88,11 +92,54 @@ def renew(
     folder: DirOption,
     tokens: Annotated[bool, typer.Option("--tokens", help="Also replace the three tokens.")] = False,
 ) -> None:
-    """Issue new keys and certificates for all machines."""
+    """Issue new keys and certificates for all machines. Old certificates stay valid: see `revoke`."""
     from gateway.service import cluster_admin
 
     with owned_by_caller(folder):
-        _print_copies(folder, cluster_admin.renew(folder, tokens=tokens))
+        cluster = cluster_admin.renew(folder, tokens=tokens)
+    _print_copies(folder, cluster)
+    print("This does NOT shut out a stolen machine or folder: its old certificate still opens the store.")
+    if cluster.local:
+        print("After a theft, restore a backup into a new folder.")
+    else:
+        print(f"After a theft, copy nothing yet, and run: birdhouse cluster revoke HOST --dir {folder}")
+
+
+@app.command()
+def revoke(
+    hosts: Annotated[list[str], typer.Argument(metavar="HOST", help="Every host that is stolen or lost.")],
+    folder: DirOption,
+    replaced: Annotated[
+        bool, typer.Option("--replaced", help="HOST already has a new machine, which stays in the cluster.")
+    ] = False,
+    force: Annotated[
+        bool, typer.Option("--force", help="Start anew, even if the store loses its majority.")
+    ] = False,
+    deadline_s: DeadlineOption = 600.0,
+) -> None:
+    """Shut out a stolen machine's certificate and tokens, and confirm it on every host.
+
+    Exit code 1 if a host is not confirmed. Repeat the command to resume.
+    """
+    from gateway.service.cluster import TOKENS, load
+    from gateway.service.cluster_revocation import begin, confirm
+
+    names = ", ".join(hosts)
+    with owned_by_caller(folder):
+        if not begin(folder, hosts, replaced=replaced, force=force):
+            print(f"Continuing the revocation of {names}. If the new files are stolen too, add --force.")
+    _print_copies(folder, load(folder), new_machines=hosts if replaced else ())
+    print("Remove the stolen machine's address from all clients.")
+    print(f"Then give them the new tokens in {folder / TOKENS}.", flush=True)
+    if force:
+        print("To resume later, omit --force.", flush=True)
+    confirmed = confirm(folder, deadline_s, log)
+    print(f"Revoked {names}: the old certificate and tokens are refused by {', '.join(confirmed)}.")
+    if not replaced:
+        for host in hosts:
+            print(
+                f"When you have a new machine, run: birdhouse cluster replace {host} ADDRESS --dir {folder}"
+            )
 
 
 @app.command()
@@ -106,9 +153,7 @@ def replace(
     force: Annotated[
         bool, typer.Option("--force", help="Start anew, even if HOST runs or is being replaced.")
     ] = False,
-    deadline_s: Annotated[
-        float, typer.Option("--deadline", metavar="S", min=0.1, max=86400.0, help="Seconds to wait.")
-    ] = 600.0,
+    deadline_s: DeadlineOption = 600.0,
 ) -> None:
     """Replace a machine and shut out its certificate. Repeat the command to resume."""
     from gateway.service.cluster import load
@@ -120,14 +165,15 @@ def replace(
     with owned_by_caller(folder):
         if not begin(folder, host, address, force=force):
             print(f"Continuing the replacement of {host}. If its new machine is lost too, add --force.")
-    _print_copies(folder, load(folder))
+    _print_copies(folder, load(folder), new_machines=[host])
     print(f"Then run on the new machine: birdhouse serve --host {host}", flush=True)
     if not wait:
         print(f"Finish with: birdhouse cluster replace {host} --dir {folder}")
         return
     finish(folder, host, deadline_s, log)
     print(f"{host} is replaced: the new machine votes, and the old certificate is refused.")
-    print(f"If others may have the old disk, also run: birdhouse cluster renew --tokens --dir {folder}")
+    print("A replacement does not change the tokens. If the old disk is stolen and not yet revoked, run:")
+    print(f"  birdhouse cluster revoke {host} --replaced --dir {folder}")
 
 
 def _summary(cluster: Cluster) -> str:
@@ -138,17 +184,25 @@ def _summary(cluster: Cluster) -> str:
     return f"{counted(len(cluster.hosts), 'host')}, {layout}: the store {loss}."
 
 
-def _print_copies(folder: Path, cluster: Cluster) -> None:
+def _print_copies(folder: Path, cluster: Cluster, *, new_machines: Collection[str] = ()) -> None:
+    """A host that awaits its replacement gets no command, because a thief may answer at its address."""
     from shlex import quote
 
     from gateway.service.cluster import DEFAULT_FOLDER
+    from gateway.service.cluster_replacement import awaiting_replacement, old_machine_answers
 
     if cluster.local:
         print(f"{folder} is up to date.")
         return
+    awaiting = awaiting_replacement(folder, cluster)
     print("Copy each folder to its machine, for example:")
     for name, host in cluster.hosts.items():
-        print(f"  rsync -rp {quote(f'{folder / name}/')} {host.address}:{DEFAULT_FOLDER}/")
+        if name in awaiting and name not in new_machines:
+            print(f"  # {folder / name}/ is only for the machine that replaces {name}")
+        elif name in new_machines and old_machine_answers(folder, name):
+            print(f"  # {folder / name}/ must not go to {host.address} while the old machine answers there")
+        else:
+            print(f"  rsync -rp {quote(f'{folder / name}/')} {host.address}:{DEFAULT_FOLDER}/")
 
 
 def _ports(texts: list[str]) -> dict[str, int]:

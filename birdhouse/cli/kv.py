@@ -7,6 +7,7 @@ import socket
 import sys
 from collections.abc import Iterable
 from enum import StrEnum
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -101,13 +102,17 @@ def status(
         bool, typer.Option("--json", help="Print JSON; with --watch, one document per line.")
     ] = False,
 ) -> None:
-    """Show leaders, log positions and slots. Exit code 1 if some slots are not served."""
-    from birdhouse.cli.kv_tables import show, watch_lines, watch_live
+    """Show leaders, log positions and slots. Exit code 1 if some slots are not served.
 
-    where = _where(folder, at)
+    For `birdhouse serve`, also show rejected settings and expiring certificates.
+    """
+    from birdhouse.cli.kv_tables import full_status, show, watch_lines, watch_live
+
+    cluster_folder = folder if not at and _is_cluster(folder) else None
+    fetch = partial(full_status, _where(folder, at), cluster_folder)
     if watch:
-        (watch_lines if as_json else watch_live)(where, WATCH_S)
-    elif not show(where, as_json=as_json):
+        (watch_lines if as_json else watch_live)(fetch, WATCH_S)
+    elif not show(fetch(), as_json=as_json):
         raise typer.Exit(1)
 
 

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from time import sleep
+import asyncio
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from time import sleep, time
 
 import msgspec
 from rich import box
@@ -12,11 +15,13 @@ from rich.table import Table
 from rich.text import Text
 
 from birdhouse.cli.tables import console, fitted, print_json
+from gateway.host_report import Reports
 from kv.service import GroupStatus, ReplicaStatus, StoreStatus, Where, status
-from kv.service.diagnosis import disk_reports, outages, refusals
+from kv.service.diagnosis import disk_reports, outages, refusals, utc
 from kv.slots import SLOTS
 from underlay.wording import abridged_list
 
+_EXPIRY_NOTICE_S = 30 * 86400
 _RANGES_SHOWN = 3
 _STYLES = {
     "leader": "bold green",
@@ -28,9 +33,32 @@ _STYLES = {
 }
 
 
-def show(where: Where, *, as_json: bool) -> bool:
-    """Print the status once; return whether all slots are served."""
+class ServiceStatus(StoreStatus, frozen=True):
+    """The status of `birdhouse serve`."""
+
+    hosts: Reports
+
+
+def full_status(where: Where, cluster_folder: Path | None) -> StoreStatus:
+    """The store's status and, given a folder of `birdhouse serve`, a report of each machine."""
     now = status(where)
+    if cluster_folder is None:
+        return now
+    from gateway.service.cluster import load
+    from gateway.service.cluster_folder import identity_in
+    from gateway.service.reporting import fetch_reports
+
+    cluster = load(cluster_folder)
+    hosts = sorted(cluster.hosts)
+    if cluster.local:  # They share one machine, and so one report.
+        answering = [replica.host for replica in now.replicas if replica.role != "silent"]
+        hosts = answering[:1]
+    reports = asyncio.run(fetch_reports(cluster, identity_in(cluster_folder), hosts))
+    return ServiceStatus(now.replicas, now.groups, hosts=reports)
+
+
+def show(now: StoreStatus, *, as_json: bool) -> bool:
+    """Print the status once; return whether all slots are served."""
     if as_json:
         print_json(now)
     else:
@@ -38,18 +66,18 @@ def show(where: Where, *, as_json: bool) -> bool:
     return now.slots == SLOTS
 
 
-def watch_live(where: Where, every_s: float) -> None:
+def watch_live(fetch: Callable[[], StoreStatus], every_s: float) -> None:
     """Redraw the status in place until Ctrl-C."""
     with Live(console=console(), auto_refresh=False) as live:
         while True:
-            live.update(picture(status(where)), refresh=True)
+            live.update(picture(fetch()), refresh=True)
             sleep(every_s)
 
 
-def watch_lines(where: Where, every_s: float) -> None:
+def watch_lines(fetch: Callable[[], StoreStatus], every_s: float) -> None:
     """Print one JSON document per line until Ctrl-C."""
     while True:
-        print(msgspec.json.encode(status(where)).decode(), flush=True)
+        print(msgspec.json.encode(fetch()).decode(), flush=True)
         sleep(every_s)
 
 
@@ -57,7 +85,23 @@ def picture(now: StoreStatus) -> RenderableType:
     notes = [Text(note) for note in (*refusals(now.replicas), *disk_reports(now.replicas), *outages(now))]
     silent = sorted({replica.host for replica in now.replicas if replica.role == "silent"})
     first = [Text(f"No answer from {', '.join(silent)}", _STYLES["silent"])] if silent else []
+    if isinstance(now, ServiceStatus):
+        notes += [Text(note, "yellow") for note in _host_notes(now.hosts, silent)]
     return Group(*first, _groups(now), _replicas(now), *notes)
+
+
+def _host_notes(reports: Reports, silent: list[str]) -> Iterator[str]:
+    now_s = time()
+    for host, report in reports.items():
+        if report is None:
+            if host not in silent:
+                yield f"{host} does not report its settings and certificates"
+            continue
+        for setting, reason in report.rejected.items():
+            yield f"{host} rejects {setting}: {reason}"
+        for certificate, expiry_s in report.expires_unix_s.items():
+            if expiry_s < now_s + _EXPIRY_NOTICE_S and certificate not in report.rejected:
+                yield f"{host}: renew {certificate}, which is valid until {utc(expiry_s)}"
 
 
 def _groups(now: StoreStatus) -> Table:

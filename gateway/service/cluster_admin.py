@@ -5,14 +5,11 @@ A machine's folder here never contains data. So it can be copied over the one on
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Mapping
 from pathlib import Path
-from time import time
 
 import msgspec
 
-from gateway.retention.sweeper import RECOUNT_KEY
 from gateway.service.cluster import TOKENS, Cluster, Host, Ports, Storage, from_tables, load, read_text
 from gateway.service.cluster_folder import (
     CA_KEY,
@@ -28,12 +25,12 @@ from gateway.service.cluster_folder import (
 )
 from gateway.service.cluster_stamp import check_stamp, write_stamp
 from gateway.service.cluster_text import render
-from kv.service import Backup, put, restore_online
+from kv.service import Backup, restore_online
 from underlay.errors import InputError
 from underlay.security.credentials import Credentials
 from underlay.security.tls import ADMIN
 
-_OWN_KEYS = (RECOUNT_KEY, b"mqtt:session:")
+_OWN_KEYS = (b"retention:", b"mqtt:session:")
 """Prefixes of the keys that a service may have before it has any data."""
 _HEADING = "# Edit this file in the administrator's folder, then run `birdhouse cluster update`.\n"
 
@@ -84,25 +81,14 @@ def renew(folder: Path, *, tokens: bool = False) -> Cluster:
         else:
             issue(folder, folder, ADMIN)
         if tokens:
-            if (folder / TOKENS).exists():
-                shutil.rmtree(folder / TOKENS)
-            Credentials.create(folder / TOKENS)
+            Credentials.generate().save(folder / TOKENS)
         write_machines(folder, cluster, read_text(folder), reissue=True)
     return cluster
 
 
 def restore(folder: Path, file: Path, *, merge: bool = False) -> Backup:
-    """Write a backup to the running store, as `restore_online` does, and let retention cover it."""
-    restored = restore_online(file, store_of(folder), merge=merge, ignored=_OWN_KEYS)
-    request_recount(folder)
-    return restored
-
-
-def request_recount(folder: Path) -> None:
-    """Make the gateways' retention find the readings that none of them has recorded."""
-    cluster = load(folder)
-    if cluster.retention(cluster.gateways[0]).enabled:
-        put(store_of(folder), RECOUNT_KEY, b"%d" % time())
+    """Write a backup to the running store, as `restore_online` does."""
+    return restore_online(file, store_of(folder), merge=merge, ignored=_OWN_KEYS)
 
 
 def load_as_administrator(folder: Path) -> Cluster:
@@ -125,6 +111,7 @@ def write_machines(folder: Path, cluster: Cluster, text: str, *, reissue: bool =
             issue(folder, folder / name, cluster.certificate_names[name], (host.address, *host.names))
         credentials.save(folder / name / TOKENS)
         save_text(folder / name, text)
+        write_stamp(folder / name, cluster)
     write_stamp(folder, cluster)
 
 

@@ -116,7 +116,8 @@ def open_machine(folder: Path, host: str = "") -> Machine:
     hosts, identity = own_hosts(folder, cluster, host), identity_in(folder)
     check_identity(identity, cluster.certificate_names[hosts[0]])
     machine = Machine(folder, cluster, hosts, identity, Credentials.load(folder / TOKENS))
-    check_stamp(machine.data, cluster, machine.hosts)
+    check_stamp(machine.data, cluster, hosts)
+    check_stamp(folder, cluster)
     if not (machine.data / STAMP).exists() and any(machine.data.glob("*/store")):
         raise InputError(f"holds data of unknown origin: no {STAMP}", file=machine.data, hint="move it away")
     return machine
@@ -124,13 +125,18 @@ def open_machine(folder: Path, host: str = "") -> Machine:
 
 def store_of(folder: Path) -> SecureStore:
     """How to reach the store with the keys in a machine's or the administrator's folder."""
-    cluster, identity = load(folder), identity_in(folder)
-    check_identity(identity)
+    cluster = load(folder)
+    check_identity(identity_in(folder))
+    return secure_store(folder, cluster)
+
+
+def secure_store(folder: Path, cluster: Cluster) -> SecureStore:
+    """Like `store_of`, without reading the folder."""
     return SecureStore(
         cluster.tier,
         cluster.addresses,
         cluster.node_ports,
-        identity,
+        identity_in(folder),
         cluster.certificate_names,
         folder / DATA,
     )

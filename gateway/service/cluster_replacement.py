@@ -11,6 +11,7 @@ repeated call continues with that generation.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable
 from pathlib import Path
 from time import monotonic, sleep
@@ -18,9 +19,10 @@ from time import monotonic, sleep
 import msgspec
 
 from gateway.service.cluster import Cluster, load, parse, read_text
-from gateway.service.cluster_admin import load_as_administrator, request_recount, write_machines
+from gateway.service.cluster_admin import load_as_administrator, write_machines
 from gateway.service.cluster_folder import DATA, DISCARD, changing, identity_in, save_text, store_of
 from gateway.service.cluster_text import with_value
+from gateway.service.reporting import ANSWER_S, WrongHost, connect_to_host
 from kv.service.connection import SecureStore
 from kv.service.status import ReplicaStatus, StoreStatus, status
 from underlay.errors import InputError, RunFailed, unknown
@@ -42,17 +44,15 @@ def begin(folder: Path, host: str, address: str | None = None, *, force: bool = 
     with changing(folder):
         cluster = load_as_administrator(folder)
         _check_host(cluster, host)
-        old, pending, text = cluster.hosts[host], folder / _PENDING / host, read_text(folder)
-        unfinished = pending.exists() and pending.read_bytes() == b"%d" % old.generation
+        old, text = cluster.hosts[host], read_text(folder)
+        unfinished = host in awaiting_replacement(folder, cluster)
         fresh = force or not unfinished or address not in (None, old.address)
         if fresh:
             text = with_value(text, f"hosts.{host}", "generation", old.generation + 1)
             text = with_value(text, f"hosts.{host}", "address", address or old.address)
             cluster = parse(text)
             _check_replaceable(store_of(folder), host, even_running=force)
-            pending.parent.mkdir(exist_ok=True)
-            with replacing(pending) as file:
-                file.write_bytes(b"%d" % (old.generation + 1))
+            mark_pending(folder, host, old.generation + 1)
             save_text(folder, text)
         write_machines(folder, cluster, text)
     return fresh
@@ -62,12 +62,11 @@ def finish(folder: Path, host: str, deadline_s: float, say: Callable[[str], None
     """Wait until the new machine votes and the others refuse the old one. Raises RunFailed."""
     store = store_of(folder)
     as_new = msgspec.structs.replace(store, identity=identity_in(folder / host))
-    obstacle = _wait(
+    obstacle = wait_until_clear(
         lambda: _outdated(status(as_new), host) or _not_voting(status(store), host), deadline_s, say
     )
     if obstacle:
         raise RunFailed(f"{obstacle} (`birdhouse cluster replace {host} --dir {folder}` continues to wait)")
-    request_recount(folder)
     with changing(folder):
         (folder / _PENDING / host).unlink(missing_ok=True)
 
@@ -87,11 +86,60 @@ def replace_local(folder: Path, host: str, deadline_s: float) -> None:
         if not any(replica.role == "joining" for replica in own):
             request.touch()
         try:
-            obstacle = _wait(pending, deadline_s)
+            obstacle = wait_until_clear(pending, deadline_s)
         finally:
             request.unlink(missing_ok=True)
     if obstacle:
         raise RunFailed(f"{obstacle} (`birdhouse kv status --dir {folder}` shows the progress)")
+
+
+def mark_pending(folder: Path, host: str, generation: int) -> None:
+    """Record that this generation of the host has no confirmed machine yet."""
+    (folder / _PENDING).mkdir(exist_ok=True)
+    with replacing(folder / _PENDING / host) as file:
+        file.write_bytes(b"%d" % generation)
+
+
+def awaiting_replacement(folder: Path, cluster: Cluster) -> list[str]:
+    """The hosts whose present generation has no confirmed machine."""
+    hosts = []
+    for name, host in cluster.hosts.items():
+        pending = folder / _PENDING / name
+        if pending.exists() and pending.read_bytes() == b"%d" % host.generation:
+            hosts.append(name)
+    return hosts
+
+
+def old_machine_answers(folder: Path, host: str) -> bool:
+    """Whether a machine with another certificate of this cluster has the host's address."""
+    cluster, context = load(folder), identity_in(folder).peer_context(server=False)
+
+    async def shake_hands() -> None:
+        async with asyncio.timeout(ANSWER_S), connect_to_host(cluster, host, cluster.ports.redis, context):
+            pass
+
+    try:
+        asyncio.run(shake_hands())
+    except OSError as error:
+        return isinstance(error, WrongHost)
+    return False
+
+
+def wait_until_clear(
+    check: Callable[[], str],
+    within_s: float,
+    say: Callable[[str], None] | None = None,
+    *,
+    poll_s: float = _POLL_S,
+) -> str:
+    """Poll until `check` finds no obstacle. Return the one that remains at the deadline, if any."""
+    until_s, reported = monotonic() + within_s, ""
+    while (obstacle := check()) and monotonic() < until_s:
+        if say and obstacle != reported:
+            say(f"waiting: {obstacle}")
+        reported = obstacle
+        sleep(max(0.0, min(poll_s, until_s - monotonic())))
+    return obstacle
 
 
 def _check_host(cluster: Cluster, host: str) -> None:
@@ -104,7 +152,7 @@ def _check_host(cluster: Cluster, host: str) -> None:
 
 def _check_replaceable(store: SecureStore, host: str, *, even_running: bool) -> list[ReplicaStatus]:
     """Return the host's replicas if its groups can do without them."""
-    if obstacle := _wait(lambda: _no_majority(status(store), host), MAJORITY_S):
+    if obstacle := wait_until_clear(lambda: _no_majority(status(store), host), MAJORITY_S):
         hint = "start the other hosts; if their disks are lost, restore a backup into a new cluster"
         raise RunFailed(f"nothing was changed: {obstacle} ({hint})")
     own = [replica for replica in status(store).replicas if replica.host == host]
@@ -135,14 +183,3 @@ def _outdated(seen_by_new: StoreStatus, host: str) -> str:
     """A machine accepts one generation of a host. So one that answers the new certificate refuses the old."""
     silent = sorted({each.host for each in seen_by_new.replicas if each.role == "silent"} - {host})
     return f"the new files are not yet in use on {', '.join(silent)}" if silent else ""
-
-
-def _wait(check: Callable[[], str], within_s: float, say: Callable[[str], None] | None = None) -> str:
-    """Poll until `check` finds no obstacle. Return the one that remains at the deadline, if any."""
-    until_s, reported = monotonic() + within_s, ""
-    while (obstacle := check()) and monotonic() < until_s:
-        if say and obstacle != reported:
-            say(f"waiting: {obstacle}")
-        reported = obstacle
-        sleep(_POLL_S)
-    return obstacle

@@ -28,14 +28,14 @@ def write_stamp(folder: Path, cluster: Cluster, hosts: tuple[str, ...] = ()) -> 
     """Write the stamp if it has changed; a host must be able to restart on a full disk."""
     generations = {name: host.generation for name, host in cluster.hosts.items()}
     stamp = Stamp(cluster.id, hosts, generations, cluster.storage.groups, cluster.storage.replicas)
-    if stamp != _read(folder):
+    if stamp != read_stamp(folder):
         with replacing(folder / STAMP) as fresh:
             fresh.write_bytes(msgspec.json.encode(stamp))
 
 
 def check_stamp(folder: Path, cluster: Cluster, hosts: tuple[str, ...] = ()) -> None:
     """Raises InputError if the folder has a stamp that does not fit."""
-    stamp = _read(folder)
+    stamp = read_stamp(folder)
     if stamp is None:
         return
     hint = f"use the {FILE} and keys that it was created with, or another folder"
@@ -70,7 +70,8 @@ def _check_layout(folder: Path, stamp: Stamp, cluster: Cluster) -> None:
             )
 
 
-def _read(folder: Path) -> Stamp | None:
+def read_stamp(folder: Path) -> Stamp | None:
+    """Raises InputError if it exists but cannot be read."""
     try:
         return msgspec.json.decode((folder / STAMP).read_bytes(), type=Stamp)
     except FileNotFoundError:

@@ -22,6 +22,7 @@ from underlay.errors import InputError
 from underlay.hosting.preload import preload
 from underlay.kernel.processes import handling
 from underlay.kernel.sockets import require_loopback
+from underlay.security.access import check_own_certificate
 from underlay.support.packages import require
 
 
@@ -82,6 +83,8 @@ def serve(
         if not host:
             ensure_local(folder, partial(_check_local, options), **chosen)
         machine = open_machine(folder, host)
+        if options.certificate is not None:
+            check_own_certificate(*options.certificate)
         supervisor = MachineSupervisor(machine, options, say, ready or (lambda _: None))
         supervisor.check_ports()
         with machine.claim():

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 from math import inf
-from pathlib import Path
 from time import monotonic
 
 import msgspec
@@ -15,32 +13,41 @@ from msgspec.structs import replace
 
 from gateway.api_client import ApiError
 from gateway.delivery.routing.config import Routing
+from gateway.host_report import HostReport
 from gateway.service.announcement import announcement, waiting_for
 from gateway.service.client import client_of
-from gateway.service.cluster import FILE, Cluster
-from gateway.service.cluster_folder import Machine, changing, open_machine, store_of
-from gateway.service.cluster_stamp import write_stamp
+from gateway.service.cluster import FILE, Cluster, Storage
+from gateway.service.cluster_folder import Machine, secure_store
+from gateway.service.cluster_stamp import STAMP, write_stamp
 from gateway.service.log_relay import LogRelay
 from gateway.service.options import Options
 from gateway.service.plan import all_endpoints, site_of
-from gateway.service.ports import Endpoint, check_free, client_endpoints
+from gateway.service.ports import check_free, client_endpoints
+from gateway.service.reloading import HOST_CERTIFICATE, Settings, SettingsReader
+from gateway.service.reporting import ReportBoard
 from kv.service.diagnosis import disk_reports
 from kv.service.serving import FOLLOW_S, READY_S, has_rejoined, wait_for_status
 from kv.service.status import StoreStatus
 from kv.slots import SLOTS
-from underlay.errors import InputError
+from underlay.errors import InputError, RunFailed
 from underlay.hosting.logs import last_lines
 from underlay.hosting.loopback import Ended, Site
 from underlay.hosting.supervisor import Say, Supervisor
-from underlay.security.credentials import Role, token_file
+from underlay.security.credentials import Credentials, Role
 
 SETTLE_S = 1.0
 """Changed files are applied after this long without another change, because a copy takes several writes."""
+RECHECK_S = 10.0
+"""Unchanged files are judged this often, because a certificate may expire or a port may become free."""
+POSTPONE_S_MAX = 10.0
+"""A file that keeps changing delays the others by no more than this."""
+_REASON_LENGTH_MAX = 1000
 
 
 class _Config(msgspec.Struct, frozen=True):
     cluster: Cluster
-    secrets_digest: bytes
+    credentials: Credentials
+    digests: dict[str, bytes]
 
 
 class MachineSupervisor(Supervisor[_Config]):
@@ -49,15 +56,17 @@ class MachineSupervisor(Supervisor[_Config]):
     def __init__(
         self, machine: Machine, options: Options, say: Say, ready: Callable[[dict[str, str]], object]
     ) -> None:
-        super().__init__(site_of(machine, options), say)
+        self._reader = SettingsReader(machine, options)
+        self._version = self._reader.version()
+        self._board = ReportBoard()
+        super().__init__(self._adopt(self._reader.read()), say)
         self._options = options
         self._ready = ready
         self._was_ready = False
         self._explain_at_s = monotonic() + READY_S
         self._relays: dict[str, LogRelay] = {}
-        self._adopt(machine)
-        self._version = self._files_digest()
-        self._reload_s: float | None = None
+        self._reload_s = monotonic() + RECHECK_S
+        self._reload_s_max = inf
 
     def step(self) -> None:
         super().step()
@@ -73,21 +82,36 @@ class MachineSupervisor(Supervisor[_Config]):
         return self._wanted
 
     def reload(self) -> Site | None:
-        if (version := self._files_digest()) != self._version:
-            self._version, self._reload_s = version, monotonic() + SETTLE_S
-        if self._reload_s is None or monotonic() < self._reload_s:
+        now_s, version = monotonic(), self._reader.version()
+        if version != self._version:
+            self._version = version
+            self._reload_s_max = min(self._reload_s_max, now_s + POSTPONE_S_MAX)
+            self._reload_s = min(self._reload_s_max, now_s + SETTLE_S)
+        if now_s < self._reload_s:
             return None
-        self._reload_s = None
-        try:
-            return self._reopen()
-        except InputError as error:
-            self.say(f"the change is not applied: {error}")
+        self._reload_s, self._reload_s_max = now_s + RECHECK_S, inf
+        settings = self._stamped(self._reader.read())
+        if settings == self._settings:
             return None
+        for setting, reason in settings.rejected.items():
+            if reason != self._settings.rejected.get(setting):
+                headline = "the change is not applied" if setting == FILE else f"{setting} is rejected"
+                self.say(f"{headline}: {reason}")
+        return self._adopt(settings)
+
+    def outdated(self, had: _Config, now: _Config) -> bool:
+        """A rejected certificate has no digest, and is no reason to restart."""
+        if had.cluster != now.cluster or had.credentials != now.credentials:
+            return True
+        return any(digest != had.digests.get(name) for name, digest in now.digests.items())
 
     def check_ports(self) -> None:
-        check_free(self._endpoints(self._machine), local=self._machine.cluster.local)
+        cluster = self._machine.cluster
+        check_free(all_endpoints(cluster, self._machine.hosts, self._options), local=cluster.local)
 
     def acquire(self, name: str) -> None:
+        if reason := self._settings.rejected.get(HOST_CERTIFICATE):
+            raise RunFailed(f"{name} does not start: {reason}")
         self._relays[name] = LogRelay(self.site.log(name))
 
     def on_started(self) -> None:
@@ -100,31 +124,36 @@ class MachineSupervisor(Supervisor[_Config]):
         super().on_ended(replace(ended, last_lines=unlogged))
 
     def on_reconfigured(self, name: str, had: _Config) -> None:
-        if name in self._machine.hosts:
+        # Waiting protects the majority of a local service. It must not prolong the life of an old token.
+        machine = self._machine
+        if machine.cluster.local and name in machine.hosts and had.credentials == machine.credentials:
             self._status(partial(has_rejoined, host=name, groups=had.cluster.node_ports), FOLLOW_S)
 
-    def _reopen(self) -> Site:
-        old = self._machine
-        new = open_machine(old.folder, "" if old.cluster.local else old.hosts[0])
-        site, held = site_of(new, self._options), self._endpoints(old)
-        check_free([each for each in self._endpoints(new) if each not in held], local=False)
-        with changing(new.folder):
-            write_stamp(new.data, new.cluster, new.hosts)
-        self._adopt(new)
-        return site
+    def _stamped(self, settings: Settings) -> Settings:
+        """Record the generations, so that an older cluster file cannot undo a revocation at a restart."""
+        machine = settings.machine
+        try:
+            write_stamp(machine.data, machine.cluster, machine.hosts)
+        except (OSError, InputError) as error:
+            return replace(settings, rejected={**settings.rejected, STAMP: f"cannot save {STAMP}: {error}"})
+        return settings
 
-    def _adopt(self, machine: Machine) -> None:
-        self._store = store_of(machine.folder)
+    def _adopt(self, settings: Settings) -> Site:
+        machine, cluster = settings.machine, settings.machine.cluster
+        self._settings = settings
         self._machine = machine
-        cluster, secrets = machine.cluster, _digest(self._secret_files())
+        self._store = secure_store(machine.folder, cluster)
         # Storage processes keep running when only routes or retention change.
-        size = replace(cluster.storage, keep_days=None, keep_bytes=None)
+        size = Storage(groups=cluster.storage.groups, replicas=cluster.storage.replicas)
         for_storage = replace(cluster, gateway=Routing(), storage=size)
         self._wanted = {
-            device: _Config(for_storage if device == host else cluster, secrets)
+            device: _Config(for_storage if device == host else cluster, machine.credentials, settings.digests)
             for device, host in cluster.devices.items()
             if host in machine.hosts
         }
+        site = site_of(machine, settings.options, self._board)
+        self._board.post(_report(settings, site))
+        return site
 
     def _check_readiness(self) -> None:
         now = self._status(lambda _: True, 0.0)
@@ -162,21 +191,16 @@ class MachineSupervisor(Supervisor[_Config]):
             urls.setdefault(each.name, each.url)
         return urls
 
-    def _endpoints(self, machine: Machine) -> list[Endpoint]:
-        return all_endpoints(machine.cluster, machine.hosts, self._options)
 
-    def _secret_files(self) -> list[Path]:
-        identity = self._machine.identity
-        tokens = [token_file(self._machine.tokens, role) for role in Role]
-        return [identity.ca, identity.certificate, identity.key, *tokens, *(self._options.certificate or ())]
-
-    def _files_digest(self) -> bytes:
-        return _digest([self._machine.folder / FILE, *self._secret_files()])
-
-
-def _digest(files: list[Path]) -> bytes:
-    digest = hashlib.sha256()
-    for file in files:
-        with suppress(OSError):
-            digest.update(file.read_bytes())
-    return digest.digest()
+def _report(settings: Settings, site: Site) -> HostReport:
+    endpoints = client_endpoints(settings.machine.cluster, settings.machine.hosts[:1], settings.options)
+    rejected = {}
+    for setting, reason in settings.rejected.items():
+        # A reason may quote long input, or a path that is not UTF-8.
+        rejected[setting] = reason[:_REASON_LENGTH_MAX].encode(errors="replace").decode()
+    return HostReport(
+        rejected=rejected,
+        expires_unix_s=settings.expires_unix_s,
+        client_ports={endpoint.name: endpoint.port for endpoint in endpoints},
+        node_ports={node.name: node.port for plan in site.devices.values() for node in plan.nodes},
+    )

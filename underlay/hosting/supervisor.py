@@ -200,7 +200,8 @@ class Supervisor(ABC, Generic[Config]):
         self.on_down(name)
 
     def _reconcile(self, wanted: Mapping[str, Config]) -> None:
-        self._due_s = {name: due_s for name, due_s in self._due_s.items() if name in wanted}
+        # The change may be what a failing process needs, so it is tried again at once.
+        self._due_s = {name: monotonic() for name in self._due_s if name in wanted}
         for name in [name for name in self._configs if name not in wanted]:
             self._stop(name)
             del self._configs[name]

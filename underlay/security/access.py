@@ -24,14 +24,6 @@ class Access(msgspec.Struct, frozen=True):
     stranger_s: float = 20.0
     """The time allowed to authenticate, including the TLS handshake."""
 
-    def check(self) -> None:
-        """Raises InputError if a certificate cannot be loaded, or the user's has expired."""
-        if self.own_certificate is not None:
-            from underlay.security.certificates import check_validity
-
-            check_validity(self.own_certificate[0])
-        self.server_context()
-
     def server_context(self) -> ssl.SSLContext:
         context = self.identity.server_context()
         if self.own_certificate is not None:
@@ -43,3 +35,11 @@ class Access(msgspec.Struct, frozen=True):
 
             context.sni_callback = select
         return context
+
+
+def check_own_certificate(certificate: Path, key: Path) -> None:
+    """Raises InputError unless the user's certificate is valid now, and can be loaded with its key."""
+    from underlay.security.certificates import check_validity
+
+    check_validity(certificate)
+    Identity(ca=certificate, certificate=certificate, key=key).server_context()

@@ -97,6 +97,11 @@ def check_validity(path: Path) -> None:
     _check_dates(_read_certificate(path), path)
 
 
+def expiry_unix_s(path: Path) -> float:
+    """When the first certificate in a file expires. Raises InputError."""
+    return _read_certificate(path).not_valid_after_utc.timestamp()
+
+
 def _check_dates(certificate: x509.Certificate, path: Path) -> None:
     now, start, end = datetime.now(UTC), certificate.not_valid_before_utc, certificate.not_valid_after_utc
     if now > end:

@@ -36,23 +36,39 @@ class Credentials:
     tokens: Mapping[Role, str] = field(repr=False)
 
     @classmethod
+    def generate(cls) -> Credentials:
+        return cls({role: TOKEN_PREFIX + secrets.token_hex(_TOKEN_BYTES) for role in Role})
+
+    @classmethod
     def create(cls, folder: Path) -> Credentials:
         """Generate the tokens that `folder` lacks, and load all. Raises InputError."""
-        for role in Role:
+        for role, token in cls.generate().tokens.items():
             if not token_file(folder, role).exists():
-                _write(token_file(folder, role), TOKEN_PREFIX + secrets.token_hex(_TOKEN_BYTES))
+                _write(token_file(folder, role), token)
         return cls.load(folder)
 
     @classmethod
     def load(cls, folder: Path) -> Credentials:
         """Raises InputError if a token is missing, too short, or shared by two roles."""
+        credentials, errors = cls.load_usable(folder)
+        if errors:
+            raise next(iter(errors.values()))
+        return credentials
+
+    @classmethod
+    def load_usable(cls, folder: Path) -> tuple[Credentials, dict[Role, InputError]]:
+        """Return the usable tokens, and why the other roles have none."""
         tokens: dict[Role, str] = {}
+        errors: dict[Role, InputError] = {}
         for role in Role:
-            token = load_token(folder, role)
-            if token in tokens.values():
-                raise InputError("each role needs a token of its own", file=token_file(folder, role))
-            tokens[role] = token
-        return cls(tokens)
+            try:
+                token = load_token(folder, role)
+                if token in tokens.values():  # ADMIN comes last, so a shared token never gets that role.
+                    raise InputError("each role needs a token of its own", file=token_file(folder, role))
+                tokens[role] = token
+            except InputError as error:
+                errors[role] = error
+        return cls(tokens), errors
 
     def save(self, folder: Path) -> None:
         """Write the tokens to `folder`. Raises InputError."""

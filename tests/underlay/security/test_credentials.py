@@ -5,7 +5,6 @@ import socket
 
 import pytest
 
-from tests.needs import skip_or_fail
 from tests.underlay.security.ports import IP
 from underlay.errors import InputError
 from underlay.kernel.users import NOBODY
@@ -38,11 +37,10 @@ def test_a_weak_or_shared_token_is_refused(tmp_path, content):
     assert token not in str(raised.value)
 
 
+@pytest.mark.root
 @pytest.mark.parametrize("uid", [0, NOBODY.uid])
 @pytest.mark.parametrize("use", ["tcp", "udp", "unconnected udp"])
 def test_the_kernel_identifies_the_owner(uid, use, monkeypatch):
-    if os.geteuid():
-        skip_or_fail("giving a socket to another user needs root")
     datagram = use != "tcp"
     kind = socket.SOCK_DGRAM if datagram else socket.SOCK_STREAM
     with socket.socket(type=kind) as server, socket.socket(type=kind) as client:
