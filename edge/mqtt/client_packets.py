@@ -10,10 +10,17 @@ from typing import NamedTuple
 
 from edge.mqtt.packets import MQTT_5
 
-CONNECT, PUBLISH, PUBREL, PINGREQ = 1, 3, 6, 12
+CONNECT, CONNACK, PUBLISH, PUBREL = 1, 2, 3, 6
+SUBSCRIBE, UNSUBSCRIBE, PINGREQ, DISCONNECT = 8, 10, 12, 14
+UNSPECIFIED_ERROR, MALFORMED_PACKET, PACKET_TOO_LARGE = 0x80, 0x81, 0x95
+"""Reason codes of a DISCONNECT."""
+SESSION_PRESENT = 0x01
+_ASSIGNED_CLIENT_ID = b"\x12"
 _WILL, _PASSWORD, _USER = 0x04, 0x40, 0x80
 _BRIDGE = 0x80
-"""A mosquitto bridge sets this bit of the protocol version."""
+"""A mosquitto bridge sets this bit of the protocol version, except in MQTT 5."""
+_BRIDGE_STATE = b"$SYS/broker/connection/"
+"""The start of the default topic of a bridge's last will."""
 
 
 class Refusal(NamedTuple):
@@ -40,6 +47,7 @@ class Login:
     settings: bytes
     client_id: bytes
     will: bytes
+    will_topic: bytes
     password: bytes = field(repr=False)
 
     @classmethod
@@ -48,13 +56,22 @@ class Login:
         protocol = string(fields.string()) + fields.take(1)
         version, flags = protocol[-1] & ~_BRIDGE, fields.take(1)[0]
         settings = fields.take(2) + fields.properties(version)
-        client_id, will = fields.string(), b""
+        client_id, will, will_topic = fields.string(), b"", b""
         if flags & _WILL:
-            will = fields.properties(version) + string(fields.string()) + string(fields.string())
+            will_properties, will_topic = fields.properties(version), fields.string()
+            will = will_properties + string(will_topic) + string(fields.string())
         if flags & _USER:
             fields.string()
         password = fields.string() if flags & _PASSWORD else b""
-        return cls(protocol, version, flags, settings, client_id, will, password)
+        return cls(protocol, version, flags, settings, client_id, will, will_topic, password)
+
+    @property
+    def keepalive_s(self) -> int:
+        return int.from_bytes(self.settings[:2])
+
+    @property
+    def is_bridge(self) -> bool:
+        return bool(self.protocol[-1] & _BRIDGE) or self.will_topic.startswith(_BRIDGE_STATE)
 
     def as_user(self, user: bytes) -> bytes:
         """The packet with this user and no password. Each user has client identifiers of its own."""
@@ -71,6 +88,7 @@ class Publication(NamedTuple):
     qos: int
     packet_id: int
     duplicate: bool
+    retain: bool = False
 
     @classmethod
     def parse(cls, first_byte: int, body: bytes, version: int) -> Publication:
@@ -80,21 +98,34 @@ class Publication(NamedTuple):
         if qos > 2 or (qos and not packet_id) or not topic or any(each in topic for each in "+#\0"):
             raise ValueError("invalid QoS, packet identifier or topic")
         fields.properties(version)
-        return cls(topic, body[fields.at :], qos, packet_id, bool(first_byte & 0x08))
+        duplicate, retain = bool(first_byte & 0x08), bool(first_byte & 0x01)
+        return cls(topic, body[fields.at :], qos, packet_id, duplicate, retain)
+
+
+def with_assigned_id(connack: bytes, client_id: bytes) -> bytes:
+    """Add the Assigned Client Identifier to the body of an MQTT 5 CONNACK."""
+    fields = _Fields(connack)
+    flags_and_code = fields.take(2)
+    properties = fields.take(fields.length()) + _ASSIGNED_CLIENT_ID + string(client_id)
+    return flags_and_code + _length(len(properties)) + properties
 
 
 def packet(first_byte: int, body: bytes) -> bytes:
-    header, rest = bytearray((first_byte,)), len(body)
-    while rest > 0x7F:
-        header.append(rest & 0x7F | 0x80)
-        rest >>= 7
-    return bytes((*header, rest)) + body
+    return bytes((first_byte,)) + _length(len(body)) + body
 
 
 def string(data: bytes) -> bytes:
     if len(data) > 0xFFFF:
         raise ValueError("a string is too long")
     return len(data).to_bytes(2) + data
+
+
+def _length(value: int) -> bytes:
+    encoded = bytearray()
+    while value > 0x7F:
+        encoded.append(value & 0x7F | 0x80)
+        value >>= 7
+    return bytes((*encoded, value))
 
 
 class _Fields:
@@ -115,11 +146,15 @@ class _Fields:
         """The encoded properties with their length. MQTT 3 has none."""
         if version != MQTT_5:
             return b""
-        start, length = self.at, 0
+        start = self.at
+        self.take(self.length())
+        return self._body[start : self.at]
+
+    def length(self) -> int:
+        length = 0
         for shift in (0, 7, 14, 21):
             (byte,) = self.take(1)
             length |= (byte & 0x7F) << shift
             if byte < 0x80:
-                self.take(length)
-                return self._body[start : self.at]
+                return length
         raise ValueError("malformed Property Length")

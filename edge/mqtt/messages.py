@@ -79,12 +79,22 @@ class Subscribe(Local, frozen=True, array_like=True, tag=3):
 
     filter: str
     qos: int
+    identifier: int = 0
+    """Comes back in `Received.subscriptions`. 0 sets none."""
+
+
+class Unsubscribe(Local, frozen=True, array_like=True, tag=17):
+    """Remove these subscriptions, if the session has them. There is no reply."""
+
+    filters: tuple[str, ...]
 
 
 class Acknowledge(Local, frozen=True, array_like=True, tag=4):
     """Send PUBACK (QoS 1) or PUBREC (QoS 2) for a `Received`. Tokens of earlier connections are ignored."""
 
     token: int
+    reason_code: int = 0
+    """`REFUSED` or above reports a failure (MQTT 5, QoS 1). The broker does not send the message again."""
 
 
 class Forget(Local, frozen=True, array_like=True, tag=5):
@@ -119,6 +129,8 @@ class Connected(Local, frozen=True, array_like=True, tag=7):
     """The broker still had the session, subscriptions and queued messages included."""
     receive_maximum: int
     """The broker's limit on unacknowledged QoS 1 and 2 messages."""
+    subscription_identifiers: bool = False
+    """Whether `Subscribe.identifier` may be set."""
 
 
 class Disconnected(Local, frozen=True, array_like=True, tag=8):
@@ -162,7 +174,7 @@ class Received(Local, frozen=True, array_like=True, tag=11):
 
     carries_payload = True
     token: int | None
-    """For `Acknowledge`; None for QoS 0."""
+    """For `Acknowledge`; None for QoS 0, unless the client paces those too (`edge.mqtt.remote`)."""
     topic: str
     payload: bytes
     qos: int
@@ -170,6 +182,10 @@ class Received(Local, frozen=True, array_like=True, tag=11):
     """Whether this is a retained message, sent because of a new subscription."""
     duplicate: bool
     """DUP: an earlier attempt may have arrived."""
+    subscriptions: tuple[int, ...] = ()
+    """The identifiers of the subscriptions for which the broker sent this copy."""
+    omitted_bytes: int = 0
+    """How much of the payload's end is missing, because the packet exceeded the client's limit."""
 
 
 # -- topics (MQTT 5, section 4.7)

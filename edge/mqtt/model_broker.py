@@ -36,6 +36,7 @@ from edge.mqtt.packets import (
     PubrelPacket,
     SubackPacket,
     SubscribePacket,
+    UnsubscribePacket,
 )
 from underlay.holdings import Holder, Holding, record_drop, record_unsent
 from underlay.messages import Message
@@ -279,6 +280,9 @@ class ModelBroker(Node, Holder):
                 self._fill(ctx, session)
             case SubscribePacket():
                 self._subscribe(ctx, session, packet)
+            case UnsubscribePacket():
+                for filter_ in packet.filters:
+                    session.subscriptions.pop(filter_, None)
             case PingreqPacket():
                 ctx.send(link.peer, PingrespPacket(number))
             case DisconnectPacket() | Closed():

@@ -37,6 +37,7 @@ from edge.mqtt.messages import (
     Released,
     Subscribe,
     Subscribed,
+    Unsubscribe,
 )
 from edge.mqtt.packets import (
     BROKER,
@@ -56,6 +57,7 @@ from edge.mqtt.packets import (
     PubrelPacket,
     SubackPacket,
     SubscribePacket,
+    UnsubscribePacket,
 )
 from edge.mqtt.watchdog import Watchdog
 from underlay.holdings import record_drop
@@ -192,10 +194,12 @@ class Connection:
                 self._ping(ctx, asked=True)
             case Subscribe() if self._phase == "connected":
                 self._subscribe(ctx, request)
-            case Acknowledge(_, token) if self._phase == "connected":
+            case Unsubscribe(_, filters) if self._phase == "connected":
+                self._send(ctx, UnsubscribePacket(self.number, self._version, filters))
+            case Acknowledge(_, token, reason_code) if self._phase == "connected":
                 if token in self._held:
                     answer = PubackPacket if self._held.pop(token) == 1 else PubrecPacket
-                    self._send(ctx, answer(self.number, token & 0xFFFF))
+                    self._send(ctx, answer(self.number, token & 0xFFFF, reason_code))
             case Release(_, count) if self._phase == "connected":
                 for packet_id in qos2.packet_ids(count):
                     self._releasing.add(packet_id)

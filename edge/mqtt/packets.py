@@ -133,6 +133,16 @@ class SubackPacket(Packet, frozen=True, array_like=True, tag=9):
         return _packet_size(2 + (1 if self.version == MQTT_5 else 0) + 1)
 
 
+class UnsubscribePacket(Packet, frozen=True, array_like=True, tag=10):
+    """Nobody waits for its UNSUBACK, so the model has none."""
+
+    version: int
+    filters: tuple[str, ...]
+
+    def wire_size(self) -> int:
+        return _packet_size(2 + (1 if self.version == MQTT_5 else 0) + sum(map(_text_size, self.filters)))
+
+
 class PingreqPacket(Packet, frozen=True, array_like=True, tag=12):
     """Asks for a sign of life."""
 
@@ -163,6 +173,7 @@ MQTT = Protocol(
     PubcompPacket,
     SubscribePacket,
     SubackPacket,
+    UnsubscribePacket,
     PingreqPacket,
     PingrespPacket,
     DisconnectPacket,

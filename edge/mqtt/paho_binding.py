@@ -42,6 +42,7 @@ from edge.mqtt.messages import (
     Released,
     Subscribe,
     Subscribed,
+    Unsubscribe,
 )
 from edge.mqtt.model_client import RECEIVE_MAXIMUM_DEFAULT, SILENCE_KEEPALIVES, TOKEN_SHIFT
 from edge.mqtt.mosquitto import MESSAGE_BYTES_MAX, NEVER_EXPIRES
@@ -150,10 +151,10 @@ class Connection:
                 self._publish(request)
             case Subscribe():
                 self._subscribe(request)
-            case Acknowledge(_, token):
-                if token in self._held and self._connected:
-                    self._paho.ack(token & 0xFFFF, self._held[token][0])
-                    self._on_acknowledged(token)
+            case Unsubscribe(_, filters):
+                self._paho.unsubscribe(list(filters))
+            case Acknowledge(_, token) if token in self._held and self._connected:
+                self._acknowledge(request)
             case Release(_, count) if self._connected:
                 self._paho.release(count)
             case Forget():
@@ -264,11 +265,22 @@ class Connection:
             options = SubscribeOptions(
                 qos=request.qos, noLocal=True, retainHandling=SubscribeOptions.RETAIN_SEND_IF_NEW_SUB
             )
-            _, packet_id = self._paho.subscribe(request.filter, options=options)
+            properties = Properties(PacketTypes.SUBSCRIBE)  # type: ignore[no-untyped-call] # paho's
+            if request.identifier:
+                properties.SubscriptionIdentifier = request.identifier
+            _, packet_id = self._paho.subscribe(request.filter, options=options, properties=properties)
         else:
             _, packet_id = self._paho.subscribe(request.filter, request.qos)
         if packet_id is not None:
             self._filters[packet_id] = request.filter
+
+    def _acknowledge(self, request: Acknowledge) -> None:
+        packet_id, (qos, _) = request.token & 0xFFFF, self._held[request.token]
+        if request.reason_code and qos == 1:
+            self._paho.refuse(packet_id, request.reason_code)
+        elif qos:
+            self._paho.ack(packet_id, qos)
+        self._on_acknowledged(request.token)
 
     # -- paho's callbacks
 
@@ -283,6 +295,7 @@ class Connection:
             reconnect_on_failure=False,
         )
         client.count = self._count
+        client.packet_bytes_max = PACKET_BYTES_MAX
         client.max_inflight_messages_set(0)  # the node enforces the window
         client.on_socket_open = self._on_socket_open
         client.on_socket_close = self._on_socket_close
@@ -313,7 +326,7 @@ class Connection:
         self._heard_s = self._loop.time()
         self._paho.clear_ping_timeout()  # the response may wait behind a large packet
         try:
-            self._paho.read(lambda: not self._overfull, PACKET_BYTES_MAX)
+            self._paho.read(lambda: not self._overfull)
         except _PARSE_ERRORS as error:
             self._host.emit(Malformed(self._broker, f"{type(error).__name__}: {error}"[:_REASON_MAX]))
             self._paho.close_socket()
@@ -333,7 +346,8 @@ class Connection:
         self._accepted.set_result(None)
         self._connected = True
         receive_maximum = getattr(given, "ReceiveMaximum", 0) or RECEIVE_MAXIMUM_DEFAULT
-        self._notify(Connected(self._broker, flags.session_present, receive_maximum))
+        identifiers = self._uses_identifiers(given)
+        self._notify(Connected(self._broker, flags.session_present, receive_maximum, identifiers))
         if self._keepalive_s:
             self._paho.ping_earlier(real_s(self._ping_lead_s))
             # paho pings only during a check, so the checks get the same lead.
@@ -365,21 +379,30 @@ class Connection:
     def _on_message(self, _paho: paho.Client, _: Any, message: paho.MQTTMessage) -> None:
         if not self._connected:
             return  # dropped connection; the broker resends unacknowledged messages
-        token = self._epoch << TOKEN_SHIFT | message.mid
-        if message.qos:
+        token = self._token(message)
+        if token is not None:
             self._hold(token, message.qos, len(message.payload))
         received = Received(
             broker=self._broker,
-            token=token if message.qos else None,
+            token=token,
             topic=message.topic,
             payload=bytes(message.payload),
             qos=message.qos,
             retain=message.retain,
             duplicate=message.dup,
+            subscriptions=tuple(getattr(message.properties, "SubscriptionIdentifier", ())),
+            omitted_bytes=self._paho.omitted_bytes,
         )
         self._notify(received)
 
     # -- helpers
+
+    def _uses_identifiers(self, connack: Properties | None) -> bool:
+        """Not in an experiment, because the model has no subscription identifiers."""
+        return False
+
+    def _token(self, message: paho.MQTTMessage) -> int | None:
+        return self._epoch << TOKEN_SHIFT | message.mid if message.qos else None
 
     def _hold(self, token: int, qos: int, size_bytes: int) -> None:
         """Track an unacknowledged message, and pause reading above the Receive Maximum.

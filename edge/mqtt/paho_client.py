@@ -11,10 +11,11 @@ describes it. paho 2.2 loses QoS 2 messages in three ways:
 
 from __future__ import annotations
 
+import re
 import socket  # noqa: TID251 - part of a binding
 import struct
 from collections.abc import Callable
-from typing import Literal
+from typing import Literal, NamedTuple
 
 import paho.mqtt.client as paho
 from paho.mqtt import _packet
@@ -26,6 +27,11 @@ _TCP_INFO = struct.Struct("=24xI92xQ16xI")
 """Of Linux's `struct tcp_info`: unacknowledged segments, acknowledged bytes and unsent bytes."""
 _PACKETS_AT_ONCE = 64
 """Packets per read call, so that one connection cannot monopolise the event loop."""
+_READ_BYTES_MAX = 256 * 1024
+_HEAD_BYTES = 1024 * 1024
+"""What remains of an oversized packet: ample for its topic and properties."""
+_PLAIN_PROPERTIES = re.compile(rb"\x00|[\x02-\x05]\x0b([\x80-\xff]{0,3}[\x00-\x7f])")
+"""No properties, or their length and a Subscription Identifier."""
 
 
 class PahoClient(paho.Client):
@@ -35,6 +41,9 @@ class PahoClient(paho.Client):
     count: Callable[[int, int], None]
     on_released: Callable[[], None]
     on_pinged: Callable[[], None]
+    packet_bytes_max: int
+    truncates = False
+    """Whether a larger PUBLISH is delivered without its end. Otherwise `read` raises ValueError."""
 
     _handled = 0
     _acknowledged_bytes = 0
@@ -49,18 +58,21 @@ class PahoClient(paho.Client):
         """Whether a request on this connection is unanswered."""
         return bool(self._out_messages or self._releasing or self._pings)
 
+    @property
+    def omitted_bytes(self) -> int:
+        """During `on_message`: how much of the message was cut off."""
+        return self._in_packet["remaining_length"] - len(self._in_packet["packet"])
+
     def ping(self, *, asked: bool = False) -> None:
         """Send PINGREQ. With `asked`, `on_pinged` follows the response."""
         self._pings.append(asked)
         super()._send_pingreq()
 
-    def read(self, should_continue: Callable[[], bool], packet_bytes_max: int) -> None:
+    def read(self, should_continue: Callable[[], bool]) -> None:
         """Handle a batch of available packets, so that nodes can store them in one commit."""
         for _ in range(_PACKETS_AT_ONCE):
             before = self._handled
             self.loop_read()
-            if (size_bytes := self._in_packet["remaining_length"]) > packet_bytes_max:
-                raise ValueError(f"a packet of {size_bytes} bytes exceeds {packet_bytes_max} bytes")
             if self._handled == before or not should_continue():
                 return
 
@@ -97,6 +109,10 @@ class PahoClient(paho.Client):
         """Take ownership of a received message: send PUBACK or PUBREC."""
         return super()._send_pubrec(mid) if qos == 2 else super().ack(mid, qos)
 
+    def refuse(self, mid: int, reason_code: int) -> None:
+        """Send a PUBACK that reports a failure."""
+        self._packet_queue(paho.PUBACK, struct.pack("!BBHB", paho.PUBACK, 3, mid, reason_code), mid, 1)
+
     def release(self, count: int) -> None:
         """Send PUBREL for the first `count` QoS 2 identifiers. `on_released` follows the last PUBCOMP."""
         for mid in qos2.packet_ids(count):
@@ -112,6 +128,15 @@ class PahoClient(paho.Client):
     def _create_socket_connection(self) -> socket.socket:
         self._releasing, self._pings = set(), []
         return self.ready
+
+    def _sock_recv(self, bufsize: int) -> bytes:
+        packet = self._in_packet
+        size_bytes = packet["remaining_length"]
+        if size_bytes > self.packet_bytes_max:
+            if not self.truncates or packet["command"] & 0xF0 != paho.PUBLISH:
+                raise ValueError(f"a packet of {size_bytes} bytes exceeds {self.packet_bytes_max} bytes")
+            del packet["packet"][_HEAD_BYTES:]
+        return super()._sock_recv(min(bufsize, _READ_BYTES_MAX))
 
     def _send_pingreq(self) -> MQTTErrorCode:
         self._pings.append(False)
@@ -178,17 +203,28 @@ class PahoClient(paho.Client):
         return MQTTErrorCode.MQTT_ERR_SUCCESS
 
 
-def _plain_publish(header: int, packet: bytearray) -> paho.MQTTMessage | None:
-    """Decode an MQTT 5 PUBLISH without properties (section 3.3). None leaves any other one to paho.
+class _PlainProperties(NamedTuple):
+    """Stands in for paho's `Properties`."""
 
-    paho builds its tables of all properties for each packet, which doubles the cost of receiving it.
+    SubscriptionIdentifier: tuple[int]
+
+
+def _plain_publish(header: int, packet: bytearray) -> paho.MQTTMessage | None:
+    """Decode an MQTT 5 PUBLISH (section 3.3) with no property but one subscription identifier.
+
+    None leaves any other one to paho. It builds its tables of all properties for each packet, which doubles
+    the cost of receiving it.
     """
     qos = header >> 1 & 3
     topic_end = 2 + int.from_bytes(packet[:2])
     id_end = topic_end + 2 if qos else topic_end
-    if qos > 2 or packet[id_end : id_end + 1] != b"\0":
+    properties = _PLAIN_PROPERTIES.match(packet, id_end)
+    if qos > 2 or not properties or packet[id_end] != len(properties[0]) - 1:
         return None
     message = paho.MQTTMessage(int.from_bytes(packet[topic_end:id_end]), bytes(packet[2:topic_end]))
     message.dup, message.qos, message.retain = bool(header & 8), qos, bool(header & 1)
-    message.payload = bytes(packet[id_end + 1 :])
+    message.payload = bytes(memoryview(packet)[properties.end() :])
+    if properties[1]:
+        identifier = sum((byte & 0x7F) << 7 * n for n, byte in enumerate(properties[1]))
+        message.properties = _PlainProperties((identifier,))  # type: ignore[assignment]
     return message

@@ -7,6 +7,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import ssl
+from itertools import count
 from typing import Any
 
 import paho.mqtt.client as paho
@@ -15,7 +16,7 @@ from paho.mqtt.reasoncodes import ReasonCode
 
 from edge.mqtt.messages import Connect, Disconnected, Failed
 from edge.mqtt.packets import MQTT_5
-from edge.mqtt.paho_binding import PACKET_BYTES_MAX, Connection, PahoBinding
+from edge.mqtt.paho_binding import PACKET_BYTES_MAX, UNACKNOWLEDGED_BYTES_MAX, Connection, PahoBinding
 from edge.mqtt.remote_broker import RemoteBroker
 from underlay.errors import InputError
 from underlay.messages import Message
@@ -24,26 +25,40 @@ from underlay.plan import BindingHost
 _CREDENTIALS = "check the user in the URL, --mqtt-password-file and --mqtt-cert"
 _HINTS = {0x84: "the broker must support MQTT 5", 0x86: _CREDENTIALS, 0x87: _CREDENTIALS}
 """By the reason code of a CONNACK."""
+_MESSAGE_OVERHEAD_BYTES = 1024
 _NO_CONNACK = (
     "the broker closed the connection before the login (check mqtt:// or mqtts://, the port and --mqtt-cert)"
 )
 
 
 class RemoteBinding(PahoBinding):
-    """Connects to one broker. It reports `Failed` in place of `Disconnected`."""
+    """Connects to one broker. It reports `Failed` in place of `Disconnected`.
 
-    def __init__(self, broker: RemoteBroker) -> None:
+    A broker silently drops what exceeds a client's Maximum Packet Size, so none is announced. A message above
+    `packet_bytes_max` arrives with `omitted_bytes` instead.
+
+    The node must acknowledge messages with QoS 0 too. While too much is unacknowledged, the client stops
+    reading, and the broker holds the rest.
+    """
+
+    def __init__(self, broker: RemoteBroker, packet_bytes_max: int = PACKET_BYTES_MAX) -> None:
         super().__init__()
         self._remote = broker
+        self._packet_bytes_max = packet_bytes_max
 
     def _new_connection(self, host: BindingHost, node: str, request: Connect) -> Connection:
-        return _RemoteConnection(host, node, request, self._remote)
+        return _RemoteConnection(host, node, request, self._remote, self._packet_bytes_max)
 
 
 class _RemoteConnection(Connection):
-    def __init__(self, host: BindingHost, node: str, request: Connect, remote: RemoteBroker) -> None:
+    def __init__(
+        self, host: BindingHost, node: str, request: Connect, remote: RemoteBroker, packet_bytes_max: int
+    ) -> None:
         super().__init__(host, node, request, MQTT_5, (remote.host, remote.port))
         self._remote = remote
+        self._paho.packet_bytes_max = packet_bytes_max
+        self._paho.truncates = True
+        self._qos0_tokens = count(-1, -1)
         self._timeout_s = request.timeout_s
         self._problem = ""
         """The explanation, should the connection end now."""
@@ -67,11 +82,15 @@ class _RemoteConnection(Connection):
         sock.setblocking(False)
         return sock
 
-    def _properties(self, request: Connect) -> Properties:
-        properties = super()._properties(request)
-        # Without this limit, one oversized message would end every connection of the session.
-        properties.MaximumPacketSize = PACKET_BYTES_MAX
-        return properties
+    def _uses_identifiers(self, connack: Properties | None) -> bool:
+        return bool(getattr(connack, "SubscriptionIdentifierAvailable", True))
+
+    def _token(self, message: paho.MQTTMessage) -> int | None:
+        return super()._token(message) if message.qos else next(self._qos0_tokens)
+
+    @property
+    def _overfull(self) -> bool:
+        return self._held_bytes + len(self._held) * _MESSAGE_OVERHEAD_BYTES > UNACKNOWLEDGED_BYTES_MAX
 
     def _on_connect(
         self,

@@ -25,7 +25,7 @@ from gateway.formats.units import stated_unit
 from gateway.formats.values import own_time, scalar, unit_field
 from gateway.messages import Unidentified
 from gateway.readings import JPEG_START
-from gateway.times import UNIX_S_MIN
+from gateway.times import UNIX_S_MIN, gateway_time
 from gateway.validation import UNNUMBERED
 from underlay.data.meaning import (
     QUANTITIES,
@@ -143,6 +143,7 @@ class Decoder:
     def _observations(self, readings: list[Reading], now: float, unix_now: float) -> list[Observation]:
         check_length(len(readings))
         check_series(readings)
+        now = gateway_time(now, unix_now)
         found = []
         for reading in readings:
             device, kind = device_name(reading.device), kind_name(reading.kind)

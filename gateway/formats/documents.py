@@ -12,9 +12,12 @@ import msgspec
 from edge.observation import Observation, ObservationId
 from gateway.messages import Undated
 from gateway.readings import json_value
-from gateway.times import as_unix, parse_time
+from gateway.times import as_unix, gateway_time, parse_time
 
 BATCH_MAX = 1000
+_VALUES_MAX = 2**21
+"""A parsed value takes up to 100 bytes, so a message as large as a photograph must not be full of them."""
+_MSGPACK_LONG_ARRAY = b"\xdd"
 _INTEGERS = range(-(2**63), 2**64)
 """The integers that msgpack can encode."""
 
@@ -42,7 +45,7 @@ class Document(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     def observation(self, now: float, unix_now: float, where: str = "") -> Observation:
         """Convert to an observation, filling in missing times. Raises Malformed."""
-        t_gen, t_event = now, unix_now
+        t_gen, t_event = gateway_time(now, unix_now), unix_now
         if self.t_gen is not None:
             t_gen = _seconds(self.t_gen, f"{where}.t_gen")
             t_event = as_unix(t_gen, now, unix_now)
@@ -87,9 +90,9 @@ def _observations(given: Document | list[Document], now: float, unix_now: float)
 def from_msgpack(body: bytes) -> list[Observation]:
     """Decode one encoded observation or an array of them. Raises Malformed."""
     try:
-        parts = msgspec.msgpack.decode(body, type=list[msgspec.Raw])
+        parts = _items(body)
         # One observation begins with its id, an array of two; a batch with an observation, an array of five.
-        if parts and len(msgspec.msgpack.decode(parts[0], type=list[msgspec.Raw])) == 2:
+        if parts and len(_items(parts[0])) == 2:
             return [Observation.decode(body)]
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise _malformed(error) from error
@@ -101,6 +104,13 @@ def from_msgpack(body: bytes) -> list[Observation]:
         except msgspec.DecodeError as error:
             raise _malformed(error, f"[{n}]") from error
     return found
+
+
+def _items(array: bytes | msgspec.Raw) -> list[msgspec.Raw]:
+    header = memoryview(array)[:5]
+    if header[:1] == _MSGPACK_LONG_ARRAY:
+        check_length(int.from_bytes(header[1:]))
+    return msgspec.msgpack.decode(array, type=list[msgspec.Raw])
 
 
 def to_document(observation: Observation) -> dict[str, Any]:
@@ -117,6 +127,8 @@ def to_document(observation: Observation) -> dict[str, Any]:
 
 def parse_json(body: bytes, type_: Any = Any) -> Any:
     """Parse JSON, ignoring a byte order mark and the terminator of a C string. Raises Malformed."""
+    if len(body) > _VALUES_MAX and sum(map(body.count, b",[{")) > _VALUES_MAX:
+        raise Malformed(f"the message has more than {_VALUES_MAX} values")
     try:
         return msgspec.json.decode(body.removeprefix(BOM_UTF8).rstrip(b"\0"), type=type_)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

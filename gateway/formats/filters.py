@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from itertools import zip_longest
+from itertools import product, zip_longest
 
 _LEVEL = r"(?:\+|[^/+#\x00-\x1f\x7f-\x9f]*)"
 _FILTER = re.compile(rf"(?:{_LEVEL}/)*(?:{_LEVEL}|#)")
+_LISTED_LEVELS_MAX, _LISTED_LETTERS_MAX = 7, 256
 
 
 def is_filter(text: str) -> bool:
@@ -36,6 +37,32 @@ def overlap(a: str, b: str) -> bool:
         if None in pair or (pair[0] != pair[1] and "+" not in pair):
             return False
     return True
+
+
+def filters_matching(topic: str) -> list[str]:
+    """All filters that match a topic. Each level doubles their number, so a long topic gives only a part.
+
+    >>> filters_matching("a")
+    ['#', 'a/#', 'a', '+/#', '+']
+    """
+    levels, filters = topic.split("/"), ["#"]
+    for count in range(1, min(len(levels), _LISTED_LEVELS_MAX) + 1):
+        for start in product(*((level, "+") for level in levels[:count])):
+            filters.append("/".join((*start, "#")))
+            if count == len(levels):
+                filters.append("/".join(start))
+    return [filter_ for filter_ in filters if len(filter_) <= _LISTED_LETTERS_MAX]
+
+
+def without_covered(filters: Iterable[str]) -> tuple[str, ...]:
+    """Leave out each filter whose topics all match another one.
+
+    >>> without_covered(["a/1/x", "a/+/x", "a/1/+"])
+    ('a/+/x', 'a/1/+')
+    """
+    unique = tuple(dict.fromkeys(filters))
+    covered = {b for a, b in product(unique, unique) if a != b and overlap(a, b) and _covering(a, b) == a}
+    return tuple(filter_ for filter_ in unique if filter_ not in covered)
 
 
 def disjoint(filters: Iterable[str]) -> tuple[str, ...]:

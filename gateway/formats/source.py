@@ -53,6 +53,9 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
     `timestamp` that has such a time, or else the time of arrival."""
     timezone: str = ""
     """The zone of times that have none, such as `Europe/Berlin` or `+01:00`."""
+    repeats: Literal["keep", "drop"] | None = None
+    """What `birdhouse serve` does with an MQTT message that equals the last one of its topic. Default: keep
+    it, unless a bridge replays it when it connects."""
 
     @property
     def filter(self) -> str:
@@ -74,6 +77,8 @@ class Source(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defau
                 hint='such as "garden/+/air": + is one whole level, and a final # is all further levels',
             )
         if re.fullmatch(r"birdhouse/[^/]*/[^/#]*", self.topic):
+            if self.repeats and self == Source(self.topic, repeats=self.repeats):
+                return
             problem = "topics of the form birdhouse/DEVICE/KIND cannot be mapped"
             raise InputError(problem, key=f"{key}.topic", hint="publish under another first level")
         self._check_templates(key)

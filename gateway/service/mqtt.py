@@ -12,10 +12,11 @@ from edge.mqtt.mosquitto import find_mosquitto
 from edge.mqtt.remote import RemoteBinding
 from edge.mqtt.remote_broker import RemoteBroker, remote_broker
 from gateway.formats.source import Source
-from gateway.service.mqtt_intake import NAME
+from gateway.service.mqtt_intake import NAME, packet_bytes_max
 from gateway.service.mqtt_listener import Listener, ListenerBinding
 from gateway.service.mqtt_local import LocalIngest
 from gateway.service.mqtt_remote import RemoteIngest
+from gateway.validation import Limits
 from kv.client import Client
 from underlay.node import Context, Node
 from underlay.plan import BindingPlan, DevicePlan, NodePlan
@@ -23,9 +24,14 @@ from underlay.plan import BindingPlan, DevicePlan, NodePlan
 __all__ = ["Listener", "RemoteBroker", "find_mosquitto", "local_plan", "remote_broker", "remote_plan"]
 
 
-def local_plan(listener: Listener, sources: Sequence[Source], node_port: int) -> DevicePlan:
+def local_plan(
+    listener: Listener,
+    sources: Sequence[Source],
+    node_port: int,
+    connect: Callable[[int], Client[Context]],
+) -> DevicePlan:
     """An MQTT port, with a mosquitto that the gateway's process starts and stops."""
-    node = NodePlan(NAME, partial(LocalIngest, sources), node_port)
+    node = NodePlan(NAME, partial(LocalIngest, connect, sources, listener.limits), node_port)
     binding = BindingPlan("@mqtt-port", Node, partial(ListenerBinding, listener, _log), listener.port)
     return DevicePlan((node,), (binding,))
 
@@ -36,10 +42,15 @@ def remote_plan(
     connect: Callable[[int], Client[Context]],
     sources: Sequence[Source],
     node_port: int,
+    limits: Limits,
 ) -> DevicePlan:
     """A subscription to the user's broker. `client_id` must be the same on all gateways of a store."""
-    node = NodePlan(NAME, partial(RemoteIngest, broker.url, client_id, connect, sources, _log), node_port)
-    binding = BindingPlan(CLIENT, ModelClient, partial(RemoteBinding, broker), broker.port)
+    node = NodePlan(
+        NAME, partial(RemoteIngest, broker.url, client_id, connect, sources, _log, limits), node_port
+    )
+    binding = BindingPlan(
+        CLIENT, ModelClient, partial(RemoteBinding, broker, packet_bytes_max(limits)), broker.port
+    )
     return DevicePlan((node,), (binding,))
 
 

@@ -14,6 +14,7 @@ from functools import partial
 import msgspec
 
 from gateway.service.mqtt_intake import Stamp
+from gateway.service.mqtt_subscriptions import Subscription
 from kv.client import Client, Reply
 from underlay.node import Context
 
@@ -34,6 +35,8 @@ class SessionRecord(msgspec.Struct, frozen=True):
     """Counts the claims."""
     nonce: int = 0
     """Makes each version of the record unique."""
+    subscriptions: tuple[Subscription, ...] = ()
+    """The current and the former ones, oldest first."""
 
 
 class Claim:

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from functools import partial
 from itertools import chain
 
-from edge.mqtt.messages import CLIENT, Acknowledge, Ping
+from edge.mqtt.messages import CLIENT, REFUSED, Acknowledge, Ping
 from gateway.service.mqtt_intake import Contents, Intake, Stamp
 from gateway.validation import UNNUMBERED_MIN
 from underlay.node import Context
@@ -32,6 +32,7 @@ _NUMBERS = 500
 class _Delivery:
     token: int
     stamp: Stamp
+    reason_code: int
     durable: bool = False
 
 
@@ -72,7 +73,7 @@ class Deliveries:
         """The stamps to write. Call `on_recorded` when they are stored."""
         while self.has_unrecorded:
             token, contents = self._arrived.popleft()
-            delivery = _Delivery(token, contents.stamp())
+            delivery = _Delivery(token, contents.stamp(), REFUSED if contents.truncated else 0)
             self._inherited.pop(_packet_id(token), None)
             self._recording.append((delivery, contents))
             self._unacknowledged.append(delivery)
@@ -97,7 +98,7 @@ class Deliveries:
         delivery.durable = True
         while self._unacknowledged and self._unacknowledged[0].durable:
             first = self._unacknowledged.popleft()
-            ctx.send(CLIENT, Acknowledge(self._broker, first.token))
+            ctx.send(CLIENT, Acknowledge(self._broker, first.token, first.reason_code))
             self._acknowledged.append(first)
             self._unacknowledged_readings -= len(first.stamp.times_s)
             self._acknowledged_readings += len(first.stamp.times_s)

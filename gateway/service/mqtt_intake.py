@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from enum import Enum, auto
+from functools import partial
 from hashlib import blake2b
 from itertools import count
 from typing import NamedTuple
@@ -10,20 +12,50 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import astuple, replace
 
+from edge.mqtt.messages import topic_matches
 from edge.observation import Observation, ObservationId
-from edge.sink import SAMPLE_BYTES_MAX, UNREADABLE, Kept, Unreadable
+from edge.sink import UNREADABLE, Busy, Kept, Unreadable
+from gateway.delivery.undated import needs_shared_date
 from gateway.formats.decoder import Decoder
 from gateway.formats.source import Source
-from gateway.messages import NODE, Judged, Offered, Undated, Unidentified
+from gateway.messages import NODE, Ignored, Judged, Offered, Undated, Unidentified
+from gateway.service.mqtt_repeats import Compared, Done, Repeats
+from gateway.validation import Limits
+from kv.client import Client
 from underlay.node import Context, Timer, address
 
 NAME = "mqtt"
 """The name of the node and of the ingest endpoint."""
+STORE_LANES = 16
+"""How many commands the node can have in the store at once."""
+MESSAGE_OVERHEAD_BYTES = 1024
 _OFFER_AGAIN = "offer-again"
 _RETRY_S_MIN = 0.05
-_TOPIC_CHARS_MAX = 256
+_HEADER_BYTES = 4096
+"""Room for a message's topic and properties."""
 
-Done = Callable[[Context], None]
+
+def packet_bytes_max(limits: Limits) -> int:
+    return limits.message_bytes_max + _HEADER_BYTES
+
+
+def too_large(size_bytes: int, limits: Limits) -> str:
+    return (
+        f"a message has {size_bytes} bytes and the limit is {limits.payload_bytes_max}"
+        " (see ingest.payload_bytes in cluster.toml)"
+    )
+
+
+class Origin(Enum):
+    """What the connection reveals about a message's age."""
+
+    LIVE = auto()
+    BRIDGE_RETAINED = auto()
+    """Live, but the bridge that sent it will replay it."""
+    BRIDGE_REPLAY = auto()
+    """A replay if it equals the last retained message of its topic (`edge.mqtt.bridge_replay`)."""
+    SUBSCRIPTION = auto()
+    """Retained from before our subscription. It may be of any age, so a reading needs a time of its own."""
 
 
 class Stamp(msgspec.Struct, frozen=True, array_like=True):
@@ -39,18 +71,33 @@ class Stamp(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Contents(NamedTuple):
-    """A decoded message."""
+    """A decoded message. Without a topic, it is neither counted as ignored nor compared with others."""
 
-    digest: bytes
+    digest: bytes = b""
+    topic: str = ""
+    origin: Origin = Origin.LIVE
     observations: tuple[Observation, ...] = ()
     unreadable: Unreadable | None = None
     number: int | None = None
     """The sequence number for `Unidentified` readings. With None, each gateway gives them its own."""
+    truncated: bool = False
+    """The message was too large to be received, so `unreadable` only reports it."""
+
+    @property
+    def payload_sizes(self) -> list[int]:
+        if self.unreadable:
+            return [len(self.unreadable.sample)]
+        return [len(each.payload) for each in self.observations]
+
+    @property
+    def largest_bytes(self) -> int:
+        return max(self.payload_sizes, default=0)
 
     def numbered(self) -> tuple[Observation, ...]:
+        """A picture stays `Unidentified`, so that the gateway recognises a retry by its content."""
         return tuple(
             Observation(ObservationId(each.id.device, self.number), *astuple(each)[1:])
-            if self.number is not None and isinstance(each, Unidentified)
+            if self.number is not None and isinstance(each, Unidentified) and not needs_shared_date(each)
             else each
             for each in self.observations
         )
@@ -68,47 +115,73 @@ class Contents(NamedTuple):
 
 
 class Intake:
-    """Part of a node, which must pass on `Judged`, `Kept` and its timers, and bound what it submits."""
+    """Part of a node, which must pass on the gateway's replies and its timers, and bound what it submits."""
 
-    def __init__(self, sources: Sequence[Source]) -> None:
+    def __init__(self, sources: Sequence[Source], client: Client[Context]) -> None:
+        self._sources = sources if any(source.repeats for source in sources) else ()
+        """Empty if none sets `repeats`, which saves a search for each message."""
         self._decoder = Decoder(sources)
+        self._repeats = Repeats(client)
         self._tokens = count()
-        self._pending: dict[int, tuple[tuple[Observation, ...], Done]] = {}
+        self._pending: dict[int, tuple[Offered | Unreadable, Done]] = {}
+        self.waiting_bytes = 0
+        """Roughly the memory of the messages that are not durable yet."""
 
-    def read(self, ctx: Context, topic: str, payload: bytes, *, retained: bool = False) -> Contents:
-        """Of a `retained` message, which may be of any age, only readings with their own time are kept."""
-        digest = blake2b(topic.encode() + b"\0" + payload, digest_size=8).digest()
-        decode = self._decoder.retained if retained else self._decoder.by_topic
+    def read(self, ctx: Context, topic: str, payload: bytes, origin: Origin = Origin.LIVE) -> Contents:
+        digest = blake2b(topic.encode() + b"\0", digest_size=8)
+        digest.update(payload)
+        decode = self._decoder.retained if origin is Origin.SUBSCRIPTION else self._decoder.by_topic
         try:
-            found = decode(topic, payload, ctx.now, ctx.unix_now)
+            observations = decode(topic, payload, ctx.now, ctx.unix_now)
         except msgspec.DecodeError as error:
-            report = Unreadable(NAME, topic[:_TOPIC_CHARS_MAX], str(error), payload[:SAMPLE_BYTES_MAX])
-            return Contents(digest, unreadable=report)
-        return Contents(digest, tuple(each for each in found if not (retained and isinstance(each, Undated))))
+            report = Unreadable(NAME, topic, str(error), payload)
+            return Contents(digest.digest(), topic, origin, unreadable=report)
+        if origin is Origin.SUBSCRIPTION:
+            observations = [each for each in observations if not isinstance(each, Undated)]
+        return Contents(digest.digest(), topic, origin, tuple(observations))
 
     def submit(self, ctx: Context, contents: Contents, done: Done) -> None:
         """Call `done` when the contents are durable, as readings or dead letters."""
-        token = next(self._tokens)
-        self._pending[token] = contents.numbered(), done
-        if contents.unreadable:
-            ctx.send(address(ctx.device, NODE), replace(contents.unreadable, id=f"{UNREADABLE}{token}"))
-        elif contents.observations:
-            self._offer(ctx, token)
-        else:
-            self._finish(ctx, token)
-
-    def on_message(self, ctx: Context, message: Judged | Kept) -> None:
-        if isinstance(message, Kept):
-            self._finish(ctx, int(message.id.removeprefix(UNREADABLE)))
+        if not contents.observations and not contents.unreadable:
+            if contents.topic:
+                ctx.send(address(ctx.device, NODE), Ignored(contents.topic))
+            done(ctx)
             return
-        observations, done = self._pending[message.token]
-        pairs = zip(observations, message.decisions, strict=True)
-        if refused := tuple(each for each, decision in pairs if decision.outcome == "busy"):
-            self._pending[message.token] = refused, done
-            delay_s = max(_RETRY_S_MIN, *(each.retry_after_s for each in message.decisions))
-            ctx.set_timer((_OFFER_AGAIN, message.token), delay_s)
-        else:
-            self._finish(ctx, message.token)
+        size_bytes = sum(contents.payload_sizes) + MESSAGE_OVERHEAD_BYTES
+        self.waiting_bytes += size_bytes
+
+        def finished(ctx: Context) -> None:
+            self.waiting_bytes -= size_bytes
+            done(ctx)
+
+        repeats = self._repeats_setting(contents.topic) if contents.topic else None
+        if repeats != "drop" and contents.origin in (Origin.LIVE, Origin.SUBSCRIPTION):
+            self._store(contents, ctx, finished)
+            return
+        message = Compared(
+            # A dead letter's replay is stored if a corrected source can read it.
+            digest=contents.digest + (b"dead" if contents.unreadable else b""),
+            skip_repeat=repeats == "drop" or (repeats is None and contents.origin is Origin.BRIDGE_REPLAY),
+            store=partial(self._store, contents),
+            done=finished,
+        )
+        self._repeats.submit(ctx, contents.topic, message)
+
+    def on_message(self, ctx: Context, message: Judged | Kept | Busy) -> None:
+        match message:
+            case Kept(id_):
+                self._finish(ctx, int(id_.removeprefix(UNREADABLE)))
+            case Busy(id_, retry_after_s):
+                self._offer_later(ctx, int(id_.removeprefix(UNREADABLE)), retry_after_s)
+            case Judged(token, decisions):
+                offer, done = self._pending[token]
+                assert isinstance(offer, Offered)
+                pairs = zip(offer.observations, decisions, strict=True)
+                if refused := tuple(each for each, decision in pairs if decision.outcome == "busy"):
+                    self._pending[token] = replace(offer, observations=refused), done
+                    self._offer_later(ctx, token, max(each.retry_after_s for each in decisions))
+                else:
+                    self._finish(ctx, token)
 
     def on_timer(self, ctx: Context, timer: Timer) -> bool:
         """Returns whether the timer was this object's."""
@@ -116,11 +189,28 @@ class Intake:
             case (name, int(token)) if name == _OFFER_AGAIN:
                 self._offer(ctx, token)
                 return True
-        return False
+        return self._repeats.on_timer(ctx, timer)
+
+    def _repeats_setting(self, topic: str) -> str | None:
+        for source in self._sources:
+            if topic_matches(source.filter, topic):
+                return source.repeats
+        return None
+
+    def _store(self, contents: Contents, ctx: Context, done: Done) -> None:
+        token = next(self._tokens)
+        if contents.unreadable:
+            self._pending[token] = replace(contents.unreadable, id=f"{UNREADABLE}{token}"), done
+        else:
+            self._pending[token] = Offered(token, NAME, contents.numbered()), done
+        self._offer(ctx, token)
 
     def _offer(self, ctx: Context, token: int) -> None:
-        observations, _ = self._pending[token]
-        ctx.send(address(ctx.device, NODE), Offered(token, NAME, observations))
+        offer, _ = self._pending[token]
+        ctx.send(address(ctx.device, NODE), offer)
+
+    def _offer_later(self, ctx: Context, token: int, delay_s: float) -> None:
+        ctx.set_timer((_OFFER_AGAIN, token), max(_RETRY_S_MIN, delay_s))
 
     def _finish(self, ctx: Context, token: int) -> None:
         _, done = self._pending.pop(token)

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from itertools import count
 
 from edge.mqtt.client_packets import Publication
-from edge.sink import Kept
+from edge.sink import Busy, Kept
 from gateway.formats.source import Source
 from gateway.messages import Judged
-from gateway.service.mqtt_intake import NAME, Intake, Stamp
+from gateway.service.mqtt_intake import NAME, STORE_LANES, Intake, Origin, Stamp, too_large
+from gateway.validation import Limits
+from kv.client import Client
+from kv.messages import CLIENT_MESSAGES
 from underlay.messages import Message, Protocol
 from underlay.node import Address, Context, Node, Timer
 from underlay.support.bounded import BoundedMap
@@ -17,17 +21,21 @@ _EXCHANGES_MAX = 20_000
 
 
 class Submitted(Message, frozen=True, array_like=True, tag=1):
-    """A client has published a message. The reply is `Durable`."""
+    """A client has published a message. The reply is `Decided`."""
 
     transport = "local"
     token: int
     client: bytes
     publication: Publication
+    origin: Origin = Origin.LIVE
 
 
-class Durable(Message, frozen=True, array_like=True, tag=2):
+class Decided(Message, frozen=True, array_like=True, tag=2):
+    """The message is durable, unless `refusal` says that it is too large. Nothing of it is stored then."""
+
     transport = "local"
     token: int
+    refusal: str = ""
 
 
 class Completed(Message, frozen=True, array_like=True, tag=3):
@@ -38,29 +46,70 @@ class Completed(Message, frozen=True, array_like=True, tag=3):
     packet_id: int
 
 
+class SessionStarted(Message, frozen=True, array_like=True, tag=4):
+    """The client has connected, and has not resumed a session."""
+
+    transport = "local"
+    client: bytes
+
+
 class LocalIngest(Node):
-    """Also recognises what a client sends again because it reconnected while it waited for the store."""
+    """Also recognises what a client sends again because it reconnected while it waited for the store.
 
-    protocol = Protocol(NAME)
+    Such a message has DUP set. With QoS 2 it need not (MQTT 5, 4.3.3), but then only within its session: a
+    board that restarts with a clean session sends its next reading under the same packet identifier.
+    """
 
-    def __init__(self, sources: Sequence[Source]) -> None:
-        self._intake = Intake(sources)
-        self._stamps = BoundedMap[tuple[bytes, int], Stamp](_EXCHANGES_MAX)
+    protocol = Protocol(NAME, *CLIENT_MESSAGES)
+
+    def __init__(
+        self, connect: Callable[[int], Client[Context]], sources: Sequence[Source], limits: Limits
+    ) -> None:
+        self._client = connect(STORE_LANES)
+        self._intake = Intake(sources, self._client)
+        self._limits = limits
+        self._stamps = BoundedMap[tuple[bytes, int], tuple[Stamp, int | None]](_EXCHANGES_MAX)
+        """By client and packet identifier. With QoS 2, the session's number accompanies the stamp."""
+        self._sessions = BoundedMap[bytes, int](_EXCHANGES_MAX)
+        self._session_numbers = count(1)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
-            case Submitted(token, client, publication):
-                contents = self._intake.read(ctx, publication.topic, publication.payload)
-                exchange = client, publication.packet_id
-                if publication.duplicate:
-                    contents = contents.redelivered(self._stamps.get(exchange))
-                if publication.qos:
-                    self._stamps.put(exchange, contents.stamp())
-                self._intake.submit(ctx, contents, lambda ctx: ctx.send(sender, Durable(token)))
+            case Submitted():
+                self._on_submitted(ctx, sender, message)
             case Completed(client, packet_id):
                 self._stamps.pop((client, packet_id), None)
-            case Judged() | Kept():
+            case SessionStarted(client):
+                self._sessions.pop(client, None)
+            case Judged() | Kept() | Busy():
                 self._intake.on_message(ctx, message)
+            case _:
+                self._client.on_message(ctx, sender, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
-        self._intake.on_timer(ctx, timer)
+        if not self._intake.on_timer(ctx, timer):
+            self._client.on_timer(ctx, timer)
+
+    def on_peer_down(self, ctx: Context, peer: Address) -> None:
+        self._client.on_peer_down(ctx, peer)
+
+    def _on_submitted(self, ctx: Context, sender: Address, message: Submitted) -> None:
+        token, publication = message.token, message.publication
+        contents = self._intake.read(ctx, publication.topic, publication.payload, message.origin)
+        if contents.largest_bytes > self._limits.payload_bytes_max:
+            problem = too_large(contents.largest_bytes, self._limits)
+            ctx.send(sender, Decided(token, refusal=f"under {publication.topic[:256]!r}, {problem}"))
+            return
+        if publication.qos:
+            exchange = message.client, publication.packet_id
+            session = self._session_number(message.client) if publication.qos == 2 else None
+            first, first_session = self._stamps.get(exchange, (None, None))
+            if publication.duplicate or (session and session == first_session):
+                contents = contents.redelivered(first)
+            self._stamps.put(exchange, (contents.stamp(), session))
+        self._intake.submit(ctx, contents, lambda ctx: ctx.send(sender, Decided(token)))
+
+    def _session_number(self, client: bytes) -> int:
+        number = self._sessions.get(client) or next(self._session_numbers)
+        self._sessions.put(client, number)
+        return number

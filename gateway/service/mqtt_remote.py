@@ -9,10 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from edge.events import Discarded
+from msgspec.structs import replace
+
 from edge.mqtt.messages import (
     CLIENT,
-    REFUSED,
+    Acknowledge,
     Connect,
     Connected,
     Disconnect,
@@ -21,18 +22,17 @@ from edge.mqtt.messages import (
     Local,
     Pinged,
     Received,
-    Subscribe,
     Subscribed,
 )
 from edge.mqtt.mosquitto import NEVER_EXPIRES
-from edge.sink import BrokerState, Kept
-from edge.star import QOS0_PENDING_BYTES_MAX
-from gateway.formats.decoder import subscriptions
+from edge.sink import BrokerState, Busy, Kept, Unreadable
 from gateway.formats.source import Source
 from gateway.messages import NODE, Judged
 from gateway.service.mqtt_claim import CONNECTING, POLL_S, Claim, SessionRecord
 from gateway.service.mqtt_deliveries import Deliveries
-from gateway.service.mqtt_intake import NAME, Contents, Intake
+from gateway.service.mqtt_intake import NAME, STORE_LANES, Contents, Intake, Origin, too_large
+from gateway.service.mqtt_subscriptions import Subscriptions
+from gateway.validation import Limits
 from kv.client import Client
 from kv.messages import CLIENT_MESSAGES
 from underlay.messages import Message, Protocol
@@ -40,12 +40,14 @@ from underlay.node import Address, Context, Node, Timer, address
 
 _POLL: Timer = "poll"
 _PAUSE_POLLS_MIN, _PAUSE_POLLS_MAX = 2, 8
-_MESSAGE_OVERHEAD_BYTES = 1024
+_LEFT_OVER_BYTES_MAX = 16_000_000
+"""No connection is made while this much of earlier ones waits for the store, since each adds to it."""
+_DEFAULT_LIMITS = Limits()
 _NO_STORE = "waiting for the store"
 
 
 class RemoteIngest(Node):
-    """`broker` is the broker's name, and `log` receives a line whenever its state changes."""
+    """`broker` is the broker's name, and `log` receives a line for each new state or oversized message."""
 
     protocol = Protocol(NAME, *CLIENT_MESSAGES)
 
@@ -56,6 +58,7 @@ class RemoteIngest(Node):
         connect: Callable[[int], Client[Context]],
         sources: Sequence[Source],
         log: Callable[[str], None],
+        limits: Limits = _DEFAULT_LIMITS,
     ) -> None:
         self._broker = broker
         self._login = Connect(
@@ -68,31 +71,34 @@ class RemoteIngest(Node):
             receive_maximum=200,
         )
         self._log = log
-        self._filters = subscriptions(sources)
-        self._granted: dict[str, bool] = {}
-        self._client = connect(1)
+        self._limits = limits
+        self._sources = sources
+        self._subscriptions = Subscriptions(broker, sources)
+        self._client = connect(STORE_LANES)
         self._claim = Claim(self._client, client_id)
-        self._intake = Intake(sources)
+        self._intake = Intake(sources, self._client)
         self._held: Deliveries | None = None
         """None while this gateway stands by."""
         self._problem = ""
         self._pause_polls = _PAUSE_POLLS_MIN
         self._paused_polls = 0
-        self._qos0_bytes = 0
 
     def on_start(self, ctx: Context) -> None:
         self._report(ctx, CONNECTING)
         self._poll(ctx)
 
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
-        if isinstance(message, Judged | Kept):
+        if isinstance(message, Judged | Kept | Busy):
             self._intake.on_message(ctx, message)
         elif not isinstance(message, Local):
             self._client.on_message(ctx, sender, message)
         elif self._held and not self._held.closed:
             self._on_broker(ctx, self._held, message)
-        if self._held and not self._claim.busy and (self._held.closed or self._held.has_unrecorded):
-            self._record(ctx, self._held)
+        held = self._held
+        if not held or self._claim.busy:
+            return
+        if held.closed or held.has_unrecorded or self._subscriptions.has_unrecorded:
+            self._record(ctx, held)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         if timer == _POLL:
@@ -120,19 +126,26 @@ class RemoteIngest(Node):
             self._report(ctx, _NO_STORE)
         elif not self._claim.is_open_to(ctx.device, record):
             self._report(ctx, record.problem)
-        elif not self._paused_polls:
+        elif not self._paused_polls and self._intake.waiting_bytes < _LEFT_OVER_BYTES_MAX:
             self._report(ctx, self._problem or CONNECTING)
-            claimed = SessionRecord(ctx.device, self._problem, record.stamps, record.term + 1)
+            claimed = replace(record, holder=ctx.device, problem=self._problem, term=record.term + 1)
             self._claim.write(ctx, claimed, partial(self._on_claimed, claimed))
 
     def _on_claimed(self, record: SessionRecord, ctx: Context, written: bool) -> None:
         if written:
             self._held = Deliveries(self._broker, self._intake, record.stamps, record.term)
+            self._subscriptions = Subscriptions(self._broker, self._sources, record.subscriptions)
             ctx.send(CLIENT, self._login)
 
     def _record(self, ctx: Context, held: Deliveries) -> None:
         """Renew the claim with the current stamps, or give it up if the connection is closed."""
-        record = SessionRecord("" if held.closed else ctx.device, self._problem, held.to_record(), held.term)
+        record = SessionRecord(
+            holder="" if held.closed else ctx.device,
+            problem=self._problem,
+            stamps=held.to_record(),
+            term=held.term,
+            subscriptions=self._subscriptions.to_record(),
+        )
         if held.closed:
             self._held = None
         self._claim.write(ctx, record, partial(self._on_recorded, held))
@@ -157,18 +170,12 @@ class RemoteIngest(Node):
     def _on_broker(self, ctx: Context, held: Deliveries, message: Local) -> None:
         match message:
             case Connected():
-                self._granted = {}
-                for filter_ in self._filters:  # A session can be present without its subscriptions.
-                    ctx.send(CLIENT, Subscribe(self._broker, filter_, 1))
+                self._subscriptions.on_connected(ctx, has_identifiers=message.subscription_identifiers)
             case Subscribed():
                 self._on_subscribed(ctx, held, message)
             case Received():
                 self._report(ctx, "")  # The SUBACKs can wait behind a long backlog.
-                contents = self._intake.read(ctx, message.topic, message.payload, retained=message.retain)
-                if message.token is None:
-                    self._on_qos0(ctx, contents, len(message.payload) + _MESSAGE_OVERHEAD_BYTES)
-                else:
-                    held.add(message.token, contents, duplicate=message.duplicate)
+                self._on_received(ctx, held, message)
             case Pinged():
                 held.on_pinged(ctx)
             case Disconnected():
@@ -176,12 +183,12 @@ class RemoteIngest(Node):
 
     def _on_subscribed(self, ctx: Context, held: Deliveries, message: Subscribed) -> None:
         """An account is often limited to the topics in use, so one granted subscription is enough."""
-        self._granted[message.filter] = message.reason_code < REFUSED
-        if len(self._granted) < len(self._filters):
+        self._subscriptions.on_subscribed(ctx, message)
+        if not self._subscriptions.answered:
             return
-        refused = ", ".join(name for name, granted in self._granted.items() if not granted)
+        refused = ", ".join(self._subscriptions.refused)
         problem = f"the broker refused subscriptions to {refused} (check its access list)"
-        if not any(self._granted.values()):
+        if not self._subscriptions.any_granted:
             self._close(ctx, held, problem)
             return
         if refused:
@@ -189,18 +196,36 @@ class RemoteIngest(Node):
         self._pause_polls = _PAUSE_POLLS_MIN
         self._report(ctx, "")
 
-    def _on_qos0(self, ctx: Context, contents: Contents, size_bytes: int) -> None:
-        """QoS 0 has no redelivery and no flow control."""
+    def _on_received(self, ctx: Context, held: Deliveries, message: Received) -> None:
+        self._subscriptions.remove_unknown(ctx, message)
+        contents, token = self._read(ctx, message), message.token
 
-        def done(_: Context) -> None:
-            self._qos0_bytes -= size_bytes
+        def make_room(ctx: Context) -> None:
+            if token is not None:
+                ctx.send(CLIENT, Acknowledge(self._broker, token))
 
-        if self._qos0_bytes < QOS0_PENDING_BYTES_MAX:
-            self._qos0_bytes += size_bytes
-            self._intake.submit(ctx, contents, done)
+        if message.qos and token is not None:
+            held.add(token, contents, duplicate=message.duplicate)
+        else:  # It is never redelivered, so it needs no stamp.
+            self._intake.submit(ctx, contents, make_room)
+
+    def _read(self, ctx: Context, message: Received) -> Contents:
+        """The broker has acknowledged an oversized message, so only we can tell the owner about it."""
+        if self._subscriptions.is_copy(message):
+            return Contents()
+        topic, truncated = message.topic, bool(message.omitted_bytes)
+        if not truncated:
+            origin = Origin.SUBSCRIPTION if message.retain else Origin.LIVE
+            contents = self._intake.read(ctx, topic, message.payload, origin)
+            if contents.largest_bytes <= self._limits.payload_bytes_max:
+                return contents
+        problem = too_large(len(message.payload) + message.omitted_bytes, self._limits)
+        if truncated:
+            report = Unreadable(NAME, topic, f"refused and not kept: {problem}", b"")
         else:
-            for observation in contents.observations:
-                ctx.emit(Discarded(str(observation.id), "queue-full"))
+            report = Unreadable(NAME, topic, problem, message.payload)
+        self._log(f"{self._broker}: dead letter for {topic[:256]!r}: {report.reason}")
+        return Contents(unreadable=report, truncated=truncated)
 
     def _report(self, ctx: Context, problem: str) -> None:
         if problem != self._problem:

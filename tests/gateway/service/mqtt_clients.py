@@ -1,7 +1,9 @@
 """Real MQTT clients, and what a service has stored of their messages."""
 
 import json
+import random
 import subprocess
+from base64 import b64decode
 from urllib.parse import urlencode
 
 from tests.waiting import PATIENCE_S
@@ -14,6 +16,14 @@ def command(program, port, topic, *options):
 def publish(port, topic, *options, lines=None):
     argv = command("mosquitto_pub", port, topic, *options)
     return subprocess.run(argv, input=lines, capture_output=True, text=True, timeout=PATIENCE_S, check=False)
+
+
+def picture(size_bytes):
+    return b"\xff\xd8" + random.Random(size_bytes).randbytes(size_bytes - 2)
+
+
+def stored_pictures(service, series):
+    return [b64decode(payload) for payload in stored(service, series)]
 
 
 def stored(service, series):

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -12,8 +13,9 @@ from unittest.mock import Mock
 import pytest
 
 from edge.mqtt.client_packets import packet, string
+from edge.mqtt.mosquitto import find_mosquitto
 from gateway.service.mqtt_listener import Listener, ListenerBinding
-from tests.gateway.service.mqtt_clients import command, publish, stored
+from tests.gateway.service.mqtt_clients import command, picture, publish, stored, stored_pictures
 from tests.gateway.service.served import free_port, served
 from tests.waiting import PATIENCE_S, until
 from underlay.security.access import Access
@@ -36,11 +38,28 @@ def login(service, role):
     return "--cafile", service.folder / "ca.pem", "-u", "anybody", "-P", token
 
 
+def connect_packet(client_id, *, version=4, clean=False, keepalive_s=0):
+    session_expiry = b"\5\x11\0\0\1\0" if version == 5 else b""
+    settings = bytes((version, clean << 1, 0, keepalive_s)) + session_expiry
+    return packet(0x10, b"\0\4MQTT" + settings + string(client_id))
+
+
+def dial(service):
+    return socket.create_connection(("127.0.0.1", service.port("mqtt")), PATIENCE_S)
+
+
+def reply(client):
+    """The next short packet that is not a ping's response, or nothing at the connection's end."""
+    while (header := client.recv(2)) == PONG:
+        pass
+    return header and header + client.recv(header[1])
+
+
 @contextmanager
-def connected(service, client_id):
-    with socket.create_connection(("127.0.0.1", service.port("mqtt")), PATIENCE_S) as client:
-        client.sendall(packet(0x10, b"\0\4MQTT\4\0\0\0" + string(client_id)))
-        assert client.recv(4)[::3] == b"\x20\0"
+def connected(service, client_id, **settings):
+    with dial(service) as client:
+        client.sendall(connect_packet(client_id, **settings))
+        assert reply(client)[:4:3] == b"\x20\0"
         yield client
 
 
@@ -127,6 +146,104 @@ def test_the_acknowledgement_waits_for_the_majority_and_a_resend_is_stored_once(
         for pid in majority:
             os.kill(pid, signal.SIGCONT)
     assert stored(service, "held/level") == [3]
+
+
+def test_a_malformed_topic_is_a_dead_letter(service):
+    assert publish(service.port("mqtt"), "birdhouse/cam1/sensor/level", "-m", "1").returncode == 0
+    assert b"birdhouse/cam1/sensor/level" in service.request("/api/v1/dead-letters")
+
+
+def test_a_large_photograph_and_its_retry_are_stored_once(service, tmp_path):
+    (tmp_path / "a.jpg").write_bytes(picture(4_300_000))
+    for _ in range(2):
+        assert (
+            publish(service.port("mqtt"), "birdhouse/big/photograph", "-f", tmp_path / "a.jpg").stderr == ""
+        )
+    assert stored_pictures(service, "big/photograph") == [picture(4_300_000)]
+
+
+def test_an_upload_outlasts_its_keepalive_and_blocks_nobody(service):
+    data = packet(0x32, string(b"birdhouse/slow/photograph") + b"\0\1" + picture(200_000))
+    with connected(service, b"slow", keepalive_s=3) as client:
+        client.sendall(data[:100_000])
+        with connected(service, b"silent", keepalive_s=3) as silent, connected(service, b"fast") as fast:
+            fast.sendall(data.replace(b"/slow/", b"/fast/"))
+            assert reply(fast) == b"\x40\2\0\1"
+            assert silent.recv(1) == b""
+        assert client.recv(2) == PONG
+        client.sendall(data[100_000:])
+        assert reply(client) == b"\x40\2\0\1"
+    assert stored_pictures(service, "slow/photograph") == [picture(200_000)]
+
+
+@pytest.mark.parametrize(
+    ("version", "size_bytes", "failure"),
+    [(4, 2**24 + 1, b""), (5, 2**24 + 2, b"\xe0\2\x95\0"), (5, 23_000_000, b"\xe0\2\x95\0")],
+)
+def test_a_photograph_above_the_limit_is_refused_and_logged(service, version, size_bytes, failure):
+    properties = b"\0" if version == 5 else b""
+    reading = packet(0x32, string(b"birdhouse/huge/level") + b"\0\1" + properties + b"1")
+    huge = packet(0x32, string(b"birdhouse/huge/photograph") + b"\0\2" + properties + picture(size_bytes))
+    with connected(service, b"%d" % size_bytes, version=version) as client:
+        client.sendall(reading + huge)
+        assert (reply(client)[2:4], reply(client)) == (b"\0\1", failure)
+    until(lambda: re.search(f"'{size_bytes}' is disconnected: .* the limit is 16777216", service.said()))
+    assert stored(service, "huge/photograph") == []
+
+
+def test_a_message_behind_a_refused_connect_is_not_stored(service):
+    with dial(service) as client:
+        client.sendall(connect_packet(b"") + packet(0x30, string(b"birdhouse/refused/level") + b"1"))
+        assert reply(client) == b"\x20\2\0\2"
+    publish(service.port("mqtt"), "birdhouse/refused/level", "-m", "2")
+    assert stored(service, "refused/level") == [2]
+
+
+@pytest.mark.parametrize(("clean", "expected"), [(False, [1]), (True, [1, 1])])
+def test_qos_2_without_dup_is_a_resend_only_within_its_session(service, clean, expected):
+    for _ in range(2):
+        with connected(service, b"two%d" % clean, clean=clean) as client:
+            client.sendall(packet(0x34, string(b"birdhouse/two%d/level" % clean) + b"\0\1" + b"1"))
+            assert reply(client) == b"\x50\2\0\1"
+    assert stored(service, f"two{clean:d}/level") == expected
+
+
+def test_an_assigned_client_id_resumes_its_session(service):
+    with dial(service) as client:
+        client.sendall(connect_packet(b"", version=5, clean=True))
+        assigned = re.search(rb"auto-[\w-]+", reply(client))[0]
+    with dial(service) as client:
+        client.sendall(connect_packet(assigned, version=5))
+        assert reply(client)[2:4] == b"\1\0"
+
+
+@pytest.mark.parametrize("version", ["mqttv311", "mqttv50"])
+def test_a_bridges_live_readings_count_and_its_replays_do_not(service, tmp_path, version):
+    port = free_port()
+    (tmp_path / "conf").write_text(
+        f"user root\nlistener {port} 127.0.0.1\nallow_anonymous true\npersistence true\n"
+        f"connection {version}\naddress 127.0.0.1:{service.port('mqtt')}\ntopic # out 1\n"
+        f"bridge_protocol_version {version}\n"
+    )
+
+    def is_up():
+        argv = command("mosquitto_sub", port, "$SYS/broker/connection/+/state", "-C", "1")
+        return subprocess.run(argv, capture_output=True, timeout=PATIENCE_S, check=False).stdout == b"1\n"
+
+    def flush(start):
+        """The bridge sends the last of these only when all before them are acknowledged."""
+        publish(port, f"birdhouse/{version}/flush{start}", "-l", lines="0\n" * 30)
+        until(lambda: len(stored(service, f"{version}/flush{start}")) == 30)
+
+    for start in range(2):
+        with subprocess.Popen([find_mosquitto(), "-c", "conf"], cwd=tmp_path) as bridge:
+            try:
+                until(is_up)
+                publish(port, f"birdhouse/{version}/level", "-r", "-l", lines="7\n7\n")
+                flush(start)
+            finally:
+                bridge.terminate()
+    assert stored(service, f"{version}/level") == [7] * 4
 
 
 def test_mosquitto_has_no_port_and_is_restarted(service):

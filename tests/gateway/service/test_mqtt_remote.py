@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from edge.mqtt.messages import Connect
 from edge.mqtt.remote import RemoteBinding
 from gateway.service.mqtt import find_mosquitto, remote_broker
-from tests.gateway.service.mqtt_clients import publish, stored
+from tests.gateway.service.mqtt_clients import picture, publish, stored, stored_pictures
 from tests.gateway.service.served import free_port, served
 from tests.waiting import PATIENCE_S, until, until_async
 from underlay.errors import InputError
@@ -92,6 +92,48 @@ def test_each_reading_is_stored_once_although_the_gateway_is_killed(broker, tmp_
         assert sorted(stored(service, "pond/n")) == list(range(801))
         assert (len(stored(service, "stale/level")), len(stored(service, "dated/level"))) == (0, 1)
         assert SECRET not in service.said()
+
+
+def add_sources(folder, settings, *topics):
+    tables = "".join(f'\n[[gateway.source]]\ntopic = "{topic}"\ndevice = "bed"\n' for topic in topics)
+    (folder / "cluster.toml").write_text(settings + tables)
+
+
+def test_changed_and_overlapping_sources_store_each_reading_once(broker, tmp_path):
+    folder = tmp_path / "data"
+    with served(folder):
+        pass
+    settings = (folder / "cluster.toml").read_text()
+    for start, topics in enumerate([("garden/+/air", "garden/bed/+"), ("+/+/air", "garden/+/+")]):
+        add_sources(folder, settings, *topics)
+        with served(folder, *options_of(broker)) as service:
+            service.until("subscribed")
+            flush(broker, service, f"before{start}")
+            send(broker, "garden/bed/air", "-l", lines="1\n1\n")
+            flush(broker, service, f"after{start}")
+            readings = stored(service, "bed/air")
+        send(broker, "garden/bed/air", "-m", "2")
+    assert readings == [1, 1, 2, 1, 1]
+
+
+def flush(broker, service, kind):
+    send(broker, f"birdhouse/bed/{kind}", "-m", "0")
+    until(lambda: stored(service, f"bed/{kind}"), 0.1)
+
+
+def test_no_large_or_misaddressed_message_vanishes(broker, tmp_path):
+    with served(tmp_path / "data", *options_of(broker)) as service:
+        service.until("subscribed")
+        for size_bytes in (23_000_000, 4_300_000, 4_300_000):
+            (tmp_path / "a.jpg").write_bytes(picture(size_bytes))
+            send(broker, "birdhouse/bed/photograph", "-f", tmp_path / "a.jpg")
+        send(broker, "birdhouse/bed/sensor/level", "-m", "1")
+        until(lambda: b"bed/sensor/level" in service.patiently("/api/v1/dead-letters"), 0.1)
+        flush(broker, service, "end")
+        assert until(lambda: stored_pictures(service, "bed/photograph"), 0.1) == [picture(4_300_000)]
+        problem = "refused and not kept: a message has 23000000 bytes"
+        service.until(problem)
+        until(lambda: problem in service.patiently("/api/v1/dead-letters").decode(), 0.1)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,71 @@
+"""Finds the messages that a mosquitto bridge may have sent only because it has connected again.
+
+A bridge sends all of its retained messages on each connection, with the same flags as new ones. Equal
+contents do not prove a replay, since a sensor often repeats its value. But the bridge numbers its packets
+when it queues them. This is mosquitto 2.0 after an outage, during which a sensor published A, B and B:
+
+    #16 its state, #17 UNSUBSCRIBE    the greeting, numbered when the connection was accepted
+    #12 A, #13 B, #14 B               the backlog: live readings, numbered before the greeting
+    #18 B                             the replay, numbered after the greeting
+    #15 B                             another replay, which it queued before it dialled
+
+So nothing is a replay until the first message that was numbered after the greeting. From then on, each topic
+can have one replay from each side of the greeting, until the bridge pauses or sends something new.
+
+Whatever does not fit counts as live. In particular, a backlog that fills the bridge's window puts #15 before
+#18, and nothing then tells it from #14.
+"""
+
+from __future__ import annotations
+
+from edge.mqtt.client_packets import Publication
+
+PAUSE_S = 2.0
+"""A bridge that has been idle for this long has sent all of its replays."""
+_PACKET_IDS = 1 << 16
+
+
+class BridgeReplay:
+    """Follows one connection of a bridge."""
+
+    def __init__(self) -> None:
+        self._greeting_id: int | None = None
+        self._backlog_ended = False
+        self._replay_ended = False
+        self._idle_s = 0.0
+        self._replayed: set[tuple[int, bool]] = set()
+        """The hash of a topic, and whether its message was numbered after the greeting."""
+
+    def on_greeting(self, packet_id: int) -> None:
+        """The bridge has sent SUBSCRIBE, UNSUBSCRIBE or its state."""
+        if self._greeting_id is None:
+            self._greeting_id = packet_id
+            if packet_id == 1:  # It has started without a database, so it has nothing to replay.
+                self._replay_ended = True
+
+    def on_idle(self, duration_s: float) -> None:
+        """The bridge sent nothing for this long, although it did not have to wait for us."""
+        self._idle_s += duration_s
+        if self._idle_s >= PAUSE_S:
+            self._replay_ended = True
+
+    def may_be_replay(self, publication: Publication) -> bool:
+        """Call this for each other message, in order."""
+        if self._greeting_id is None or self._replay_ended:
+            return False
+        if not publication.qos:  # It has no number, is never part of a backlog, and overtakes the queue.
+            return self._is_first_retained(publication, after_greeting=True)
+        self._idle_s = 0.0
+        after_greeting = (publication.packet_id - self._greeting_id) % _PACKET_IDS < _PACKET_IDS // 2
+        if not after_greeting:
+            return self._backlog_ended and self._is_first_retained(publication, after_greeting=False)
+        self._backlog_ended = True
+        self._replay_ended = not self._is_first_retained(publication, after_greeting=True)
+        return not self._replay_ended
+
+    def _is_first_retained(self, publication: Publication, *, after_greeting: bool) -> bool:
+        replay = hash(publication.topic), after_greeting
+        if not publication.retain or replay in self._replayed or len(self._replayed) >= _PACKET_IDS:
+            return False
+        self._replayed.add(replay)
+        return True

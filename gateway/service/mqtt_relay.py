@@ -1,0 +1,277 @@
+"""One authenticated connection to the MQTT port (`mqtt_listener`), between its client and mosquitto.
+
+The client's packets reach mosquitto in order, and a message only when it is durable. Pings go ahead.
+
+A photograph can take many keep-alive periods to arrive and to be stored, and the client's own ping is stuck
+behind it. mosquitto would then give up on the client, and the client on mosquitto. So the relay pings while
+it is busy with a packet, and the client gets the responses. `Uploads` ends a transfer that has stalled.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import suppress
+from dataclasses import replace
+from secrets import token_hex
+from typing import NamedTuple
+
+from edge.mqtt import client_packets as packets
+from edge.mqtt.bridge_replay import BridgeReplay
+from edge.mqtt.client_packets import Login, Publication
+from edge.mqtt.durable_broker import read_header
+from edge.mqtt.packets import MQTT_5
+from gateway.service.mqtt_budgets import NodeClient, SlowReaders
+from gateway.service.mqtt_intake import MESSAGE_OVERHEAD_BYTES, Origin, packet_bytes_max, too_large
+from gateway.validation import Limits
+from underlay.hosting.uploads import SMALL_BYTES, UploadError, Uploads
+from underlay.security.credentials import Role
+
+_CLIENT_BYTES_MAX = 500_000
+"""With this much waiting for the store, the relay stops reading from its client."""
+_CHUNK_BYTES = 1 << 16
+_LINGER_S = 60.0
+"""How long the last packets of a connection that has ended may wait for the store and mosquitto."""
+_REFUSAL_S = 10.0
+"""How long a refused client has to read the reason."""
+_PINGS_PER_KEEPALIVE = 3
+_PING = packets.packet(packets.PINGREQ << 4, b"")
+
+Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
+
+
+class Shared(NamedTuple):
+    """What all connections of a port share."""
+
+    node: NodeClient
+    uploads: Uploads
+    slow_readers: SlowReaders
+    limits: Limits
+    log: Callable[[str], None]
+
+
+class _Held(NamedTuple):
+    """A packet on its way to mosquitto."""
+
+    header: bytes
+    body: bytes
+    stored: asyncio.Future[str] | None = None
+    """See `NodeClient.submit`."""
+    completes: int = 0
+    """The packet identifier of a QoS 1 message."""
+
+
+class Relay:
+    def __init__(self, login: Login, role: Role, client: Streams, broker: Streams, shared: Shared) -> None:
+        self._login = login
+        self._role = role
+        self._from_client, self._to_client = client
+        self._from_broker, self._to_broker = broker
+        self._shared = shared
+        self._loop = asyncio.get_running_loop()
+        self._client_id = login.client_id or f"auto-{token_hex(16)}".encode()
+        self._session = role.encode() + b":" + self._client_id
+        self._bridge = BridgeReplay() if login.is_bridge else None
+        self._held = asyncio.Queue[_Held]()
+        self._held_bytes = 0
+        self._unfinished = 0
+        """The packets that are arriving or held."""
+        self._idle_since_s = self._loop.time()
+        self._next_ping: asyncio.TimerHandle | None = None
+        self._client_left = False
+        self._forwarding = True
+        self._reason_code = 0
+        """Why the client was refused, if it was."""
+
+    async def run(self) -> None:
+        """Serve the connection until it ends. Raises OSError or EOFError."""
+        if not await self._connect():
+            return
+        receiving, forwarding = asyncio.create_task(self._receive()), asyncio.create_task(self._forward())
+        try:
+            await self._answer()
+            self._stop_forwarding()
+            if self._reason_code:
+                receiving.cancel()
+            elif not self._to_client.is_closing():
+                self._to_client.close()
+            await asyncio.wait([receiving], timeout=_LINGER_S)
+        finally:
+            self._stop_forwarding()
+            receiving.cancel()
+            forwarding.cancel()
+        if self._reason_code and self._login.version == MQTT_5:
+            await self._send_reason()
+
+    async def _connect(self) -> bool:
+        """Whether mosquitto accepts the client. Nothing behind a refused CONNECT may be processed."""
+        # An identifier from mosquitto would lack the role's prefix, so its session could not be resumed.
+        assigned = not self._login.client_id and self._login.version == MQTT_5
+        login = replace(self._login, client_id=self._client_id) if assigned else self._login
+        self._to_broker.write(login.as_user(self._role.encode()))
+        header, length = await read_header(self._from_broker)
+        body = await self._from_broker.readexactly(length)
+        accepted = header[0] >> 4 == packets.CONNACK and body[1] == 0
+        if accepted and assigned:
+            body = packets.with_assigned_id(body, self._client_id)
+        if accepted and not body[0] & packets.SESSION_PRESENT:
+            self._shared.node.start_session(self._session)
+        self._to_client.write(packets.packet(header[0], body))
+        return accepted
+
+    # -- from the client
+
+    async def _receive(self) -> None:
+        try:
+            while await self._receive_packet():
+                pass
+        except UploadError as error:
+            self._refuse(packets.UNSPECIFIED_ERROR, str(error))
+        except ValueError as error:
+            self._refuse(packets.MALFORMED_PACKET, f"malformed packet: {error}")
+        except (OSError, EOFError):
+            self._client_left = True
+        if self._forwarding:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._held.join(), _LINGER_S)
+            self._stop_forwarding()
+
+    async def _receive_packet(self) -> bool:
+        """Returns whether more packets may follow."""
+        header, length = await read_header(self._from_client)
+        kind = header[0] >> 4
+        if header == _PING:
+            await self._write(header)
+            return True
+        if len(header) + length > packet_bytes_max(self._shared.limits):
+            self._refuse(packets.PACKET_TOO_LARGE, too_large(length, self._shared.limits))
+            return False
+        if kind == packets.PUBLISH and not self._role.allows(Role.INGEST) and self._login.version != MQTT_5:
+            # In MQTT 3, mosquitto's refusal would look like an acknowledgement.
+            self._refuse(packets.NOT_AUTHORIZED.reason_code, "its token may not publish")
+            return False
+        self._on_packet_begun()
+        async with self._shared.uploads.receive(self._chunks(length), length) as body:
+            self._held.put_nowait(await self._examine(header, body))
+            self._held_bytes += length + MESSAGE_OVERHEAD_BYTES
+            if length > SMALL_BYTES or self._held_bytes >= _CLIENT_BYTES_MAX:
+                await self._held.join()
+        self._client_left = kind == packets.DISCONNECT
+        return not self._client_left
+
+    async def _chunks(self, length: int) -> AsyncIterator[bytes]:
+        while length:
+            chunk = await self._from_client.read(min(length, _CHUNK_BYTES))
+            if not chunk:
+                raise EOFError
+            length -= len(chunk)
+            yield chunk
+
+    async def _examine(self, header: bytes, body: bytes) -> _Held:
+        kind, node = header[0] >> 4, self._shared.node
+        if kind == packets.PUBLISH and self._role.allows(Role.INGEST):
+            publication = Publication.parse(header[0], body, self._login.version)
+            await node.wait_for_room(publication)
+            # After the connection's end, the client sends a message again, unless it has QoS 0.
+            if self._forwarding or not publication.qos:
+                stored = node.submit(self._session, publication, self._origin(publication))
+                return _Held(header, body, stored, publication.packet_id if publication.qos == 1 else 0)
+        elif kind == packets.PUBREL and self._forwarding:
+            node.complete(self._session, int.from_bytes(body[:2]))
+        elif kind in (packets.SUBSCRIBE, packets.UNSUBSCRIBE) and self._bridge:
+            self._bridge.on_greeting(int.from_bytes(body[:2]))
+        return _Held(header, body)
+
+    def _origin(self, publication: Publication) -> Origin:
+        if not self._bridge:
+            return Origin.LIVE
+        if publication.qos and publication.topic.encode() == self._login.will_topic:
+            self._bridge.on_greeting(publication.packet_id)
+        elif self._bridge.may_be_replay(publication):
+            return Origin.BRIDGE_REPLAY
+        return Origin.BRIDGE_RETAINED if publication.retain else Origin.LIVE
+
+    # -- to mosquitto
+
+    async def _forward(self) -> None:
+        while True:
+            await self._forward_packet(await self._held.get())
+            self._on_packet_ended()
+            self._held.task_done()
+
+    async def _forward_packet(self, held: _Held) -> None:
+        if held.stored and (refusal := await held.stored):
+            self._refuse(packets.PACKET_TOO_LARGE, refusal)
+            self._stop_forwarding()
+        if held.completes and self._forwarding and not self._client_left:
+            self._shared.node.complete(self._session, held.completes)
+        if held.stored:
+            self._shared.slow_readers.on_published(len(held.body))
+        await self._write(held.header + held.body)
+        self._held_bytes -= len(held.body) + MESSAGE_OVERHEAD_BYTES
+
+    async def _write(self, data: bytes) -> None:
+        if self._forwarding and not self._to_broker.is_closing():
+            self._to_broker.write(data)
+            with suppress(OSError):
+                await self._to_broker.drain()
+
+    def _stop_forwarding(self) -> None:
+        """mosquitto answers what it has received and closes, which ends `_answer`."""
+        self._forwarding = False
+        if not self._to_broker.is_closing():
+            with suppress(OSError):
+                self._to_broker.write_eof()
+        if self._next_ping:
+            self._next_ping.cancel()
+
+    # -- keep-alive
+
+    def _on_packet_begun(self) -> None:
+        if not self._unfinished:
+            self._ping_later()
+            if self._bridge:
+                self._bridge.on_idle(self._loop.time() - self._idle_since_s)
+        self._unfinished += 1
+
+    def _on_packet_ended(self) -> None:
+        self._unfinished -= 1
+        if not self._unfinished:
+            self._idle_since_s = self._loop.time()
+            if self._next_ping:
+                self._next_ping.cancel()
+
+    def _ping_later(self) -> None:
+        if self._login.keepalive_s and self._forwarding:
+            delay_s = self._login.keepalive_s / _PINGS_PER_KEEPALIVE
+            self._next_ping = self._loop.call_later(delay_s, self._ping)
+
+    def _ping(self) -> None:
+        if not self._to_broker.is_closing():
+            self._to_broker.write(_PING)
+            self._ping_later()
+
+    # -- to the client
+
+    async def _answer(self) -> None:
+        send = self._shared.slow_readers.sender(self._to_client, self._log)
+        with suppress(OSError):
+            while chunk := await self._from_broker.read(_CHUNK_BYTES):
+                await send(chunk)
+
+    def _refuse(self, reason_code: int, problem: str) -> None:
+        self._reason_code = reason_code
+        self._log(problem)
+
+    def _log(self, problem: str) -> None:
+        name = self._client_id.decode(errors="replace")[:64]
+        self._shared.log(f"MQTT client {name!r} is disconnected: {problem}")
+
+    async def _send_reason(self) -> None:
+        """Closing with unread input would reset the connection, and the client might miss the reason."""
+        if self._to_client.is_closing():
+            return
+        self._to_client.write(packets.packet(packets.DISCONNECT << 4, bytes((self._reason_code, 0))))
+        async with asyncio.timeout(_REFUSAL_S):
+            while await self._from_client.read(_CHUNK_BYTES):
+                pass

@@ -1,0 +1,78 @@
+"""What the intake offers to the gateway, and when it lets a message be acknowledged."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from edge.sink import Busy, Kept
+from gateway.formats.source import Source
+from gateway.messages import Decision, Ignored, Judged
+from gateway.service.mqtt_intake import Intake, Origin
+
+TOPIC = "birdhouse/shed/level"
+
+
+class Store(dict):
+    def call(self, ctx, command, answered):
+        name, key, *value = command
+        if name == b"SET":
+            (self[key],) = value
+        answered(ctx, Mock(outcome=Mock(failure=None, value=self.get(key))))
+
+
+def submit(intake, topic, payload, origin=Origin.LIVE):
+    ctx, done = Mock(now=1.0, unix_now=1.8e9, device="host"), Mock()
+    intake.submit(ctx, intake.read(ctx, topic, payload, origin), done)
+    return ctx, done
+
+
+@pytest.mark.parametrize(
+    ("repeats", "expected"), [(None, [0, 1, 3, 4]), ("keep", [0, 1, 2, 3, 4]), ("drop", [0, 3])]
+)
+def test_repeats_are_recognised_although_the_gateway_restarts_after_each_message(repeats, expected):
+    messages = [
+        (b"7", Origin.BRIDGE_RETAINED),
+        (b"7", Origin.BRIDGE_RETAINED),
+        (b"7", Origin.BRIDGE_REPLAY),
+        (b"8", Origin.BRIDGE_REPLAY),
+        (b"8", Origin.LIVE),
+    ]
+    store, offered = Store(), []
+    for number, (payload, origin) in enumerate(messages):
+        intake = Intake([Source(TOPIC, repeats=repeats)], store)
+        ctx, done = submit(intake, TOPIC, payload, origin)
+        if ctx.send.called:
+            offered.append(number)
+            intake.on_message(ctx, Judged(0, (Decision("", "kept"),)))
+        done.assert_called_once()
+    assert offered == expected
+
+
+def test_the_replay_of_a_message_that_was_never_stored_is_offered():
+    store = Store()
+    for origin in (Origin.BRIDGE_RETAINED, Origin.BRIDGE_REPLAY):
+        ctx, done = submit(Intake([], store), TOPIC, b"7", origin)
+        assert (ctx.send.called, done.called) == (True, False)
+
+
+def test_a_dead_letter_is_offered_whole_until_it_is_kept():
+    intake, payload = Intake([], Store()), b"warm" * 1000
+    ctx, done = submit(intake, TOPIC, payload)
+    id_ = ctx.send.call_args.args[1].id
+    intake.on_message(ctx, Busy(id_, 1.0))
+    intake.on_timer(ctx, ctx.set_timer.call_args.args[0])
+    assert [call.args[1].sample for call in ctx.send.call_args_list] == [payload] * 2
+    done.assert_not_called()
+    intake.on_message(ctx, Kept(id_))
+    assert (done.call_count, intake.waiting_bytes) == (1, 0)
+
+
+def test_a_foreign_topic_is_counted():
+    ctx, done = submit(Intake([], Store()), "porch/state", b"1")
+    assert (ctx.send.call_args.args[1], done.called) == (Ignored("porch/state"), True)
+
+
+@pytest.mark.parametrize(("start", "item"), [(b"[", b"[],"), (b"\x91\xdd\0\x20\0\0", b"\0")])
+def test_a_message_with_millions_of_values_is_not_parsed(start, item):
+    ctx, _ = submit(Intake([], Store()), TOPIC, start + item * 2**21)
+    assert str(2**21) in ctx.send.call_args.args[1].reason
