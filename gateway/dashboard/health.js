@@ -45,7 +45,8 @@ function trouble({ up, role, lag, disk_full }) {
 
 function showGroup(cells, group) {
   put(cells.name, group.name === "ctl" ? "controller" : group.name);
-  const state = !group.has_quorum ? "no majority" : !group.leader ? "no leader" : isDegraded(group) ? "degraded" : "healthy";
+  const outage = group.replicas.some((replica) => replica.disk_full) ? "disk full" : "no majority";
+  const state = !group.has_quorum ? outage : !group.leader ? "no leader" : isDegraded(group) ? "degraded" : "healthy";
   alerting(cells.state, state, state !== "healthy");
   put(cells.leader, host(group.leader) || "none");
   put(cells.replicas, group.replicas.map((each) => `${host(each.address)} ${trouble(each)}`.trim()).join(", "));

@@ -77,7 +77,8 @@ export class Jobs {
         const job = await askJob(known.id);
         if (number === this.asked) this.#showJob(job);
       }
-      trouble.hidden = true;
+      put(trouble, told.problem ?? "");
+      trouble.hidden = !told.problem;
       return true;
     } catch (error) {
       put(trouble, `Could not load the jobs: ${error.message}`);
