@@ -27,3 +27,10 @@ def oversized(what: str, arguments: int, size_bytes: int) -> str:
     if arguments > ARGUMENTS_MAX:
         return f"ERR {what} of {arguments} arguments is too large (the limit is {ARGUMENTS_MAX})"
     return too_large(what, size_bytes, COMMAND_BYTES_MAX) if size_bytes > COMMAND_BYTES_MAX else ""
+
+
+LOW_ROOM_BYTES = 160 << 20
+"""With less `Context.room_bytes`, the space of deleted data is freed at once.
+
+A gateway on the same disk stops accepting data at 64 MiB, and then needs room for a picture of that size.
+"""

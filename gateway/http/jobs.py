@@ -13,6 +13,7 @@ from gateway.http.errors import Problem, json_response, tagged_response
 from gateway.http.job_client import JobClient
 from gateway.http.node_client import NodeError
 from gateway.mapreduce import jobs as ready
+from gateway.mapreduce.engine.replies import unreachable_problem
 from gateway.mapreduce.model.errors import JobFailed
 from gateway.mapreduce.model.job import SOURCE_BYTES_MAX, JobSource, Plain
 from gateway.mapreduce.model.key_ranges import KeyRanges
@@ -64,7 +65,10 @@ def add_jobs(app: FastAPI, coordinator: JobClient, bodies: BodyReader) -> None:
         """List the jobs (newest first), the workers and the ready-made jobs."""
         reply = await coordinator.jobs()
         states = list(map(JobState.of, reply.jobs))
-        return json_response({"jobs": states, "workers": reply.workers, "ready_made": ready.descriptions()})
+        listed = {"jobs": states, "workers": reply.workers, "ready_made": ready.descriptions()}
+        if reply.unreachable:
+            listed["problem"] = unreachable_problem(reply.unreachable)
+        return json_response(listed)
 
     @app.get("/api/v1/splits")
     async def splits(

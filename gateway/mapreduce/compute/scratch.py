@@ -55,6 +55,9 @@ class Scratch(Protocol):
     def append(self, name: str, data: bytes) -> None:
         """Append to a file, creating it if necessary."""
 
+    def truncate(self, name: str, size_bytes: int) -> None:
+        """Shorten a file."""
+
     def piece(self, name: str, offset: int, limit_bytes: int) -> tuple[bytes, int]:
         """Return a range of the file and its total size. Raises FileNotFoundError."""
 
@@ -95,6 +98,9 @@ class MemoryScratch:
 
     def append(self, name: str, data: bytes) -> None:
         self.files[name] = self.files.get(name, b"") + data
+
+    def truncate(self, name: str, size_bytes: int) -> None:
+        self.files[name] = self.files[name][:size_bytes]
 
     def piece(self, name: str, offset: int, limit_bytes: int) -> tuple[bytes, int]:
         data = self._file(name)
@@ -147,6 +153,10 @@ class DiskScratch:
     def append(self, name: str, data: bytes) -> None:
         with open(self._folder / name, "ab", opener=_open_plain) as file:
             file.write(data)
+
+    def truncate(self, name: str, size_bytes: int) -> None:
+        with open(self._folder / name, "ab", opener=_open_plain) as file:
+            file.truncate(size_bytes)
 
     def piece(self, name: str, offset: int, limit_bytes: int) -> tuple[bytes, int]:
         with open(self._folder / name, "rb", buffering=0, opener=_open_plain) as file:

@@ -44,6 +44,7 @@ from gateway.mapreduce.engine.shuffle import Fetcher
 from gateway.mapreduce.engine.split_reader import SplitReader
 from gateway.mapreduce.model.inputs import FileSplit, StoreSplit
 from gateway.mapreduce.model.job import JobSource
+from gateway.store_reader import problem_of
 from kv.client import Client, Reply
 from underlay.node import Address, Context, Work, device_of
 
@@ -244,7 +245,7 @@ class ReduceAttempt:
             if self._to_write == 0:  # it failed, or was stopped
                 return
             if reply.outcome is None or reply.outcome.failure:
-                reason = f"the result cannot be stored: {reply.trouble or reply.outcome}"
+                reason = f"the result cannot be stored: {problem_of(reply)}"
                 resources.ended(ctx, Failed(id_, reason))
                 return
             self._to_write -= 1

@@ -1,4 +1,4 @@
-"""Where the engine runs: the coordinator on the gateway's device, a worker on every storage host."""
+"""Where the engine runs: coordinators on gateways' devices, a worker on every storage host."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import msgspec
 from gateway.mapreduce.compute.scratch import scratch_binding
 from gateway.mapreduce.engine.coordinator import Coordinator, CoordinatorConfig
 from gateway.mapreduce.engine.messages import JOBS, PORTS, WORKER
+from gateway.mapreduce.engine.rpc import STUB, STUB_PORT, PeerCoordinator, ServerStub
 from gateway.mapreduce.engine.worker import Worker, WorkerConfig
 from kv.client import Client
 from underlay.node import Context, address
@@ -24,6 +25,7 @@ def jobs_plan(
     workers: Sequence[str],
     connect: Connect | None,
     *,
+    other_coordinators: Sequence[str] = (),
     hops: Mapping[str, Mapping[str, int]] | None = None,
     config: CoordinatorConfig | None = None,
     worker: WorkerConfig | None = None,
@@ -33,6 +35,7 @@ def jobs_plan(
     Args:
         coordinator, workers: device names. One device may have both roles.
         connect: None without a storage tier. Jobs can then read files, but cannot store results.
+        other_coordinators: devices that also run jobs on these workers. See `rpc`.
         hops: hop counts between devices, for locality.
         config, worker: settings. This function fills in their addresses and hop counts.
     """
@@ -40,17 +43,28 @@ def jobs_plan(
     peers = tuple(address(device, WORKER) for device in workers)
     whole = msgspec.structs.replace(config or CoordinatorConfig(()), workers=peers, hops=hops)
     plans: dict[str, DevicePlan] = {}
-    for device in dict.fromkeys([coordinator, *workers]):
+    coordinators = (coordinator, *other_coordinators)
+    for device in dict.fromkeys([*coordinators, *workers]):
         nodes: list[NodePlan] = []
-        if device == coordinator:
-            nodes.append(NodePlan(JOBS, partial(Coordinator, connect, whole), PORTS[JOBS]))
+        if device in coordinators:
+            nodes += _coordinator_nodes(partial(Coordinator, connect, whole), coordinators)
         if device in workers:
             own = msgspec.structs.replace(
                 worker or WorkerConfig(""),
                 coordinator=address(coordinator, JOBS),
+                other_coordinators=tuple(address(other, JOBS) for other in other_coordinators),
                 peers=peers,
                 near=hops.get(device, {}),
             )
             nodes.append(NodePlan(WORKER, partial(Worker, connect, own), PORTS[WORKER]))
         plans[device] = DevicePlan(tuple(nodes), (scratch_binding(),))
     return plans
+
+
+def _coordinator_nodes(make: Callable[[], Coordinator], coordinators: Sequence[str]) -> list[NodePlan]:
+    if len(coordinators) == 1:
+        return [NodePlan(JOBS, make, PORTS[JOBS])]
+    return [
+        NodePlan(JOBS, partial(PeerCoordinator, make, coordinators), PORTS[JOBS]),
+        NodePlan(STUB, partial(ServerStub, coordinators), STUB_PORT),
+    ]

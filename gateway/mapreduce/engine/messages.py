@@ -386,6 +386,8 @@ class JobTold(Message, frozen=True, array_like=True, tag=325):
     number: int
     state: JobState | None
     problem: str = ""
+    unknown: bool = False
+    """Whether this coordinator does not have the job. Another one may."""
 
 
 class JobsTold(Message, frozen=True, array_like=True, tag=326):
@@ -396,6 +398,8 @@ class JobsTold(Message, frozen=True, array_like=True, tag=326):
     jobs: tuple[JobState, ...]
     workers: dict[str, str] = msgspec.field(default_factory=dict)
     """The status of every worker by address, including dead ones."""
+    unreachable: tuple[str, ...] = ()
+    """The devices whose jobs are missing, because their coordinators did not reply."""
 
 
 class RowsTold(Message, frozen=True, array_like=True, tag=327):
@@ -405,6 +409,8 @@ class RowsTold(Message, frozen=True, array_like=True, tag=327):
     number: int
     data: bytes
     problem: str = ""
+    unknown: bool = False
+    """As in `JobTold`."""
 
 
 class NotThere(Message, frozen=True, array_like=True, tag=330):

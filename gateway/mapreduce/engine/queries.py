@@ -52,7 +52,7 @@ class QueryHandler:
         """Send the status of a job and its tasks."""
         job = self._jobs.get(id_)
         if job is None:
-            ctx.send(sender, JobTold(number, None, f"there is no job {id_!r}"))
+            ctx.send(sender, JobTold(number, None, f"there is no job {id_!r}", unknown=True))
         else:
             ctx.send(sender, JobTold(number, job.state(ctx.now, tasks=True)))
 
@@ -62,7 +62,7 @@ class QueryHandler:
         if job is None or done is None or not 0 <= ask.chunk < done.chunks:
             state = "not known" if job is None else job.log.state
             problem = "" if done is not None and done.chunks == 0 else f"no such rows: the job is {state}"
-            ctx.send(sender, RowsTold(ask.number, b"", problem))
+            ctx.send(sender, RowsTold(ask.number, b"", problem, unknown=job is None))
             return
 
         def on_chunk(ctx: Context, data: bytes | None, problem: str) -> None:

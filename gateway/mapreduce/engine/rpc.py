@@ -1,15 +1,20 @@
-"""Forwards job requests from other gateways to the coordinator's gateway.
+"""Lets every gateway reach every job, whichever coordinator has it.
 
-On each other gateway, a `ClientStub` takes the coordinator's node name. It sends requests to the `ServerStub`
-next to the coordinator, in fragments because they may exceed the message size. Delivery is at most once:
-after a timeout, the HTTP client gets an error and has to check the job's status.
+A `ClientStub` takes the coordinator's node name on a gateway. It sends requests to the `ServerStub` next to
+each coordinator, in fragments because they may exceed the message size. Delivery is at most once: after a
+timeout, the HTTP client gets an error and has to check the job's status.
+
+A service has a coordinator on every gateway. A job stays with the one that accepted it, so coordinators share
+no state and need no election: any gateway that is up can run a job. A request about an existing job goes to
+all of them, and the one that has the job answers it.
 
 Source of the terms: Birrell and Nelson, "Implementing Remote Procedure Calls", TOCS 1984.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
@@ -20,13 +25,18 @@ from gateway.mapreduce.engine.messages import (
     JOBS,
     PIECE_BYTES,
     PORTS,
+    TO_COORDINATOR,
+    TO_WORKER,
+    AskJobs,
     AskPlan,
     JobsTold,
     JobTold,
-    NotThere,
     PlanTold,
     RowsTold,
+    Submit,
 )
+from gateway.mapreduce.engine.replies import Reply, combine, is_final
+from kv.messages import CLIENT_MESSAGES as STORE_MESSAGES
 from underlay.messages import MalformedMessage, Message, Protocol
 from underlay.node import Address, Context, Node, Timer, address, device_of
 from underlay.plan import DevicePlan, NodePlan
@@ -37,6 +47,8 @@ STUB = "jobs-stub"
 STUB_PORT = 7095
 TIMEOUT_S = 12.0
 """Shorter than the HTTP server's timeout, so that the client receives the specific error."""
+LIST_TIMEOUT_S = 3.0
+"""After this time, the list of jobs leaves out the coordinators that have not replied."""
 
 _REQUESTS = Protocol("jobs-asked", *CLIENT_MESSAGES, AskPlan)
 _REPLIES = Protocol("jobs-told", JobTold, JobsTold, RowsTold, PlanTold)
@@ -77,17 +89,28 @@ def send_in_pieces(ctx: Context, to: Address, token: int, data: bytes) -> None:
         ctx.send(to, Piece(token, data[start : start + PIECE_BYTES], start == starts[-1]))
 
 
+@dataclass
+class _Call:
+    caller: Address
+    number: int
+    unanswered: list[Address]
+    failed: set[Address] = field(default_factory=set)
+    """The server stubs whose streams broke during the call."""
+    replies: list[Reply] = field(default_factory=list)
+
+
 class ClientStub(Node):
-    """Forwards local job requests to the device `coordinator`."""
+    """Forwards local job requests to the devices `coordinators`, and combines their replies."""
 
     protocol = Protocol("jobs-client-stub", Piece)
 
-    def __init__(self, coordinator: str) -> None:
-        self._server = address(coordinator, STUB)
+    def __init__(self, coordinators: Sequence[str]) -> None:
+        self._servers = [address(device, STUB) for device in coordinators]
         self._pieces = Reassembler()
         self._token = 0
-        self._pending: dict[int, tuple[Address, Any]] = {}
-        """The caller and the request, by token."""
+        self._calls: dict[int, _Call] = {}
+        self._silent_since_s: dict[Address, float] = {}
+        """When each server stub got the first request since its last reply."""
 
     def on_start(self, ctx: Context) -> None:
         """Start at a random token, so that replies to an earlier incarnation are ignored."""
@@ -96,38 +119,84 @@ class ClientStub(Node):
     def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
         if isinstance(message, Piece):
             self._on_piece(ctx, sender, message)
-            return
-        self._token += 1
-        self._pending[self._token] = (sender, message)
-        send_in_pieces(ctx, self._server, self._token, _encode(message))
-        ctx.set_timer(self._token, TIMEOUT_S)
+        else:
+            self._on_request(ctx, sender, message)
 
     def on_timer(self, ctx: Context, timer: Timer) -> None:
         if isinstance(timer, int):
-            self._fail(ctx, timer)
+            self._answer(ctx, timer)
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
-        if peer == self._server:
-            self._pieces.forget(peer)
-            for token in list(self._pending):
-                self._fail(ctx, token)
+        self._pieces.forget(peer)
+        self._silent_since_s.pop(peer, None)
+        for token, call in list(self._calls.items()):
+            call.failed.add(peer)
+            if call.failed.issuperset(call.unanswered):
+                self._answer(ctx, token)
+
+    def _on_request(self, ctx: Context, caller: Address, request: Any) -> None:
+        self._token += 1
+        for server in self._servers:
+            if ctx.now - self._silent_since_s.get(server, ctx.now) > TIMEOUT_S:
+                # TCP may still back off long after the machine has returned.
+                ctx.reset_stream(server)
+                self.on_peer_down(ctx, server)
+            self._silent_since_s.setdefault(server, ctx.now)
+            send_in_pieces(ctx, server, self._token, _encode(request))
+        self._calls[self._token] = _Call(caller, request.number, unanswered=list(self._servers))
+        may_be_partial = isinstance(request, AskJobs) and len(self._servers) > 1
+        ctx.set_timer(self._token, LIST_TIMEOUT_S if may_be_partial else TIMEOUT_S)
 
     def _on_piece(self, ctx: Context, sender: Address, piece: Piece) -> None:
-        data = self._pieces.take(sender, piece) if sender == self._server else None
-        if data is not None and piece.token in self._pending:
-            caller, request = self._pending.pop(piece.token)
-            ctx.cancel_timer(piece.token)
-            reply: Any = _REPLIES.decode(data)
-            ctx.send(caller, msgspec.structs.replace(reply, number=request.number))
+        if sender not in self._servers:
+            return
+        self._silent_since_s.pop(sender, None)
+        data, call = self._pieces.take(sender, piece), self._calls.get(piece.token)
+        if data is None or call is None or sender not in call.unanswered:
+            return
+        reply: Any = _REPLIES.decode(data)
+        call.replies.append(reply)
+        call.unanswered.remove(sender)
+        if is_final(reply) or call.failed.issuperset(call.unanswered):
+            self._answer(ctx, piece.token)
 
-    def _fail(self, ctx: Context, token: int) -> None:
-        caller, request = self._pending.pop(token)
+    def _answer(self, ctx: Context, token: int) -> None:
+        call = self._calls.pop(token)
         ctx.cancel_timer(token)
-        problem = (
-            f"the job coordinator on {device_of(self._server)} does not answer; no other gateway takes over, "
-            "so jobs and their results are unavailable until it is back"
-        )
-        ctx.send(caller, NotThere(request.number, problem))
+        reply = combine(call.replies, [device_of(server) for server in call.unanswered])
+        ctx.send(call.caller, msgspec.structs.replace(reply, number=call.number))
+
+
+class PeerCoordinator(Node):
+    """One of several coordinators. It runs new jobs itself, and a `ClientStub` finds existing ones."""
+
+    protocol = Protocol("jobs-peer", Piece, *STORE_MESSAGES, *TO_COORDINATOR, *TO_WORKER)
+
+    def __init__(self, make_coordinator: Callable[[], Node], coordinators: Sequence[str]) -> None:
+        self._coordinator = make_coordinator()
+        self._stub = ClientStub(coordinators)
+
+    def on_start(self, ctx: Context) -> None:
+        self._coordinator.on_start(ctx)
+        self._stub.on_start(ctx)
+
+    def on_message(self, ctx: Context, sender: Address, message: Message) -> None:
+        is_about_existing_jobs = isinstance(message, CLIENT_MESSAGES) and not isinstance(message, Submit)
+        was_forwarded = sender == address(ctx.device, STUB)
+        if isinstance(message, Piece) or (is_about_existing_jobs and not was_forwarded):
+            self._stub.on_message(ctx, sender, message)
+        else:
+            self._coordinator.on_message(ctx, sender, message)
+
+    def on_timer(self, ctx: Context, timer: Timer) -> None:
+        if isinstance(timer, int):
+            self._stub.on_timer(ctx, timer)
+        else:
+            self._coordinator.on_timer(ctx, timer)
+
+    def on_peer_down(self, ctx: Context, peer: Address) -> None:
+        self._coordinator.on_peer_down(ctx, peer)
+        self._stub.on_peer_down(ctx, peer)
 
 
 class ServerStub(Node):
@@ -173,7 +242,7 @@ def stubs_plan(coordinator: str, gateways: Sequence[str]) -> dict[str, DevicePla
     """Plan a stub for each device in `gateways`, which includes `coordinator`. One gateway needs none."""
     if len(gateways) < 2:
         return {}
-    client = DevicePlan((NodePlan(JOBS, partial(ClientStub, coordinator), PORTS[JOBS]),))
+    client = DevicePlan((NodePlan(JOBS, partial(ClientStub, [coordinator]), PORTS[JOBS]),))
     others = tuple(gateway for gateway in gateways if gateway != coordinator)
     server = DevicePlan((NodePlan(STUB, partial(ServerStub, others), STUB_PORT),))
     return {gateway: server if gateway == coordinator else client for gateway in gateways}

@@ -2,11 +2,13 @@
 
 It resends each outcome until the coordinator acknowledges it. It has no durable state: after a restart, the
 coordinator reschedules its work. The steps of an attempt are in `attempts`.
+
+A worker may serve several coordinators. Each hears only of its own jobs, because it would cancel any other.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import ClassVar
 
 import msgspec
@@ -68,6 +70,7 @@ class WorkerConfig(msgspec.Struct, frozen=True):
     """Simulated processing time per record or row."""
     idle_until_s: float | None = None
     """If no job can come before this time of the worker's clock, it sends no heartbeats until then."""
+    other_coordinators: tuple[Address, ...] = ()
 
 
 class Worker(Node):
@@ -83,7 +86,10 @@ class Worker(Node):
         self._resources: Resources | None = None
         """None until there is scratch space."""
         self._incarnation = 0
-        self._coordinator_incarnation = 0
+        self._coordinators = dict.fromkeys((config.coordinator, *config.other_coordinators), 0)
+        """The last known incarnation of each coordinator."""
+        self._owners: dict[str, Address] = {}
+        """The coordinator of each job."""
         self._jobs: dict[str, JobIs | None] = {}
         """None while the definition has been requested."""
         self._attempts: dict[Attempt, MapAttempt | ReduceAttempt] = {}
@@ -102,8 +108,8 @@ class Worker(Node):
                 self._resources = self._make_resources(message.open())
                 self._start_heartbeats(ctx)
             return
-        if isinstance(message, TO_WORKER) and sender == self._config.coordinator:
-            self._on_coordinator(ctx, message)
+        if isinstance(message, TO_WORKER) and sender in self._coordinators:
+            self._on_coordinator(ctx, sender, message)
         elif isinstance(message, AskPiece) and sender in self._config.peers:
             self._on_ask_piece(ctx, sender, message)
         elif isinstance(message, (*TO_WORKER, AskPiece)):
@@ -134,7 +140,7 @@ class Worker(Node):
                     self._client.on_timer(ctx, timer)
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
-        if peer == self._config.coordinator and self._resources is not None:
+        if peer in self._coordinators and self._resources is not None:
             ctx.set_timer(_RESEND, _RECONNECT_S)
         for reduce in self._reduces():
             reduce.fetcher.on_peer_down(ctx, peer)
@@ -143,13 +149,14 @@ class Worker(Node):
 
     # ----------------------------------------------------------------------------------- with the coordinator
 
-    def _on_coordinator(self, ctx: Context, message: Message) -> None:
+    def _on_coordinator(self, ctx: Context, sender: Address, message: Message) -> None:
         match message:
-            case Welcome(coordinator):
-                self._on_welcome(ctx, coordinator)
+            case Welcome(incarnation):
+                self._on_welcome(ctx, sender, incarnation)
             case JobIs():
                 self._on_job(ctx, message)
             case DoMap() | DoReduce():
+                self._owners[message.attempt.job] = sender
                 self._on_order(ctx, message)
             case Places(attempt, places) if reduce := self._reducing(attempt):
                 reduce.on_places(ctx, places)
@@ -170,42 +177,47 @@ class Worker(Node):
             self._heartbeat(ctx)
 
     def _heartbeat(self, ctx: Context) -> None:
-        progress = tuple((id_, attempt.progress) for id_, attempt in self._attempts.items())
-        ctx.send(self._config.coordinator, Here(self._incarnation, self._coordinator_incarnation, progress))
+        for coordinator, incarnation in self._coordinators.items():
+            running = self._owned_by(coordinator, self._attempts)
+            progress = tuple((id_, self._attempts[id_].progress) for id_ in running)
+            ctx.send(coordinator, Here(self._incarnation, incarnation, progress))
         self._resend(ctx, _RESEND_S)
         ctx.set_timer(_HEARTBEAT, self._config.heartbeat_s)
 
     def _resend(self, ctx: Context, after_s: float) -> None:
         """Resend reports and requests that have had no reply for `after_s`."""
-        coordinator = self._config.coordinator
-        for id_, (sent_s, report) in list(self._reports.items()):
+        for sent_s, report in list(self._reports.values()):
             if ctx.now - sent_s >= after_s:
-                self._reports[id_] = (ctx.now, report)
-                ctx.send(coordinator, report)
+                self._report(ctx, report)
         for attempt in self._attempts.values():
             if ctx.now - attempt.sent_s < after_s:
                 continue
             attempt.sent_s = ctx.now
+            coordinator = self._owners[attempt.id.job]
             if self._jobs.get(attempt.id.job) is None:
                 ctx.send(coordinator, AskJob(attempt.id.job))
             if isinstance(attempt, ReduceAttempt):
                 for place in attempt.fetcher.missing.values():
                     ctx.send(coordinator, CannotFetch(attempt.id, place))
 
-    def _on_welcome(self, ctx: Context, coordinator: int) -> None:
+    def _on_welcome(self, ctx: Context, coordinator: Address, incarnation: int) -> None:
         """Report all map outputs. If the coordinator restarted, drop running attempts, which it forgot."""
-        if coordinator != self._coordinator_incarnation:
-            self._coordinator_incarnation = coordinator
-            for attempt in list(self._attempts):
-                self._drop(ctx, attempt)
-        self._reports.clear()
-        for done in self._done.values():
-            self._report(ctx, done)
+        if incarnation != self._coordinators[coordinator]:
+            self._coordinators[coordinator] = incarnation
+            for id_ in self._owned_by(coordinator, self._attempts):
+                self._drop(ctx, id_)
+        for id_ in self._owned_by(coordinator, self._reports):
+            del self._reports[id_]
+        for id_ in self._owned_by(coordinator, self._done):
+            self._report(ctx, self._done[id_])
         self._heartbeat(ctx)
+
+    def _owned_by(self, coordinator: Address, attempts: Iterable[Attempt]) -> list[Attempt]:
+        return [id_ for id_ in attempts if self._owners[id_.job] == coordinator]
 
     def _report(self, ctx: Context, report: Report) -> None:
         self._reports[report.attempt] = (ctx.now, report)
-        ctx.send(self._config.coordinator, report)
+        ctx.send(self._owners[report.attempt.job], report)
 
     def _on_order(self, ctx: Context, order: DoMap | DoReduce) -> None:
         id_ = order.attempt
@@ -227,7 +239,7 @@ class Worker(Node):
         job = self._jobs.get(id_.job)
         if job is None:
             self._jobs[id_.job] = None
-            ctx.send(self._config.coordinator, AskJob(id_.job))
+            ctx.send(self._owners[id_.job], AskJob(id_.job))
         else:
             attempt.begin(ctx, job)
 
@@ -246,6 +258,7 @@ class Worker(Node):
         for id_ in [id_ for id_ in self._reports if id_.job == job]:
             del self._reports[id_]
         self._jobs.pop(job, None)
+        self._owners.pop(job, None)
         self._scratch.remove(f"{job}-")
 
     # ----------------------------------------------------------------------------------------------- attempts
@@ -256,7 +269,7 @@ class Worker(Node):
             return MapAttempt(order, self._resources, ctx.now)
 
         def unreachable(ctx: Context, place: OutputLocation) -> None:
-            ctx.send(self._config.coordinator, CannotFetch(order.attempt, place))
+            ctx.send(self._owners[order.attempt.job], CannotFetch(order.attempt, place))
 
         has = self._done.__contains__
         fetcher = Fetcher(order.attempt, ctx.address, self._scratch, has, unreachable)

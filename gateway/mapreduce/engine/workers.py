@@ -11,6 +11,7 @@ from underlay.node import Address, device_of
 
 FAR_HOPS = 1000
 """The distance assumed when no route is known."""
+IDLE, SILENT = "idle", "silent"
 
 
 @dataclass
@@ -75,6 +76,6 @@ class WorkerRegistry:
 
 def _activity(status: WorkerStatus) -> str:
     if not status.alive:
-        return "silent"
+        return SILENT
     doing = (f"{attempt.kind} {attempt.task} of {attempt.job}" for attempt in status.progress)
-    return ", ".join(doing) or "idle"
+    return ", ".join(doing) or IDLE

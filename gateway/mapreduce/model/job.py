@@ -29,7 +29,7 @@ from gateway.mapreduce.model.keys import Key
 from gateway.mapreduce.model.once import Once
 from gateway.mapreduce.model.operators import Combiner, Field, Functions, Grouping, Mapper, Operator, Reducer
 from gateway.mapreduce.model.stored_view import stored_kind
-from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted
+from gateway.mapreduce.model.usage import Usage, find_usage, find_wanted, may_read_payloads
 from underlay.data.tables.options import MissedKeys, TableOptions
 from underlay.data.tables.views import Wanted
 from underlay.errors import suggestion
@@ -132,11 +132,12 @@ class Job:
         join, source = self.mapper, self.source
         sides = (join.left.selection, join.right.selection) if isinstance(join, NearestJoin) else (source,)
         imported = (Selection(stored_kind(side.kind), side.device) for side in sides)
-        return KeyRanges.of(
+        ranges = KeyRanges.of(
             (side.stored.pattern for side in (*sides, *imported)),
             max(source.since_s, min(side.since_s for side in sides)),
             min(source.until_s, max(side.until_s for side in sides)),
         )
+        return msgspec.structs.replace(ranges, whole_pictures=may_read_payloads(self.operator or self.does))
 
     def part_of(self, key: Key, packed: bytes) -> int:
         """Return a key's partition. Raises ValueError if `partition` returns an invalid one."""

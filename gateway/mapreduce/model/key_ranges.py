@@ -20,6 +20,8 @@ class KeyRanges(msgspec.Struct, frozen=True, array_like=True):
     patterns: tuple[bytes, ...]
     low: bytes = b""
     high: bytes = b""
+    whole_pictures: bool = True
+    """False if the job cannot look into a payload. Only the start of a large JPEG is then read."""
 
     @classmethod
     def of(cls, patterns: Iterable[bytes], since_s: float, until_s: float) -> KeyRanges:

@@ -8,7 +8,7 @@ from typing import Any
 from edge.observation import Observation
 from gateway.mapreduce.model.counters import count
 from gateway.mapreduce.model.line import Line as Line  # noqa: PLC0414 (released under this module)
-from gateway.readings import decode_reading, is_event, is_unclear
+from gateway.readings import JPEG_START, decode_reading, is_event, is_unclear
 from underlay.data.meaning import is_guess
 
 GUESSED = "values guessed from a field of another name (name it like the kind, or choose it in the job)"
@@ -54,6 +54,8 @@ class Record:
     @cached_property
     def fields(self) -> dict[str, Any]:
         """The decoded reading, such as `{"celsius": 3.9}`. Empty if the payload is not a reading."""
+        if self.payload.startswith(JPEG_START):
+            return {}  # Decoding would only make two larger copies, in base64.
         meant = decode_reading(self.kind, self.payload)
         if isinstance(meant, int | float):
             return {"value": meant}

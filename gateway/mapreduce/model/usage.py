@@ -79,6 +79,16 @@ def find_usage(operator: Operator, text: str) -> Usage:
     return replace(own, declared=frozenset(declared))
 
 
+def may_read_payloads(operator: Operator) -> bool:
+    """Whether the job could see `record.payload`. Any user code could, also through what it imports."""
+    if isinstance(operator, DeclaresUsage):
+        return "payload" in operator.usage.attributes | operator.usage.declared
+    if not isinstance(operator, Grouping):
+        return True
+    getters = _getters(operator)
+    return "payload" in _attributes(getters) or not all(map(_is_built_in, getters))
+
+
 def find_wanted(operator: Operator, selection: Selection, text: str, parameters: Iterable[object]) -> Wanted:
     """The kinds and columns that a job needs of a table."""
     if isinstance(operator, DeclaresUsage):

@@ -23,6 +23,7 @@ from gateway.mapreduce.engine.messages import (
     JobState,
     JobsTold,
     JobTold,
+    NotThere,
     PlanTold,
     RowsTold,
     Stop,
@@ -108,7 +109,7 @@ class SceneClient(Node):
     protocol = Protocol("teller", *CLIENT_MESSAGES)
 
     def __init__(self, connect: Callable[[int], Client[Context]]) -> None:
-        self.told: dict[int, JobTold | JobsTold | RowsTold | PlanTold] = {}
+        self.told: dict[int, JobTold | JobsTold | RowsTold | PlanTold | NotThere] = {}
         self.stored = 0
         self._client = connect(16)
 
@@ -116,7 +117,7 @@ class SceneClient(Node):
         match message:
             case ToCoordinator(inner):
                 ctx.send(address(ctx.device, JOBS), inner)
-            case JobTold() | JobsTold() | RowsTold() | PlanTold():
+            case JobTold() | JobsTold() | RowsTold() | PlanTold() | NotThere():
                 self.told[message.number] = message
             case Store(commands):
                 for command in commands:
@@ -142,6 +143,7 @@ class Scene:
     Args:
         kind, hosts, groups: of the tier.
         ship: have no worker but on the coordinator's device, to which all records are shipped.
+        coordinators: further devices with a coordinator and a client. `at` selects the client.
     """
 
     def __init__(
@@ -156,21 +158,23 @@ class Scene:
         worker: WorkerConfig | None = None,
         cpu: dict[str, float] | None = None,
         ship: bool = False,
+        coordinators: Sequence[str] = (),
     ) -> None:
+        self.at = "gw"
         self.hosts = [f"store{n}" for n in range(1, hosts + 1)]
         self.tier = tier(kind, self.hosts, groups)
         connect = partial(_client, self.tier.directory)
         workers = ["gw"] if ship else self.hosts
-        plans = jobs_plan("gw", workers, connect, config=config, worker=worker)
+        plans = jobs_plan(
+            "gw", workers, connect, other_coordinators=coordinators, config=config, worker=worker
+        )
         nodes = self.tier.nodes()
         devices = {}
-        for device in ("gw", *self.hosts):
+        for device in ("gw", *coordinators, *self.hosts):
             own = plans.get(device, DevicePlan())
-            more = (
-                (NodePlan("teller", partial(SceneClient, connect), 6900),)
-                if device == "gw"
-                else nodes[device]
-            )
+            more = list(nodes.get(device, ()))
+            if device == "gw" or device in coordinators:
+                more.append(NodePlan("teller", partial(SceneClient, connect), 6900))
             devices[device] = DevicePlan((*more, *own.nodes), own.bindings)
         names = list(devices)
         pairs = [(a, b) for n, a in enumerate(names) for b in names[n + 1 :]]
@@ -193,7 +197,7 @@ class Scene:
 
     @property
     def teller(self) -> SceneClient:
-        node = self.world.node("gw/teller")
+        node = self.world.node(f"{self.at}/teller")
         assert isinstance(node, SceneClient)
         return node
 
@@ -216,7 +220,7 @@ class Scene:
     def do(self, *commands: Command) -> None:
         """Have commands executed, and wait."""
         self._stored += len(commands)
-        self.world.inject("gw/teller", Store(commands))
+        self.world.inject(f"{self.at}/teller", Store(commands))
         self.until(lambda: self.teller.stored == self._stored, 120.0, "storing")
 
     def until(self, holds: Callable[[], bool], seconds: float, what: str) -> None:
@@ -228,11 +232,11 @@ class Scene:
 
     def ask(
         self, message: Submit | AskJobs | AskOne | AskPlan | AskRows | Stop
-    ) -> JobTold | JobsTold | RowsTold | PlanTold:
+    ) -> JobTold | JobsTold | RowsTold | PlanTold | NotThere:
         """Say it, again if the coordinator was down, and wait for the answer."""
         self._number += 1
         numbered = msgspec.structs.replace(message, number=self._number)
-        self.world.inject("gw/teller", ToCoordinator(numbered))
+        self.world.inject(f"{self.at}/teller", ToCoordinator(numbered))
         self.until(lambda: self._number in self.teller.told, 60.0, type(message).__name__)
         return self.teller.told[self._number]
 

@@ -1,0 +1,75 @@
+"""Jobs copy large observations chunk by chunk, and pictures only if they can look into them."""
+
+from random import Random
+from zlib import crc32
+
+import msgspec
+import pytest
+
+from edge.observation import Observation, ObservationId
+from gateway.large_observations import CHUNK_BYTES, Manifest
+from gateway.mapreduce import JobSource
+from gateway.mapreduce.compute.scratch import MemoryScratch
+from gateway.mapreduce.engine import split_reader
+from gateway.mapreduce.jobs import ready_made
+from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.sql.export import export_source
+from gateway.readings import JPEG_START
+from tests.gateway.mapreduce.scene import IMPORT, Scene
+
+CHECKSUMS = JobSource(
+    "checksums",
+    "checksums.py",
+    IMPORT + "import zlib\n"
+    "job = Observations().key('sequence').aggregate(crc=(lambda record: zlib.crc32(record.payload), Max()))",
+)
+PICTURES = [JPEG_START + Random(size).randbytes(size) for size in (63_000, 200_000, 150_000, 300_000)]
+
+
+def scene_with(payloads):
+    """Return a scene, and the chunk keys of each payload."""
+    scene, chunk_keys = Scene("paxos", hosts=3, groups=1), []
+    for number, payload in enumerate(payloads):
+        observation = Observation(ObservationId("cam", number), "photograph", 1.0, 1.0, payload)
+        manifest = Manifest.of(observation)
+        chunk_keys.append(manifest.chunk_keys())
+        for place, key in enumerate(manifest.chunk_keys()):
+            scene.do((b"SET", key, payload[place * CHUNK_BYTES : (place + 1) * CHUNK_BYTES]))
+        scene.do((b"SET", observation.key(), manifest.encode()))
+    return scene, chunk_keys
+
+
+def test_user_code_gets_intact_pictures_which_the_worker_never_holds_whole(monkeypatch):
+    scene, chunk_keys = scene_with(PICTURES)
+    scene.do((b"DEL", chunk_keys[1][2]), (b"SET", chunk_keys[2][1], bytes(CHUNK_BYTES)))
+    append = MemoryScratch.append
+
+    def append_little(scratch, name, data):
+        assert len(data) < 2 * CHUNK_BYTES
+        append(scratch, name, data)
+
+    monkeypatch.setattr(MemoryScratch, "append", append_little)
+    job = scene.finished(scene.submit(CHECKSUMS))
+    expected = [((number,), {"crc": crc32(PICTURES[number])}) for number in (0, 3)]
+    assert list(scene.result(job.id).rows()) == expected
+
+
+@pytest.mark.parametrize(
+    "source", [ready_made("count", {}), export_source(Selection())], ids=["count", "sql"]
+)
+def test_a_job_without_user_code_copies_large_readings_but_no_pictures(source):
+    reading = msgspec.msgpack.encode({"value": 7, "note": "x" * 70_000})
+    scene, _ = scene_with([*PICTURES, reading])
+    job = scene.finished(scene.submit(source))
+    assert (job.state, job.records) == ("done", 5)
+    assert len(reading) < job.read_bytes < len(reading) + 1000
+
+
+def test_a_job_fails_before_its_input_fills_the_disk(monkeypatch):
+    monkeypatch.setattr(split_reader, "_SMALL_SPLIT_BYTES", 100_000)
+    scene, _ = scene_with(PICTURES)
+    for host in scene.hosts:
+        scene.world.hosts[host].disk.size_bytes = 50 << 20
+    job = scene.finished(scene.submit(CHECKSUMS))
+    assert job.state == "failed"
+    assert "too full for a copy of the input" in job.problem
