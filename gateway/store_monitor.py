@@ -16,7 +16,7 @@ from kv.client.directory import CONTROLLER
 from kv.messages import LEADS, AskStatus, Status
 from kv.slots import slot_of
 from underlay.messages import Message
-from underlay.node import Address, Context, Timer
+from underlay.node import Address, Context, Timer, device_of
 
 ROUND_S = 1.0
 SILENT_ROUNDS = 2
@@ -75,7 +75,7 @@ class StoreMonitor:
 
     def problems(self) -> list[str]:
         """Why the store cannot serve all keys; empty if it can."""
-        found = [group.problem for group in self.groups() if group.problem]
+        found = list(dict.fromkeys(group.problem for group in self.groups() if group.problem))
         if not found and not self._client.directory.groups:
             return ["the storage tier has not reported its groups yet"]
         return found
@@ -177,10 +177,13 @@ def group_health(
     present = {replica: status for replica in replicas if (status := reports.get(replica))}
     log_end = max((status.chosen for status in present.values()), default=0)
     states = tuple(_replica_health(replica, present.get(replica), log_end) for replica in replicas)
+    full = [device_of(each.address) for each in states if each.disk_full]
     able = sum(each.role in _VOTERS + _PRIMARY_BACKUP and not each.disk_full for each in states)
     needed = 1 if any(each.role in _PRIMARY_BACKUP for each in states) else len(replicas) // 2 + 1
     if able < needed:
         problem = f"storage group {name} has no majority: {able} of {len(replicas)} replicas can store data"
+        if able + len(full) >= needed:
+            problem = f"the disk is full on {', '.join(sorted(full))}: delete data or free space"
         return GroupHealth(name, "", states, has_quorum=False, problem=problem)
     leading = [replica for replica, status in present.items() if status.role in LEADS]
     leader = max(leading, key=lambda replica: present[replica].chosen, default="")

@@ -15,7 +15,7 @@ from kv.limits import INLINE_BYTES_MAX
 from kv.machine import Reference
 from kv.machine.commands import beyond_limits
 from kv.machine.strings import VALUE_POSITIONS
-from kv.maintenance.disk_space import DiskSpace, Space, SpaceReport
+from kv.maintenance.disk_space import DiskSpace, LowOnRoom, Space, SpaceReport
 from kv.maintenance.snapshots import Extent, Snapshots
 from kv.messages import CLIENT_MESSAGES, AskStatus, NotHere, Status, Submit
 from kv.objects import OBJECT_MESSAGES, Objects
@@ -57,10 +57,17 @@ class Server(Node):
         """The problems for which this incarnation wiped its store."""
         self.replication = replicate(self, machine)
         self.objects = Objects(machine, self.replication, self._members, self.holders, idle_stretch)
-        self.disk = DiskSpace(self.replication, self._discard_history)
+        self.disk = DiskSpace(self.replication, self.objects, self._count_keys, self._discard_history)
         self._snapshots = Snapshots(self)
         self._replication_types = frozenset(self.replication.protocol)
-        types = (*CLIENT_MESSAGES, *OBJECT_MESSAGES, SpaceReport, *self.messages, *self.replication.protocol)
+        types = (
+            *CLIENT_MESSAGES,
+            *OBJECT_MESSAGES,
+            SpaceReport,
+            LowOnRoom,
+            *self.messages,
+            *self.replication.protocol,
+        )
         self.protocol = _protocol(types)  # type: ignore[misc]  # the class cannot know its replication's messages
         self._waiting: dict[Token, PendingRequest | Then] = {}
         self._large = LargeProposals()
@@ -186,13 +193,12 @@ class Server(Node):
         self.replication.read(ctx, self._remember(then))
 
     def status(self, number: int) -> Status:
-        keys = self.machine.query((b"DBSIZE",)).value
         fields: dict[str, Any] = self.replication.describe()
         return Status(
             number=number,
             group=self.group,
             revision=self.machine.revision,
-            keys=keys if isinstance(keys, int) else 0,
+            keys=self._count_keys(),
             slots=self.slots(),
             **fields,
         )
@@ -320,6 +326,10 @@ class Server(Node):
         members = self.replication.describe()["members"]
         assert isinstance(members, tuple)
         return members
+
+    def _count_keys(self) -> int:
+        keys = self.machine.query((b"DBSIZE",)).value
+        return keys if isinstance(keys, int) else 0
 
     def _remember(self, waiting: PendingRequest | Then) -> Token:
         self._tokens += 1

@@ -4,6 +4,15 @@ A replica that is short of space asks the other members about theirs. If they ca
 *suspended*: it ignores peers and timers, which every protocol tolerates as a pause. Otherwise it is *needed*:
 it keeps voting, so that reads stay linearizable, and the leader refuses writes. No message is sent while all
 disks have room.
+
+Deleted data normally stays for a while: in the history until later writes push it out, and a large object for
+ten more minutes. But on a nearly full disk the later writes never come, because a gateway refuses data before
+the replica is short. A replica that is *low* on room therefore asks its leader to discard the history after
+deletions, and sweeps its objects quickly.
+
+A suspended replica does not see the deletions that would free its disk. Once its Paxos group has fewer keys
+than it had itself, it is *shrinking*: it follows the log again, in the engine's reserve, but takes no large
+objects.
 """
 
 from __future__ import annotations
@@ -15,8 +24,10 @@ from typing import Any
 
 import msgspec
 
+from kv.limits import LOW_ROOM_BYTES
 from kv.messages import AskStatus, Status, Submit
 from kv.objects.messages import Keep
+from kv.objects.objects import HURRIED_SWEEP, Objects
 from kv.operations import Command, Outcome
 from kv.paxos import messages as paxos
 from kv.primary_backup import messages as primary_backup
@@ -35,6 +46,8 @@ TAKEOVER_S = 6.0
 """A suspended replica returns if the others find no leader within this time."""
 RETRY_S = 60.0
 """Delay before it tries again."""
+RECLAIM_S = 5.0
+"""How often a replica that is low on room looks for deleted data."""
 
 _CHECK: Timer = ("space", "check")
 _DELETIONS = (b"DEL", b"UNLINK", b"DELEX", b"DELIFEQ", b"FLUSHDB", b"FLUSHALL")
@@ -49,6 +62,7 @@ class Space(IntEnum):
     ASKING = 1
     SUSPENDED = 2
     NEEDED = 3
+    SHRINKING = 4
 
 
 class SpaceReport(Message, frozen=True, array_like=True, tag=120):
@@ -56,20 +70,40 @@ class SpaceReport(Message, frozen=True, array_like=True, tag=120):
 
     space: Space
     leader: Address
+    keys: int | None = None
+    """How many keys the replying voter has."""
+
+
+class LowOnRoom(Message, frozen=True, array_like=True, tag=121):
+    """Asks the leader to discard the history if keys were deleted."""
 
 
 class DiskSpace:
     """Watches one replica's free space, and filters its messages and timers during a shortage.
 
-    A leader calls `reclaim` regularly while it refuses writes.
+    A leader calls `discard_history` regularly while it refuses writes, and after deletions while a replica is
+    low on room.
     """
 
-    def __init__(self, replication: Replication, reclaim: Callable[[Context], None]) -> None:
+    def __init__(
+        self,
+        replication: Replication,
+        objects: Objects,
+        count_keys: Callable[[], int],
+        discard_history: Callable[[Context], None],
+    ) -> None:
         self.space = Space.ENOUGH
         self.leader: Address = ""
         """During a shortage, another replica that the peers know as leader."""
         self._replication = replication
-        self._reclaim = reclaim
+        self._objects = objects
+        self._count_keys = count_keys
+        self._discard_history = discard_history
+        self.is_low = False
+        self._reclaim_at_s = -inf
+        self._keys_at_request: float = inf
+        """How many keys this leader had at the last `LowOnRoom`."""
+        self._keys_at_shortage = 0
         self._reports: dict[Address, tuple[SpaceReport, float]] = {}
         self._since_s = 0.0
         """Start of the present state, or the last time at which a suspended replica knew a leader."""
@@ -78,15 +112,22 @@ class DiskSpace:
     def on_message(self, ctx: Context, sender: Address, message: Message) -> bool:
         """Return True if the replica must not handle the message."""
         self._watch(ctx)
+        if type(message) is LowOnRoom:
+            self._on_low_on_room(ctx)
+            return True
         if type(message) is SpaceReport:
             self._reports[sender] = message, ctx.now
             if message.space and not self.space and self._describe()["role"] != "joining":
-                ctx.send(sender, SpaceReport(Space.ENOUGH, self._replication.leader or ""))
+                ctx.send(
+                    sender, SpaceReport(Space.ENOUGH, self._replication.leader or "", self._count_keys())
+                )
             if message.space is Space.NEEDED and self._replication.leading and not self.space:
-                self._reclaim(ctx)
+                self._discard_history(ctx)
             return True
         if not self.space or message.transport == "local" or isinstance(message, Submit | AskStatus):
             return False
+        if self.space is Space.SHRINKING:
+            return isinstance(message, Keep)
         return self.space is Space.SUSPENDED or isinstance(message, _BULK)
 
     def on_timer(self, ctx: Context, timer: Timer) -> bool:
@@ -94,7 +135,7 @@ class DiskSpace:
         self._watch(ctx)
         if timer == _CHECK:
             self._check(ctx)
-        elif self.space is Space.SUSPENDED:
+        elif self.space is Space.SUSPENDED and timer != HURRIED_SWEEP:
             ctx.set_timer(timer, CHECK_S)
         else:
             return False
@@ -115,14 +156,31 @@ class DiskSpace:
         """Add a shortage to the replica's status."""
         if self.space:
             status = msgspec.structs.replace(status, details=status.details | {"disk_full": True})
-        if self.space is Space.SUSPENDED:
+        elif self.is_low:
+            status = msgspec.structs.replace(status, details=status.details | {"disk_low": True})
+        if self.space in (Space.SUSPENDED, Space.SHRINKING):
             status = msgspec.structs.replace(status, role="suspended", leader=self.leader)
         return status
 
     def _watch(self, ctx: Context) -> None:
-        if not self.space and ctx.room_bytes < SHORT_BYTES:
+        room_bytes = ctx.room_bytes
+        self.is_low = room_bytes < LOW_ROOM_BYTES
+        if self.is_low and ctx.now >= self._reclaim_at_s:
+            self._reclaim_at_s = ctx.now + RECLAIM_S
+            self._objects.hurry_sweep(ctx)
+            if leader := self._replication.leader:
+                ctx.send(leader, LowOnRoom())
+        if not self.space and room_bytes < SHORT_BYTES:
             self.space, self._since_s = Space.ASKING, ctx.now
+            self._keys_at_shortage = self._count_keys()
             self._check(ctx)
+
+    def _on_low_on_room(self, ctx: Context) -> None:
+        if self._replication.leading and self.space is not Space.SUSPENDED:
+            keys = self._count_keys()
+            if keys < self._keys_at_request:
+                self._discard_history(ctx)
+            self._keys_at_request = keys
 
     def _check(self, ctx: Context) -> None:
         space = Space.ENOUGH if ctx.room_bytes >= ENOUGH_BYTES else self._shortage(ctx)
@@ -132,7 +190,7 @@ class DiskSpace:
             if member != ctx.address:
                 ctx.send(member, SpaceReport(space, self._replication.leader or ""))
         if space is Space.NEEDED and self._replication.leading:
-            self._reclaim(ctx)
+            self._discard_history(ctx)
         if space:
             ctx.set_timer(_CHECK, CHECK_S)
 
@@ -149,11 +207,17 @@ class DiskSpace:
                 self._since_s = ctx.now
             elif ctx.now - self._since_s > TAKEOVER_S:
                 self._retry_at_s = ctx.now + RETRY_S
-        quorum = 1 if described["role"] in ("primary", "backup", "idle") else members // 2 + 1
+        is_paxos = described["role"] not in ("primary", "backup", "idle")
+        quorum = members // 2 + 1 if is_paxos else 1
+        if is_paxos and len(able) >= quorum and self.leader and self._has_shrunk(able):
+            return Space.SHRINKING
         if len(able) >= quorum and (self.leader or ctx.now >= self._retry_at_s):
             return Space.SUSPENDED
         waiting = len(reports) < members - 1 and ctx.now - self._since_s < REPORT_S
         return Space.ASKING if self.space is Space.ASKING and waiting else Space.NEEDED
+
+    def _has_shrunk(self, reports: list[SpaceReport]) -> bool:
+        return all(report.keys is not None and report.keys < self._keys_at_shortage for report in reports)
 
     def _recent(self, ctx: Context) -> dict[Address, SpaceReport]:
         """The valid reports of the group's members."""

@@ -17,6 +17,7 @@ from itertools import islice
 from math import inf
 from typing import cast
 
+from kv.limits import LOW_ROOM_BYTES
 from kv.machine import Reference
 from kv.objects.backlog import Backlog
 from kv.objects.blob_store import BlobStore, cut
@@ -29,9 +30,7 @@ from underlay.node import Address, Context, Timer
 REPLICATE_TIMEOUT_S = 30.0
 """How long a leader tries to store an object on a majority."""
 UNREFERENCED_S = 600.0
-"""How long an unreferenced object is retained after its last use."""
-SHORT_BYTES = 16 << 20
-"""With less room on the disk, it is retained only for twice `REPLICATE_TIMEOUT_S`."""
+"""How long an unreferenced object is retained after its last use, unless the disk is low on room."""
 CHECK_S = 0.5
 """Interval between checks for missing objects."""
 FETCHES_MAX = 4
@@ -47,6 +46,9 @@ _CHECK: Timer = ("objects", "check")
 _MORE: Timer = ("objects", "more")
 _MORE_S = 0.005
 _SWEEP_CHECKS = 20
+HURRIED_SWEEP: Timer = ("objects", "sweep")
+_HURRIED_SWEEP_S = 0.01
+"""Pause between the steps of a hurried sweep. At the usual pace, a pass over 30 GB takes 40 minutes."""
 
 Then = Callable[[Context, Reference | None], None]
 
@@ -155,6 +157,9 @@ class Objects:
             if not self._under_replicated:
                 self._ask_kept(ctx)
             return True
+        if timer == HURRIED_SWEEP:
+            self.hurry_sweep(ctx)
+            return True
         if timer != _CHECK:
             return False
         ctx.set_timer(_CHECK, CHECK_S)
@@ -200,6 +205,12 @@ class Objects:
         self._resume_checks(ctx)
         self._find_missing(ctx)
         self._ask_kept(ctx)
+
+    def hurry_sweep(self, ctx: Context) -> None:
+        """Finish a pass over the stored objects quickly, because their space is needed."""
+        self._sweep(ctx)
+        if self._swept_to:
+            ctx.set_timer(HURRIED_SWEEP, _HURRIED_SWEEP_S)
 
     def stepped_down(self) -> None:
         """Drop the leader's callbacks and acknowledgements."""
@@ -357,7 +368,7 @@ class Objects:
         if self.pinned or self._machine.loading:
             return
         self._note_execution(ctx)
-        retained_s = UNREFERENCED_S if ctx.room_bytes > SHORT_BYTES else 2 * REPLICATE_TIMEOUT_S
+        retained_s = UNREFERENCED_S if ctx.room_bytes >= LOW_ROOM_BYTES else 2 * REPLICATE_TIMEOUT_S
         referenced, unused = self._machine.references, self._unused_since_s
         digests = list(islice(self._blobs.after(self._swept_to), DIGESTS_MAX))
         self._swept_to = digests[-1] if len(digests) == DIGESTS_MAX else b""

@@ -21,6 +21,8 @@ def disk_reports(replicas: Iterable[ReplicaStatus]) -> list[str]:
             reports.append(f"{name} has a full disk; it cannot join its group until there is room")
         elif replica.disk_full:
             reports.append(f"{name} has a full disk; its group refuses writes until there is room")
+        elif replica.disk_low:
+            reports.append(f"{name} has a nearly full disk; delete data or free space")
         elif replica.role == "fenced":
             reports.append(
                 f"{name} has data from before `birdhouse kv refound` and takes no part; "

@@ -7,6 +7,7 @@ Damage is recorded beside the store, because the store itself is discarded. Each
 from __future__ import annotations
 
 import os
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -82,6 +83,7 @@ class _HostedReplica(Node):
         self._epoch = epoch
         self._fenced = False
         self._recorded = 0
+        self._logged_full = False
         self._scrubber = Scrubber(server)
 
     def on_start(self, ctx: Context) -> None:
@@ -115,11 +117,21 @@ class _HostedReplica(Node):
         else:
             self._server.on_timer(ctx, timer)
         self._note_damage(ctx)
+        self._log_shortage()
 
     def on_peer_down(self, ctx: Context, peer: Address) -> None:
         if not self._fenced:
             self._server.on_peer_down(ctx, peer)
             self._note_damage(ctx)
+
+    def _log_shortage(self) -> None:
+        is_full = bool(self._server.disk.space)
+        if is_full == self._logged_full:
+            return
+        self._logged_full = is_full
+        news = "is full: delete data or free space" if is_full else "has room again"
+        with suppress(OSError):  # The log is on that disk.
+            print(f"{self._server.group}: the disk {news}", file=sys.stderr, flush=True)
 
     def _note_damage(self, ctx: Context) -> None:
         """Record new damage, and write the epoch again in the batch that wiped the store."""

@@ -43,6 +43,8 @@ class ReplicaStatus(msgspec.Struct, frozen=True):
     disk_full: bool = False
     refusal: str = ""
     """Why the TLS connection to a silent replica failed, if that is known."""
+    disk_low: bool = False
+    """Its disk is nearly full, but it still takes writes."""
 
 
 class GroupStatus(msgspec.Struct, frozen=True):
@@ -151,6 +153,7 @@ def _replica(replica: Address, statuses: Mapping[Address, Status | None], refusa
         keys=reported.keys,
         damaged=bool(reported.details.get("damaged")),
         disk_full=bool(reported.details.get("disk_full")),
+        disk_low=bool(reported.details.get("disk_low")),
     )
 
 

@@ -70,3 +70,13 @@ def test_only_replicas_that_can_store_count(role, full, quorum):
     group = store_monitor.group_health("g1", "abc", reports)
     assert group.has_quorum == quorum
     assert [replica.lag for replica in group.replicas] == [0, 5, None]
+
+
+@pytest.mark.parametrize(
+    ("answering", "expected"),
+    [("abc", "the disk is full on a, b, c:"), ("ab", "the disk is full on a, b:"), ("a", "has no majority")],
+)
+def test_full_disks_are_named_if_room_would_end_the_outage(answering, expected):
+    full = Status(0, "g1", "follower", "a", "", (), 9, 9, 1, 0, 0, (), {"disk_full": True})
+    reports = {f"{host}/g1": full for host in answering}
+    assert expected in store_monitor.group_health("g1", ["a/g1", "b/g1", "c/g1"], reports).problem

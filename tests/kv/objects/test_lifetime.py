@@ -2,6 +2,7 @@
 
 import pytest
 
+from kv.maintenance.disk_space import Space
 from kv.objects import objects
 from tests.kv.state.group import PROTOCOLS, Group
 from underlay.faults import Crash, LoseDisk, Restart
@@ -61,3 +62,44 @@ def test_deleting_keys_makes_room_on_full_disks(protocol, value_bytes):
     assert group.do((b"DEL", *keys)) == [len(keys)]
     group.run(90.0)
     assert group.do((b"SET", b"k", b"v")) == ["OK"]
+
+
+def filled_group(room_bytes, hosts):
+    """A Paxos group with 6 MB of large values, where `hosts` disks, the followers' first, have that room."""
+    group = Group("paxos")
+    keys = [b"{k}%d" % number for number in range(120)]
+    for key in keys:
+        group.do((b"SET", key, key.ljust(50_000)))
+    group.settle()
+    names = sorted(group.names, key=lambda name: name == group.leader())[:hosts]
+    for name in names:
+        disk = group.world.hosts[name].disk
+        disk.size_bytes = 1 << 30
+        disk.size_bytes -= disk.room_bytes - room_bytes
+    group.run(10.0)
+    return group, keys, names
+
+
+@pytest.mark.parametrize("hosts", [1, 3])
+def test_deleting_keys_makes_room_on_disks_that_are_too_full_only_for_a_gateway(hosts, monkeypatch):
+    """No later write pushes the values out of the history, and a usual sweep would take a minute."""
+    monkeypatch.setattr(objects, "DIGESTS_MAX", 1)
+    group, keys, names = filled_group(60_000_000, hosts)
+    group.do((b"DEL", *keys))
+    group.run(90.0)
+    assert all(group.world.hosts[name].disk.room_bytes > 65_500_000 for name in names)
+
+
+@pytest.mark.parametrize("missed_writes", [0, 150])
+def test_a_suspended_replica_returns_when_its_group_has_deleted_data(missed_writes):
+    group, keys, (full,) = filled_group(900_000, hosts=1)
+    for _ in range(missed_writes):
+        group.do((b"SET", b"other", b"v"))
+    group.do((b"SET", b"late", bytes(50_000)))
+    assert group.server(full).disk.space is Space.SUSPENDED
+    group.do((b"DEL", *keys))
+    group.run(90.0)
+    assert group.server(full).disk.space is Space.ENOUGH
+    assert group.server(full).complete
+    group.world.apply(Crash(group.leader()))
+    assert group.do((b"GET", b"late"), (b"SET", b"k", b"v")) == [bytes(50_000), "OK"]

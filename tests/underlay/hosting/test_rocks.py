@@ -5,7 +5,7 @@ import os
 import shutil
 import signal
 import traceback
-from contextlib import closing
+from contextlib import ExitStack, closing
 from itertools import count, islice
 from random import Random
 
@@ -16,6 +16,7 @@ from underlay.hosting.disks.opening import lose, open_disk, rot
 from underlay.hosting.disks.rocks import disk as rocks
 from underlay.hosting.disks.rocks import gaps, prefetch, tables
 from underlay.hosting.disks.rocks.journal import segments
+from underlay.kernel.system import folder_lock
 from underlay.store import Damaged, OrderedMap, delete_range, snapshot
 
 NODES = ("g1", "g10")
@@ -285,6 +286,46 @@ def test_deletions_give_room_back_on_a_full_disk_without_further_writes(path, mo
         disk.store("g1").delete(b"a")
         disk.commit()
         until(lambda: disk.room_bytes >= 800_000)
+
+
+def store_and_delete(path, deleted):
+    """Leave ten values of 1 MB in the tables, of which some are deleted."""
+    with opened(path) as disk:
+        for number in range(10):
+            disk.store("g1").put(b"%d" % number, Random(number).randbytes(1_000_000))
+        disk.commit()
+        disk._journal.rotate()
+        disk._begin_checkpoint(disk._tables, disk._journal)
+        disk._checkpoint.result()
+        for number in range(deleted):
+            disk.store("g1").delete(b"%d" % number)
+        disk.commit()
+
+
+@pytest.mark.timeout(60)
+def test_deletions_give_room_back_with_less_free_space_than_the_tables_take(path, monkeypatch):
+    store_and_delete(path, deleted=8)
+    monkeypatch.setattr(rocks, "free_bytes", lambda _: 6_000_000)
+    with opened(path) as disk:
+        until(lambda: disk.room_bytes > 0)
+
+
+@pytest.mark.timeout(60)
+@pytest.mark.parametrize("obstacle", ["no space", "another host's turn"])
+def test_a_postponed_compaction_runs_without_a_further_deletion(path, monkeypatch, obstacle):
+    store_and_delete(path, deleted=3)
+    monkeypatch.setattr(rocks, "RECLAIM_S", 0.0)
+    monkeypatch.setattr(rocks, "free_bytes", lambda _: 11_000_000)
+    with opened(path) as disk:
+        with ExitStack() as blocked:
+            if obstacle == "no space":
+                blocked.enter_context(monkeypatch.context()).setattr(rocks, "free_bytes", lambda _: 6_000_000)
+            else:
+                blocked.enter_context(folder_lock(path.parent.parent))
+            assert disk.room_bytes < 0
+            disk._checkpoint.result()
+            assert disk._tables.size_bytes > 10_000_000
+        until(lambda: disk.room_bytes > 0)
 
 
 @pytest.mark.parametrize(("data_bytes", "reserve_bytes"), [(5 << 20, 5 << 20), (5 << 30, 1 << 30)])

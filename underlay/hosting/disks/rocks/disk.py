@@ -25,6 +25,7 @@ from underlay.hosting.disks.log_file import ALLOCATED_BYTES, free_bytes
 from underlay.hosting.disks.rocks import folder
 from underlay.hosting.disks.rocks.garbage import Garbage
 from underlay.hosting.disks.rocks.journal import CommitJournal, create_segment
+from underlay.hosting.disks.rocks.reclaiming import Deletions, compact_if_it_fits
 from underlay.hosting.disks.rocks.store import RocksStore, Writes, prefix_of
 from underlay.hosting.disks.rocks.tables import Tables
 from underlay.store import Damaged, Readable
@@ -40,6 +41,8 @@ SHORT_BYTES = 64 << 20
 """A disk with less room is nearly full."""
 RECLAIM_S = 2.0
 """On a nearly full disk, deletions start a checkpoint and a compaction at most this often."""
+RETRY_FACTOR = 10
+"""A compaction that did not fit also waits this many times as long as it took to find that out."""
 MEASURED_S = 0.1
 """Free space is measured again after this long."""
 COPIED_KEYS = 256
@@ -81,7 +84,9 @@ class RocksDisk:
         self._flushing_bytes = 0
         """Size of the segment that the checkpoint is writing to a table."""
         self._ranges = 0
-        self._has_deletions = True
+        self._deletions = Deletions()
+        self._retry_at_s = inf
+        """When to try a postponed compaction again. No further deletion may come to start one."""
         self._reclaimed_s = -inf
         self._room_bytes, self._measured_s = inf, -inf
         try:
@@ -168,9 +173,12 @@ class RocksDisk:
         for ranges, prefix, batch in record:
             deleted = [key for key, value in batch.items() if value is None]
             self._garbage.deleting(prefix, deleted, ranges=bool(ranges))
+            if self._room_bytes < SHORT_BYTES:
+                self._deletions.measure(tables, ranges, [prefix + key for key in deleted])
+            elif ranges or deleted:
+                self._deletions.size_bytes = inf
             tables.write(ranges, prefix, batch)
             self._ranges += len(ranges)
-            self._has_deletions = self._has_deletions or bool(ranges or deleted)
 
     def _maintain(self) -> None:
         """Measure the room, and finish or begin a checkpoint, when these are due."""
@@ -185,9 +193,11 @@ class RocksDisk:
         stored_bytes = tables.size_bytes + unflushed_bytes
         self._room_bytes = spare_bytes - min(stored_bytes, COMPACTION_BYTES)
         self._measured_s = now_s
-        reclaim = self._garbage.due(now_s, stored_bytes) or (
-            self._room_bytes < SHORT_BYTES and self._has_deletions and now_s > self._reclaimed_s + RECLAIM_S
-        )
+        is_short = self._room_bytes < SHORT_BYTES
+        tables.allow_own_compactions(not is_short)
+        reclaim = self._garbage.due(now_s, stored_bytes)
+        if is_short and now_s > self._reclaimed_s + RECLAIM_S:
+            reclaim = reclaim or self._deletions.are_worth_compacting(stored_bytes)
         try:
             if self._checkpoint is not None and self._checkpoint.done():
                 self._checkpoint.result()
@@ -196,6 +206,8 @@ class RocksDisk:
                 self._flushing_bytes = journal.segment_bytes
                 journal.rotate()
                 self._begin_checkpoint(tables, journal, compact=reclaim)
+            elif self._checkpoint is None and now_s >= self._retry_at_s:
+                self._checkpoint = self._thread.submit(self._compact, tables)
         except Damaged as damage:
             self._on_damage(damage)
 
@@ -206,16 +218,24 @@ class RocksDisk:
             tables.flush()
             self._flushing_bytes = 0
             journal.discard_before(first)
-            if compact and free_bytes(str(self._path)) > tables.size_bytes:
-                tables.compact()
+            if compact:
+                self._compact(tables)
 
         # RocksDB flushes in order, so this record is durable only if all earlier writes are.
         tables.write((), _OWN, {_FIRST_SEGMENT: b"%d" % first})
         self._ranges = 0
         if compact:
-            self._has_deletions, self._reclaimed_s = False, monotonic()
+            self._deletions.size_bytes, self._reclaimed_s = 0, monotonic()
             self._garbage.collected()
         self._checkpoint = self._thread.submit(finish)
+
+    def _compact(self, tables: Tables) -> None:
+        """Runs in the checkpoint's thread."""
+        began_s = monotonic()
+        if compact_if_it_fits(tables, self._path.parent.parent, partial(free_bytes, str(self._path))):
+            self._retry_at_s = inf
+        else:
+            self._retry_at_s = monotonic() + RECLAIM_S + RETRY_FACTOR * (monotonic() - began_s)
 
     def _on_damage(self, damage: Damaged) -> None:
         if not self._damage:

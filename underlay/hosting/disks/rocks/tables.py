@@ -31,6 +31,8 @@ CACHE_BYTES = 16 << 20
 COMPACTION_NICENESS = 10
 """Beside a busy event loop, compaction still gets a tenth of a core, so it cannot starve."""
 _BLOCK_BYTES = 4096
+_RECORD_BYTES = 16
+"""What a table needs for a record, besides its key and value."""
 _REPLACED = "the store was replaced while it was being read"
 
 
@@ -42,6 +44,7 @@ class Tables:
     def __init__(self, folder: Path, *, create: bool = False) -> None:
         self.on_damage: Callable[[Damaged], None] = lambda _: None
         self._cursors = WeakSet[Cursor]()
+        self._compacts_itself = True
         self._gaps = Gaps(self._neighbours)
         check_manifests(folder)
         options = _options(create)
@@ -117,6 +120,30 @@ class Tables:
     def compact(self) -> None:
         """Free the space of deleted data now. RocksDB by itself waits for hundreds of megabytes."""
         self._db.compact_range(None, None)
+
+    def allow_own_compactions(self, allowed: bool) -> None:
+        """RocksDB starts a compaction without asking whether its output fits."""
+        if allowed != self._compacts_itself:
+            self._compacts_itself = allowed
+            with suppress(Exception):  # On a full disk it applies the option, but cannot save it.
+                self._db.set_options({"disable_auto_compactions": "false" if allowed else "true"})
+
+    def holds_less_than(self, limit_bytes: float) -> bool:
+        """Whether the undeleted data is smaller than this. It reads that much, so use another thread."""
+        options: Any = rocksdict.ReadOptions()
+        options.fill_cache(False)
+        iterator = self._db.iter(options)
+        try:
+            iterator.seek_to_first()
+            while iterator.valid() and limit_bytes > 0:
+                limit_bytes -= len(iterator.key()) + len(iterator.value()) + _RECORD_BYTES
+                iterator.next()
+            iterator.status()
+        except Exception as error:
+            raise _translated(error) from None
+        finally:
+            iterator = None  # An exception keeps this frame, and an iterator must not outlive `close`.
+        return limit_bytes > 0
 
     def close(self) -> None:
         self.prefetcher.close()

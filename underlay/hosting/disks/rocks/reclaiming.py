@@ -1,0 +1,68 @@
+"""Frees the space of deleted data on a disk that may be nearly full.
+
+A compaction writes its output before it deletes its input. If it ran out of space, so would the journals on
+that disk, and their processes would end. RocksDB compacts in steps and frees the input of each. The space
+needed is therefore the smallest of three sizes: the tables, the largest step, and the undeleted data.
+
+The hosts of a service on one machine share a disk, and delete the same data at the same time. The reserve is
+enough for one of them, so they take turns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from math import inf
+from pathlib import Path
+
+from underlay.hosting.disks.rocks.gaps import Range
+from underlay.hosting.disks.rocks.tables import Tables
+from underlay.kernel.system import folder_lock
+
+STEP_BYTES = 640 << 20
+"""The usual input of the largest step, with a quarter to spare."""
+_PLENTY_BYTES = 16 * STEP_BYTES
+"""With this much free space, no host waits for another."""
+WORTHWHILE_BYTES = 4 << 20
+WORTHWHILE_RATIO = 0.02
+"""Less deleted data than both of these stays. A compaction takes the reserve, and so pauses writes."""
+
+
+class Deletions:
+    """Measures the data deleted since the last compaction, until it is worth another."""
+
+    def __init__(self) -> None:
+        self.size_bytes = inf
+        """Infinite if unknown."""
+
+    def measure(self, tables: Tables, ranges: Sequence[Range], keys: Sequence[bytes]) -> None:
+        """Count what is about to be deleted."""
+        for key in keys:
+            if self.size_bytes >= WORTHWHILE_BYTES:
+                return
+            self.size_bytes += len(key) + len(tables.get(key) or b"")
+        for start, end in ranges:
+            for key, value in tables.cursor(end, fill_cache=False).scan(start, end, 0):
+                if self.size_bytes >= WORTHWHILE_BYTES:
+                    return
+                self.size_bytes += len(key) + len(value)
+
+    def are_worth_compacting(self, stored_bytes: int) -> bool:
+        return self.size_bytes >= min(WORTHWHILE_BYTES, WORTHWHILE_RATIO * stored_bytes)
+
+
+def compact_if_it_fits(tables: Tables, hosts_folder: Path, free_bytes: Callable[[], float]) -> bool:
+    """Return False if there is too little space, or if another host in `hosts_folder` is compacting."""
+    with ExitStack() as turn:
+        try:
+            turn.enter_context(folder_lock(hosts_folder))
+        except BlockingIOError:
+            if free_bytes() < _PLENTY_BYTES:
+                return False
+        except OSError:
+            pass  # A folder that cannot be locked must not prevent all compactions.
+        available_bytes = free_bytes()
+        fits = available_bytes > min(tables.size_bytes, STEP_BYTES) or tables.holds_less_than(available_bytes)
+        if fits:
+            tables.compact()
+        return fits
