@@ -1,4 +1,4 @@
-"""Runs the manual's commands in a temporary folder, with the manual's ports replaced by the test's own."""
+"""Runs the manual's commands in a temporary folder, as a reader would type them."""
 
 import os
 import re
@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from tests.docs.manual import ROOT, Block, Command
+from tests.private_network import private_network
 
 TIMEOUT_S = 240.0
 
@@ -20,16 +21,21 @@ class Terminal(ExitStack):
     def __init__(self, folder: Path) -> None:
         super().__init__()
         self.folder = folder
-        self.ports: dict[int, int] = {}
-        self.options: dict[str, str] = {}
-        """Options to insert after the start of a command, which is given as a regular expression."""
         self.servers: list[subprocess.Popen[bytes]] = []
+        self._shell = ["bash", "-c"]
         self._environment = {
             **os.environ,
             "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
             "COLUMNS": "160",
             "no_proxy": "*",
+            "PYTEST_ADDOPTS": "-p no:cacheprovider",
         }
+
+    def isolate(self) -> None:
+        """Run all later commands in a network namespace of their own, where every port is free."""
+        inside = self.enter_context(private_network())
+        # Entering a mount namespace resets the working directory.
+        self._shell = [*inside, "env", f"--chdir={self.folder}", *self._shell]
 
     def enter(self, block: Block) -> None:
         """Save the block if it names a file, or else run it if it is Python."""
@@ -50,7 +56,7 @@ class Terminal(ExitStack):
         deadline_s = time.monotonic() + TIMEOUT_S
         while True:
             result = subprocess.run(
-                ["bash", "-c", command.line],
+                [*self._shell, command.line],
                 cwd=self.folder,
                 env=self._environment,
                 stdin=subprocess.DEVNULL,
@@ -69,7 +75,7 @@ class Terminal(ExitStack):
 
     def start(self, line: str) -> subprocess.Popen[bytes]:
         server = subprocess.Popen(
-            ["bash", "-c", f"exec {self._adapt(line)}"],
+            [*self._shell, f"exec {self._adapt(line)}"],
             cwd=self.folder,
             env=self._environment,
             stdin=subprocess.DEVNULL,
@@ -80,9 +86,6 @@ class Terminal(ExitStack):
         return server
 
     def _adapt(self, line: str) -> str:
+        """Resolve the paths that are relative to the checkout. A test that needs sudo is root already."""
         line = line.removeprefix("sudo .venv/bin/")
-        line = re.sub(r"(?<= )(tests|examples)/\S+", lambda path: shlex.quote(str(ROOT / path[0])), line)
-        line = re.sub(r"(-p |127\.0\.0\.1:)(\d+)", lambda port: f"{port[1]}{self.ports[int(port[2])]}", line)
-        for start, options in self.options.items():
-            line = re.sub(f"^{start}", rf"\g<0> {options}", line)
-        return line
+        return re.sub(r"(?<= )(tests|examples)/\S+", lambda path: shlex.quote(str(ROOT / path[0])), line)

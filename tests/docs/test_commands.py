@@ -1,7 +1,7 @@
 """The commands, programs and specs in the manual work as shown."""
 
-import json
 import re
+from dataclasses import replace
 from importlib.util import find_spec
 
 import pytest
@@ -12,9 +12,6 @@ from bench.__main__ import BENCHMARKS
 from birdhouse.cli.app import app
 from tests.docs.manual import PAGES, ROOT, Block, Command, blocks, code_spans, prose, read
 from tests.docs.terminal import Terminal
-from tests.gateway.service.served import free_port
-from tests.kv.command_line import free_ports
-from underlay.emulation.run import control
 
 pytestmark = pytest.mark.timeout(600)
 
@@ -31,15 +28,8 @@ NOT_RUN = {
     "sudo .venv/bin/python -m tests.parity.figures": "takes minutes; tests/parity makes the same runs",
     ". .venv/bin/activate": "the test's terminal sets PATH itself",
 }
-SERVICE_PORTS = (8080, 8883, 5683, 6379, 6380, 6381)
-FORWARDED_PORTS = {
-    "http": 8080,
-    "mqtt": 1883,
-    "coap-ingest": 5684,
-    "dns": 5353,
-    "redis-store1": 6379,
-    "redis-store2": 6380,
-}
+SHORTENED = re.compile(r"birdhouse \w+ woodland\.toml")
+"""The only commands that get an option which the manual does not show: they would simulate a week."""
 
 
 def shown_commands(*pages):
@@ -66,21 +56,16 @@ def with_marks(page):
 @pytest.mark.parametrize("page", [with_marks(page) for page in PAGES])
 def test_page_works_without_root(page, tmp_path):
     with Terminal(tmp_path) as terminal:
-        port = free_ports(3)
-        terminal.ports = {7001 + offset: port + offset for offset in range(3)}
-        terminal.options = {"birdhouse kv serve": f"--port {port}", "pytest": "-p no:cacheprovider"}
-        terminal.options[r"birdhouse \w+ woodland\.toml"] = "--set duration_s=4200"  # instead of a week
-        if page == "README.md":  # to save time; the tutorial writes a report
-            terminal.options["birdhouse (run|compare)"] = "--no-report"
-        first = free_port()
-        terminal.ports |= {shown: first + offset for offset, shown in enumerate(SERVICE_PORTS)}
-        terminal.options["birdhouse serve(?!.* --host)"] = f"--port {first}"
+        if any(line.endswith("&") for line in shown_commands(page)):
+            terminal.isolate()
         for block in blocks(page):
             assert block.language in {"python", "toml", "text"} or block.commands, block
             terminal.enter(block)
             for command in block.commands:
                 if not block.needs_network and command.line not in NOT_RUN:
                     assert "sudo" not in command.line
+                    if SHORTENED.match(command.line):
+                        command = replace(command, line=f"{command.line} --set duration_s=4200")
                     terminal.run(command)
 
 
@@ -103,15 +88,8 @@ def test_commands_work_on_a_network_that_is_up(tmp_path):
         for block in blocks(*pages):
             if block.file:
                 terminal.enter(block)
-        server = terminal.start(f"{up.line} --json > ports.json")
-        forwarded = json.loads(terminal.run(Command("python -m json.tool ports.json")))
-        ports = {each["name"]: each["local_port"] for each in forwarded}
-        (run,) = (run for run in control.runs() if run.startswith(f"{server.pid}-"))
-        terminal.ports = {shown: ports[name] for name, shown in FORWARDED_PORTS.items()}
-        terminal.options = {
-            "birdhouse (exec|logs|fault)": f"--run {run}",
-            r"birdhouse job \w+": f"--at http://127.0.0.1:{ports['http']}",
-        }
+        terminal.isolate()
+        terminal.start(up.line)
         terminal.run(Command("curl -sf http://127.0.0.1:8080/readyz"))
         # Once a reading has arrived, the gateway has subscribed. The broker would drop earlier messages.
         terminal.run(Command("curl -sf http://127.0.0.1:8080/api/v1/devices/cam1"))
