@@ -1,4 +1,4 @@
-"""Writes `released/NAME/`. Copy this package into a checkout of the release and run it there, as root:
+"""Writes `released/NAME/`. Copy `tests/` into a checkout of the release and run it there, as root:
 
     python -m tests.compat.record NAME
 
@@ -20,10 +20,12 @@ from redis.cluster import RedisCluster
 
 import birdhouse as api
 from tests.compat.interface import INPUTS, PARTS, RELEASED, birdhouse, keys, released
+from tests.compat.service import record_service
 from tests.kv.command_line import done, free_ports, serving
 from tests.topologies.running.live_system import await_, up
 
 STORES = ("primary-backup", "paxos", "sharded")
+STUDIES = ("campaign", "interrupted", "lifetime", "walk", "meadow", "sleepers")
 VALUES = {b"key:\xff%d" % n: b"\0value" * n for n in range(40)} | {b"large": bytes(range(256)) * 400}
 INCREMENTS = 1200
 """Enough for a checkpoint and some log entries after it."""
@@ -49,7 +51,9 @@ def main(release):
         birdhouse("question", "propagation", "--copy")
         shutil.copy("propagation.toml", target)
         record_kept(Path("kept").absolute())
-        for name in (*STORES, "backup", "campaign", "interrupted", "lifetime", "walk", "meadow", "kept"):
+        record_service(Path("service").absolute(), cluster=False)
+        record_service(Path("cluster").absolute(), cluster=True)
+        for name in (*STORES, *STUDIES, "backup", "kept", "service", "cluster"):
             make_paths_relative(Path(name))
             with tarfile.open(target / f"{name}.tar.xz", "w:xz") as archive:
                 archive.add(name, filter=only_data)
@@ -90,6 +94,8 @@ def record_studies():
     Path("campaign/read.json").write_text(json.dumps(campaign_as_read("campaign")))
     birdhouse("lifetime", "years.toml", "--workers", 1, "--out", "lifetime")
     birdhouse("run", "walk.toml", "-a", "star", "--fabric", "simulation", "--out", "walk")
+    birdhouse("run", "sleepers.toml", "--fabric", "simulation", "--out", "sleepers")
+    Path("sleepers/why.json").write_text(birdhouse("why", "sleepers", "--json"))
 
 
 def record_protocol():

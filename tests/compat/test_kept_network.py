@@ -14,7 +14,14 @@ from tests.topologies.running.live_system import await_, up
 pytestmark = [pytest.mark.emulation, pytest.mark.patient]
 
 
-@pytest.mark.parametrize(("release", "spec"), [("ba9c77e", "live.toml"), ("f252d00", "live-sharded.toml")])
+@pytest.mark.parametrize(
+    ("release", "spec"),
+    [
+        ("ba9c77e", "live.toml"),
+        ("f252d00", "live-sharded.toml"),
+        pytest.param("9b1b428f", "live-sharded.toml", marks=pytest.mark.slow),
+    ],
+)
 def test_observations_keys_numbers_and_the_clock_go_on(stored, release, spec, tmp_path):
     folder = stored(f"{release}/kept")
     then = json.loads((folder / "observations.json").read_text())

@@ -6,7 +6,7 @@ import pytest
 
 import birdhouse as api
 from tests.compat.corrected import changed
-from tests.compat.interface import birdhouse
+from tests.compat.interface import birdhouse, broken, keys
 from tests.compat.record import RUNS_BEFORE_INTERRUPT, campaign_as_read, plain
 from topologies.metrics import read_summary, summarize
 
@@ -31,7 +31,7 @@ def test_an_interrupted_campaign_makes_only_the_missing_runs(stored, release):
     assert after.startswith(before)
     assert after.count(b"\n") == len(cases(finished))
     assert cases(folder) == cases(finished)
-    if release == "f252d00":  # The missing runs meet the same losses as in that release.
+    if release != "ba9c77e":  # The missing runs meet the same losses as in that release.
         resumed, whole = (
             [row["bytes_on_air"] for row in api.Campaign(each).table()] for each in (folder, finished)
         )
@@ -59,7 +59,7 @@ def test_a_lifetime_study_reads_as_it_did(stored, release):
 def test_a_run_gives_its_stored_summary(stored, release, read):
     folder = stored(f"{release}/walk")
     then = json.loads((folder / "summary.json").read_text())
-    assert then.pop("revision") == {"ba9c77e": 2, "f252d00": 6}[release]
+    assert then.pop("revision") == {"ba9c77e": 2, "f252d00": 6, "9b1b428f": 10}[release]
     assert changed(then, plain(read(folder))) == []
 
 
@@ -79,6 +79,16 @@ def test_a_run_has_a_verdict_and_a_timeline(stored, release, tmp_path):
 def test_a_report_is_written(stored, release, name, word, tmp_path):
     birdhouse("report", stored(f"{release}/{name}"), "--out", tmp_path / "page.html")
     assert word in (tmp_path / "page.html").read_text(encoding="utf-8")
+
+
+def test_a_run_with_sleeping_devices_reads_as_it_did(stored):
+    folder = stored("9b1b428f/sleepers")
+    summary = json.loads((folder / "summary.json").read_text())
+    del summary["revision"]
+    assert changed(summary, plain(summarize(folder))) == []
+    then, now = json.loads((folder / "why.json").read_text()), json.loads(birdhouse("why", folder, "--json"))
+    assert broken(keys("", then), keys("", now)) == []
+    birdhouse("report", folder)
 
 
 def cases(folder):
