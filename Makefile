@@ -10,6 +10,8 @@ SEEDS ?= 1000
 
 # -H: caches of the libraries go to root's home; no bytecode: root writes none into the checkout.
 AS_ROOT := $(shell [ "$$(id -u)" = 0 ] || echo sudo -H env PYTHONDONTWRITEBYTECODE=1 CI=$$CI)
+# CI starts as root, and sets this to a command that drops its privileges.
+AS_USER :=
 
 # Left to `make test`: real servers and browsers, the command line, the manual's commands, and the long sweeps.
 QUICK := tests/birdhouse/test_exports.py tests/docs/test_links.py tests/docs/test_doctests.py \
@@ -25,6 +27,8 @@ LOCK := build/lock/bin/uv pip compile --quiet --no-config --universal --python-v
 
 .DEFAULT_GOAL := help
 .PHONY: help setup dev demo quick test test-full netem rootless check docs format soak bench lock clean
+.PHONY: test-user test-root test-alone slow-user slow-root slow-alone
+.NOTPARALLEL:
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "%-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -41,20 +45,25 @@ demo: setup ## compare star, caching and gossip on a real emulated network, and 
 	$(AS_ROOT) $(BIN)/birdhouse compare --fabric mininet
 
 quick: dev ## run the fast tests of each package, in under two minutes and without root
-	$(BIN)/python -m pytest -m "not slow and not emulation and not netem" -n auto -q $(QUICK)
+	$(BIN)/python -m pytest -m "not slow and not root and not emulation and not netem" -n auto -q $(QUICK)
 
-# Tests run in parallel in the simulation, then on Mininet, where most of them need the machine to themselves.
-define run_tests
-	$(BIN)/python -m pytest -m "$(1) and not root and not emulation and not netem" -n auto --dist worksteal
-	$(AS_ROOT) $(BIN)/python -m pytest -m "$(1) and (root and not emulation or emulation and patient)" -n 3 --dist worksteal -p no:cacheprovider
-	$(AS_ROOT) $(BIN)/python -m pytest -m "$(1) and emulation and not patient" -p no:cacheprovider
-endef
+test: test-user test-root test-alone ## test every component, also on Mininet, in about 13 minutes
 
-test: dev ## test every component, also on Mininet, in about 13 minutes
-	$(call run_tests,not slow)
+test-full: test slow-user slow-root slow-alone ## do that, then run the extra seeds, the whole manual, the course and the long Mininet cases
 
-test-full: test ## do that, then run the extra seeds, the whole manual, the course and the long Mininet cases
-	$(call run_tests,slow)
+# Each has three stages: tests without root, tests as root side by side, and tests that need the machine to themselves.
+test-user test-root test-alone: SPEED := not slow
+slow-user slow-root slow-alone: SPEED := slow
+
+test-user slow-user: dev
+	$(AS_USER) $(BIN)/python -m pytest -m "$(SPEED) and not root and not emulation and not netem" -n auto --dist worksteal
+
+test-root slow-root: dev
+	$(AS_ROOT) $(BIN)/python -m pytest -m "$(SPEED) and (root and not emulation or emulation and patient)" \
+		-n 3 --dist worksteal -p no:cacheprovider
+
+test-alone slow-alone: dev
+	$(AS_ROOT) $(BIN)/python -m pytest -m "$(SPEED) and emulation and not patient" -p no:cacheprovider
 
 netem: dev ## run the tests of the netem enforcer under a kernel that has netem, in QEMU (docs/emulation.md)
 	tools/in_qemu.py --install -- env CI=true $(BIN)/python -m pytest -m netem -p no:cacheprovider -rA \

@@ -9,6 +9,7 @@ A test of seeded behaviour takes the argument ``seed`` and says how many to try:
 shows. ``pytest --seeds 1000`` tries more (``make soak`` does), ``--first-seed 417 --seeds 1`` tries just one,
 and a failing seed prints the command that replays it. Hypothesis tests get the same number of examples.
 ``make test`` runs the first seed of each sweep, and ``make test-full`` the others too.
+A test that takes minutes has ``sweep(1, cost=50)``, and tries one seed for every 50 of ``--seeds``.
 
 A test that fails leaves no process, and no test depends on the signals that pytest inherited (`processes`).
 """
@@ -76,6 +77,8 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     (default,) = sweep.args
     first = metafunc.config.getoption("--first-seed")
     count = metafunc.config.getoption("--seeds")
+    if count:
+        count = max(1, count // sweep.kwargs.get("cost", 1))
     seeds = list(range(first, first + (count or default)))
     if not count and not IN_CI:  # In CI a commit must always get the same result.
         base = metafunc.config.stash[FRESH]

@@ -26,8 +26,6 @@ from underlay.usage_grid import UsageGrid
 
 FIRST_PORT = 7000
 """Plans assign `NodePlan.port` upwards from this port."""
-SYSTEM_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
-"""Where programs are sought after the user's PATH."""
 
 DOMAIN = "birdhouse.test"
 """The devices' domain. `test` is reserved (RFC 6761), so it cannot collide with a public name."""
