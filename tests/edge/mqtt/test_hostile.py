@@ -157,7 +157,7 @@ def test_invalid_or_mislabelled_payloads_become_dead_letters(tmp_path: Path, qos
         assert letter.door == "star", what
         assert letter.reason, what
         assert letter.sender == topic.decode()[:256], what
-        assert bytes.fromhex(letter.sample) == payload[:1024], what
+        assert bytes.fromhex(letter.sample) == payload, what
 
 
 @needs_mosquitto

@@ -265,7 +265,7 @@ def test_a_plain_sink_stores_a_retry_once_and_rejects_milliseconds(birdhouse_liv
         net.exec("cam1", publish, check=True)
     net.wait_for(lambda: any(each.payload == 7 for each in net.observations("pond")))
     assert [each.payload for each in net.observations("pond")] == [39.2, 7]
-    command = [sys.executable, "-m", "birdhouse", "logs", "sink", "--dead-letters", "--run", net.id]
+    command = [Path(sys.executable).with_name("birdhouse"), "logs", "sink", "--dead-letters", "--run", net.id]
     letters = json.loads(subprocess.check_output(command))
     assert [letter["observation"]["t_event"] for letter in letters] == [1262307600000] * 2
     net.fault("crash", device="cam1")
