@@ -16,7 +16,7 @@ from itertools import islice
 
 import msgspec
 
-from edge.observation import DEAD_LETTERS, Observation, ObservationId
+from edge.observation import DEAD_LETTERS, PAYLOAD_BYTES_MAX, Observation, ObservationId
 from edge.sink import SAMPLE_BYTES_MAX
 from gateway.delivery.confirmation import Admission
 from gateway.delivery.routing.routes import DEAD_LETTER, DROP, STORE, Counts
@@ -58,7 +58,9 @@ class DeadLetterRouter:
     def admit(self, ctx: Context, letter: DeadLetter) -> Admission:
         """Keep input whose sender waits for a reply, or refuse it if there is no room."""
         if self._whole and self._to != DROP:
-            refusal = self._refusal(ctx, STORE, DEAD_LETTERS, len(letter.sample))
+            # A letter can be larger than a small spool, and must not be refused for ever.
+            size_bytes = min(len(letter.sample), PAYLOAD_BYTES_MAX)
+            refusal = self._refusal(ctx, STORE, DEAD_LETTERS, size_bytes)
             if refusal:
                 self._counts.refused += 1
                 return Admission(Decision(letter.id, "busy", refusal.reason, refusal.retry_after_s))

@@ -181,6 +181,13 @@ def test_dead_letters_without_room_are_refused_and_leave_room_for_readings(store
     assert scene.letters() == [each.encode() for each in seen(-1, -2, -3)]
 
 
+def test_a_dead_letter_may_be_larger_than_the_spool():
+    scene = Pair(bounds=Bounds(bytes_max=1_100_000))
+    scene.unreadable("#1", bytes(1_200_000))
+    scene.run(3.0)
+    assert scene.letters() == [bytes(1_200_000)]
+
+
 def test_what_a_full_route_drops_is_not_acknowledged():
     scene = Pair(routing=Routing((Route("store", overflow="drop-oldest", spool_max_observations=1),)))
     assert scene.through("sink", *seen(1, 2)) == ["busy", "kept"]
