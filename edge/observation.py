@@ -75,7 +75,9 @@ class Observation(msgspec.Struct, frozen=True, array_like=True):
 
         `t_gen` is left out, because a gateway fills it in anew for each retry that lacks it.
         """
-        return blake2b(self.key() + self.payload, digest_size=12).digest()
+        hashed = blake2b(self.key(), digest_size=12)
+        hashed.update(self.payload)
+        return hashed.digest()
 
     def alternate_key(self) -> bytes:
         """The storage key to use if `key()` holds a different payload. Sorts directly after `key()`."""

@@ -62,9 +62,6 @@ class Audit:
             self._next_probe_s = ctx.now + PROBE_INTERVAL_S
             self._client.call(ctx, (b"GET", key), lambda _ctx, _reply: None)  # the history has the reply
 
-    def on_expired(self, key: bytes) -> None:
-        self._written.pop(key, None)
-
     def on_timer(self, ctx: Context) -> None:
         """Call when the timer `AUDIT` fires."""
         self._began = True

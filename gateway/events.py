@@ -11,7 +11,7 @@ class ReadBack(Event, frozen=True, tag="read-back"):
     checked: int
     """The number of writes."""
     missing: tuple[str, ...]
-    """Ids of the observations that were absent or altered."""
+    """Ids of the observations that were absent or altered, including those that retention deleted."""
 
 
 class Spooled(Event, frozen=True, tag="spooled"):

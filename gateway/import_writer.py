@@ -7,9 +7,8 @@ is stored, leaves out what it finds, and tries again. Nothing is overwritten, so
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterator, Sequence
-from itertools import chain
 
 import msgspec
 
@@ -24,6 +23,8 @@ from gateway.large_observations import (
 )
 from gateway.messages import Answer
 from gateway.registry import Registry
+from gateway.retention.pages import Row
+from gateway.retention.recording import Recorder
 from gateway.retention.sweeper import Sweeper
 from gateway.store_reader import DEADLINE_S, problem_of
 from kv.client import Client, Reply
@@ -49,7 +50,7 @@ _Done = Callable[[Context, dict[bytes, _Item]], None]
 
 
 class ImportWriter:
-    """Stores the readings of one request, and answers it once."""
+    """Stores or measures the readings of one request, and answers it once."""
 
     def __init__(
         self, client: Client[Context], registry: Registry, sweeper: Sweeper, sender: Address, request: Import
@@ -61,16 +62,22 @@ class ImportWriter:
         self._request = request
         self._waiting = deque(_batches(request.readings))
         self._running = self._new = 0
+        self._new_bytes = Counter[str]()
         self._problem = ""
 
     def run(self, ctx: Context) -> None:
         """Start further batches, or answer if none is left."""
         while self._waiting and self._running < LANES and not self._problem:
             self._running += 1
-            _Batch(self._call, self._waiting.popleft(), self._on_stored).start(ctx)
+            items, recorder = self._waiting.popleft(), self._sweeper.recorder
+            if self._request.measure:
+                _Batch(self._call, recorder, items, self._on_measured).measure(ctx)
+            else:
+                _Batch(self._call, recorder, items, self._on_stored).store(ctx)
         if not self._running:
             counts = ImportCounts(self._new, len(self._request.readings) - self._new)
-            ctx.send(self._sender, Answer(self._request.token, counts, self._problem))
+            body = dict(self._new_bytes) if self._request.measure else counts
+            ctx.send(self._sender, Answer(self._request.token, body, self._problem))
 
     def _call(self, ctx: Context, command: Command, then: Then) -> None:
         def answered(ctx: Context, reply: Reply) -> None:
@@ -82,9 +89,14 @@ class ImportWriter:
 
         self._client.call(ctx, command, answered, try_s=TRY_S, deadline_s=DEADLINE_S)
 
-    def _on_stored(self, ctx: Context, new: dict[bytes, _Item]) -> None:
+    def _on_measured(self, ctx: Context, new: dict[bytes, _Item]) -> None:
         for key, item in new.items():
-            self._sweeper.stored(ctx, key, item.value)
+            self._new_bytes[item.reading.observation.kind] += Row.of(key, item.value, stored_s=0).size_bytes
+        self._running -= 1
+        self.run(ctx)
+
+    def _on_stored(self, ctx: Context, new: dict[bytes, _Item]) -> None:
+        self._sweeper.on_stored(ctx)
         newest = {new[key].reading.observation.kind: key for key in sorted(new)}
         for key in newest.values():
             observation = new[key].reading.observation
@@ -97,17 +109,31 @@ class ImportWriter:
 class _Batch:
     """Stores readings of one device."""
 
-    def __init__(self, call: Call, items: list[_Item], done: _Done) -> None:
+    def __init__(self, call: Call, recorder: Recorder, items: list[_Item], done: _Done) -> None:
+        self._recorder = recorder
         self._call = call
         self._items = items
         self._done = done
         self._taken: dict[bytes, bytes] = {}
         """The values that were found in the store, by key."""
 
-    def start(self, ctx: Context) -> None:
+    def measure(self, ctx: Context) -> None:
+        """Report what `store` would write."""
+        self._look_up(ctx, lambda ctx: self._done(ctx, self._placed()))
+
+    def store(self, ctx: Context) -> None:
         first = self._items[0]
-        chunk_keys = manifest.chunk_keys() if (manifest := Manifest.parse(first.value)) else ()
-        write_chunks(ctx, self._call, chunk_keys, first.reading.observation.payload, 0, self._write)
+        manifest = Manifest.parse(first.value)
+        if manifest is None:
+            self._write(ctx)
+            return
+
+        def announced(ctx: Context) -> None:
+            write_chunks(
+                ctx, self._call, manifest.chunk_keys(), first.reading.observation.payload, 0, self._write
+            )
+
+        self._recorder.announce_chunks(ctx, self._call, manifest, announced)
 
     def _write(self, ctx: Context) -> None:
         placed = self._placed()
@@ -116,15 +142,13 @@ class _Batch:
             if written:
                 self._done(ctx, placed)
             else:
-                self._read(ctx, [item.key for item in self._items], self._read_alternates)
+                self._look_up(ctx, self._write)
 
-        pairs = chain.from_iterable((key, item.value) for key, item in placed.items())
-        if not placed:
-            self._done(ctx, placed)
-        elif len(placed) == 1:  # only SET takes a large value
-            self._call(ctx, (b"SET", *pairs, b"NX"), on_written)
+        if placed:
+            values = {key: item.value for key, item in placed.items()}
+            self._call(ctx, self._recorder.insertion(ctx, values), on_written)
         else:
-            self._call(ctx, (b"MSETNX", *pairs), on_written)
+            self._done(ctx, placed)
 
     def _placed(self) -> dict[bytes, _Item]:
         """Choose a key for each reading that is not known to be stored."""
@@ -144,11 +168,15 @@ class _Batch:
             or _is_same(item, self._taken.get(item.reading.observation.alternate_key()))
         )
 
-    def _read_alternates(self, ctx: Context) -> None:
+    def _look_up(self, ctx: Context, then: Callable[[Context], None]) -> None:
+        """Read all keys at which the readings may be stored."""
+        self._read(ctx, [item.key for item in self._items], lambda ctx: self._read_alternates(ctx, then))
+
+    def _read_alternates(self, ctx: Context, then: Callable[[Context], None]) -> None:
         self._items = [item for item in self._items if not _is_same(item, self._taken.get(item.key))]
         keys = [item.reading.own_key() for item in self._items]
         keys += [item.reading.observation.alternate_key() for item in self._items]
-        self._read(ctx, keys, self._write)
+        self._read(ctx, keys, then)
 
     def _read(self, ctx: Context, keys: list[bytes], then: Callable[[Context], None]) -> None:
         def on_values(ctx: Context, values: object) -> None:

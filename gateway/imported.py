@@ -44,6 +44,15 @@ class Import(Message, frozen=True, array_like=True, tag=20):
     transport = "local"
     token: int
     readings: tuple[Imported, ...]
+    measure: bool = False
+    """Store nothing, and answer with the size of the new readings by kind."""
+
+
+class AskBudgets(Message, frozen=True, array_like=True, tag=21):
+    """The reply is an `Answer` with a `Budget` for each of retention's limits on size."""
+
+    transport = "local"
+    token: int
 
 
 class ImportCounts(msgspec.Struct, frozen=True):

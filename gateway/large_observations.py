@@ -97,7 +97,7 @@ def write_chunks(
     ctx: Context,
     call: Call,
     keys: Sequence[bytes],
-    payload: bytes,
+    payload: bytes | memoryview,
     first: int,
     done: Callable[[Context], None],
 ) -> None:
@@ -105,7 +105,7 @@ def write_chunks(
     if first == len(keys):
         done(ctx)
         return
-    command = b"SET", keys[first], payload[first * CHUNK_BYTES : (first + 1) * CHUNK_BYTES], b"NX"
+    command = b"SET", keys[first], bytes(payload[first * CHUNK_BYTES : (first + 1) * CHUNK_BYTES]), b"NX"
     call(ctx, command, lambda ctx, _: write_chunks(ctx, call, keys, payload, first + 1, done))
 
 

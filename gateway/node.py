@@ -22,7 +22,7 @@ from gateway.dead_letters import DeadLetterRouter
 from gateway.delivery.confirmation import CHECK, Admission, Confirmations, Ingest, Respond
 from gateway.delivery.destinations.dispatch import LANES, Destinations, bounds_of, paced
 from gateway.delivery.destinations.parts import NextPart, Part, PartAssembler
-from gateway.delivery.destinations.store import Placement, StoreDestination
+from gateway.delivery.destinations.store import StoreDestination
 from gateway.delivery.destinations.upstream import HOPS_MAX, TIMEOUT_S
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.routing.config import Routing
@@ -40,7 +40,7 @@ from gateway.events import (
     SpoolFull,
 )
 from gateway.import_writer import ImportWriter
-from gateway.imported import Import
+from gateway.imported import AskBudgets, Import
 from gateway.ingest_log import IngestLog
 from gateway.messages import (
     NODE,
@@ -60,7 +60,8 @@ from gateway.messages import (
 from gateway.queries import QueryHandler
 from gateway.recovery import RECOVER, Recovery
 from gateway.registry import Registry
-from gateway.retention.sweeper import SWEEP, Retention, Sweeper
+from gateway.retention.limits import Retention
+from gateway.retention.sweeper import SWEEP, Sweeper
 from gateway.store_monitor import StoreMonitor
 from gateway.times import gateway_time, on_gateway_clock
 from gateway.validation import Limits, validation_error
@@ -128,7 +129,8 @@ class Gateway(Node):
         if self._config.keep_dead_letters:
             to_store += (self._table.dead_letter,)
         stored = Spool(batched, STORE, to_store)
-        self._tier = StoreDestination(self._client, self._on_stored)
+        self._sweeper = Sweeper(self._config.retention, self._client)
+        self._tier = StoreDestination(self._client, self._sweeper.recorder, self._on_stored)
         self._writers = {STORE: self._writer(STORE, STORE, self._tier.write, stored, writes_max)}
         for name, destination in self._config.routing.destination.items():
             write = self._destinations.write_to(name, destination, partial(self._on_failed, name))
@@ -168,7 +170,6 @@ class Gateway(Node):
         self._parts = PartAssembler()
         self._backoff = Backoff()
         self._audit = Audit(self._client, self._config.read_back_at_s)
-        self._sweeper = Sweeper(self._config.retention, self._client, stored, self._audit.on_expired)
 
     def on_start(self, ctx: Context) -> None:
         self._registry.update_clock(ctx.now, ctx.unix_now)
@@ -176,7 +177,6 @@ class Gateway(Node):
         for writer in self._writers.values():
             writer.spool.load(ctx.store, ctx.now)
         self._adopt_orphans(ctx)
-        self._tier.on_start(ctx)
         self._sweeper.on_start(ctx)
         self._destinations.on_start(ctx)
         self._pump(ctx)
@@ -211,6 +211,8 @@ class Gateway(Node):
                 self._log.refused(ctx, endpoint, client, reason)
             case Ignored(topic, count):
                 self._log.ignored(ctx, topic, count)
+            case AskBudgets(token):
+                self._sweeper.on_ask_budgets(ctx, sender, token)
             case Import():
                 ImportWriter(self._client, self._registry, self._sweeper, sender, message).run(ctx)
             case Ask():
@@ -465,13 +467,12 @@ class Gateway(Node):
     def _on_failed(self, name: str, trouble: str) -> None:
         self._writers[name].failed(trouble)
 
-    def _on_stored(self, ctx: Context, entry: Entry, data: bytes, placement: Placement) -> None:
-        if placement.new:
-            self._sweeper.stored(ctx, placement.key, data)
-        if placement.key != entry.key:
-            self._registry.moved(Observation.decode(data), placement.key)
+    def _on_stored(self, ctx: Context, entry: Entry, data: bytes, key: bytes) -> None:
+        self._sweeper.on_stored(ctx)
+        if key != entry.key:
+            self._registry.moved(Observation.decode(data), key)
         if entry.device != DEAD_LETTERS:
-            self._audit.on_stored(ctx, placement.key, entry)
+            self._audit.on_stored(ctx, key, entry)
             ctx.emit(Stored(entry.id))
         self._confirmations.on_finished(ctx, entry.fingerprint)
 

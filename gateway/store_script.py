@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from typing import Any, TypeVar
 
-from gateway.store_reader import DEADLINE_S
+from gateway.store_reader import DEADLINE_S, problem_of
 from kv.client import Client, Reply
 from kv.operations import Command
 from underlay.node import Context
@@ -15,22 +15,40 @@ Script = Generator[tuple[Command, str], Any, T]
 """Yields a command and the group to ask, which is empty if the command has a key. Receives its value."""
 
 
+class CommandFailed(Exception):
+    """Raised in a script, at the `yield` of a command that failed or whose outcome is unknown."""
+
+    def has_code(self, code: str) -> bool:
+        """Whether the store answered with this error, such as NOSPACE."""
+        return code in str(self)
+
+
 def run_script(
-    ctx: Context, client: Client[Context], script: Script[T], done: Callable[[Context, T | None], None]
+    ctx: Context,
+    client: Client[Context],
+    script: Script[T],
+    done: Callable[[Context, T | None], None],
+    *,
+    try_s: float | None = None,
+    reserved: bool = False,
 ) -> None:
-    """Call `done` with the script's result, or with None as soon as a command fails."""
+    """Call `done` with the script's result, or with None after `CommandFailed`. See `Client.call`."""
 
     def advance(ctx: Context, value: object) -> None:
         try:
-            command, group = script.send(value)
+            command, group = script.throw(value) if isinstance(value, CommandFailed) else script.send(value)
         except StopIteration as end:
             done(ctx, end.value)
+        except CommandFailed:
+            done(ctx, None)
         else:
-            client.call(ctx, command, answered, deadline_s=DEADLINE_S, group=group)
+            client.call(
+                ctx, command, answered, deadline_s=DEADLINE_S, group=group, try_s=try_s, reserved=reserved
+            )
 
     def answered(ctx: Context, reply: Reply) -> None:
         if reply.outcome is None or reply.outcome.failure:
-            done(ctx, None)
+            advance(ctx, CommandFailed(problem_of(reply)))
         else:
             advance(ctx, reply.outcome.value)
 

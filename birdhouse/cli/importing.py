@@ -43,6 +43,9 @@ def import_(
     keep_conflicts: Annotated[
         bool, typer.Option("--keep-conflicts", help="Accept a series with several values at one instant.")
     ] = False,
+    allow_deletions: Annotated[
+        bool, typer.Option("--allow-deletions", help="Import even if retention then deletes readings.")
+    ] = False,
     as_json: JsonOption = False,
     *,
     table: TableOptions,
@@ -59,7 +62,7 @@ def import_(
     client = None if dry_run else api_client(at, directory, token, token_file, ca, Role.ADMIN)
     inputs = InputFiles(files, table, keep_conflicts=keep_conflicts)
     with _progress() as on_progress:
-        result = run_import(inputs, client, bad_rows_max, on_progress)
+        result = run_import(inputs, client, bad_rows_max, on_progress, allow_deletions=allow_deletions)
     if as_json:
         print_json_result(result)
     else:

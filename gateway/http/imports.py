@@ -1,4 +1,4 @@
-"""The endpoint of `birdhouse import`."""
+"""The endpoints of `birdhouse import`."""
 
 from __future__ import annotations
 
@@ -17,11 +17,9 @@ _decoder = msgspec.msgpack.Decoder(Annotated[tuple[Imported, ...], msgspec.Meta(
 
 
 def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
-    """Register the endpoint."""
+    """Register the endpoints."""
 
-    @app.post("/api/v1/imports")
-    async def import_readings(request: Request) -> Response:
-        """Write readings directly to the store. Returns 200 once all are stored; safe to repeat."""
+    async def handle(request: Request, *, measure: bool) -> Response:
         async with bodies.read(request, BODY_BYTES_MAX) as body:
             try:
                 readings = _decoder.decode(body)
@@ -30,4 +28,19 @@ def add_imports(app: FastAPI, node: NodeClient, bodies: BodyReader) -> None:
             for n, reading in enumerate(readings):
                 if problem := storage_problem(reading.observation):
                     raise Problem(422, f"{problem}; nothing was stored", where=f"[{n}]")
-            return json_response(await node.store(readings))
+            return json_response(await node.store(readings, measure=measure))
+
+    @app.post("/api/v1/imports")
+    async def import_readings(request: Request) -> Response:
+        """Write readings directly to the store. Returns 200 once all are stored; safe to repeat."""
+        return await handle(request, measure=False)
+
+    @app.post("/api/v1/imports/size")
+    async def measure_readings(request: Request) -> Response:
+        """The bytes that importing these readings would add, by kind. Stores nothing."""
+        return await handle(request, measure=True)
+
+    @app.get("/api/v1/retention")
+    async def retention() -> Response:
+        """Each `keep_bytes`, with its `kind` and `used_bytes`."""
+        return json_response(await node.budgets())

@@ -9,7 +9,7 @@ from typing import Any
 from edge.observation import Observation
 from edge.sink import Unreadable
 from gateway.delivery.confirmation import WAIT_S_MAX
-from gateway.imported import Import, Imported
+from gateway.imported import AskBudgets, Import, Imported
 from gateway.messages import Answer, AnyQuestion, Ask, Decision, Fetch, Judged, Offered, Refused, TimeRange
 from underlay.messages import Message
 
@@ -77,9 +77,14 @@ class NodeClient(RequestTracker):
         )
         return reply.decisions
 
-    async def store(self, readings: tuple[Imported, ...]) -> Any:
-        """Return the `ImportCounts` once the store has all readings. Raises NodeError."""
-        answer: Answer = await self._request(lambda number: Import(number, readings))
+    async def store(self, readings: tuple[Imported, ...], *, measure: bool) -> Any:
+        """Return the answer to an `Import`. Raises NodeError."""
+        answer: Answer = await self._request(lambda number: Import(number, readings, measure))
+        return answer.body
+
+    async def budgets(self) -> Any:
+        """Return the answer to `AskBudgets`. Raises NodeError."""
+        answer: Answer = await self._request(AskBudgets)
         return answer.body
 
     async def ask(self, question: AnyQuestion, *, alone: bool = False) -> Any:

@@ -14,6 +14,7 @@ from gateway import rules
 from gateway.api_client import ApiClient
 from gateway.importing.checking import InputFiles
 from gateway.importing.results import ImportFailed, ImportResult, OnProgress, Progress
+from gateway.importing.room import check_room
 from gateway.importing.sorting import SortedReadings
 from gateway.importing.tables import TableReader
 from gateway.importing.units import check_units
@@ -41,6 +42,7 @@ def import_files(
     table: TableOptions | None = None,
     bad_rows_max: int = BAD_RECORDS_MAX,
     keep_conflicts: bool = False,
+    allow_deletions: bool = False,
     dry_run: bool = False,
     on_progress: OnProgress | None = None,
 ) -> ImportResult:
@@ -55,6 +57,7 @@ def import_files(
         table: how to read the tables.
         bad_rows_max: refuse the files if they have more bad rows.
         keep_conflicts: accept a series with several values at one instant.
+        allow_deletions: import even if retention then deletes readings to stay within a `keep_bytes`.
         dry_run: only read and check. This needs no store.
         on_progress: called with an object that has `phase`, `done` and `total`.
     """
@@ -67,11 +70,18 @@ def import_files(
     else:
         client = client_of(Path(directory or DEFAULT_FOLDER), Role.ADMIN, at=at, token=token, ca=authority)
     inputs = InputFiles(names, table or TableOptions(), keep_conflicts=keep_conflicts)
-    return run_import(inputs, client, bad_rows_max, on_progress or (lambda _: None))
+    return run_import(
+        inputs, client, bad_rows_max, on_progress or (lambda _: None), allow_deletions=allow_deletions
+    )
 
 
 def run_import(
-    inputs: InputFiles, client: ApiClient | None, bad_rows_max: int, on_progress: OnProgress
+    inputs: InputFiles,
+    client: ApiClient | None,
+    bad_rows_max: int,
+    on_progress: OnProgress,
+    *,
+    allow_deletions: bool,
 ) -> ImportResult:
     """See `import_files`. Without a client, this is a dry run."""
     if client:
@@ -86,7 +96,9 @@ def run_import(
             if client is None:
                 return result
             check_units(client, reader.units)
-            with closing(readings.drain()) as ordered:
+            if not allow_deletions:
+                check_room(client, readings)
+            with closing(readings.ordered()) as ordered:
                 stored = upload(client, ordered, result.readings, on_progress)
     except OSError as error:
         problem = f"cannot sort the readings in {tempfile.gettempdir()}: {error.strerror}"

@@ -26,9 +26,11 @@ Numbered = tuple[bytes, int]
 
 
 class SortedReadings:
-    """Call `add` for all readings, then `drain` once. Both may raise OSError."""
+    """Call `add` for all readings, then `ordered`. Both may raise OSError."""
 
     def __init__(self, folder: Path, run_bytes: int = RUN_BYTES) -> None:
+        self.stored_bytes_max = Counter[str]()
+        """By kind, an upper bound of the size that the readings would have in the store."""
         self._paths = (folder / str(n) for n in count())
         self._run_bytes = run_bytes
         self._runs: deque[Path] = deque()
@@ -38,21 +40,29 @@ class SortedReadings:
     def add(self, file: int, observation: Observation) -> None:
         key, value = observation.key(), file.to_bytes(_FILE_BYTES) + observation.encode()
         self._pairs.append((key, value))
+        # Alternate keys and chunks add much less than the size itself.
+        self.stored_bytes_max[observation.kind] += 2 * (len(key) + len(value))
         self._size_bytes += _PAIR_BYTES + len(key) + len(value)
         if self._size_bytes > self._run_bytes:
             self._write(sorted(self._pairs))
             self._pairs, self._size_bytes = [], 0
 
-    def drain(self) -> Generator[Numbered, None, None]:
-        """Yield the readings in order, and number the equal ones of each file."""
+    def ordered(self, *, distinct: bool = False) -> Generator[Numbered, None, None]:
+        """Yield the readings in order, and number the equal ones of each file.
+
+        With `distinct`, a reading that several files have is yielded once.
+        """
         while len(self._runs) > FAN_IN_MAX:
-            self._write(self._merged(FAN_IN_MAX, []))
-        for _, values in grouped(self._merged(len(self._runs), sorted(self._pairs))):
+            paths = [self._runs.popleft() for _ in range(FAN_IN_MAX)]
+            self._write(_merged(paths, []))
+            for path in paths:
+                path.unlink()
+        for _, values in grouped(_merged(self._runs, sorted(self._pairs))):
             first, second = next(values), next(values, None)
             if second is None:
                 yield first[_FILE_BYTES:], 0
             else:
-                yield from _numbered(chain((first, second), values))
+                yield from _numbered(chain((first, second), values), distinct=distinct)
 
     def _write(self, pairs: Iterable[Pair]) -> None:
         path = next(self._paths)
@@ -60,20 +70,20 @@ class SortedReadings:
             write_run(file, pairs)
         self._runs.append(path)
 
-    def _merged(self, runs: int, in_memory: list[Pair]) -> Iterator[Pair]:
-        paths = [self._runs.popleft() for _ in range(runs)]
-        with ExitStack() as opened:
-            yield from merged(
-                [in_memory, *(read_run(opened.enter_context(each.open("rb"))) for each in paths)]
-            )
-        for path in paths:
-            path.unlink()
+
+def _merged(paths: Iterable[Path], in_memory: list[Pair]) -> Iterator[Pair]:
+    with ExitStack() as opened:
+        yield from merged([in_memory, *(read_run(opened.enter_context(path.open("rb"))) for path in paths)])
 
 
-def _numbered(values: Iterable[bytes]) -> Iterator[Numbered]:
-    seen = Counter[bytes]()
+def _numbered(values: Iterable[bytes], *, distinct: bool) -> Iterator[Numbered]:
+    seen = Counter[tuple[bytes, bytes]]()
+    yielded = Counter[bytes]()
     for value in values:
-        data = value[_FILE_BYTES:]
-        identity = value[:_FILE_BYTES] + content_of(Observation.decode(data))
-        yield data, seen[identity]
-        seen[identity] += 1
+        file, data = value[:_FILE_BYTES], value[_FILE_BYTES:]
+        content = content_of(Observation.decode(data))
+        copy = seen[file, content]
+        seen[file, content] += 1
+        if not distinct or copy == yielded[content]:
+            yielded[content] += 1
+            yield data, copy

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import time
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
 from http import HTTPStatus
 from itertools import count
 from threading import Event
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import msgspec
 
@@ -19,6 +20,7 @@ from gateway.formats.decoder import MSGPACK
 from gateway.imported import READINGS_MAX, ImportCounts
 from gateway.importing.results import ImportFailed, OnProgress, Progress
 from gateway.importing.sorting import Numbered
+from gateway.retention.limits import Budget
 
 REQUESTS = 3
 REQUEST_BYTES = 1 << 20
@@ -27,6 +29,9 @@ REQUEST_DEVICES_MAX = 100
 PATIENCE_S = 60.0
 """A request is repeated for this long, which covers an election or the restart of a gateway."""
 PAUSE_S = 0.5
+_HEADERS = {"Content-Type": MSGPACK}
+
+T = TypeVar("T")
 
 
 class Stored(NamedTuple):
@@ -44,6 +49,29 @@ def check_access(client: ApiClient) -> None:
     except ApiError as error:
         hint = "" if error.status else "; `birdhouse serve` starts one"
         raise ImportFailed(f"{error}{hint}") from error
+
+
+def fetch_budgets(client: ApiClient) -> list[Budget]:
+    """Retention's limits on size. Raises ImportFailed."""
+    try:
+        answer = _patiently(partial(client.request, "GET", "/api/v1/retention"), Event())
+    except ApiError as error:
+        if error.status == HTTPStatus.NOT_FOUND:  # a gateway of an earlier release
+            return []
+        raise ImportFailed(f"cannot check the limits of retention: {error}; nothing was stored") from error
+    return msgspec.json.decode(answer, type=list[Budget])
+
+
+def measure_new(client: ApiClient, readings: Iterable[Numbered]) -> Counter[str]:
+    """The size of the readings that the store lacks, by kind. Raises ImportFailed."""
+    new_bytes = Counter[str]()
+    try:
+        for body in _bodies(readings):
+            request = partial(client.request, "POST", "/api/v1/imports/size", body, _HEADERS, repeatable=True)
+            new_bytes.update(msgspec.json.decode(_patiently(request, Event()), type=dict[str, int]))
+    except ApiError as error:
+        raise ImportFailed(f"{error}; nothing was stored") from error
+    return new_bytes
 
 
 def upload(client: ApiClient, readings: Iterable[Numbered], total: int, on_progress: OnProgress) -> Stored:
@@ -92,22 +120,23 @@ def _bodies(readings: Iterable[Numbered]) -> Iterator[bytes]:
 
 def _send(client: ApiClient, body: bytes, stopped: Event) -> Stored:
     attempts = count()
+    counts = _patiently(lambda: _post(client, body, lambda: next(attempts)), stopped)
+    if next(attempts) > 1:  # an earlier attempt may have written what this one found
+        return Stored(counts.new, resent=counts.known)
+    return Stored(counts.new, counts.known)
+
+
+def _patiently(request: Callable[[], T], stopped: Event) -> T:
     deadline_s = time.monotonic() + PATIENCE_S
     while True:
         try:
-            counts = _post(client, body, lambda: next(attempts))
+            return request()
         except ApiError as error:
             temporary = error.status in (0, HTTPStatus.SERVICE_UNAVAILABLE)
             if not temporary or time.monotonic() > deadline_s or stopped.wait(PAUSE_S):
                 raise
-        else:
-            if next(attempts) > 1:  # an earlier attempt may have written what this one found
-                return Stored(counts.new, resent=counts.known)
-            return Stored(counts.new, counts.known)
 
 
 def _post(client: ApiClient, body: bytes, on_attempt: Callable[[], object] = lambda: None) -> ImportCounts:
-    answer = client.request(
-        "POST", "/api/v1/imports", body, {"Content-Type": MSGPACK}, repeatable=True, on_attempt=on_attempt
-    )
+    answer = client.request("POST", "/api/v1/imports", body, _HEADERS, repeatable=True, on_attempt=on_attempt)
     return msgspec.json.decode(answer, type=ImportCounts)

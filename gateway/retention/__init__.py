@@ -1,1 +1,6 @@
-"""Retention: deletes the observations that were stored first, by age or by total size."""
+"""Retention: deletes observations by age or by size. `docs/retention.md` has the rules.
+
+All state is in the store, as `pages` that list each observation's size and time of storing. Writers add them
+(`recording`). A sweep (`sweeper`) sums them up (`census`), merges and corrects them (`rebuilding`), and then
+deletes (`eviction`). Every gateway sweeps, without a lease, which a store with full disks could not grant.
+"""

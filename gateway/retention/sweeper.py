@@ -1,187 +1,145 @@
-"""Decides which stored observations have expired, and deletes them from the storage tier.
-
-Age counts from the time of storing, because `t_event` may come from a wrong clock or a replayed data set. A
-row leaves the ledger only after the tier confirmed the deletion, so a crash repeats it and misses nothing.
-"""
+"""Decides when a gateway sweeps, and tells imports how much room is left."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container
-from itertools import takewhile
-from math import ceil, inf
-
-import msgspec
+from collections.abc import Callable
+from functools import partial
+from math import inf
+from typing import TypeVar
 
 from gateway.events import Expired
-from gateway.large_observations import stored_value
-from gateway.retention.inventory import Inventory
-from gateway.retention.ledger import PREFIX, Ledger, Row
-from kv.client import Client, Reply
-from kv.slots import SLOTS, slot_of
-from underlay.node import Context, Timer
-from underlay.store import prefix_end
+from gateway.messages import Answer
+from gateway.retention import ledger
+from gateway.retention.census import Census, Series, reading_bytes
+from gateway.retention.eviction import enforce
+from gateway.retention.limits import Retention
+from gateway.retention.pages import encode_pages
+from gateway.retention.recording import Recorder
+from gateway.retention.slot_access import Conflict, Sweep
+from gateway.store_script import Script, run_script
+from kv.client import Client
+from underlay.node import Address, Context, Timer
 
 SWEEP: Timer = "retention"
 INTERVAL_S = 1.0
-_BUSY_S = 10.0
-_PAUSE_S_MAX = 60.0
-"""Limits the delay if the clock is set forward."""
-_DAY_S = 86_400
-_COMPLETE = PREFIX + b"complete"
-"""Present once the ledger includes what was stored before it began."""
-_KEYS_PER_DEL = 128
+IDLE_S = 10.0
+"""The interval while this gateway stores nothing. Other gateways, or a restore, may do so."""
+PAUSE_S_PER_KEY = 0.0002
+"""A sweep that listed many keys is followed by a longer pause, which limits the load on the store."""
+PAUSE_S_MAX = 30.0
+_TRY_S = 4.0
 
-RECOUNT_KEY = b"retention:recount"
-"""In the storage tier: the Unix time of the last restore or lost gateway. Both leave observations that are in
-no ledger. When it changes, each gateway replaces its earlier rows with an inventory of its share of slots."""
-_RECOUNTED = PREFIX + b"last-recount"
-
-
-class Retention(msgspec.Struct, frozen=True):
-    """Limits on the observations in the storage tier. None means no limit."""
-
-    keep_days: float | None = None
-    keep_bytes: int | None = None
-    """The total size of keys and values, counted once and not per replica."""
-    gateways: int = 1
-    """How many gateways write to the tier. Each has an equal part of `keep_bytes`."""
-    index: int = 0
-    """This gateway's position among them."""
-    recounts: bool = False
-    """Whether to check `RECOUNT_KEY` before each sweep."""
-
-    @property
-    def enabled(self) -> bool:
-        return self.keep_days is not None or self.keep_bytes is not None
+T = TypeVar("T")
+_Asker = tuple[Address, int]
+"""The sender and token of an `AskBudgets`."""
 
 
 class Sweeper:
-    """One gateway's retention.
+    """One gateway's retention. It runs one sweep at a time."""
 
-    Args:
-        spooled: keys that wait to be stored; `stored` will be called for them.
-        deleting: called with each key before it is deleted.
-    """
-
-    def __init__(
-        self,
-        retention: Retention,
-        client: Client[Context],
-        spooled: Container[bytes],
-        deleting: Callable[[bytes], object],
-    ) -> None:
+    def __init__(self, retention: Retention, client: Client[Context]) -> None:
+        self.recorder = Recorder(enabled=retention.enabled)
         self._retention = retention
         self._client = client
-        self._spooled = spooled
-        self._deleting = deleting
-        self._ledger = Ledger()
-        self._resting = False
-        """Whether the next sweep is further away than `INTERVAL_S`."""
-        self._stored_s = inf
+        self._census = Census(client.directory)
+        self._running = False
+        self._wanted = False
+        """Whether something was stored since the last sweep began."""
+        self._not_before_s = self._due_s = -inf
+        self._asking: list[_Asker] = []
 
     def on_start(self, ctx: Context) -> None:
         if self._retention.enabled:
-            self._ledger.load(ctx.store)
             self.sweep(ctx)
-            return
-        for key, _ in list(ctx.store.scan(PREFIX, prefix_end(PREFIX))):  # the ledger would go stale
-            ctx.store.delete(key)
+        else:
+            ledger.discard(ctx.store)
 
-    def stored(self, ctx: Context, key: bytes, value: bytes) -> None:
-        """Record a new observation, in the handler that removes it from the spool."""
-        if self._retention.enabled:
-            self._ledger.append(ctx.store, Row.of(ceil(ctx.unix_now), key, stored_value(value)))
-            self._stored_s = ctx.now
-            if self._resting:
-                self._resting = False
-                ctx.set_timer(SWEEP, INTERVAL_S)
+    def on_stored(self, ctx: Context) -> None:
+        """Call after storing observations."""
+        if not self._retention.enabled or self._wanted:
+            return
+        self._wanted = True
+        if not self._running:
+            self._schedule(ctx, min(INTERVAL_S, self._due_s - ctx.now))
+
+    def on_ask_budgets(self, ctx: Context, sender: Address, token: int) -> None:
+        """Report the limits on size and their use, after a sweep that begins no earlier than now."""
+        if not self._retention.limits_size:
+            ctx.send(sender, Answer(token, []))
+            return
+        self._asking.append((sender, token))
+        if not self._running:
+            ctx.set_timer(SWEEP, 0.0)
 
     def sweep(self, ctx: Context) -> None:
-        """Delete what has expired. Call when the timer `SWEEP` fires."""
-        self._resting = False
-        if self._retention.recounts:
-            self._client.call(ctx, (b"GET", RECOUNT_KEY), self._on_recount_time)
+        """Call when the timer `SWEEP` fires. An earlier release's ledger moves to the store first."""
+        self._running = True
+        records, rows = ledger.first_part(ctx.store)
+        if records:
+            self._run(ctx, _set_all(encode_pages(rows, ctx.rng)), partial(self._on_moved, records))
         else:
-            self._sweep(ctx)
+            self._begin(ctx)
 
-    def _on_recount_time(self, ctx: Context, reply: Reply) -> None:
-        value = reply.outcome.value if reply.outcome else None
-        if isinstance(value, bytes) and value.isdigit() and value != ctx.store.get(_RECOUNTED):
-            until_s = float(value)
-            while rows := list(takewhile(lambda row: row.stored_s < until_s, self._ledger.oldest(ctx.store))):
-                self._ledger.remove(ctx.store, rows)
-            ctx.store.delete(_COMPLETE)
-            ctx.store.put(_RECOUNTED, value)
-        self._sweep(ctx)
-
-    def _sweep(self, ctx: Context) -> None:
-        if ctx.store.get(_COMPLETE) is None:
-            index, count = self._retention.index, self._retention.gateways
-            inventory = Inventory(self._client, self._on_inventory)
-            inventory.start(ctx, SLOTS * index // count, SLOTS * (index + 1) // count - 1)
-        elif rows := self._expired(ctx):
-            self._delete(ctx, rows)
-        else:
-            pause_s = self._pause_s(ctx)
-            self._resting = pause_s > INTERVAL_S
-            ctx.set_timer(SWEEP, pause_s)
-
-    def _pause_s(self, ctx: Context) -> float:
-        """While nothing new is stored, only the oldest observation can expire."""
-        if ctx.now - self._stored_s < _BUSY_S:
-            return INTERVAL_S
-        oldest_s = next((row.stored_s for row in self._ledger.oldest(ctx.store)), inf)
-        left_s = oldest_s + (self._retention.keep_days or inf) * _DAY_S - ctx.unix_now
-        return max(INTERVAL_S, min(left_s, _PAUSE_S_MAX))
-
-    def _expired(self, ctx: Context) -> list[Row]:
-        limits = self._retention
-        excess_bytes = self._ledger.size_bytes - (limits.keep_bytes or inf) / limits.gateways
-        cutoff_s = ctx.unix_now - (limits.keep_days or inf) * _DAY_S
-        rows = []
-        for row in self._ledger.oldest(ctx.store):
-            if excess_bytes <= 0 and row.stored_s > cutoff_s:
-                break
-            rows.append(row)
-            excess_bytes -= row.size_bytes
-        return rows
-
-    def _delete(self, ctx: Context, rows: list[Row]) -> None:
-        by_slot: dict[int, list[list[bytes]]] = {}
-        for row in rows:
-            self._deleting(row.key)
-            batches = by_slot.setdefault(slot_of(row.key), [])
-            if not batches or len(batches[-1]) >= _KEYS_PER_DEL:
-                batches.append([])
-            batches[-1] += (row.key, *row.chunk_keys)  # one command, so no manifest outlives its chunks
-        commands = [(b"DEL", *keys) for batches in by_slot.values() for keys in batches]
-        succeeded: list[bool] = []
-
-        def done(ctx: Context, reply: Reply) -> None:
-            succeeded.append(reply.outcome is not None and not reply.outcome.failure)
-            if len(succeeded) < len(commands):
-                return
-            if all(succeeded):
-                self._ledger.remove(ctx.store, rows)
-                ctx.emit(Expired(len(rows), sum(row.size_bytes for row in rows)))
-            ctx.set_timer(SWEEP, 0.0 if all(succeeded) else INTERVAL_S)
-
-        for command in commands:
-            self._client.call(ctx, command, done)
-
-    def _on_inventory(self, ctx: Context, found: dict[bytes, Row] | None) -> None:
-        """Put what the tier held already before the rows that were recorded meanwhile."""
-        ctx.set_timer(SWEEP, INTERVAL_S)
-        if found is None:
+    def _on_moved(self, records: list[bytes], ctx: Context, moved: bool | None) -> None:
+        if not moved:  # the disks may be full, and only a sweep can change that
+            self._begin(ctx)
             return
-        recorded: list[Row] = []
-        while rows := self._ledger.oldest(ctx.store):
-            recorded += rows
-            self._ledger.remove(ctx.store, rows)
-        for row in recorded:
-            found.pop(row.key, None)
-        stored_s = recorded[0].stored_s if recorded else ceil(ctx.unix_now)
-        earlier = [row._replace(stored_s=stored_s) for key, row in found.items() if key not in self._spooled]
-        for row in (*earlier, *recorded):
-            self._ledger.append(ctx.store, row)
-        ctx.store.put(_COMPLETE, b"1")
+        for key in records:
+            ctx.store.delete(key)
+        ctx.set_timer(SWEEP, 0.0)
+
+    def _begin(self, ctx: Context) -> None:
+        asking, self._asking = self._asking, []
+        self._wanted = False
+        sweep = Sweep(ctx.unix_now, ctx.rng)
+        script = count_and_delete(self._census, self._retention, sweep)
+        self._run(ctx, script, partial(self._on_swept, sweep, asking))
+
+    def _on_swept(self, sweep: Sweep, asking: list[_Asker], ctx: Context, left: list[Series] | None) -> None:
+        self._running = False
+        if sweep.deleted:
+            ctx.emit(Expired(sweep.deleted, sweep.deleted_bytes))
+        for sender, token in asking:
+            if left is None:
+                ctx.send(sender, Answer(token, problem="retention could not count the store"))
+            else:
+                ctx.send(sender, Answer(token, self._retention.budgets(reading_bytes(left))))
+        self._not_before_s = ctx.now + min(PAUSE_S_MAX, max(INTERVAL_S, PAUSE_S_PER_KEY * sweep.listed_keys))
+        if self._asking:
+            ctx.set_timer(SWEEP, 0.0)
+        elif left is None or self._wanted:
+            self._schedule(ctx, INTERVAL_S)
+        else:
+            self._schedule(ctx, min(IDLE_S, self._next_expiry_s(left) - ctx.unix_now))
+
+    def _next_expiry_s(self, all_series: list[Series]) -> float:
+        expiry_s = inf
+        for series in all_series:
+            stored_s = min((span.earliest_stored_s for span in series.spans), default=inf)
+            expiry_s = min(expiry_s, stored_s + self._retention.keep_s(series.kind))
+        return expiry_s
+
+    def _schedule(self, ctx: Context, delay_s: float) -> None:
+        self._due_s = max(ctx.now, ctx.now + delay_s, self._not_before_s)
+        ctx.set_timer(SWEEP, self._due_s - ctx.now)
+
+    def _run(self, ctx: Context, script: Script[T], done: Callable[[Context, T | None], None]) -> None:
+        # On full disks, the writes that wait for space occupy all ordinary lanes.
+        run_script(ctx, self._client, script, done, try_s=_TRY_S, reserved=True)
+
+
+def count_and_delete(census: Census, retention: Retention, sweep: Sweep) -> Script[list[Series]]:
+    """One sweep. Returns what is left."""
+    all_series = yield from census.take(sweep)
+    try:
+        yield from enforce(retention, all_series)
+    except Conflict as conflict:
+        census.invalidate(conflict.slot)
+        raise
+    return all_series
+
+
+def _set_all(values: dict[bytes, bytes]) -> Script[bool]:
+    for key, value in values.items():
+        yield (b"SET", key, value), ""
+    return True

@@ -16,10 +16,9 @@ from typing import Annotated, Any
 import msgspec
 
 from gateway.delivery.routing.config import Routing
-from gateway.delivery.routing.routes import STORE
 from gateway.delivery.routing.targets import OnDisk
-from gateway.retention.sweeper import Retention
-from gateway.validation import PAYLOAD_LIMIT_MAX, Limits
+from gateway.retention.limits import KeepBytes, KeepDays, KindLimits, Retention
+from gateway.validation import KIND, PAYLOAD_LIMIT_MAX, Limits
 from kv.paxos import Settings
 from kv.redis.router import NODE as ROUTER
 from kv.sharding.config import REPLICAS_MAX
@@ -74,8 +73,9 @@ class Storage(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     groups: Annotated[int, msgspec.Meta(ge=1, le=32)] = 3
     replicas: Annotated[int, msgspec.Meta(ge=1, le=REPLICAS_MAX)] = 3
-    keep_days: Annotated[float, msgspec.Meta(gt=0, le=1e6)] | None = None
-    keep_bytes: Annotated[int, msgspec.Meta(ge=1)] | None = None
+    keep_days: KeepDays | None = None
+    keep_bytes: KeepBytes | None = None
+    kinds: dict[str, KindLimits] = {}
 
 
 class Ingest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -162,14 +162,10 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """The address on which the host listens for clients."""
         return LOOPBACK if self.local else self.hosts[host].address
 
-    def retention(self, gateway: str) -> Retention:
-        """This gateway device's share of the retention work."""
-        if not self.gateway.table.leading_to(STORE):
-            return Retention()
-        limits, gateways = self.storage, self.gateways
-        return Retention(
-            limits.keep_days, limits.keep_bytes, len(gateways), gateways.index(gateway), recounts=True
-        )
+    @property
+    def retention(self) -> Retention:
+        """The limits that every gateway enforces."""
+        return Retention(self.storage.keep_days, self.storage.keep_bytes, self.storage.kinds)
 
     @property
     def _gateway_hosts(self) -> list[str]:
@@ -222,6 +218,7 @@ def from_tables(tables: dict[str, Any]) -> Cluster:
     hosts = tables.get("hosts")
     for name, host in hosts.items() if isinstance(hosts, dict) else ():
         _check_host(name, _convert(host, Host, f"hosts.{name}"))
+    _check_kinds(tables.get("storage"))
     for key, kind in (("ports", Ports), ("storage", Storage), ("gateway", Routing), ("ingest", Ingest)):
         _convert(tables.get(key, {}), kind, key)
     cluster: Cluster = _convert(tables, Cluster, "")
@@ -245,6 +242,17 @@ def _convert(table: object, kind: type[msgspec.Struct], key: str) -> Any:
         problem = problem.replace("Object missing required field", "missing key").replace(" | null", "")
         problem = problem.replace("`object`", "a table")
         raise InputError(problem[0].lower() + problem[1:], key=(key + path).strip(".`")) from error
+
+
+def _check_kinds(storage: object) -> None:
+    kinds = storage.get("kinds") if isinstance(storage, dict) else None
+    if not isinstance(kinds, dict):
+        return
+    for kind, limits in kinds.items():
+        if not KIND.match(kind):
+            hint = "use the lower-case name that the dashboard shows, such as photograph"
+            raise InputError(f"{kind!r} is not a valid kind", key="storage.kinds", hint=hint)
+        _convert(limits, KindLimits, f"storage.kinds.{kind}")
 
 
 def _check_host(name: str, host: Host) -> None:

@@ -101,7 +101,7 @@ def _gateway(
         limits=cluster.limits,
         routing=msgspec.structs.replace(routing, spool_bytes=_spool_bytes(cluster)),
         peers=tuple(each for each in cluster.gateways if each != device),
-        retention=cluster.retention(device),
+        retention=cluster.retention,
         durable_registry=True,
         acknowledge_stored=True,
         follow_store=True,

@@ -9,7 +9,7 @@ from edge.observation import Observation, ObservationId
 from gateway.imported import Import, ImportCounts, Imported
 from gateway.messages import Fetch, TimeRange
 from gateway.node import GatewayConfig
-from gateway.retention.sweeper import Retention
+from gateway.retention.limits import Retention
 from tests.gateway.scene import Scene, ToGateway
 
 

@@ -5,7 +5,6 @@ from base64 import b64decode
 from hashlib import sha256
 from random import Random
 
-import msgspec
 import pytest
 
 from edge.observation import PAYLOAD_BYTES_MAX, Observation, ObservationId
@@ -14,10 +13,8 @@ from gateway.delivery.destinations.lines import LinesFile
 from gateway.large_observations import CHUNK_BYTES, WHOLE_BYTES_MAX, Manifest
 from gateway.messages import Fetch, TimeRange
 from gateway.node import GatewayConfig
-from gateway.retention.ledger import Row
-from gateway.retention.sweeper import Retention
 from tests.gateway.scene import HOSTS, Chain, Execute, Scene, ids
-from underlay.faults import Crash, LoseDisk, Restart
+from underlay.faults import Crash, Restart
 from underlay.link import LinkSpec
 
 TIERS = ["primary-backup", "paxos", "sharded"]
@@ -118,24 +115,6 @@ def test_an_observation_with_a_missing_or_changed_chunk_is_never_served_and_fail
     scene.run(3.0)
     assert listed(scene) == digests(some[2:])
     assert sorted(scene.told("read-back")[0]["missing"]) == ids(some[:2])
-
-
-@pytest.mark.parametrize("loses_ledger", [False, True])
-def test_retention_counts_and_deletes_the_chunks(loses_ledger):
-    scene = Scene(config=GatewayConfig(retention=Retention(keep_bytes=500_000)))
-    some = [photo(n, 200_000) for n in range(3)]
-    scene.offer(*some[:2], for_s=3.0)
-    scene.world.apply(Crash("sink"))
-    if loses_ledger:
-        scene.world.apply(LoseDisk("sink"))
-    scene.world.apply(Restart("sink"))
-    scene.run(3.0)
-    scene.offer(some[2], for_s=3.0)
-    assert sorted(scene.do(b"KEYS", b"*")) == keys_of(*some[1:])
-
-
-def test_ledger_rows_without_chunk_keys_are_still_read():
-    assert msgspec.msgpack.decode(b"\x93\x05\xc4\x01k\x07", type=Row) == Row(5, b"k", 7, ())
 
 
 @pytest.mark.parametrize("crashes", ["sink", "far"])

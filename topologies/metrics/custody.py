@@ -94,12 +94,20 @@ class Custody:
         return dict(found)
 
     @cached_property
-    def not_found(self) -> list[str]:
-        """Acknowledged observations that no audit found intact, except those that retention deleted."""
+    def _deleted_digests(self) -> set[str]:
         calls = [each.called for each in self.history]
         deleted = {key for call in calls if call["command"] == "DEL" for key in call["keys"]}
         written = (item for call in calls for item in zip(call["keys"], call["digests"], strict=False))
-        present = {digest for key, digest in written if key in deleted}
+        return {digest for key, digest in written if key in deleted}
+
+    def was_deleted(self, id_: str) -> bool:
+        """Whether the retention of any gateway deleted the observation."""
+        return not self._deleted_digests.isdisjoint(self.digests.get(id_, ()))
+
+    @cached_property
+    def not_found(self) -> list[str]:
+        """Acknowledged observations that no audit found intact, except those that retention deleted."""
+        present = set(self._deleted_digests)
         present.update(copy.digest for each in self.listings for copy in each.spooled)
         present.update(digest for by_key in self.copies.values() for digest in by_key.values())
         return [

@@ -35,7 +35,7 @@ def lost_observations(trace: TraceData) -> dict[str, float] | None:
     stored; the disk with its only copy was wiped; or the audits searched everywhere and did not find it.
     """
     manifest = trace.manifest
-    lost = dict.fromkeys(trace.missing or (), manifest.duration_s)
+    lost = {id_: manifest.duration_s for id_ in trace.missing or () if not trace.custody.was_deleted(id_)}
     lost |= {id_: t_s for id_, t_s in trace.evicted.items() if id_ not in trace.stored}
     wiped = wipes(trace)
     if manifest.storage == "sink":

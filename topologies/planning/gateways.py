@@ -10,7 +10,7 @@ from gateway.delivery.routing.config import Routing, live_sources
 from gateway.delivery.routing.routes import STORE
 from gateway.delivery.routing.targets import Destination, Topic, UpstreamGateway
 from gateway.formats.source import Source
-from gateway.retention.sweeper import Retention
+from gateway.retention.limits import Retention
 from topologies.network.topology import Roles
 from topologies.spec.model import Spec
 from underlay.errors import InputError
@@ -53,11 +53,10 @@ def gateways_of(spec: Spec, names: Roles) -> Mapping[str, Routing]:
 
 
 def retention_of(spec: Spec, gateways: Mapping[str, Routing], device: str) -> Retention:
-    """One gateway's share of the retention work. It is divided among those that write to the store."""
-    writers = [name for name, routing in gateways.items() if routing.table.leading_to(STORE)]
-    if device not in writers:
+    """The limits that a gateway enforces: none, unless it writes to the store."""
+    if not gateways[device].table.leading_to(STORE):
         return Retention()
-    return Retention(spec.storage.keep_days, spec.storage.keep_bytes, len(writers), writers.index(device))
+    return Retention(spec.storage.keep_days, spec.storage.keep_bytes)
 
 
 def forwards_to(routing: Routing) -> tuple[str, ...]:

@@ -10,10 +10,11 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from math import inf
-from typing import NamedTuple
+from typing import Any
 
-from edge.observation import Observation, alternate_key
+import msgspec
+
+from edge.observation import Observation, ObservationId, alternate_key
 from gateway.delivery.device_queue import Entry
 from gateway.delivery.writer import Finish
 from gateway.imported import repeats
@@ -28,52 +29,44 @@ from gateway.large_observations import (
     try_s_of,
     write_chunks,
 )
+from gateway.retention.recording import Recorder
 from kv.client import Client, Reply
 from kv.operations import Command
 from underlay.node import Context
 
-
-class Placement(NamedTuple):
-    """Where an observation is stored."""
-
-    key: bytes
-    new: bool
-    """False if an earlier, completed write had stored it."""
-
-
-Placed = Callable[[Context, Entry, bytes, Placement], None]
-_Done = Callable[[Context, list[Placement]], None]
+Placed = Callable[[Context, Entry, bytes, bytes], None]
+"""Takes an entry, its encoded observation, and the key at which that is stored."""
+_Done = Callable[[Context, list[bytes]], None]
+"""Takes the keys of a batch."""
+_FIELDS: msgspec.msgpack.Decoder[Any] = msgspec.msgpack.Decoder(
+    tuple[ObservationId, str, float, float, memoryview]
+)
+"""Decodes an observation's fields without copying its payload."""
 
 
 class StoreDestination:
     """Writes batches; `placed` is called for each observation in the handler that finishes its batch."""
 
-    def __init__(self, client: Client[Context], placed: Placed) -> None:
+    def __init__(self, client: Client[Context], recorder: Recorder, placed: Placed) -> None:
+        self._recorder = recorder
         self._client = client
         self._placed = placed
         self._transfers = TransferQueue()
-        self._interrupted_s = -inf
-        """Entries spooled until then may have been stored by a write that did not complete."""
-
-    def on_start(self, ctx: Context) -> None:
-        """Call after the spool is loaded."""
-        self._interrupted_s = ctx.now
 
     def write(self, ctx: Context, batch: tuple[Entry, ...], data: list[bytes], finish: Finish) -> None:
         """A `gateway.delivery.writer.Write`."""
         large = len(data[0]) > WHOLE_BYTES_MAX
 
-        def done(ctx: Context, placements: list[Placement]) -> None:
+        def done(ctx: Context, keys: list[bytes]) -> None:
             if large:
                 self._transfers.release(ctx)
-            for entry, value, (key, new) in zip(batch, data, placements, strict=True):
-                self._placed(ctx, entry, value, Placement(key, new or entry.since_s <= self._interrupted_s))
+            for entry, value, key in zip(batch, data, keys, strict=True):
+                self._placed(ctx, entry, value, key)
             finish(ctx, "written", "")
 
         def failed(ctx: Context, reply: Reply) -> None:
             if large:
                 self._transfers.release(ctx)
-            self._interrupted_s = ctx.now
             if reply.outcome is None:
                 finish(ctx, "again", f"no answer: {reply.trouble}")
             else:
@@ -81,10 +74,12 @@ class StoreDestination:
 
         call = partial(self._call, failed)
         if large:
-            self._transfers.submit(ctx, lambda ctx: _LargeWrite(call, data[0], done).start(ctx))
+            self._transfers.submit(
+                ctx, lambda ctx: _LargeWrite(call, self._recorder, data[0], done).start(ctx)
+            )
         else:
             items = [(entry.key, value) for entry, value in zip(batch, data, strict=True)]
-            _BatchWrite(call, items, done).start(ctx)
+            _BatchWrite(call, self._recorder, items, done).start(ctx)
 
     def _call(
         self, failed: Callable[[Context, Reply], None], ctx: Context, command: Command, then: Then
@@ -103,34 +98,35 @@ class StoreDestination:
 class _BatchWrite:
     """One attempt to store observations or manifests by key."""
 
-    def __init__(self, call: Call, items: list[tuple[bytes, bytes]], done: _Done) -> None:
+    def __init__(self, call: Call, recorder: Recorder, items: list[tuple[bytes, bytes]], done: _Done) -> None:
+        self._recorder = recorder
         self._call = call
         self._items = items
         self._done = done
-        self._placements: list[Placement] = []
+        self._keys: list[bytes] = []
 
     def start(self, ctx: Context) -> None:
-        # Only SET takes a large value, and MSETNX would keep only the last value of a repeated key.
+        # MSETNX would keep only the last value of a repeated key.
         if len(self._items) == 1 or len(dict(self._items)) < len(self._items):
             self._write_next(ctx)
         else:
-            self._call(ctx, (b"MSETNX", *(part for item in self._items for part in item)), self._on_batch)
+            self._insert(ctx, dict(self._items), self._on_batch)
 
     def _on_batch(self, ctx: Context, written: object) -> None:
         if written:
-            self._done(ctx, [Placement(key, new=True) for key, _ in self._items])
+            self._done(ctx, [key for key, _ in self._items])
         else:
             self._write_next(ctx)
 
     def _write_next(self, ctx: Context) -> None:
-        if len(self._placements) == len(self._items):
-            self._done(ctx, self._placements)
+        if len(self._keys) == len(self._items):
+            self._done(ctx, self._keys)
             return
-        key, value = self._items[len(self._placements)]
+        key, value = self._items[len(self._keys)]
 
         def on_set(ctx: Context, written: object) -> None:
             if written:
-                self._place(ctx, key, new=True)
+                self._place(ctx, key)
             else:
                 self._call(ctx, (b"GET", key), on_existing)
 
@@ -140,29 +136,31 @@ class _BatchWrite:
             if existing is None:  # deleted in between
                 self._write_next(ctx)
             elif stored_fingerprint(existing) == fingerprint or (live and stored and repeats(live, stored)):
-                self._place(ctx, key, new=False)
+                self._place(ctx, key)
             else:
                 alternate = alternate_key(key, fingerprint)
-                command = b"SET", alternate, value, b"NX"
-                self._call(ctx, command, lambda ctx, written: self._place(ctx, alternate, new=bool(written)))
+                self._insert(ctx, {alternate: value}, lambda ctx, _: self._place(ctx, alternate))
 
-        self._call(ctx, (b"SET", key, value, b"NX"), on_set)
+        self._insert(ctx, {key: value}, on_set)
 
-    def _place(self, ctx: Context, key: bytes, *, new: bool) -> None:
-        self._placements.append(Placement(key, new))
+    def _insert(self, ctx: Context, values: dict[bytes, bytes], then: Then) -> None:
+        self._call(ctx, self._recorder.insertion(ctx, values), then)
+
+    def _place(self, ctx: Context, key: bytes) -> None:
+        self._keys.append(key)
         self._write_next(ctx)
 
 
 class _LargeWrite:
     """One attempt to store a large observation: the missing chunks, then the manifest."""
 
-    def __init__(self, call: Call, data: bytes, done: _Done) -> None:
+    def __init__(self, call: Call, recorder: Recorder, data: bytes, done: _Done) -> None:
         self._call = call
-        self._observation = Observation.decode(data)
+        self._recorder = recorder
+        self._observation = Observation(*_FIELDS.decode(data))
         self._manifest = Manifest.of(self._observation)
         self._keys = self._manifest.chunk_keys()
         self._done = done
-        self._new = False
 
     def start(self, ctx: Context) -> None:
         # Chunks are written in order, so their count tells where an earlier attempt stopped.
@@ -170,17 +168,20 @@ class _LargeWrite:
 
     def _write_from(self, ctx: Context, first: object) -> None:
         assert isinstance(first, int)
-        then = _BatchWrite(self._call, [(self._observation.key(), self._manifest.encode())], self._verify)
-        write_chunks(ctx, self._call, self._keys, self._observation.payload, first, then.start)
+        items = [(self._observation.key(), self._manifest.encode())]
+        then = _BatchWrite(self._call, self._recorder, items, self._verify)
 
-    def _verify(self, ctx: Context, placements: list[Placement]) -> None:
+        def announced(ctx: Context) -> None:
+            write_chunks(ctx, self._call, self._keys, self._observation.payload, first, then.start)
+
+        self._recorder.announce_chunks(ctx, self._call, self._manifest, announced)
+
+    def _verify(self, ctx: Context, keys: list[bytes]) -> None:
         """Retention may have deleted an earlier copy of this observation, including some of these chunks."""
-        ((key, new),) = placements
-        self._new |= new
 
         def counted(ctx: Context, count: object) -> None:
             if count == len(self._keys):
-                self._done(ctx, [Placement(key, self._new)])
+                self._done(ctx, keys)
             else:
                 self._write_from(ctx, 0)
 

@@ -11,4 +11,7 @@ def test_more_runs_than_one_merge_takes_are_sorted_and_numbered_by_file(tmp_path
         for observation in reversed(ordered):
             readings.add(file, observation)
     assert len(list(tmp_path.iterdir())) > 128
-    assert list(readings.drain()) == [(each.encode(), copy) for each in ordered for copy in (0, 1, 0)]
+    assert list(readings.ordered()) == [(each.encode(), copy) for each in ordered for copy in (0, 1, 0)]
+    assert list(readings.ordered(distinct=True)) == [
+        (each.encode(), copy) for each in ordered for copy in (0, 1)
+    ]

@@ -1,0 +1,239 @@
+"""Finds the spans of every series in the store, without reading the observations.
+
+Only slots that have gained or lost keys are visited, and a visit lists the keys of their pages.
+
+Pages can be wrong, because clients may delete observations and a restore adds them. Trusting a page whose
+observations are gone would delete others to no purpose. But the store knows how many keys a slot has, and
+each of them is either listed in a page, or an announced chunk, or one of the few that a visit sees itself. If
+these do not add up, the slot is rebuilt. A difference that this does not explain, such as a user's own key
+under `obs:{`, is accepted from then on.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import groupby
+from typing import NamedTuple
+
+from gateway.retention.pages import (
+    CHUNKS,
+    DEAD_LETTERS,
+    PAGE_ROWS,
+    PREFIX,
+    READINGS,
+    Page,
+    decode_rows,
+    end_of,
+    kind_of,
+    series_of,
+)
+from gateway.retention.rebuilding import Rebuilder
+from gateway.retention.slot_access import Conflict, Listing, SlotAccess, Sweep, pages_among
+from gateway.retention.spans import Span, spans_of
+from gateway.store_script import CommandFailed, Script
+from kv.client.directory import Directory
+from kv.slots import SLOTS
+
+SPAN_PAGES_MAX = 32
+"""More pages are merged. Each merge rewrites up to a full page, so it should not follow every write."""
+REBUILD_INTERVAL_S = 7 * 86_400
+"""Finds the changes that leave the number of keys as it was."""
+ABANDONED_S = 86_400
+"""Announced chunks that have no manifest after this long are deleted."""
+_LISTED_KEYS_MAX = 100_000
+"""A slot with more pages and foreign keys is rebuilt, which does not need them all in memory."""
+
+
+class Series(NamedTuple):
+    """A series with its spans, in key order."""
+
+    prefix: bytes
+    slot: SlotAccess
+    spans: list[Span]
+
+    @property
+    def kind(self) -> str:
+        return kind_of(self.prefix)
+
+    @property
+    def is_dead_letters(self) -> bool:
+        return self.prefix.startswith(DEAD_LETTERS)
+
+    @property
+    def size_bytes(self) -> int:
+        return sum(span.size_bytes for span in self.spans)
+
+
+class _Version(NamedTuple):
+    """Changes whenever a slot gains or loses a key."""
+
+    group: str
+    keys: int
+    last_deletion: int
+
+
+@dataclass(slots=True)
+class _SlotState:
+    version: _Version
+    rebuild_at_s: float
+    current: bool = False
+    """Whether `spans` holds for as long as the slot has this version."""
+    unexplained_keys: int = 0
+    spans: dict[bytes, list[Span]] = field(default_factory=dict)
+
+
+class Census:
+    """A cache of what the store says. It holds one span for about `PAGE_ROWS` observations."""
+
+    def __init__(self, directory: Directory) -> None:
+        self._directory = directory
+        self._slots: dict[int, _SlotState] = {}
+        self._knows_groups = False
+
+    def take(self, sweep: Sweep) -> Script[list[Series]]:
+        """Raises `CommandFailed`, also while slots are moving."""
+        yield from self._update(sweep)
+        if not sweep.full_groups and not all(state.current for state in self._slots.values()):
+            yield from self._update(sweep)  # a rebuild can take long, and the store has changed meanwhile
+        return list(self._series(sweep))
+
+    def invalidate(self, slot: int) -> None:
+        """Visit the slot again. Overwriting a key does not change its version."""
+        self._slots[slot].current = False
+
+    def _series(self, sweep: Sweep) -> Iterator[Series]:
+        for number, state in self._slots.items():
+            for prefix, spans in state.spans.items():
+                yield Series(prefix, SlotAccess(sweep, state.version.group, number), spans)
+
+    def _update(self, sweep: Sweep) -> Script[None]:
+        versions = yield from self._versions(sweep)
+        self._slots = {number: state for number, state in self._slots.items() if number in versions}
+        for number, version in versions.items():
+            if number not in self._slots:
+                delay_s = 0 if version.keys <= PAGE_ROWS else REBUILD_INTERVAL_S  # a small slot costs little
+                self._slots[number] = _SlotState(version, rebuild_at_s=sweep.unix_s + delay_s)
+            state = self._slots[number]
+            if not state.current or state.version != version or state.rebuild_at_s <= sweep.unix_s:
+                state.version, state.current = version, False
+                yield from _visit(SlotAccess(sweep, version.group, number), state)
+
+    def _versions(self, sweep: Sweep) -> Script[dict[int, _Version]]:
+        if not self._knows_groups:  # any read fills the directory, and one of a moved slot updates it
+            yield (b"EXISTS", b"%x" % sweep.rng.getrandbits(32)), ""
+        self._knows_groups = False
+        versions, served = {}, 0
+        for group in list(self._directory.groups):
+            group_slots, *columns = yield (b"BH.CHANGES",), group
+            served += group_slots
+            for number, keys, last_deletion in zip(*columns, strict=True):
+                versions[number] = _Version(group, keys, last_deletion)
+        if served != SLOTS:
+            raise CommandFailed("slots are moving")
+        self._knows_groups = True
+        return versions
+
+
+def reading_bytes(all_series: list[Series]) -> Counter[str]:
+    """The size of each kind, without dead letters."""
+    sizes = Counter[str]()
+    for series in all_series:
+        if not series.is_dead_letters:
+            sizes[series.kind] += series.size_bytes
+    return sizes
+
+
+def _visit(slot: SlotAccess, state: _SlotState) -> Script[None]:
+    if not state.spans and not (yield from _has_own_keys(slot)):
+        state.current, state.rebuild_at_s = True, slot.sweep.unix_s + REBUILD_INTERVAL_S
+        return
+    try:
+        skipped = READINGS, DEAD_LETTERS, CHUNKS
+        listing = yield from slot.list_keys(b"", b"", limit=_LISTED_KEYS_MAX, skipped=skipped)
+    except Conflict:  # too many keys to list at one revision
+        listing = None
+    if listing is None or not listing.complete:
+        yield from _rebuild(slot, state)
+        return
+    pages = pages_among(listing.sizes)
+    explained = len(listing.sizes) + sum(page.rows + page.chunks for page in pages)
+    unexplained = listing.slot_keys - explained - (yield from _unfinished_chunks(slot, listing))
+    if unexplained == state.unexplained_keys and slot.sweep.unix_s < state.rebuild_at_s:
+        state.spans = yield from _merged_spans(slot, pages, listing.revision)
+        state.current = not slot.full
+    elif not (yield from _rebuild(slot, state)):
+        state.unexplained_keys = unexplained
+
+
+def _has_own_keys(slot: SlotAccess) -> Script[bool]:
+    """False for a slot that only clients use. Its keys need not be listed, however many there are."""
+    next_key = b""
+    for prefix in sorted((DEAD_LETTERS, READINGS, PREFIX)):
+        if next_key < prefix:
+            listing = yield from slot.list_keys(prefix, b"", limit=1)
+            next_key = min(listing.sizes, default=b"\xff")
+        if next_key.startswith(prefix):
+            return True
+    return False
+
+
+def _unfinished_chunks(slot: SlotAccess, listing: Listing) -> Script[int]:
+    """Count the announced chunks that had no manifest yet, and remove the announcements that are over."""
+    count = 0
+    for key in listing.sizes:
+        if not key.startswith(PREFIX + CHUNKS):
+            continue
+        for row in decode_rows((yield (b"BH.GETAT", key, b"%d" % listing.revision), "")):
+            if (yield from slot.chunk_owners(row, listing.revision)):
+                yield (b"DEL", key), ""
+                continue
+            chunks = yield from slot.list_keys(
+                row.chunk_prefix, end_of(row.chunk_prefix), revision=listing.revision
+            )
+            count += len(chunks.sizes)
+            if row.stored_s + ABANDONED_S < slot.sweep.unix_s:
+                yield from slot.delete_unused_chunks(row)
+    return count
+
+
+def _merged_spans(slot: SlotAccess, pages: list[Page], revision: int) -> Script[dict[bytes, list[Span]]]:
+    """The spans by series. Those with too many pages or rows are rebuilt."""
+    spans: dict[bytes, list[Span]] = {}
+    for series, series_pages in groupby(pages, lambda page: series_of(page.first)):
+        spans[series] = []
+        rebuilder = Rebuilder(slot, series)
+        for span in spans_of(series_pages, revision):
+            if len(span.pages) > SPAN_PAGES_MAX or sum(page.rows for page in span.pages) > 2 * PAGE_ROWS:
+                spans[series] += yield from rebuilder.rebuild(span.start, span.end)
+            else:
+                spans[series].append(span)
+    return spans
+
+
+def _rebuild(slot: SlotAccess, state: _SlotState) -> Script[bool]:
+    """Rebuild all series of the slot. Return whether any page was wrong."""
+    spans, corrected = {}, False
+    for series in (yield from _series_in(slot)):
+        rebuilder = Rebuilder(slot, series)
+        spans[series] = yield from rebuilder.rebuild(series, end_of(series))
+        corrected |= rebuilder.corrected
+    state.spans, state.rebuild_at_s = spans, slot.sweep.unix_s + REBUILD_INTERVAL_S
+    return corrected
+
+
+def _series_in(slot: SlotAccess) -> Script[list[bytes]]:
+    """The series that have observations or pages. It takes one read for each."""
+    found = set()
+    for prefix in (DEAD_LETTERS, READINGS, PREFIX):
+        start = prefix
+        while keys := (yield from slot.list_keys(start, end_of(prefix), limit=1)).sizes:
+            (key,) = keys
+            series = series_of(key.removeprefix(PREFIX))
+            if series:
+                found.add(series)
+                start = end_of(key[: key.index(series)] + series)
+            else:
+                start = key + b"\0"
+    return sorted(found)

@@ -1,0 +1,141 @@
+"""Applies the limits to a census.
+
+An observation exceeds `keep_bytes` exactly if it and all newer ones together do. That stays true whichever
+older ones are already gone, so several gateways may sweep at once: they choose the same observations. The
+danger is to compute an excess, and then take it from what another sweep has left. So a span always reduces
+the excess by the size with which it was counted, even if less of it is found.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections import deque
+from collections.abc import Callable
+
+from gateway.retention.census import Series
+from gateway.retention.limits import Retention
+from gateway.retention.pages import Row
+from gateway.retention.spans import Span
+from gateway.store_script import Script
+
+DELETED_KEYS = 500
+"""A command takes no further observation beyond this many keys. With the 2731 chunks of the largest one and
+the watched keys, it stays below `kv.limits.ARGUMENTS_MAX`."""
+_BUFFERED_ROWS = 100_000
+"""In the cursors of all series together."""
+
+
+def enforce(retention: Retention, all_series: list[Series]) -> Script[None]:
+    """Delete what exceeds the limits, and update the spans."""
+    for series in all_series:
+        yield from _expire(series, series.slot.sweep.unix_s - retention.keep_s(series.kind))
+    readings = [series for series in all_series if not series.is_dead_letters]
+    for kind, limits in retention.kinds.items():
+        yield from _shrink([series for series in readings if series.kind == kind], limits.keep_bytes)
+    yield from _shrink(readings, retention.keep_bytes)
+    letters = [series for series in all_series if series.is_dead_letters]
+    yield from _shrink(letters, retention.dead_letter_bytes(sum(series.size_bytes for series in readings)))
+
+
+def _expire(series: Series, cutoff_s: float) -> Script[None]:
+    for span in series.spans:
+        if span.earliest_stored_s <= cutoff_s:
+            yield from _delete(series, span, lambda row: row.stored_s <= cutoff_s)
+
+
+def _shrink(selected: list[Series], keep_bytes: int | None) -> Script[None]:
+    """Merge the series by event time, and delete from the start until the rest fits."""
+    if keep_bytes is None:
+        return
+    total_bytes = sum(series.size_bytes for series in selected)
+    if total_bytes <= keep_bytes:
+        return
+    cursors = [_Cursor(series, rows_max=1 + _BUFFERED_ROWS // len(selected)) for series in selected]
+    queue = [(cursor.position, cursor) for cursor in cursors if cursor.spans]
+    heapq.heapify(queue)
+    _, last = queue[0]
+    while total_bytes > keep_bytes:
+        _, last = heapq.heappop(queue)
+        total_bytes -= yield from last.advance()
+        if last.spans:
+            heapq.heappush(queue, (last.position, last))
+    # The newest chosen observation goes last. While it exists, the limit is exceeded, so after a crash the
+    # next sweep chooses the same ones. If a picture went first, older readings could fit in its place.
+    for cursor in cursors:
+        if cursor is not last:
+            yield from cursor.flush()
+    yield from last.flush()
+
+
+class _Cursor:
+    """Chooses the observations of one series for deletion, oldest first."""
+
+    def __init__(self, series: Series, rows_max: int) -> None:
+        self.spans = deque(span for span in series.spans if span.size_bytes)
+        self._series = series
+        self._rows_max = rows_max
+        self._rows: deque[Row] = deque()
+        """The next rows of the first span."""
+        self._chosen = b""
+        """The last key that was chosen, until it is deleted."""
+        self._counted_bytes = self.spans[0].size_bytes if self.spans else 0
+        """What the first span still adds to the caller's total."""
+
+    @property
+    def position(self) -> tuple[bytes, bytes]:
+        """The event time and key of the next observation, or a lower bound if that has not been read."""
+        key = self._rows[0].key if self._rows else self.spans[0].start
+        return key.removeprefix(self._series.prefix).partition(b":")[0], key
+
+    def advance(self) -> Script[int]:
+        """Choose an observation, or read further ones. Return by how much that reduces the total."""
+        if self._rows:
+            row = self._rows.popleft()
+            self._chosen = row.key
+            self._counted_bytes -= row.size_bytes
+            return row.size_bytes
+        yield from self.flush()
+        span = self.spans[0]
+        rows = yield from span.read(self._series.slot)
+        span.size_bytes = sum(row.size_bytes for row in rows)
+        vanished_bytes = self._counted_bytes - span.size_bytes
+        self._rows.extend(rows[: self._rows_max])
+        if not rows:
+            self.spans.popleft()
+        if self.spans:
+            self._counted_bytes = self.spans[0].size_bytes
+        return vanished_bytes
+
+    def flush(self) -> Script[None]:
+        """Delete what has been chosen."""
+        if self._chosen:
+            yield from _delete(self._series, self.spans[0], lambda row: row.key <= self._chosen)
+            self._chosen = b""
+
+
+def _delete(series: Series, span: Span, is_chosen: Callable[[Row], bool]) -> Script[None]:
+    """Delete observations of a span in key order, each in one command with its chunks."""
+    slot = series.slot
+    while True:
+        revision = yield (b"BH.REVISION", series.prefix), ""
+        rows = yield from span.read(slot)
+        batch: dict[bytes, Row] = {}
+        keys: list[bytes] = []
+        for row in filter(is_chosen, rows):
+            batch[row.key] = row
+            keys.append(row.key)
+            if row.chunks and (yield from slot.chunk_owners(row, revision)) <= batch.keys():
+                keys += row.chunk_keys()
+            if len(keys) >= DELETED_KEYS:
+                break
+        rest = [row for row in rows if row.key not in batch]
+        # An observation that was deleted and stored again since the census has a new age.
+        watched = dict.fromkeys(batch, span.revision)
+        pages = yield from slot.replace_pages(
+            series.prefix, span.pages, [rest], revision, deleted=keys, watched=watched
+        )
+        span.update(rest, pages)
+        slot.sweep.deleted += len(batch)
+        slot.sweep.deleted_bytes += sum(row.size_bytes for row in batch.values())
+        if not any(map(is_chosen, rest)):
+            return

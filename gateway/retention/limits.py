@@ -1,0 +1,83 @@
+"""The limits of retention, and what new readings would do to them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import inf
+from typing import Annotated
+
+import msgspec
+
+DEAD_LETTER_KIND = "dead-letter"
+DEAD_LETTER_SHARE = 10
+"""By default, dead letters may take a tenth of `keep_bytes` even if readings have used all of it."""
+_DAY_S = 86_400
+
+KeepDays = Annotated[float, msgspec.Meta(gt=0, le=1e6)]
+KeepBytes = Annotated[int, msgspec.Meta(ge=1)]
+
+
+class KindLimits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Limits on the observations of one kind."""
+
+    keep_days: KeepDays | None = None
+    """Replaces the general limit."""
+    keep_bytes: KeepBytes | None = None
+    """Applies in addition to the general limit."""
+
+
+class Retention(msgspec.Struct, frozen=True):
+    """Limits on the observations in the storage tier. None means no limit."""
+
+    keep_days: float | None = None
+    keep_bytes: int | None = None
+    """The total size of keys and values, counted once and not per replica."""
+    kinds: dict[str, KindLimits] = {}
+
+    @property
+    def enabled(self) -> bool:
+        return bool(self.limits_size or self.keep_days or any(kind.keep_days for kind in self.kinds.values()))
+
+    @property
+    def limits_size(self) -> bool:
+        return bool(self.keep_bytes or any(kind.keep_bytes for kind in self.kinds.values()))
+
+    def keep_s(self, kind: str) -> float:
+        """How long a kind stays after it was stored."""
+        return (self.kinds.get(kind, KindLimits()).keep_days or self.keep_days or inf) * _DAY_S
+
+    def dead_letter_bytes(self, reading_bytes: int) -> int | None:
+        """The limit of the dead letters, beside readings of that total size."""
+        own_bytes = self.kinds.get(DEAD_LETTER_KIND, KindLimits()).keep_bytes
+        if own_bytes or not self.keep_bytes:
+            return own_bytes
+        return max(self.keep_bytes - reading_bytes, self.keep_bytes // DEAD_LETTER_SHARE)
+
+    def budgets(self, used_bytes: Mapping[str, int]) -> list[Budget]:
+        """The limits on size, given the size of each kind's readings."""
+        budgets = [
+            Budget(kind=kind, keep_bytes=limits.keep_bytes, used_bytes=used_bytes.get(kind, 0))
+            for kind, limits in self.kinds.items()
+            if limits.keep_bytes
+        ]
+        if self.keep_bytes:
+            budgets.append(Budget(kind=None, keep_bytes=self.keep_bytes, used_bytes=sum(used_bytes.values())))
+        return budgets
+
+
+class Budget(msgspec.Struct, frozen=True):
+    """One `keep_bytes`, and how much of it is in use."""
+
+    kind: str | None
+    """None for the general limit."""
+    keep_bytes: int
+    used_bytes: int
+
+    def needed_bytes(self, new_bytes: Mapping[str, int]) -> int:
+        """How much of these sizes by kind counts against this limit."""
+        if self.kind is None:
+            return sum(new_bytes.values())
+        return new_bytes.get(self.kind, 0)
+
+    def admits(self, new_bytes: Mapping[str, int]) -> bool:
+        return self.needed_bytes(new_bytes) <= max(0, self.keep_bytes - self.used_bytes)

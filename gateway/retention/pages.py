@@ -1,0 +1,144 @@
+"""The stored format of retention's records.
+
+A *series* is the observations of one device and kind, and is named by their common key prefix. A *page* lists
+some of them, one `Row` each. It is in their slot, so one command can change both. Its key is `PREFIX`, its
+first observation's key, and its totals. A list of keys is therefore enough to sum up a series.
+
+A page never changes: it is replaced by pages with other keys. That is why restoring a backup into a store
+that has data loses no row on either side, and why a sweep notices when another has been there first.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections import defaultdict
+from collections.abc import Iterable
+from operator import attrgetter
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from gateway.large_observations import Manifest
+
+if TYPE_CHECKING:
+    from random import Random
+
+PREFIX = b"retention:"
+READINGS, DEAD_LETTERS, CHUNKS = b"obs:{", b"dead:{", b"chunk:{"
+PAGE_ROWS = 1000
+
+SERIES = re.compile(rb"(?:obs|dead):\{[^{} ]+\}:[^: ]+:")
+OBSERVATION_KEY = re.compile(SERIES.pattern + rb"[-0-9.]{17}:\d{10}(?::[0-9a-f]+)?")
+_PAGE_KEY = re.compile(PREFIX + b"(%b)" % SERIES.pattern + rb"(\S+) (\S+) (\d+) (\d+) (\d+) (-?\d+) \w+")
+
+
+class Row(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One stored observation."""
+
+    key: bytes
+    stored_s: int
+    """Unix time, rounded up."""
+    size_bytes: int
+    """Keys plus values, including those of the chunks."""
+    chunk_prefix: bytes = b""
+    chunks: int = 0
+    estimated: bool = False
+    """Whether `stored_s` is only the time at which a sweep found the observation."""
+
+    @staticmethod
+    def of(key: bytes, value: bytes, stored_s: int, *, estimated: bool = False) -> Row:
+        """The row of a stored observation or manifest."""
+        size_bytes = len(key) + len(value)
+        manifest = Manifest.parse(value)
+        if manifest is None:
+            return Row(key, stored_s, size_bytes, estimated=estimated)
+        keys = manifest.chunk_keys()
+        size_bytes += manifest.payload_bytes + sum(map(len, keys))
+        return Row(key, stored_s, size_bytes, keys[0].removesuffix(b"0"), len(keys), estimated)
+
+    def chunk_keys(self) -> list[bytes]:
+        return [b"%b%d" % (self.chunk_prefix, number) for number in range(self.chunks)]
+
+    def supersedes(self, other: Row) -> bool:
+        """Compare two rows for one key. Storing a key again renews it; finding it again does not."""
+        if self.estimated != other.estimated:
+            return other.estimated
+        if self.estimated:
+            return self.stored_s < other.stored_s
+        return self.stored_s > other.stored_s
+
+
+class Page(msgspec.Struct, frozen=True, gc=False):
+    """What the key of a page says."""
+
+    key: bytes
+    first: bytes
+    last: bytes
+    rows: int
+    chunks: int
+    size_bytes: int
+    earliest_stored_s: int
+
+    @staticmethod
+    def parse(key: bytes) -> Page | None:
+        """None for any other key."""
+        parts = _PAGE_KEY.fullmatch(key)
+        if parts is None:
+            return None
+        series, first, last, *numbers = parts.groups()
+        return Page(key, series + first, series + last, *map(int, numbers))
+
+
+def encode_pages(rows: Iterable[Row], rng: Random) -> dict[bytes, bytes]:
+    """The keys and values of new pages that list these rows."""
+    by_series: defaultdict[bytes, list[Row]] = defaultdict(list)
+    for row in sorted(rows, key=attrgetter("key")):
+        by_series[series_of(row.key)].append(row)
+    pages = {}
+    for series, ordered in by_series.items():
+        for start in range(0, len(ordered), PAGE_ROWS):
+            listed = ordered[start : start + PAGE_ROWS]
+            key = PREFIX + b"%b %b %d %d %d %d %x" % (
+                listed[0].key,
+                listed[-1].key.removeprefix(series),
+                len(listed),
+                sum(row.chunks for row in listed),
+                sum(row.size_bytes for row in listed),
+                min(row.stored_s for row in listed),
+                rng.getrandbits(48),
+            )
+            pages[key] = encode_rows(listed)
+    return pages
+
+
+def encode_rows(rows: list[Row]) -> bytes:
+    return zlib.compress(msgspec.msgpack.encode(rows))
+
+
+def decode_rows(value: bytes) -> list[Row]:
+    """Empty if a client has overwritten the value."""
+    try:
+        return msgspec.msgpack.decode(zlib.decompress(value), type=list[Row])
+    except (zlib.error, msgspec.DecodeError):
+        return []
+
+
+def series_of(key: bytes) -> bytes:
+    """The series of an observation's key, or an empty string."""
+    match = SERIES.match(key)
+    return match[0] if match else b""
+
+
+def kind_of(series: bytes) -> str:
+    return series.split(b":")[-2].decode(errors="replace")
+
+
+def after(key: bytes) -> bytes:
+    """A bound between an observation's key and the next. With `PREFIX`, it separates their pages too."""
+    return key + b"!"
+
+
+def end_of(prefix: bytes) -> bytes:
+    """The exclusive bound of the keys with a prefix that ends in an ASCII character."""
+    return prefix[:-1] + bytes([prefix[-1] + 1])

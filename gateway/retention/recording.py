@@ -1,0 +1,42 @@
+"""The commands that store new observations, together with what retention must know about them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from itertools import chain
+from math import ceil
+
+from gateway.large_observations import Call, Manifest
+from gateway.retention.pages import PREFIX, Row, encode_pages, encode_rows
+from kv.operations import Command
+from underlay.node import Context
+
+
+class Recorder:
+    """Records nothing unless `enabled`."""
+
+    def __init__(self, *, enabled: bool) -> None:
+        self._enabled = enabled
+
+    def insertion(self, ctx: Context, values: Mapping[bytes, bytes]) -> Command:
+        """The command that stores one device's observations or manifests if all their keys are free."""
+        if self._enabled:
+            rows = [Row.of(key, value, ceil(ctx.unix_now)) for key, value in values.items()]
+            values = {**values, **encode_pages(rows, ctx.rng)}
+        arguments = chain.from_iterable(values.items())
+        if len(values) == 1:  # SET keeps a large value out of the log
+            return b"SET", *arguments, b"NX"
+        return b"MSETNX", *arguments
+
+    def announce_chunks(
+        self, ctx: Context, call: Call, manifest: Manifest, then: Callable[[Context], None]
+    ) -> None:
+        """Call before writing chunks, which no page lists until their manifest is stored.
+
+        The announcement explains these keys to a sweep, and lets it remove them if the write never ends.
+        """
+        if not self._enabled:
+            then(ctx)
+            return
+        row = Row.of(manifest.observation.key(), manifest.encode(), ceil(ctx.unix_now))
+        call(ctx, (b"SET", PREFIX + row.chunk_prefix, encode_rows([row])), lambda ctx, _: then(ctx))

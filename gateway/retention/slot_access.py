@@ -1,0 +1,207 @@
+"""A sweep's reads and writes in one slot."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from gateway.retention.pages import PREFIX, Page, Row, decode_rows, encode_pages, end_of, series_of
+from gateway.store_script import CommandFailed, Script
+from kv.operations import Command
+from kv.transactions import Transaction
+
+if TYPE_CHECKING:
+    from random import Random
+
+_READ_BYTES = 128 * 1024
+_READ_KEYS = 500
+_PAGE_BYTES_PER_ROW = 40
+"""An upper estimate, after compression."""
+
+
+class Conflict(CommandFailed):
+    """What the sweep has read of a slot is out of date."""
+
+    def __init__(self, slot: int) -> None:
+        super().__init__(f"slot {slot} has changed")
+        self.slot = slot
+
+
+@dataclass
+class Sweep:
+    """The state of one sweep."""
+
+    unix_s: float
+    """Its start."""
+    rng: Random
+    full_groups: set[str] = field(default_factory=set)
+    """The groups that have refused a write for lack of space."""
+    listed_keys: int = 0
+    """A measure of the load that it has caused."""
+    deleted: int = 0
+    deleted_bytes: int = 0
+
+
+@dataclass
+class Listing:
+    """Keys at one revision."""
+
+    revision: int
+    slot_keys: int
+    """The number of keys in the whole slot, when the listing began."""
+    sizes: dict[bytes, int]
+    """Of the values, in key order."""
+    complete: bool
+
+
+@dataclass(frozen=True)
+class SlotAccess:
+    """The methods are scripts, and raise `CommandFailed`."""
+
+    sweep: Sweep
+    group: str
+    number: int
+
+    @property
+    def full(self) -> bool:
+        return self.group in self.sweep.full_groups
+
+    def list_keys(
+        self,
+        start: bytes,
+        end: bytes,
+        *,
+        limit: int = sys.maxsize,
+        revision: int | None = None,
+        skipped: Sequence[bytes] = (),
+    ) -> Script[Listing]:
+        """The keys from `start` to before `end`, except those with a `skipped` prefix."""
+        sizes: dict[bytes, int] = {}
+        listing = None
+        while True:
+            at = b"" if revision is None else b"%d" % revision
+            command = b"BH.SIZES", b"%d" % self.number, start, end, b"%d" % (limit - len(sizes)), at, *skipped
+            try:
+                read_at, slot_keys, keys, value_sizes, start = yield command, self.group
+            except CommandFailed as error:
+                if error.has_code("COMPACTED"):
+                    raise Conflict(self.number) from error
+                raise
+            revision = read_at
+            sizes.update(zip(keys, value_sizes, strict=True))
+            self.sweep.listed_keys += len(keys)
+            listing = listing or Listing(read_at, slot_keys, sizes, complete=False)
+            listing.complete = not start
+            if listing.complete or len(sizes) == limit:
+                return listing
+
+    def read_pages(self, pages: Iterable[Page]) -> Script[list[Row]]:
+        """The rows of these pages in key order, one for each key."""
+        rows: dict[bytes, Row] = {}
+        for keys in read_batches({page.key: page.rows * _PAGE_BYTES_PER_ROW for page in pages}):
+            values = yield (b"MGET", *keys), ""
+            for key, value in zip(keys, values, strict=True):
+                if value is None:
+                    raise Conflict(self.number)
+                listed = decode_rows(value)
+                if not listed:  # the next census lists its observations anew
+                    yield (b"DEL", key), ""
+                    raise Conflict(self.number)
+                for row in listed:
+                    if row.key not in rows or row.supersedes(rows[row.key]):
+                        rows[row.key] = row
+        return [rows[key] for key in sorted(rows)]
+
+    def chunk_owners(self, row: Row, revision: int) -> Script[set[bytes]]:
+        """The keys whose manifests use the row's chunks. Equal rows of an imported file share theirs."""
+        start, owners, more = _usual_key(row), set(), True
+        end = end_of(start + b":")
+        while more:
+            _, keys, values, more = yield (b"BH.RANGE", start, end, b"%d" % _READ_KEYS, b"%d" % revision), ""
+            for key, value in zip(keys, values, strict=True):
+                if Row.of(key, value, stored_s=0).chunk_prefix == row.chunk_prefix:
+                    owners.add(key)
+                start = key + b"\0"
+        return owners
+
+    def delete_unused_chunks(self, row: Row) -> Script[None]:
+        """Delete the chunks of an observation whose manifest is gone, or was never written."""
+        revision: int = yield (b"BH.REVISION", row.key), ""
+        if (yield from self.chunk_owners(row, revision)):
+            return
+        announcement = PREFIX + row.chunk_prefix
+        deletion = b"DEL", announcement, *row.chunk_keys()
+        watched = dict.fromkeys((announcement, row.key, _usual_key(row)), revision)
+        if not (yield from self._transact([deletion], watched)):
+            yield deletion, ""
+
+    def replace_pages(
+        self,
+        series: bytes,
+        old: Sequence[Page],
+        new: Iterable[Sequence[Row]],
+        revision: int,
+        *,
+        deleted: Sequence[bytes] = (),
+        watched: Mapping[bytes, int] | None = None,
+    ) -> Script[list[Page] | None]:
+        """Replace pages that were read at `revision` or later, and delete keys, all in one step.
+
+        Return the new pages. On full disks, only delete the keys, and return None.
+        """
+        values: dict[bytes, bytes] = {}
+        for rows in new:
+            values |= encode_pages(rows, self.sweep.rng)
+        # Two sweeps that list the same observations for the first time have no page in common to watch. So
+        # each watches and touches the series' fence, a key that exists only within these transactions.
+        fence = PREFIX + series
+        commands: list[Command] = [(b"SET", fence, b""), (b"DEL", fence, *(page.key for page in old))]
+        commands += [(b"SET", key, value) for key, value in values.items()]
+        if deleted:
+            commands.insert(0, (b"DEL", *deleted))
+        if (yield from self._transact(commands, {fence: revision, **(watched or {})})):
+            return pages_among(values)
+        if deleted:
+            yield (b"DEL", *deleted), ""
+        return None
+
+    def _transact(self, commands: Sequence[Command], watched: Mapping[bytes, int]) -> Script[bool]:
+        """Return False if the disks are full."""
+        if self.full:
+            return False
+        try:
+            outcomes = yield Transaction(tuple(commands), tuple(watched.items())).command(commands[0][1]), ""
+        except CommandFailed as error:
+            if not error.has_code("NOSPACE"):
+                raise
+            self.sweep.full_groups.add(self.group)
+            return False
+        if outcomes is None:
+            raise Conflict(self.number)
+        return True
+
+
+def pages_among(keys: Iterable[bytes]) -> list[Page]:
+    return [page for page in map(Page.parse, keys) if page is not None]
+
+
+def read_batches(sizes: Mapping[bytes, int]) -> Iterator[list[bytes]]:
+    """Divide keys, given with the sizes of their values, among MGET commands."""
+    batch: list[bytes] = []
+    batch_bytes = 0
+    for key, size_bytes in sizes.items():
+        batch.append(key)
+        batch_bytes += size_bytes
+        if batch_bytes >= _READ_BYTES or len(batch) == _READ_KEYS:
+            yield batch
+            batch, batch_bytes = [], 0
+    if batch:
+        yield batch
+
+
+def _usual_key(row: Row) -> bytes:
+    """`Observation.key`, even if the row has an alternate key."""
+    series = series_of(row.key)
+    return series + b":".join(row.key.removeprefix(series).split(b":")[:2])

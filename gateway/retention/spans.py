@@ -1,0 +1,80 @@
+"""The unit in which a sweep counts and deletes: a range of one series, small enough to read at once."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from math import ceil, inf
+
+from gateway.large_observations import Manifest, stored_observation
+from gateway.retention.pages import OBSERVATION_KEY, PAGE_ROWS, Page, Row, after
+from gateway.retention.slot_access import SlotAccess, read_batches
+from gateway.store_script import Script
+
+
+@dataclass(slots=True)
+class Span:
+    """The observations from `start` to before `end`. The spans of a series do not overlap."""
+
+    start: bytes
+    end: bytes
+    revision: int
+    """At which it was counted."""
+    pages: list[Page]
+    size_bytes: int = 0
+    earliest_stored_s: float = inf
+    listed: bool = True
+    """Whether the pages list exactly these observations. On full disks they cannot be corrected."""
+
+    def read(self, slot: SlotAccess) -> Script[list[Row]]:
+        """Its rows, in key order."""
+        rows = yield from slot.read_pages(self.pages)
+        if self.listed:
+            return rows
+        listing = yield from slot.list_keys(self.start, self.end)
+        return (yield from rows_of_keys(slot, listing.sizes, {row.key: row for row in rows}))
+
+    def update(self, rows: Sequence[Row], pages: list[Page] | None) -> None:
+        """Take its present rows, and their pages unless those could not be written."""
+        self.size_bytes = sum(row.size_bytes for row in rows)
+        self.earliest_stored_s = min((row.stored_s for row in rows), default=inf)
+        self.listed = pages is not None
+        if pages is not None:
+            self.pages = pages
+
+
+def spans_of(pages: Iterable[Page], revision: int) -> list[Span]:
+    """Group the ordered pages of a series. Those that overlap, or would fit in one, share a span."""
+    spans: list[Span] = []
+    rows = 0
+    for page in pages:
+        if not spans or (page.first >= spans[-1].end and rows + page.rows > PAGE_ROWS):
+            spans.append(Span(start=page.first, end=b"", revision=revision, pages=[]))
+            rows = 0
+        rows += page.rows
+        span = spans[-1]
+        span.pages.append(page)
+        span.end = max(span.end, after(page.last))
+        span.size_bytes += page.size_bytes
+        span.earliest_stored_s = min(span.earliest_stored_s, page.earliest_stored_s)
+    return spans
+
+
+def rows_of_keys(slot: SlotAccess, sizes: Mapping[bytes, int], known: dict[bytes, Row]) -> Script[list[Row]]:
+    """The rows of the observations among listed keys. Those that are not `known` are read, and added."""
+    unknown = {}
+    for key, value_bytes in sizes.items():
+        row = known.get(key)
+        if row is not None and (row.chunks or row.size_bytes == len(key) + value_bytes):
+            continue
+        known.pop(key, None)
+        if OBSERVATION_KEY.fullmatch(key):
+            unknown[key] = value_bytes
+    for keys in read_batches(unknown):
+        values = yield (b"MGET", *keys), ""
+        for key, value in zip(keys, values, strict=True):
+            manifest = Manifest.parse(value)
+            observation = manifest.observation if manifest else stored_observation(value)
+            if observation is not None and key.startswith(observation.key()):  # users have keys there too
+                known[key] = Row.of(key, value, ceil(slot.sweep.unix_s), estimated=True)
+    return [known[key] for key in sizes if key in known]

@@ -1,0 +1,253 @@
+"""Sweeps run directly on the store's state machine, so that tests can interleave and count their commands."""
+
+from collections import Counter
+from random import Random
+from types import SimpleNamespace
+
+import msgspec
+import pytest
+
+from edge.observation import DEAD_LETTERS
+from gateway.large_observations import Manifest
+from gateway.retention import census, eviction, pages, rebuilding, spans
+from gateway.retention.census import Census
+from gateway.retention.limits import KindLimits, Retention
+from gateway.retention.recording import Recorder
+from gateway.retention.slot_access import Sweep
+from gateway.retention.sweeper import count_and_delete
+from gateway.store_script import CommandFailed
+from gateway.validation import PAYLOAD_LIMIT_MAX
+from kv.client.directory import Static
+from kv.machine import KeyValueMachine
+from kv.machine.commands import beyond_limits
+from kv.operations import Operation
+from tests.gateway.retention.model import DAY_S, items_of, observed, size, swept
+
+
+class Store:
+    """A state machine with the censuses of some gateways. It is also the context of its writers."""
+
+    def __init__(self, gateways=1, seed=0):
+        self.machine = KeyValueMachine()
+        self.rng = Random(seed)
+        self.unix_now = 0
+        self.full = False
+        self.commands = Counter()
+        self.censuses = [Census(Static(["store1/g1"])) for _ in range(gateways)]
+
+    def do(self, *command):
+        assert not beyond_limits(command)
+        if self.full and not self.machine.is_read(command) and command[0] != b"DEL":
+            raise CommandFailed("NOSPACE")
+        self.commands[command[0]] += 1
+        outcome = self.machine.execute(Operation(command), self.unix_now)
+        assert not outcome.failure
+        return outcome.value
+
+    def add(self, *observations, recorded=True):
+        items = items_of(*observations)
+        values = {one.key(): items.pop(one.key()) for one in observations}
+        self.restore(items)
+        self.do(*Recorder(enabled=recorded).insertion(self, values))
+
+    def restore(self, items):
+        for key, value in items.items():
+            self.do(b"SET", key, value, b"NX")
+
+    def backup(self):
+        return {key: self.do(b"GET", key) for key in self.do(b"KEYS", b"*")}
+
+    def held(self):
+        return {key for key in self.do(b"KEYS", b"*") if not key.startswith(pages.PREFIX)}
+
+    def sweep(self, retention, crash_ratio=0.0):
+        """All gateways sweep at once, each until it succeeds. Return the number of keys that they listed."""
+        sweeps = []
+        running = [self._steps(n, retention, crash_ratio, sweeps) for n in range(len(self.censuses))]
+        while running:
+            steps = self.rng.choice(running)
+            if not all(next(steps, False) for _ in range(self.rng.choice((1, 1, 3, 30)))):
+                running.remove(steps)
+        return sum(sweep.listed_keys for sweep in sweeps)
+
+    def _steps(self, gateway, retention, crash_ratio, sweeps):
+        for attempt in range(100):
+            sweeps.append(Sweep(self.unix_now, self.rng))
+            script = count_and_delete(self.censuses[gateway], retention, sweeps[-1])
+            try:
+                command, _ = next(script)
+                while attempt > 3 or self.rng.random() >= crash_ratio:
+                    yield True
+                    try:
+                        value = self.do(*command)
+                    except CommandFailed as error:
+                        command, _ = script.throw(error)
+                    else:
+                        command, _ = script.send(value)
+            except StopIteration:
+                return
+            except CommandFailed:
+                continue
+            if self.rng.random() < 0.5:  # otherwise it only gave up waiting
+                self.censuses[gateway] = Census(Static(["store1/g1"]))
+        pytest.fail("the sweep makes no progress")
+
+
+@pytest.fixture
+def small_pages(monkeypatch):
+    for module in (pages, spans, rebuilding, census):
+        monkeypatch.setattr(module, "PAGE_ROWS", 8)
+    monkeypatch.setattr(census, "SPAN_PAGES_MAX", 3)
+    monkeypatch.setattr(rebuilding, "_WINDOW_PAGES_MAX", 4)
+    monkeypatch.setattr(rebuilding, "_WINDOW_ROWS_MAX", 16)
+    monkeypatch.setattr(eviction, "DELETED_KEYS", 5)
+    monkeypatch.setattr(eviction, "_BUFFERED_ROWS", 12)
+
+
+def random_limits(rng):
+    return Retention(
+        keep_days=rng.choice((None, 0.5)),
+        keep_bytes=rng.choice((None, 12_000, 150_000)),
+        kinds={
+            "photograph": KindLimits(rng.choice((None, 0.25, 1)), rng.choice((None, 140_000))),
+            "dead-letter": KindLimits(keep_bytes=rng.choice((None, 1000))),
+        },
+    )
+
+
+def random_batch(rng, step):
+    device = rng.choice(("cam1", "cam2", DEAD_LETTERS))
+    times = rng.sample(range(rng.choice((0, 10 * step)), 10 * step + 40), rng.choice((1, 3, 30)))
+    if device == DEAD_LETTERS:
+        return [observed(t_s, device, "dead-letter") for t_s in times]
+    if rng.random() < 0.2:
+        return [observed(times[0], device, "photograph", 65_000)]
+    return [observed(t_s, device, rng.choice(("temperature", "humidity"))) for t_s in times]
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_concurrent_crashing_sweeps_leave_what_the_model_does(small_pages, seed):
+    rng, store = Random(seed), Store(gateways=3, seed=seed)
+    own = {b"obs:{cam1}:temperature:notes": b"mine", b"{cam2}setting": bytes(20_000), b"other": b""}
+    store.restore(own)
+    model, backup, retention = {}, SimpleNamespace(items={}, model={}), random_limits(rng)
+    for step in range(30):
+        store.unix_now += 3600
+        action = rng.choice(("nothing", "delete", "back up", "merge", "limits"))
+        if action == "delete":
+            for observation in rng.sample(list(model), rng.randint(0, len(model) // 2)):
+                store.do(b"DEL", observation.key())
+                del model[observation]
+        elif action == "back up":
+            backup = SimpleNamespace(items=store.backup(), model=dict(model))
+        elif action == "merge":
+            store.restore(backup.items)
+            model = backup.model | model
+        elif action == "limits":
+            retention = random_limits(rng)
+        for _ in range(3):
+            if new := [one for one in random_batch(rng, step) if one not in model]:
+                store.add(*new)
+                model |= dict.fromkeys(new, store.unix_now)
+        model = swept(model, retention, store.unix_now)
+        for store.full in rng.choice(([False], [False], [True, False])):
+            store.sweep(retention, crash_ratio=0.01)
+            assert store.held() == {*own, *items_of(*model)}, (step, action, store.full)
+
+
+def test_the_cost_of_a_sweep_does_not_follow_the_number_of_readings():
+    store, history = Store(), [observed(t_s) for t_s in range(1000, 9000)]
+    store.restore(items_of(*history))
+    retention = Retention(keep_bytes=size(history))
+    store.sweep(retention)
+    store.commands.clear()
+    store.sweep(retention)
+    assert store.commands == {b"BH.CHANGES": 1}
+
+    store.censuses = Store().censuses  # a restart
+    store.add(observed(9000))
+    store.add(observed(5000.5))
+    store.do(b"SET", b"{cam1}note", b"")
+    assert store.sweep(retention) < 20
+    assert store.held() == {b"{cam1}note", *items_of(*history[2:], observed(9000), observed(5000.5))}
+
+
+def test_the_pages_of_single_readings_are_merged():
+    store = Store()
+    for t_s in range(1500):
+        store.add(observed(t_s))
+    store.sweep(Retention(keep_days=1))
+    assert len(store.do(b"KEYS", b"retention:*")) == 2
+    store.unix_now = DAY_S
+    store.sweep(Retention(keep_days=1))
+    assert store.backup() == {}
+
+
+@pytest.mark.parametrize("full", [False, True])
+def test_the_first_limit_finds_what_was_stored_without_one(small_pages, full):
+    store = Store(gateways=3)
+    history = [observed(t_s, f"cam{t_s % 2}", size_bytes=70_000 if t_s == 9 else 40) for t_s in range(100)]
+    store.restore(items_of(*history))
+    store.unix_now, store.full = 100 * DAY_S, full
+    store.sweep(Retention(keep_days=1, keep_bytes=size(history[45:])))
+    assert store.held() == set(items_of(*history[45:]))
+
+
+def test_a_sweep_in_the_middle_of_a_restore_does_not_reset_ages():
+    old, new, retention = Store(), Store(), Retention(keep_days=1)
+    old.add(observed(1))
+    new.unix_now = DAY_S
+    new.restore(items_of(observed(1)))
+    new.sweep(retention)
+    assert new.held()
+    new.restore(old.backup())
+    new.sweep(retention)
+    assert not new.held()
+
+
+def test_unfinished_chunks_hide_no_deletion_and_go_once_abandoned():
+    store, readings = Store(), [observed(t_s) for t_s in range(4)]
+    retention = Retention(keep_bytes=size(readings[:3]))
+    store.add(*readings[:3])
+    store.sweep(retention)
+    manifest = Manifest.of(observed(9, size_bytes=100_000))
+    Recorder(enabled=True).announce_chunks(store, lambda _, command, then: store.do(*command), manifest, None)
+    store.do(b"SET", manifest.chunk_keys()[0], b"x")
+    store.do(b"DEL", readings.pop(2).key())
+    store.add(readings[-1])
+    store.sweep(retention)
+    assert store.held() == {manifest.chunk_keys()[0], *items_of(*readings)}
+    store.unix_now = 8 * DAY_S
+    store.sweep(retention)
+    assert store.held() == set(items_of(*readings))
+
+
+def test_chunks_stay_while_an_equal_imported_row_uses_them():
+    store, large = Store(), observed(1, size_bytes=100_000)
+    items = items_of(large)
+    store.restore(items | {large.alternate_key(): items[large.key()]})
+    store.sweep(Retention(keep_bytes=150_000))
+    assert store.held() == {large.alternate_key(), *Manifest.of(large).chunk_keys()}
+
+
+def test_deleting_the_largest_observations_stays_within_the_limits_of_a_command():
+    store = Store()
+    store.add(*(observed(t_s, "d" * 63) for t_s in range(eviction.DELETED_KEYS - 1)))
+    for t_s in (1000, 1001):
+        manifest = Manifest.of(observed(t_s, "d" * 63))
+        manifest = msgspec.structs.replace(manifest, payload_bytes=2 * PAYLOAD_LIMIT_MAX)
+        store.restore({manifest.observation.key(): manifest.encode(), manifest.chunk_keys()[-1]: b""})
+        assert store.do(b"EXISTS", *manifest.chunk_keys()) == 1
+    store.unix_now = 1
+    store.sweep(Retention(keep_bytes=1))
+    assert store.backup() == {}
+
+
+def test_overwritten_keys_do_not_stop_retention():
+    store = Store()
+    store.add(observed(1), observed(2))
+    store.sweep(Retention(keep_days=1))
+    store.do(b"SET", observed(1).key(), observed(1).encode())
+    store.do(b"SET", *store.do(b"KEYS", b"retention:*"), b"not a page")
+    store.sweep(Retention(keep_bytes=size([observed(2)])))
+    assert store.held() == {observed(2).key()}
