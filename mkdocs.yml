@@ -77,6 +77,7 @@ nav:
       - Receive MQTT: serve-mqtt.md
       - Connect your devices: guides/connect-devices.md
       - Import readings: import.md
+      - Retention: retention.md
       - Route observations: routes.md
       - Control access: access.md
       - Serve on three machines: guides/three-machines.md
