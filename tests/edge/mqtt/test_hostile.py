@@ -156,7 +156,7 @@ def test_invalid_or_mislabelled_payloads_become_dead_letters(tmp_path: Path, qos
     for (what, (topic, payload)), letter in zip(UNTRUE.items(), buried, strict=False):
         assert letter.door == "star", what
         assert letter.reason, what
-        assert letter.sender == topic.decode()[:256], what
+        assert letter.sender == topic.decode(), what
         assert bytes.fromhex(letter.sample) == payload, what
 
 
