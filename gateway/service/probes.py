@@ -1,6 +1,6 @@
 """Confirms that a running host refuses revoked credentials, by logging in with them on each TCP port.
 
-Silence proves nothing, so each process must answer. It must also accept the new credentials. A process knows one
+Silence proves nothing, so each process must answer. It must also accept the new credentials. It knows one
 token for each role and one generation of each host, so it then refuses all earlier ones too. That matters if
 the stolen machine had missed an update, and holds older credentials than those tried here.
 
