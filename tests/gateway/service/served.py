@@ -39,6 +39,15 @@ def descendants(pid: int) -> dict[int, str]:
     return found
 
 
+def is_alive(pid: int) -> bool:
+    """Whether a process may still hold files and ports. A zombie does until its last thread has ended."""
+    try:
+        status = Path(f"/proc/{pid}/status").read_text()
+    except OSError:
+        return False
+    return "State:\tZ" not in status or "Threads:\t1\n" not in status
+
+
 class Served:
     """A started `birdhouse serve`. At the end of a `with` block, SIGTERM must stop it cleanly."""
 
@@ -74,6 +83,13 @@ class Served:
 
     def port(self, protocol: str) -> int:
         return int(self.endpoints[protocol].rpartition(":")[2])
+
+    def kill(self) -> None:
+        """Send SIGKILL, and wait until all its processes have ended with it."""
+        below = descendants(self.process.pid)
+        self.process.kill()
+        self.process.wait()
+        until(lambda: not any(map(is_alive, below)))
 
     def said(self) -> str:
         return self._log.read_text()

@@ -1,0 +1,110 @@
+"""Three machines on loopback addresses, each a `birdhouse serve` with its own folder."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+from gateway.service.cluster_folder import store_of
+from kv import service
+from tests.gateway.service.model.clients import Client, Failure
+from tests.gateway.service.model.model import Settings
+from tests.gateway.service.served import BIRDHOUSE, Served, free_port, is_alive
+from tests.waiting import until
+
+HOSTS = ("a", "b", "c")
+_POLL_S = 0.2
+
+
+class Cluster:
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self._admin = folder / "admin"
+        self._running: dict[str, Served] = {}
+        first = free_port()
+        ports = {name: port for port, name in enumerate(("http", "mqtt", "coap", "redis", "nodes"), first)}
+        addresses = {host: f"127.{first >> 8}.{first & 255}.{last}" for last, host in enumerate(HOSTS, 1)}
+        arguments = [f"{host}={address}" for host, address in addresses.items()]
+        arguments += [f"--port={name}={port}" for name, port in ports.items()]
+        _birdhouse("cluster", "init", self._admin, "--groups=2", *arguments)
+        self._initial_text = (self._admin / "cluster.toml").read_text()
+        token = (self._admin / "tokens/admin.token").read_text().strip()
+        self.clients = {host: Client(addresses[host], ports, token) for host in HOSTS}
+        for host in HOSTS:
+            shutil.copytree(self._admin / host, folder / host)
+
+    @property
+    def running(self) -> list[str]:
+        return sorted(self._running)
+
+    def command(self, *arguments: str | Path, exit_code: int = 0) -> subprocess.CompletedProcess[str]:
+        """Run `birdhouse` as the administrator."""
+        return _birdhouse(*arguments, "--dir", self._admin, exit_code=exit_code)
+
+    def start_all(self) -> None:
+        """Start the machines that are down, and wait until the cluster can survive the next failure."""
+        for host in HOSTS:
+            if host not in self._running:
+                self._running[host] = Served(self.folder / host, "--host", host)
+        for machine in self._running.values():
+            machine.until("ready; ")
+        until(self._all_replicas_vote, _POLL_S)
+
+    def kill(self, host: str) -> None:
+        machine = self._running.pop(host)
+        machine.kill()
+        print(f"-- the log of {host}\n{machine.said()}")
+        assert "Traceback" not in machine.said()
+
+    def erase_disk(self, host: str) -> None:
+        shutil.rmtree(self.folder / host / "data")
+
+    def configure(self, settings: Settings) -> None:
+        """Change every cluster file, and wait until the running gateways have restarted."""
+        old_gateways = {host: machine.pid(f"{host}-gateway") for host, machine in self._running.items()}
+        for name in ("admin", *HOSTS):
+            (self.folder / name / "cluster.toml").write_text(_cluster_text(self._initial_text, settings))
+        for host, pid in old_gateways.items():
+            self._await_new_gateway(host, pid)
+
+    def close(self) -> None:
+        with ExitStack() as cleanup:
+            for host in self.running:
+                cleanup.callback(self.kill, host)
+
+    def _await_new_gateway(self, host: str, old_pid: int) -> None:
+        def is_ready() -> bool:
+            with suppress(Failure):
+                self.clients[host].request("/readyz")
+                return True
+            return False
+
+        until(lambda: not is_alive(old_pid), _POLL_S)
+        until(is_ready, _POLL_S)
+
+    def _all_replicas_vote(self) -> bool:
+        replicas = service.status(store_of(self._admin)).replicas
+        return all(replica.role in ("leader", "follower") for replica in replicas)
+
+
+def _birdhouse(*arguments: str | Path, exit_code: int = 0) -> subprocess.CompletedProcess[str]:
+    done = subprocess.run([*BIRDHOUSE, *arguments], capture_output=True, text=True, timeout=300, check=False)
+    assert done.returncode == exit_code, done.stdout + done.stderr
+    return done
+
+
+def _cluster_text(initial_text: str, settings: Settings) -> str:
+    storage = ["[storage]"]
+    if settings.keep_days is not None:
+        storage.append(f"keep_days = {settings.keep_days}")
+    if settings.keep_bytes is not None:
+        storage.append(f"keep_bytes = {settings.keep_bytes}")
+    storage += [f"kinds.{kind}.keep_days = {days}" for kind, days in settings.keep_days_by_kind.items()]
+    storage += [f"kinds.{kind}.keep_bytes = {size}" for kind, size in settings.keep_bytes_by_kind.items()]
+    text = initial_text.replace("[storage]", "\n".join(storage))
+    text += f"\n[ingest]\npayload_bytes = {settings.payload_bytes}\n"
+    if settings.source_topic is not None:
+        text += f'\n[[gateway.source]]\ntopic = "{settings.source_topic}"\n'
+    return text

@@ -1,0 +1,216 @@
+"""What senders and owners do to a service, and what goes wrong with it.
+
+An operation is a function of the driver, marked with `@operation`. It must work after any other: one machine
+may be down, and any limit may be set. The test compares the service with the model after each.
+Take random choices only from `driver.rng`, and do not let their number depend on timing.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
+
+from tests.gateway.service.model.clients import PROTOCOLS
+from tests.gateway.service.model.cluster import HOSTS
+from tests.gateway.service.model.driver import Driver
+from tests.gateway.service.model.messages import KINDS, PICTURE
+from tests.gateway.service.model.model import KEY_BYTES_MIN, SHORT_DAYS, Row
+
+MIB = 2**20
+MQTT = ("mqtt3", "mqtt5")
+STREAM_PROTOCOLS = ("http", *MQTT)
+
+Operation = Callable[[Driver], None]
+OPERATIONS: list[Operation] = []
+
+
+def operation(function: Operation) -> Operation:
+    OPERATIONS.append(function)
+    return function
+
+
+# -- sending
+
+
+@operation
+def send_readings(driver: Driver) -> None:
+    for protocol in PROTOCOLS:
+        for message in driver.messages.readings():
+            driver.send(message, protocol)
+
+
+@operation
+def send_pictures(driver: Driver) -> None:
+    for protocol in ("http", driver.rng.choice(MQTT)):
+        t_event = driver.rng.choice([None, driver.messages.past_s()])
+        driver.send(driver.messages.picture(MIB + driver.rng.randrange(1, 100_000), t_event), protocol)
+    driver.send(driver.messages.picture(70_000), "coap")
+
+
+@operation
+def retry_through_every_gateway(driver: Driver) -> None:
+    for message in (*driver.messages.readings(), driver.messages.picture(70_000)):
+        for host in driver.cluster.running:
+            driver.send(message, host=host)
+
+
+@operation
+def send_from_a_wrong_clock(driver: Driver) -> None:
+    messages, future_s = driver.messages, int(time.time()) + 10 * 3600
+    for numbered in (False, True):
+        driver.send(messages.reading(messages.number("wind", "mast"), numbered=numbered, t_event=future_s))
+    driver.send(messages.reading(messages.number("wind", "mast")))
+
+
+@operation
+def send_invalid_input(driver: Driver) -> None:
+    for protocol in PROTOCOLS:
+        driver.send(driver.messages.invalid(), protocol)
+        for topic in ("birdhouse/pond/level", "birdhouse/pond/sensor/level"):
+            message = driver.messages.undecodable(topic)
+            if protocol in MQTT:
+                driver.send(message, protocol)
+            else:
+                assert not driver.send_in_vain(message, protocol)
+
+
+@operation
+def import_overlapping_files(driver: Driver) -> None:
+    settings = driver.model.settings
+    options = ["--allow-deletions"] if settings.keep_bytes else []
+    rows = _history(driver, driver.rng.choice(KINDS), 30)
+    driver.import_rows(rows[:20], *options)
+    driver.import_rows(rows[10:], *options)
+
+
+# -- settings
+
+
+@operation
+def change_the_source(driver: Driver) -> None:
+    """Two of the three settings, so that a source is added, changed or removed."""
+    for topic in driver.rng.sample([None, "garden/+/air", "garden/+/+"], 2):
+        driver.configure(source_topic=topic)
+        for protocol in PROTOCOLS:
+            message = driver.messages.for_source()
+            if topic is not None:
+                driver.send(message, protocol)
+            elif driver.send_in_vain(message, protocol):
+                assert protocol in MQTT, "only a broker accepts foreign topics"
+
+
+@operation
+def change_the_payload_limit(driver: Driver) -> None:
+    limit_bytes = MIB + driver.rng.randrange(100_000, 300_000)
+    driver.configure(payload_bytes=limit_bytes)
+    driver.send(driver.messages.picture(limit_bytes), driver.rng.choice(STREAM_PROTOCOLS))
+    for protocol in PROTOCOLS:
+        for size_bytes in (limit_bytes + 1, 5 * limit_bytes):
+            assert not driver.send_in_vain(driver.messages.picture(size_bytes), protocol)
+
+
+# -- retention
+
+
+@operation
+def limit_the_pictures(driver: Driver) -> None:
+    limit_bytes = driver.rng.randrange(3 * MIB // 2, 2 * MIB)
+    driver.configure(keep_bytes=None, keep_bytes_by_kind={PICTURE: limit_bytes})
+    _exceed(driver, limit_bytes)
+
+
+@operation
+def limit_the_whole_store(driver: Driver) -> None:
+    limit_bytes = driver.rng.randrange(2 * MIB, 3 * MIB)
+    _exceed(driver, limit_bytes)
+    driver.configure(keep_bytes=limit_bytes, keep_bytes_by_kind={})
+
+
+@operation
+def expire_a_kind_and_lift_all_limits(driver: Driver) -> None:
+    """The other kinds stay: most are dated more than a day ago, but they were stored today."""
+    kind = driver.rng.choice(KINDS)
+    for message in driver.messages.readings(kind):
+        driver.send(message)
+    driver.configure(keep_days=1, keep_days_by_kind={kind: SHORT_DAYS})
+    driver.check()
+    driver.configure(keep_days=None, keep_bytes=None, keep_days_by_kind={}, keep_bytes_by_kind={})
+
+
+@operation
+def import_more_than_fits(driver: Driver) -> None:
+    limit_bytes = 3000
+    driver.configure(keep_bytes_by_kind=driver.model.settings.keep_bytes_by_kind | {"depth": limit_bytes})
+    driver.send(driver.messages.reading(driver.messages.number("depth")))
+    rows = _history(driver, "depth", limit_bytes // KEY_BYTES_MIN + 1)
+    driver.import_rows(rows, refusal="keep_bytes")
+    driver.check()
+    driver.import_rows(rows, "--allow-deletions")
+
+
+# -- failures
+
+
+@operation
+def kill_a_machine_and_run_a_job(driver: Driver) -> None:
+    """The machine stays down until the next failure."""
+    _kill_while_sending(driver)
+    driver.check_job()
+
+
+@operation
+def lose_a_disk(driver: Driver) -> None:
+    host = _kill_while_sending(driver)
+    driver.cluster.erase_disk(host)
+    driver.cluster.start_all()
+    driver.check(host)
+
+
+@operation
+def kill_all_machines_and_retry(driver: Driver) -> None:
+    messages = [*driver.messages.readings(), driver.messages.picture(70_000)]
+    for message in (*messages, *driver.messages.readings()):
+        driver.send(message)
+    for host in driver.cluster.running:
+        driver.cluster.kill(host)
+    driver.cluster.start_all()
+    for message in messages:
+        driver.send(message)
+
+
+def _kill_while_sending(driver: Driver) -> str:
+    """Kill a machine at its first answer to a burst, and return it. Half of the senders then retry."""
+    driver.cluster.start_all()
+    host = driver.rng.choice(HOSTS)
+    messages = [*driver.messages.readings(), *driver.messages.readings()]
+    messages += [
+        driver.messages.picture(200_000),
+        driver.messages.picture(200_000),
+        driver.messages.invalid(),
+    ]
+    with ThreadPoolExecutor(len(messages)) as senders:
+        attempts = [
+            senders.submit(driver.attempt, message, driver.rng.choice(STREAM_PROTOCOLS), host)
+            for message in messages
+        ]
+        wait(attempts, return_when=FIRST_COMPLETED)
+        driver.cluster.kill(host)
+    for attempt in attempts:
+        attempt.result()
+    for message in driver.rng.sample(messages, len(messages) // 2):
+        driver.send(message)
+    return host
+
+
+def _exceed(driver: Driver, limit_bytes: int) -> None:
+    """Send more than the limit through one gateway, out of the order of the event times."""
+    host = driver.any_host()
+    for _ in range(5):
+        picture = driver.messages.picture(limit_bytes * 2 // 9, driver.messages.past_s())
+        driver.send(picture, driver.rng.choice(STREAM_PROTOCOLS), host)
+
+
+def _history(driver: Driver, kind: str, length: int) -> list[Row]:
+    last_s = driver.messages.past_s()
+    return [Row(driver.messages.number(kind), last_s - 3600 * hours) for hours in range(length)]
