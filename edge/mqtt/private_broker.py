@@ -30,14 +30,15 @@ topic readwrite #
 topic read $SYS/#
 """
 _LIMITS = BrokerConfig(max_in_flight=1000, autosave_interval_s=60)
+_PACKET_BYTES_MAX = 2**28 - 1
+"""MQTT's limit. The proxy's is not announced, since mosquitto_pub silently drops what exceeds it."""
 _START_POLL_S, _POLL_S, _RESTART_S, _STOP_S = 0.02, 0.25, 1.0, 3.0
 
 
 class PrivateBroker:
     """`report` receives the reason why mosquitto is unavailable, or an empty string when it has started."""
 
-    def __init__(self, folder: Path, report: Callable[[str], None], packet_bytes_max: int) -> None:
-        self._packet_bytes_max = packet_bytes_max
+    def __init__(self, folder: Path, report: Callable[[str], None]) -> None:
         self._folder = folder
         self._report = report
 
@@ -69,7 +70,7 @@ class PrivateBroker:
         (self._folder / _ACL_FILE).write_text(_ACL)
         # The proxy must see the topic of every message, so there are no aliases.
         own = f"max_topic_alias 0\nacl_file {_ACL_FILE}\nconnection_messages false\n"
-        own += f"max_packet_size {self._packet_bytes_max}\n"  # The last value applies.
+        own += f"max_packet_size {_PACKET_BYTES_MAX}\n"  # The last value applies.
         text = configuration(_LIMITS, port=0).format(ip=_SOCKET, dir=".") + own
         (self._folder / CONFIGURATION_FILE).write_text(text)
         with (self._folder / _LOG_FILE).open("wb") as log:

@@ -24,7 +24,6 @@ from edge.mqtt.private_broker import PrivateBroker
 from edge.sink import BrokerState
 from gateway.messages import NODE
 from gateway.service.mqtt_budgets import NodeClient, SlowReaders
-from gateway.service.mqtt_intake import packet_bytes_max
 from gateway.service.mqtt_local import Decided
 from gateway.service.mqtt_relay import Relay, Shared
 from gateway.validation import Limits
@@ -61,7 +60,7 @@ class ListenerBinding:
         self._host = host
         limits = self._config.limits
         self._shared = Shared(NodeClient(host), Uploads(host.folder), SlowReaders(), limits, self._log)
-        self._broker = PrivateBroker(host.folder / "broker", self._report, packet_bytes_max(limits))
+        self._broker = PrivateBroker(host.folder / "broker", self._report)
         self._reported = asyncio.Event()
         listening = socket.create_server((self._config.ip, self._config.port), backlog=1024)
         self._keep(asyncio.create_task(self._broker.run()))

@@ -29,6 +29,8 @@ from underlay.security.credentials import Role
 
 _CLIENT_BYTES_MAX = 500_000
 """With this much waiting for the store, the relay stops reading from its client."""
+_TINY_BYTES = 512
+"""A packet of this size arrives at once, and is not worth the cost of an upload."""
 _CHUNK_BYTES = 1 << 16
 _LINGER_S = 60.0
 """How long the last packets of a connection that has ended may wait for the store and mosquitto."""
@@ -150,14 +152,23 @@ class Relay:
             # In MQTT 3, mosquitto's refusal would look like an acknowledgement.
             self._refuse(packets.NOT_AUTHORIZED.reason_code, "its token may not publish")
             return False
-        self._on_packet_begun()
-        async with self._shared.uploads.receive(self._chunks(length), length) as body:
-            self._held.put_nowait(await self._examine(header, body))
-            self._held_bytes += length + MESSAGE_OVERHEAD_BYTES
-            if length > SMALL_BYTES or self._held_bytes >= _CLIENT_BYTES_MAX:
-                await self._held.join()
+        if length <= _TINY_BYTES:
+            body = await self._from_client.readexactly(length)
+            self._on_packet_begun()
+            await self._hold(header, body)
+        else:
+            self._on_packet_begun()
+            async with self._shared.uploads.receive(self._chunks(length), length) as body:
+                await self._hold(header, body)
         self._client_left = kind == packets.DISCONNECT
         return not self._client_left
+
+    async def _hold(self, header: bytes, body: bytes) -> None:
+        """Queue a packet. A large one must keep its part of the uploads' budget until it is forwarded."""
+        self._held.put_nowait(await self._examine(header, body))
+        self._held_bytes += len(body) + MESSAGE_OVERHEAD_BYTES
+        if len(body) > SMALL_BYTES or self._held_bytes >= _CLIENT_BYTES_MAX:
+            await self._held.join()
 
     async def _chunks(self, length: int) -> AsyncIterator[bytes]:
         while length:

@@ -47,7 +47,7 @@ _NO_STORE = "waiting for the store"
 
 
 class RemoteIngest(Node):
-    """`broker` is the broker's name, and `log` receives a line for each new state or oversized message."""
+    """`broker` is the broker's name, and `log` receives a line whenever its state changes."""
 
     protocol = Protocol(NAME, *CLIENT_MESSAGES)
 
@@ -224,7 +224,6 @@ class RemoteIngest(Node):
             report = Unreadable(NAME, topic, f"refused and not kept: {problem}", b"")
         else:
             report = Unreadable(NAME, topic, problem, message.payload)
-        self._log(f"{self._broker}: dead letter for {topic[:256]!r}: {report.reason}")
         return Contents(unreadable=report, truncated=truncated)
 
     def _report(self, ctx: Context, problem: str) -> None:

@@ -191,6 +191,12 @@ def test_a_photograph_above_the_limit_is_refused_and_logged(service, version, si
     assert stored(service, "huge/photograph") == []
 
 
+def test_mosquitto_pub_reports_an_oversized_photograph(service, tmp_path):
+    (tmp_path / "a.jpg").write_bytes(picture(23_000_000))
+    options = "-V", "mqttv5", "-f", tmp_path / "a.jpg"
+    assert publish(service.port("mqtt"), "birdhouse/huge/photograph", *options).returncode
+
+
 def test_a_message_behind_a_refused_connect_is_not_stored(service):
     with dial(service) as client:
         client.sendall(connect_packet(b"") + packet(0x30, string(b"birdhouse/refused/level") + b"1"))

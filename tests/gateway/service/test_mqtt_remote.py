@@ -11,7 +11,9 @@ from msgspec.structs import replace
 
 from edge.mqtt.messages import Connect
 from edge.mqtt.remote import RemoteBinding
+from gateway.service.cluster_folder import ensure_local
 from gateway.service.mqtt import find_mosquitto, remote_broker
+from gateway.service.ports import chosen_ports
 from tests.gateway.service.mqtt_clients import picture, publish, stored, stored_pictures
 from tests.gateway.service.served import free_port, served
 from tests.waiting import PATIENCE_S, until, until_async
@@ -101,8 +103,7 @@ def add_sources(folder, settings, *topics):
 
 def test_changed_and_overlapping_sources_store_each_reading_once(broker, tmp_path):
     folder = tmp_path / "data"
-    with served(folder):
-        pass
+    ensure_local(folder, **chosen_ports(free_port(), {}))
     settings = (folder / "cluster.toml").read_text()
     for start, topics in enumerate([("garden/+/air", "garden/bed/+"), ("+/+/air", "garden/+/+")]):
         add_sources(folder, settings, *topics)
