@@ -98,6 +98,7 @@ class ListenerBinding:
     async def _serve(
         self, caller: Caller, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
+        closed = False
         try:
             with suppress(*_ENDS_CONNECTION):
                 await self._admit(caller, reader, writer)
@@ -105,8 +106,10 @@ class ListenerBinding:
                     writer.close()
                 if not caller.is_stranger:  # It must not hold the connection open by delaying the end of TLS.
                     await asyncio.wait_for(writer.wait_closed(), _CLOSE_S)
+                    closed = True
         finally:
-            writer.transport.abort()
+            if not closed:
+                writer.transport.abort()
             caller.release()
 
     async def _admit(
