@@ -26,7 +26,7 @@ from gateway.mapreduce.model.counters import UNIT, UNIT_CHANGE, WARNING
 from gateway.mapreduce.model.job import Job
 from gateway.mapreduce.model.operators import Field, Grouping
 from gateway.mapreduce.model.query import ATTRIBUTES, VALUE, has_reading
-from gateway.mapreduce.model.records import AnyRecord, Record
+from gateway.mapreduce.model.records import AnyRecord, Record, is_large_file
 from gateway.readings import JPEG_START, is_event, json_value
 from gateway.validation import UNNUMBERED_MIN
 from underlay.data import meaning
@@ -183,7 +183,8 @@ def about_kinds(kinds: Sequence[str]) -> str:
 def _traits(record: Record, stated: Counter[str]) -> dict[_Trait | str, Any]:
     """A reading's traits, and its fields that could separate series. Counts a unit's field in `stated`."""
     if not (fields := {str(name): each for name, each in record.fields.items()}):
-        return {_Trait.LIST if isinstance(json_value(record.payload), list) else _Trait.BYTES: ""}
+        is_list = not is_large_file(record.payload) and isinstance(json_value(record.payload), list)
+        return {_Trait.LIST if is_list else _Trait.BYTES: ""}
     value_field = "value" if "value" in fields else next(iter(fields))
     traits: dict[_Trait | str, Any] = {_Trait.FIELD: value_field, _Trait.UNIT: _unit_in(value_field)}
     for name, each in fields.items() if len(fields) > 1 else ():

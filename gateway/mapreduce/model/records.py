@@ -5,14 +5,28 @@ from __future__ import annotations
 from functools import cached_property
 from typing import Any
 
+import msgspec
+
 from edge.observation import Observation
 from gateway.mapreduce.model.counters import count
 from gateway.mapreduce.model.line import Line as Line  # noqa: PLC0414 (released under this module)
-from gateway.readings import JPEG_START, decode_reading, is_event, is_unclear
+from gateway.readings import decode_reading, is_event, is_unclear
 from underlay.data.meaning import is_guess
 
 GUESSED = "values guessed from a field of another name (name it like the kind, or choose it in the job)"
 """The counter that reports it."""
+_LARGE_BYTES = 1 << 16
+
+
+def is_large_file(payload: bytes) -> bool:
+    """Whether a payload is large and not msgpack. Decoding it would only make two copies in base64."""
+    if len(payload) < _LARGE_BYTES:
+        return False
+    try:
+        msgspec.msgpack.decode(payload, type=msgspec.Raw)
+    except (msgspec.DecodeError, RecursionError):
+        return True
+    return False
 
 
 class Record:
@@ -54,8 +68,8 @@ class Record:
     @cached_property
     def fields(self) -> dict[str, Any]:
         """The decoded reading, such as `{"celsius": 3.9}`. Empty if the payload is not a reading."""
-        if self.payload.startswith(JPEG_START):
-            return {}  # Decoding would only make two larger copies, in base64.
+        if is_large_file(self.payload):
+            return {}
         meant = decode_reading(self.kind, self.payload)
         if isinstance(meant, int | float):
             return {"value": meant}

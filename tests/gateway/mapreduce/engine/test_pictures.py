@@ -1,5 +1,6 @@
 """Jobs copy large observations chunk by chunk, and pictures only if they can look into them."""
 
+import tracemalloc
 from random import Random
 from zlib import crc32
 
@@ -13,6 +14,7 @@ from gateway.mapreduce.compute.scratch import MemoryScratch
 from gateway.mapreduce.engine import split_reader
 from gateway.mapreduce.jobs import ready_made
 from gateway.mapreduce.model.inputs import Selection
+from gateway.mapreduce.model.records import Record
 from gateway.mapreduce.sql.export import export_source
 from gateway.readings import JPEG_START
 from tests.gateway.mapreduce.scene import IMPORT, Scene
@@ -63,6 +65,18 @@ def test_a_job_without_user_code_copies_large_readings_but_no_pictures(source):
     job = scene.finished(scene.submit(source))
     assert (job.state, job.records) == ("done", 5)
     assert len(reading) < job.read_bytes < len(reading) + 1000
+
+
+@pytest.mark.parametrize("start", [JPEG_START, b"\x89PNG\r\n\x1a\n"], ids=["JPEG", "PNG"])
+def test_asking_for_the_value_of_a_picture_does_not_copy_it(start):
+    record = Record("cam", 1, "photograph", 1.0, 1.0, start + bytes(4 << 20))
+    tracemalloc.start()
+    try:
+        assert record.value is None
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak_bytes < len(record.payload)
 
 
 def test_a_job_fails_before_its_input_fills_the_disk(monkeypatch):
