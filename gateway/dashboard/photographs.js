@@ -37,7 +37,7 @@ function build({ device }, onChoose) {
 }
 
 function show(part, { device, latest }, now) {
-  put(part.when, `${duration(now - latest.t_gen)} old`);
+  put(part.when, `${duration(Math.max(now - latest.t_gen, device.age_s))} old`);
   set(part.canvas, "aria-label", `${latest.kind} ${latest.id} from ${device.name}`);
   if (part.key === latest.object_key) return;
   part.key = latest.object_key;

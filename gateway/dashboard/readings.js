@@ -19,7 +19,7 @@ export class Readings {
 
   show(state) {
     this.state = state;
-    const all = state.devices.flatMap(({ name, latest }) => latest.map((each) => ({ device: name, ...each })));
+    const all = state.devices.flatMap(({ name, last_heard, latest }) => latest.map((each) => ({ device: name, last_heard, ...each })));
     const words = byId("series-filter").value.toLowerCase().split(/\s+/);
     const matching = all.filter(({ device, kind }) => words.every((word) => `${device} ${kind}`.toLowerCase().includes(word)));
     const shown = matching.slice(0, SHOWN_MAX);
@@ -53,7 +53,11 @@ function show(part, series, now) {
   part.series = series;
   put(part.value, series.object_key ? bytes(series.size_bytes) : reading(series.value) || "no value");
   const age = now - series.t_event;
-  put(part.when, `${dateTime(series.t_event)}, ${age < -60 ? `${duration(-age)} ahead` : `${duration(age)} ago`}`);
+  let when = age < -60 ? `${duration(-age)} ahead` : `${duration(age)} ago`;
+  if (series.last_heard && series.t_event > series.last_heard + 60) {
+    when += `; last heard ${duration(now - series.last_heard)} ago`; // a clock that is ahead must not hide silence
+  }
+  put(part.when, `${dateTime(series.t_event)}, ${when}`);
 }
 
 function isDue({ node, series, loaded }, span) {

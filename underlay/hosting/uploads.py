@@ -63,7 +63,7 @@ class Uploads:
     @asynccontextmanager
     async def receive(self, chunks: AsyncIterator[bytes], bytes_max: int) -> AsyncIterator[bytes]:
         """Yield the whole body, which uses the memory budget until the block ends. Raises UploadError."""
-        file = SpooledTemporaryFile(SMALL_BYTES, dir=self._folder)  # noqa: SIM115 - closing can fail
+        file = SpooledTemporaryFile(SMALL_BYTES, dir=str(self._folder))  # noqa: SIM115 - closing can fail
         try:
             await self._copy(chunks, file, bytes_max)
             async with self._reserved(file.tell()):
