@@ -78,11 +78,6 @@ class Duplicates:
         numbers = self._new.undated.setdefault(series, {})
         numbers[observation.id.sequence] = _Undated(observation.t_event, fingerprint)
 
-    def forget(self, fingerprint: bytes) -> None:
-        """Let a retry count as new, because the observation did not reach its destination."""
-        self._new.fingerprints.discard(fingerprint)
-        self._old.fingerprints.discard(fingerprint)
-
     def _same_number(self, observation: Observation) -> _Undated | None:
         series, number = (observation.id.device, observation.kind), observation.id.sequence
         return self._new.undated.get(series, {}).get(number) or self._old.undated.get(series, {}).get(number)

@@ -372,30 +372,27 @@ class Gateway(Node):
         if not problem and hops > HOPS_MAX:
             problem = f"forwarded through {hops} gateways: their routes form a loop"
         if problem:
-            return self._reject(
-                ctx, DeadLetter(gateway_time(ctx.now, ctx.unix_now), endpoint, id_, problem, data), device
-            )
+            return self._reject(ctx, endpoint, observation, problem)
         fingerprint, undated = observation.fingerprint(), isinstance(observation, Undated)
         waiting = any(each.spool.holds(fingerprint) for each in self._writers.values())
-        if waiting or self._duplicates.has(observation, fingerprint, undated=undated):
-            self._registry.repeated(device, ctx.now)
-            return Admission(Decision(id_, "duplicate"), fingerprint)
+        is_retry = waiting or self._duplicates.has(observation, fingerprint, undated=undated)
         routes = self._table.match(observation, len(data), now - made_s)
+        if is_retry:
+            routes = self._routes_of_retry(routes, fingerprint)
         refused = self._refusal(ctx, routes, device, len(data))
         if refused:
             name, refusal = refused
             if may_drop_surplus and refusal.others_fit:
-                return self._reject(
-                    ctx,
-                    DeadLetter(gateway_time(ctx.now, ctx.unix_now), endpoint, id_, refusal.reason, data),
-                    device,
-                )
+                return self._reject(ctx, endpoint, observation, refusal.reason)
             self._counters[name].refused += 1
             return Admission(Decision(id_, "busy", refusal.reason, refusal.retry_after_s))
         for route in routes:
             self._counters[route.name].matched += 1
             if route.to != DROP:
                 self._spool(ctx, route, observation, data, fingerprint, hops)
+        if is_retry:
+            self._registry.repeated(device, now)
+            return Admission(Decision(id_, "duplicate"), fingerprint)
         if not hops and all(route.to != STORE for route in routes):
             ctx.emit(RoutedElsewhere(id_, tuple(route.to for route in routes)))
         self._duplicates.add(observation, fingerprint, undated=undated)
@@ -403,10 +400,18 @@ class Gateway(Node):
         reused = self._registry.kept(observation, len(data), now, made_s, for_tier=for_tier)
         return Admission(Decision(id_, "kept", _REUSED if reused else ""), fingerprint)
 
-    def _reject(self, ctx: Context, letter: DeadLetter, device: str) -> Admission:
+    def _routes_of_retry(self, routes: tuple[Route, ...], fingerprint: bytes) -> tuple[Route, ...]:
+        """The first copy may have been deleted since, so only the store can confirm that it has a retry."""
+        if not self._config.acknowledge_stored or self._writers[STORE].spool.holds(fingerprint):
+            return ()
+        return tuple(route for route in routes if route.to == STORE)
+
+    def _reject(self, ctx: Context, endpoint: str, observation: Observation, reason: str) -> Admission:
+        at = gateway_time(ctx.now, ctx.unix_now)
+        letter = DeadLetter(at, endpoint, str(observation.id), reason, observation.encode())
         admission = self._dead.admit(ctx, letter)
         if admission.decision.outcome == "dead-letter":
-            self._registry.refused(device, ctx.now)
+            self._registry.refused(observation.id.device, ctx.now)
         return admission
 
     def _refusal(
@@ -477,9 +482,8 @@ class Gateway(Node):
         self._confirmations.on_finished(ctx, entry.fingerprint)
 
     def _on_abandoned(self, ctx: Context, destination: str, entry: Entry, reason: str) -> None:
-        """An entry left its spool unwritten, so neither it nor a retry may be confirmed."""
+        """An entry left its spool unwritten, so it must not be confirmed."""
         if destination == STORE and self._config.acknowledge_stored:
-            self._duplicates.forget(entry.fingerprint)
             self._confirmations.on_finished(ctx, entry.fingerprint, reason)
 
     def _adopt_orphans(self, ctx: Context) -> None:

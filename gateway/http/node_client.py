@@ -79,7 +79,7 @@ class NodeClient(RequestTracker):
 
     async def store(self, readings: tuple[Imported, ...], *, measure: bool) -> Any:
         """Return the answer to an `Import`. Raises NodeError."""
-        answer: Answer = await self._request(lambda number: Import(number, readings, measure))
+        answer: Answer = await self._request(lambda number: Import(number, readings, measure), transfers=True)
         return answer.body
 
     async def budgets(self) -> Any:

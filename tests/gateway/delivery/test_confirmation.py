@@ -188,9 +188,19 @@ def test_a_dead_letter_may_be_larger_than_the_spool():
     assert scene.letters() == [bytes(1_200_000)]
 
 
+def test_a_deleted_reading_that_is_sent_again_is_stored_again():
+    scene, (reading,) = Pair(), seen(1)
+    assert scene.through("sink", reading) == ["kept"]
+    assert scene.do(b"DEL", reading.key()) == 1
+    assert scene.through("sink", reading) == ["duplicate"]
+    assert scene.has(reading)
+
+
 def test_what_a_full_route_drops_is_not_acknowledged():
     scene = Pair(routing=Routing((Route("store", overflow="drop-oldest", spool_max_observations=1),)))
     assert scene.through("sink", *seen(1, 2)) == ["busy", "kept"]
+    assert scene.through("sink", *seen(1)) == ["duplicate"]
+    assert scene.has(*seen(1))
 
 
 def test_ignored_topics_of_all_gateways_are_counted_in_bounded_memory(capsys):
