@@ -80,6 +80,12 @@ def _check_sources(spec: Spec) -> None:
             hint = "move it to [[gateway.source]]"
             raise InputError("all gateways share their sources", key=f"gateways.{name}.source", hint=hint)
     for number, source in enumerate(spec.gateway.source):
+        if source.repeats:
+            raise InputError(
+                "is only supported by `birdhouse serve`",
+                key=f"gateway.source[{number}].repeats",
+                hint="remove it, and send a time with each reading",
+            )
         if _reads_own_output(spec, source):
             raise InputError(
                 f"an MQTT destination publishes under {source.filter!r}, which would cause a loop",
