@@ -6,7 +6,7 @@ Pages can be wrong, because clients may delete observations and a restore adds t
 observations are gone would delete others to no purpose. But the store knows how many keys a slot has, and
 each of them is either listed in a page, or an announced chunk, or one of the few that a visit sees itself. If
 these do not add up, the slot is rebuilt. A difference that this does not explain, such as a user's own key
-under `obs:{`, is accepted from then on.
+under `obs:{`, is noted in the slot and expected from then on. Otherwise it could hide a deletion.
 """
 
 from __future__ import annotations
@@ -34,6 +34,7 @@ from gateway.retention.slot_access import Conflict, Listing, SlotAccess, Sweep, 
 from gateway.retention.spans import Span, spans_of
 from gateway.store_script import CommandFailed, Script
 from kv.client.directory import Directory
+from kv.operations import Command
 from kv.slots import SLOTS
 
 SPAN_PAGES_MAX = 32
@@ -42,6 +43,10 @@ REBUILD_INTERVAL_S = 7 * 86_400
 """Finds the changes that leave the number of keys as it was."""
 ABANDONED_S = 86_400
 """Announced chunks that have no manifest after this long are deleted."""
+_UNEXPLAINED = PREFIX + b"unexplained:"
+"""Followed by any series of the slot, for its hash tag, and the expected difference unless that is 0."""
+_PASSES_MAX = 10
+"""Clients that delete keys all the time must not keep retention from ever running."""
 _LISTED_KEYS_MAX = 100_000
 """A slot with more pages and foreign keys is rebuilt, which does not need them all in memory."""
 
@@ -80,7 +85,6 @@ class _SlotState:
     rebuild_at_s: float
     current: bool = False
     """Whether `spans` holds for as long as the slot has this version."""
-    unexplained_keys: int = 0
     spans: dict[bytes, list[Span]] = field(default_factory=dict)
 
 
@@ -93,10 +97,14 @@ class Census:
         self._knows_groups = False
 
     def take(self, sweep: Sweep) -> Script[list[Series]]:
-        """Raises `CommandFailed`, also while slots are moving."""
-        yield from self._update(sweep)
-        if not sweep.full_groups and not all(state.current for state in self._slots.values()):
-            yield from self._update(sweep)  # a rebuild can take long, and the store has changed meanwhile
+        """Raises `CommandFailed`, also while slots are moving.
+
+        Slots are visited one after the other, so the first may lose observations before the last is counted.
+        The total would then be too high. Passes are therefore repeated until one finds no new deletion.
+        """
+        for number in range(_PASSES_MAX):
+            if not (yield from self._update(sweep, first_pass=number == 0)):
+                break
         return list(self._series(sweep))
 
     def invalidate(self, slot: int) -> None:
@@ -108,7 +116,9 @@ class Census:
             for prefix, spans in state.spans.items():
                 yield Series(prefix, SlotAccess(sweep, state.version.group, number), spans)
 
-    def _update(self, sweep: Sweep) -> Script[None]:
+    def _update(self, sweep: Sweep, *, first_pass: bool) -> Script[bool]:
+        """Visit the slots that need it. Return whether there were any."""
+        visited = False
         versions = yield from self._versions(sweep)
         self._slots = {number: state for number, state in self._slots.items() if number in versions}
         for number, version in versions.items():
@@ -116,9 +126,18 @@ class Census:
                 delay_s = 0 if version.keys <= PAGE_ROWS else REBUILD_INTERVAL_S  # a small slot costs little
                 self._slots[number] = _SlotState(version, rebuild_at_s=sweep.unix_s + delay_s)
             state = self._slots[number]
-            if not state.current or state.version != version or state.rebuild_at_s <= sweep.unix_s:
+            slot = SlotAccess(sweep, version.group, number)
+            if first_pass:
+                stale = not state.current or state.version != version or state.rebuild_at_s <= sweep.unix_s
+            else:
+                stale = state.version.last_deletion != version.last_deletion or not (
+                    state.current or slot.full
+                )
+            if stale:
                 state.version, state.current = version, False
-                yield from _visit(SlotAccess(sweep, version.group, number), state)
+                yield from _visit(slot, state)
+                visited = True
+        return visited
 
     def _versions(self, sweep: Sweep) -> Script[dict[int, _Version]]:
         if not self._knows_groups:  # any read fills the directory, and one of a moved slot updates it
@@ -160,11 +179,19 @@ def _visit(slot: SlotAccess, state: _SlotState) -> Script[None]:
     pages = pages_among(listing.sizes)
     explained = len(listing.sizes) + sum(page.rows + page.chunks for page in pages)
     unexplained = listing.slot_keys - explained - (yield from _unfinished_chunks(slot, listing))
-    if unexplained == state.unexplained_keys and slot.sweep.unix_s < state.rebuild_at_s:
+    notes = [key for key in listing.sizes if key.startswith(_UNEXPLAINED)]
+    expected = {key.rpartition(b":")[2] for key in notes} or {b"0"}
+    if expected == {b"%d" % unexplained} and slot.sweep.unix_s < state.rebuild_at_s:
         state.spans = yield from _merged_spans(slot, pages, listing.revision)
         state.current = not slot.full
     elif not (yield from _rebuild(slot, state)):
-        state.unexplained_keys = unexplained
+        commands: list[Command] = [(b"DEL", key) for key in notes]
+        if not state.spans:
+            state.current = True
+        elif unexplained:
+            commands.append((b"SET", _UNEXPLAINED + min(state.spans) + b"%d" % unexplained, b""))
+        if commands:
+            yield from slot.transact(commands, watched={})
 
 
 def _has_own_keys(slot: SlotAccess) -> Script[bool]:

@@ -2,8 +2,8 @@
 
 An observation exceeds `keep_bytes` exactly if it and all newer ones together do. That stays true whichever
 older ones are already gone, so several gateways may sweep at once: they choose the same observations. The
-danger is to compute an excess, and then take it from what another sweep has left. So a span always reduces
-the excess by the size with which it was counted, even if less of it is found.
+danger is to compute an excess, and then take it from what another sweep has left. So a sweep gives up as
+soon as it reads a span that is no longer as it was counted.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def _shrink(selected: list[Series], keep_bytes: int | None) -> Script[None]:
     queue = [(cursor.position, cursor) for cursor in cursors if cursor.spans]
     heapq.heapify(queue)
     _, last = queue[0]
-    while total_bytes > keep_bytes:
+    while queue and total_bytes > keep_bytes:
         _, last = heapq.heappop(queue)
         total_bytes -= yield from last.advance()
         if last.spans:
@@ -78,8 +78,6 @@ class _Cursor:
         """The next rows of the first span."""
         self._chosen = b""
         """The last key that was chosen, until it is deleted."""
-        self._counted_bytes = self.spans[0].size_bytes if self.spans else 0
-        """What the first span still adds to the caller's total."""
 
     @property
     def position(self) -> tuple[bytes, bytes]:
@@ -88,23 +86,17 @@ class _Cursor:
         return key.removeprefix(self._series.prefix).partition(b":")[0], key
 
     def advance(self) -> Script[int]:
-        """Choose an observation, or read further ones. Return by how much that reduces the total."""
+        """Choose an observation, or read further ones. Return the size that was chosen."""
         if self._rows:
             row = self._rows.popleft()
             self._chosen = row.key
-            self._counted_bytes -= row.size_bytes
             return row.size_bytes
         yield from self.flush()
-        span = self.spans[0]
-        rows = yield from span.read(self._series.slot)
-        span.size_bytes = sum(row.size_bytes for row in rows)
-        vanished_bytes = self._counted_bytes - span.size_bytes
+        rows = yield from self.spans[0].read(self._series.slot)
         self._rows.extend(rows[: self._rows_max])
         if not rows:
             self.spans.popleft()
-        if self.spans:
-            self._counted_bytes = self.spans[0].size_bytes
-        return vanished_bytes
+        return 0
 
     def flush(self) -> Script[None]:
         """Delete what has been chosen."""

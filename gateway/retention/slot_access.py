@@ -134,7 +134,7 @@ class SlotAccess:
         announcement = PREFIX + row.chunk_prefix
         deletion = b"DEL", announcement, *row.chunk_keys()
         watched = dict.fromkeys((announcement, row.key, _usual_key(row)), revision)
-        if not (yield from self._transact([deletion], watched)):
+        if not (yield from self.transact([deletion], watched)):
             yield deletion, ""
 
     def replace_pages(
@@ -161,13 +161,13 @@ class SlotAccess:
         commands += [(b"SET", key, value) for key, value in values.items()]
         if deleted:
             commands.insert(0, (b"DEL", *deleted))
-        if (yield from self._transact(commands, {fence: revision, **(watched or {})})):
+        if (yield from self.transact(commands, {fence: revision, **(watched or {})})):
             return pages_among(values)
         if deleted:
             yield (b"DEL", *deleted), ""
         return None
 
-    def _transact(self, commands: Sequence[Command], watched: Mapping[bytes, int]) -> Script[bool]:
+    def transact(self, commands: Sequence[Command], watched: Mapping[bytes, int]) -> Script[bool]:
         """Return False if the disks are full."""
         if self.full:
             return False

@@ -8,7 +8,7 @@ from math import ceil, inf
 
 from gateway.large_observations import Manifest, stored_observation
 from gateway.retention.pages import OBSERVATION_KEY, PAGE_ROWS, Page, Row, after
-from gateway.retention.slot_access import SlotAccess, read_batches
+from gateway.retention.slot_access import Conflict, SlotAccess, read_batches
 from gateway.store_script import Script
 
 
@@ -27,12 +27,15 @@ class Span:
     """Whether the pages list exactly these observations. On full disks they cannot be corrected."""
 
     def read(self, slot: SlotAccess) -> Script[list[Row]]:
-        """Its rows, in key order."""
+        """Its rows, in key order. Raises `Conflict` if they have changed since they were counted."""
         rows = yield from slot.read_pages(self.pages)
         if self.listed:
             return rows
         listing = yield from slot.list_keys(self.start, self.end)
-        return (yield from rows_of_keys(slot, listing.sizes, {row.key: row for row in rows}))
+        rows = yield from rows_of_keys(slot, listing.sizes, {row.key: row for row in rows})
+        if sum(row.size_bytes for row in rows) != self.size_bytes:
+            raise Conflict(slot.number)
+        return rows
 
     def update(self, rows: Sequence[Row], pages: list[Page] | None) -> None:
         """Take its present rows, and their pages unless those could not be written."""

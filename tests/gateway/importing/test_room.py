@@ -28,7 +28,7 @@ def test_an_import_beyond_a_limit_stops_before_it_writes(tmp_path):
     folder = tmp_path / "data"
     ensure_local(folder, **chosen_ports(free_port(), {}))
     limits = "[storage]\nkeep_bytes = 10000\nkinds.wind.keep_bytes = 200\n"
-    save_text(folder, read_text(folder).replace("[storage]\n", limits))
+    save_text(folder, read_text(folder) + limits)
     today = table("today.csv", "temperature", range(1000, 1080))
     old = table("old.csv", "temperature", range(80))
     with served(folder) as service:
@@ -38,8 +38,8 @@ def test_an_import_beyond_a_limit_stops_before_it_writes(tmp_path):
         assert import_files(today, folder).new == 0
 
         refused = CliRunner().invoke(app, ["import", old, "--dir", str(folder)])
-        assert isinstance(refused.exception, InputError)
-        assert f"at least {2 * used_bytes}, or use --allow-deletions" in str(refused.exception)
+        assert refused.exit_code == 2
+        assert f"at least {2 * used_bytes}, or use --allow-deletions" in " ".join(refused.output.split())
         with pytest.raises(InputError, match=r"storage\.kinds\.wind\.keep_bytes"):
             import_files(table("wind.csv", "wind", range(5)), folder)
         assert stored() == (used_bytes, keys)

@@ -1,0 +1,27 @@
+"""`BH.CHANGES` and `BH.SIZES`."""
+
+from kv.machine import KeyValueMachine
+from kv.operations import Operation
+from kv.slots import SLOTS, slot_of
+
+SLOT = slot_of(b"{t}")
+
+
+def do(machine, *command):
+    return machine.execute(Operation(command), 0.0).value
+
+
+def test_replacing_a_key_by_another_shows_as_a_change():
+    machine = KeyValueMachine()
+    do(machine, b"SET", b"a{t}", b"")
+    assert do(machine, b"BH.CHANGES") == [SLOTS, [SLOT], [1], [0]]
+    do(machine, b"RENAME", b"a{t}", b"b{t}")
+    assert do(machine, b"BH.CHANGES") == [SLOTS, [SLOT], [1], [2]]
+
+
+def test_sizes_are_paged_at_one_revision_without_the_skipped_prefixes():
+    machine, slot = KeyValueMachine(), b"%d" % SLOT
+    do(machine, b"MSET", b"a{t}", b"1", b"b{t}", b"", b"b\xff\xff{t}", b"", b"c{t}", b"123", b"d{t}", b"")
+    assert do(machine, b"BH.SIZES", slot, b"", b"d", b"1", b"", b"b") == [1, 5, [b"a{t}"], [1], b"b{t}"]
+    do(machine, b"DEL", b"c{t}")
+    assert do(machine, b"BH.SIZES", slot, b"b{t}", b"d", b"9", b"1", b"b") == [1, 4, [b"c{t}"], [3], b""]
