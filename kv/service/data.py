@@ -26,7 +26,7 @@ _PAGE = 1000
 def get(where: Where, key: bytes, *, stale: bool = False, deadline_s: float = DEADLINE_S) -> bytes | None:
     """Return the value or None. The read is linearizable unless `stale` lets any replica answer."""
 
-    return _use(where, lambda client: client.store.get(key, stale=stale), deadline_s)
+    return use_explained(where, lambda client: client.store.get(key, stale=stale), deadline_s)
 
 
 def put(where: Where, key: bytes, value: bytes, *, deadline_s: float = DEADLINE_S) -> None:
@@ -34,7 +34,7 @@ def put(where: Where, key: bytes, value: bytes, *, deadline_s: float = DEADLINE_
     if failure := beyond_limits((b"SET", key, value)):
         raise InputError(failure.removeprefix("ERR "))
 
-    _use(where, lambda client: client.store.set(key, value), deadline_s)
+    use_explained(where, lambda client: client.store.set(key, value), deadline_s)
 
 
 def delete(where: Where, *keys: bytes, deadline_s: float = DEADLINE_S) -> int:
@@ -43,7 +43,7 @@ def delete(where: Where, *keys: bytes, deadline_s: float = DEADLINE_S) -> int:
     async def call(client: Connection) -> int:
         return sum([await client.store.delete(key) for key in keys])
 
-    return _use(where, call, deadline_s)
+    return use_explained(where, call, deadline_s)
 
 
 def scan(where: Where, prefix: bytes = b"", *, deadline_s: float = DEADLINE_S) -> list[bytes]:
@@ -53,7 +53,7 @@ def scan(where: Where, prefix: bytes = b"", *, deadline_s: float = DEADLINE_S) -
     async def call(client: Connection) -> list[bytes]:
         return sorted({key async for key in client.store.scan(pattern)})
 
-    return _use(where, call, deadline_s)
+    return use_explained(where, call, deadline_s)
 
 
 def range_(
@@ -69,10 +69,10 @@ def range_(
                 break
         return found[:limit]
 
-    return _use(where, call, deadline_s)
+    return use_explained(where, call, deadline_s)
 
 
-def _use(where: Where, call: Callable[[Connection], Awaitable[T]], deadline_s: float) -> T:
+def use_explained(where: Where, call: Callable[[Connection], Awaitable[T]], deadline_s: float) -> T:
     """As `use`; the error for a missed deadline also says which groups are not served, and why."""
 
     async def explained(client: Connection) -> T:
