@@ -158,9 +158,9 @@ def delete(
     deadline_s: DeadlineOption = 10.0,
 ) -> None:
     """Delete keys and print how many existed."""
-    from kv import service
+    from gateway.deletion import delete_with_chunks
 
-    print(service.delete(_where(folder, at), *map(os.fsencode, keys), deadline_s=deadline_s))
+    print(delete_with_chunks(_where(folder, at), *map(os.fsencode, keys), deadline_s=deadline_s))
 
 
 @app.command()
