@@ -400,7 +400,7 @@ def test_a_lost_answer_does_not_make_readings_already_stored(service, tmp_path, 
     def lose_once(client, request):
         client.urls = client.urls[:1] * gateways
         answer = send(client, request)
-        if b"lost" in request.data and not lost:
+        if b"lost" in (request.data or b"") and not lost:
             lost.append(answer)
             raise ConnectionResetError
         return answer
