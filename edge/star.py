@@ -71,6 +71,7 @@ QOS0_PENDING_BYTES_MAX = 32_000_000
 _TOPIC_CHARS_MAX = 256
 """Topics can have 65,535 bytes, so the trace truncates them."""
 REPUBLISH = "unheard"
+SOURCES_CHANGED = "the message was queued before the sources changed, and none finds a reading in it now"
 
 Decode = Callable[[str, bytes, float, float], list[Observation]]
 """Takes a topic, a payload, `ctx.now` and `ctx.unix_now`. Raises msgspec.DecodeError."""
@@ -110,6 +111,9 @@ class SubscribeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Topic filters. The default matches all observations."""
     announce: bool = False
     """Trace `MqttSubscribed`, which the start of a live network waits for."""
+    identifier: int = 0
+    """A hash of the sources. A message that was queued under another one must give a reading, or else it
+    becomes a dead letter. 0 turns this off."""
 
 
 class StarConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -417,7 +421,8 @@ class Subscriber:
         recognised by their ids.
         """
         for filter_ in dict.fromkeys(self._config.filters):
-            ctx.send(self._client, Subscribe(message.broker, filter_, self._config.qos))
+            request = Subscribe(message.broker, filter_, self._config.qos, self._config.identifier)
+            ctx.send(self._client, request)
 
     def on_message(self, ctx: Context, message: Received | Kept | Busy | Subscribed) -> None:
         match message:
@@ -463,7 +468,11 @@ class Subscriber:
 
     def _read(self, ctx: Context, message: Received) -> list[Observation]:
         if decode := self._decode_retained if message.retain else self._decode:
-            return decode(message.topic, message.payload, ctx.now, ctx.unix_now)
+            observations = decode(message.topic, message.payload, ctx.now, ctx.unix_now)
+            is_outdated = self._config.identifier not in (0, *message.subscriptions)
+            if is_outdated and not observations and message.payload and not message.retain:
+                raise msgspec.DecodeError(SOURCES_CHANGED)
+            return observations
         observation = Observation.decode(message.payload)
         if problem := topic_mismatch(observation, message.topic):
             raise msgspec.DecodeError(problem)

@@ -15,7 +15,7 @@ SUBSCRIBE, UNSUBSCRIBE, PINGREQ, DISCONNECT = 8, 10, 12, 14
 UNSPECIFIED_ERROR, MALFORMED_PACKET, PACKET_TOO_LARGE = 0x80, 0x81, 0x95
 """Reason codes of a DISCONNECT."""
 SESSION_PRESENT = 0x01
-_ASSIGNED_CLIENT_ID = b"\x12"
+_SUBSCRIPTION_ID, _ASSIGNED_CLIENT_ID = b"\x0b", b"\x12"
 _WILL, _PASSWORD, _USER = 0x04, 0x40, 0x80
 _BRIDGE = 0x80
 """A mosquitto bridge sets this bit of the protocol version, except in MQTT 5."""
@@ -108,6 +108,12 @@ def with_assigned_id(connack: bytes, client_id: bytes) -> bytes:
     flags_and_code = fields.take(2)
     properties = fields.take(fields.length()) + _ASSIGNED_CLIENT_ID + string(client_id)
     return flags_and_code + _length(len(properties)) + properties
+
+
+def subscribe_properties(identifier: int) -> bytes:
+    """The properties of an MQTT 5 SUBSCRIBE. An identifier of 0 is left out."""
+    properties = _SUBSCRIPTION_ID + _length(identifier) if identifier else b""
+    return _length(len(properties)) + properties
 
 
 def packet(first_byte: int, body: bytes) -> bytes:

@@ -24,6 +24,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -38,7 +39,7 @@ import msgspec
 
 from edge.mqtt.broker_log import BrokerLog, log_line
 from edge.mqtt.clean_start import CLEAN_START, MQTT_5_HEADER, client_id_of, new_persistent_session
-from edge.mqtt.client_packets import packet, string
+from edge.mqtt.client_packets import packet, string, subscribe_properties
 from edge.mqtt.frames import packet_size
 from edge.mqtt.ignored_topics import REPORT_TOPIC, IgnoredTopics
 from edge.mqtt.messages import topic_matches
@@ -92,11 +93,11 @@ class _Client:
             raise
         return client
 
-    async def subscribe(self, filters: tuple[str, ...], qos: int) -> None:
-        options = bytes((qos | _NO_LOCAL | _RETAINED_IF_NEW,))
-        await self._exchange(
-            _SUBSCRIBE << 4 | 2, b"\0\1\0" + b"".join(string(f.encode()) + options for f in filters)
-        )
+    async def subscribe(self, session: SinkSession) -> None:
+        options = bytes((session.qos | _NO_LOCAL | _RETAINED_IF_NEW,))
+        filters = b"".join(string(filter_.encode()) + options for filter_ in session.filters)
+        properties = subscribe_properties(session.identifier)
+        await self._exchange(_SUBSCRIBE << 4 | 2, b"\0\1" + properties + filters)
 
     async def unsubscribe(self, filter_: str) -> None:
         await self._exchange(_UNSUBSCRIBE << 4 | 2, b"\0\1\0" + string(filter_.encode()))
@@ -124,9 +125,9 @@ class _Client:
                 return
 
 
-async def read_header(reader: asyncio.StreamReader) -> tuple[bytes, int]:
-    """Return the next packet's fixed header and the length of its body."""
-    header = await reader.readexactly(2)
+async def read_header(reader: asyncio.StreamReader, first_byte: bytes = b"") -> tuple[bytes, int]:
+    """Return the next packet's fixed header and the length of its body. `first_byte` was read before."""
+    header = first_byte + await reader.readexactly(2 - len(first_byte))
     while (size := packet_size(header)) is None:
         if len(header) == _HEADER_BYTES_MAX:
             raise ConnectionAbortedError("malformed Remaining Length")
@@ -232,6 +233,7 @@ class _Proxy:
         for session in config.sessions:
             self._subscribed += session.filters
             self._read += session.read_filters or session.filters
+        self._own_topics = re.compile("|".join(session.own_topics for session in config.sessions))
         self._ignored = IgnoredTopics()
 
     async def on_client(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -293,7 +295,10 @@ class _Proxy:
                 written = last_at
                 if not self._queue.is_known:
                     await self._saver.saved()  # the first measurement follows
-                await self._queue.wait_for_room()
+                if self._is_own_output(request):
+                    await self._queue.wait_until_settled()
+                else:
+                    await self._queue.wait_for_room()
             admissions.admit(load)
         writer.write(chunk[written:])
         await writer.drain()
@@ -317,11 +322,15 @@ class _Proxy:
     def _note(self, request: ScannedPacket) -> None:
         if request.type in ACKNOWLEDGEMENTS:
             self._saver.save_soon()
-        elif request.type == PUBLISH and not _may_match(self._read, request.topic):
+        if request.type != PUBLISH or _may_match(self._read, request.topic):
+            return
+        if not self._is_own_output(request):
             self._ignored.count(request.topic)
 
+    def _is_own_output(self, request: ScannedPacket) -> bool:
+        return request.type == PUBLISH and bool(request.topic and self._own_topics.fullmatch(request.topic))
+
     def _is_for_sink(self, request: ScannedPacket) -> bool:
-        """Other topics never wait: a gateway must be able to publish in order to make room."""
         return request.type == PUBLISH and _may_match(self._subscribed, request.topic)
 
 
@@ -334,7 +343,7 @@ def _may_match(filters: tuple[str, ...], topic: str) -> bool:
 async def _prepare_session(session: SinkSession, broker_port: int, database: Path) -> None:
     """Subscribe to exactly the session's filters. One of an earlier start could deliver a second copy."""
     client = await _Client.connect(broker_port, session.client_id, persistent=True)
-    await client.subscribe(session.filters, session.qos)
+    await client.subscribe(session)
     for filter_ in subscribed_filters(database, session.client_id):
         if filter_ not in session.filters:
             await client.unsubscribe(filter_)

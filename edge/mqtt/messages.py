@@ -8,6 +8,9 @@ choice of broker. A node can have one connection to each broker, identified by t
 from __future__ import annotations
 
 from typing import Literal
+from zlib import crc32
+
+import msgspec
 
 from underlay.messages import Message
 
@@ -81,6 +84,8 @@ class Subscribe(Local, frozen=True, array_like=True, tag=3):
     qos: int
     identifier: int = 0
     """Comes back in `Received.subscriptions`. 0 sets none."""
+    more_filters: tuple[str, ...] = ()
+    """Further filters in the same packet, each with its own `Subscribed`. The model has none."""
 
 
 class Unsubscribe(Local, frozen=True, array_like=True, tag=17):
@@ -186,6 +191,11 @@ class Received(Local, frozen=True, array_like=True, tag=11):
     """The identifiers of the subscriptions for which the broker sent this copy."""
     omitted_bytes: int = 0
     """How much of the payload's end is missing, because the packet exceeded the client's limit."""
+
+
+def subscription_identifier(settings: object) -> int:
+    """A hash in the range of MQTT 5, 3.8.2.1.2. It shows under which settings a message was queued."""
+    return crc32(msgspec.msgpack.encode(settings)) % (2**28 - 1) + 1
 
 
 # -- topics (MQTT 5, section 4.7)

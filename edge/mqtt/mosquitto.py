@@ -48,6 +48,10 @@ class SinkSession(msgspec.Struct, frozen=True):
     qos: int
     read_filters: tuple[str, ...] = ()
     """The topics that the sink stores, if `filters` are wider."""
+    identifier: int = 0
+    """The subscription identifier that the sink uses (`edge.star.SubscribeConfig`)."""
+    own_topics: str = ""
+    """A regular expression for the topics of the gateways' MQTT destinations."""
 
 
 class ProxyConfig(msgspec.Struct, frozen=True):

@@ -129,7 +129,7 @@ class Connection:
         """QoS and size of the messages that the node has not acknowledged, by their tokens."""
         self._tokens: dict[int, tuple[int, int]] = {}
         """By packet identifier: the node's token and the QoS of each message in flight."""
-        self._filters: dict[int, str] = {}
+        self._filters: dict[int, tuple[str, ...]] = {}
         self._paho = self._make_client(request, version)
 
     # -- from the node
@@ -261,6 +261,7 @@ class Connection:
             self._tokens[info.mid] = (request.token, request.qos)
 
     def _subscribe(self, request: Subscribe) -> None:
+        filters = (request.filter, *request.more_filters)
         if self._paho.protocol == MQTTProtocolVersion.MQTTv5:
             options = SubscribeOptions(
                 qos=request.qos, noLocal=True, retainHandling=SubscribeOptions.RETAIN_SEND_IF_NEW_SUB
@@ -268,11 +269,11 @@ class Connection:
             properties = Properties(PacketTypes.SUBSCRIBE)  # type: ignore[no-untyped-call] # paho's
             if request.identifier:
                 properties.SubscriptionIdentifier = request.identifier
-            _, packet_id = self._paho.subscribe(request.filter, options=options, properties=properties)
+            _, packet_id = self._paho.subscribe([(name, options) for name in filters], properties=properties)
         else:
-            _, packet_id = self._paho.subscribe(request.filter, request.qos)
+            _, packet_id = self._paho.subscribe([(name, request.qos) for name in filters])
         if packet_id is not None:
-            self._filters[packet_id] = request.filter
+            self._filters[packet_id] = filters
 
     def _acknowledge(self, request: Acknowledge) -> None:
         packet_id, (qos, _) = request.token & 0xFFFF, self._held[request.token]
@@ -372,9 +373,8 @@ class Connection:
     def _on_subscribe(
         self, _paho: paho.Client, _: Any, packet_id: int, codes: list[ReasonCode], _given: Properties
     ) -> None:
-        name = self._filters.pop(packet_id, None)
-        if name is not None:
-            self._notify(Subscribed(self._broker, name, codes[0].value))
+        for index, name in enumerate(self._filters.pop(packet_id, ())):
+            self._notify(Subscribed(self._broker, name, codes[index].value))
 
     def _on_message(self, _paho: paho.Client, _: Any, message: paho.MQTTMessage) -> None:
         if not self._connected:

@@ -2,7 +2,7 @@
 
 mosquitto acknowledges a message that does not fit into a subscriber's queue, drops it, and tells nobody how
 long the queue is. So the proxy keeps an upper bound of the length, and admits a message only while the bound
-is below the limit. mosquitto's own limit is higher, so the sink's queue does not reach it.
+is below the limit. mosquitto's own limit is higher, so it drops none of these.
 
 Each admitted message raises the bound. Only a measurement lowers it: when the bound has reached the limit,
 the proxy counts the queue in the database that mosquitto has just saved. That count misses the messages that
@@ -54,6 +54,7 @@ class SinkQueue:
         self._admitted = Load()
         self.settled = Load()
         self._measured = asyncio.Event()
+        self._answered = asyncio.Event()
         self._line = asyncio.Lock()
         """Waiting publishers take turns, so that a flood cannot take all the room that becomes free."""
         self._waiting = 0
@@ -77,12 +78,24 @@ class SinkQueue:
         finally:
             self._waiting -= 1
 
+    async def wait_until_settled(self) -> None:
+        """The wait for a gateway's own output, if the sink's filters cover it.
+
+        It cannot wait for room, because a gateway with a full spool must publish in order to make room. The
+        sink skips it, so mosquitto may drop it from that queue. But it must not overtake an admitted message,
+        and take its place.
+        """
+        while self.may_be_full and self.settled != self._admitted:
+            self._answered.clear()
+            await self._answered.wait()
+
     def admit(self, load: Load) -> None:
         self._admitted += load
         self._bound += load
 
     def settle(self, load: Load) -> None:
         self.settled += load
+        self._answered.set()
 
     async def measure(self, database: Path, settled_before: Load) -> None:
         """Count the queue in a saved database. `settled_before` is what `settled` was when the save began."""

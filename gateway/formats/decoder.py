@@ -61,9 +61,13 @@ def subscriptions(sources: Sequence[Source], extra: Sequence[str] = ()) -> tuple
 
 
 class Decoder:
-    """The decoder of one endpoint. In all methods, `now` is the gateway's clock."""
+    """The decoder of one endpoint. In all methods, `now` is the gateway's clock.
 
-    def __init__(self, sources: Sequence[Source] = ()) -> None:
+    `own_topics` is a regular expression for the topics of the gateways' output, which are not malformed.
+    """
+
+    def __init__(self, sources: Sequence[Source] = (), own_topics: str = "") -> None:
+        self._own_topics = re.compile(own_topics)
         self._sources = sources
         self._arrival_ms = BoundedMap[tuple[str, str], int](_SERIES_MAX)
         """The last time given to a reading of each device and kind."""
@@ -103,6 +107,8 @@ class Decoder:
         for source in self._sources:
             if topic_matches(source.filter, topic):
                 return self._observations(source.read(topic, body, unix_now), now, unix_now)
+        if self._own_topics.fullmatch(topic):
+            return []
         if body and any(topic_matches(filter_, topic) for filter_ in MALFORMED_TOPICS):
             raise Malformed("the topic must be birdhouse/DEVICE/KIND, or match a [[gateway.source]]")
         return []

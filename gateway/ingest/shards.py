@@ -72,6 +72,10 @@ class ShardsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Whether `deliver_to` gets a `BrokerState` with every heartbeat, and subscriptions are traced."""
     extra_filters: tuple[str, ...] = ()
     """Topics to subscribe to besides those of `sources`."""
+    own_topics: str = ""
+    """See `Decoder`."""
+    identifier: int = 0
+    """See `SubscribeConfig`."""
 
     @property
     def filters(self) -> tuple[tuple[str, ...], ...]:
@@ -119,12 +123,15 @@ class Shard(Node):
         self._preference = preference(number, config.gateways)
         session = msgspec.structs.replace(config.session, client_id=f"gateways-shard{number}")
         self._sessions = {broker: Session(broker, session, _client(number)) for broker in config.brokers}
-        self._subscriber = Subscriber(
-            SubscribeConfig(config.qos, config.deliver_to, config.filters[number], config.report_broker),
-            _client(number),
-            Decoder(config.sources).by_topic,
-            Decoder(config.sources).retained,
+        subscribe = SubscribeConfig(
+            qos=config.qos,
+            deliver_to=config.deliver_to,
+            filters=config.filters[number],
+            announce=config.report_broker,
+            identifier=config.identifier,
         )
+        decoder = Decoder(config.sources, config.own_topics)
+        self._subscriber = Subscriber(subscribe, _client(number), decoder.by_topic, decoder.retained)
         self._before: tuple[str, ...] = ()
         self._detector = FailureDetector(config.timeout_s)
 

@@ -16,7 +16,7 @@ from gateway.service.mqtt_intake import NAME, packet_bytes_max
 from gateway.service.mqtt_listener import Listener, ListenerBinding
 from gateway.service.mqtt_local import LocalIngest
 from gateway.service.mqtt_remote import RemoteIngest
-from gateway.validation import Limits
+from gateway.validation import PAYLOAD_LIMIT_MAX, Limits
 from kv.client import Client
 from underlay.node import Context, Node
 from underlay.plan import BindingPlan, DevicePlan, NodePlan
@@ -48,9 +48,9 @@ def remote_plan(
     node = NodePlan(
         NAME, partial(RemoteIngest, broker.url, client_id, connect, sources, _log, limits), node_port
     )
-    binding = BindingPlan(
-        CLIENT, ModelClient, partial(RemoteBinding, broker, packet_bytes_max(limits)), broker.port
-    )
+    # The broker has acknowledged a message above `limits` too, so it must arrive whole for its dead letter.
+    bytes_max = packet_bytes_max(Limits.for_payloads(PAYLOAD_LIMIT_MAX))
+    binding = BindingPlan(CLIENT, ModelClient, partial(RemoteBinding, broker, bytes_max), broker.port)
     return DevicePlan((node,), (binding,))
 
 

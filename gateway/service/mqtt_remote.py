@@ -26,6 +26,7 @@ from edge.mqtt.messages import (
 )
 from edge.mqtt.mosquitto import NEVER_EXPIRES
 from edge.sink import BrokerState, Busy, Kept, Unreadable
+from edge.star import SOURCES_CHANGED
 from gateway.formats.source import Source
 from gateway.messages import NODE, Judged
 from gateway.service.mqtt_claim import CONNECTING, POLL_S, Claim, SessionRecord
@@ -170,8 +171,8 @@ class RemoteIngest(Node):
     def _on_broker(self, ctx: Context, held: Deliveries, message: Local) -> None:
         match message:
             case Connected():
-                self._subscriptions.on_connected(ctx, has_identifiers=message.subscription_identifiers)
-            case Subscribed():
+                self._subscriptions.on_connected(ctx, message)
+            case Subscribed() if not self._subscriptions.answered:
                 self._on_subscribed(ctx, held, message)
             case Received():
                 self._report(ctx, "")  # The SUBACKs can wait behind a long backlog.
@@ -214,9 +215,17 @@ class RemoteIngest(Node):
         if self._subscriptions.is_copy(message):
             return Contents()
         topic, truncated = message.topic, bool(message.omitted_bytes)
-        if not truncated:
+        if not truncated and len(message.payload) <= self._limits.message_bytes_max:
             origin = Origin.SUBSCRIPTION if message.retain else Origin.LIVE
             contents = self._intake.read(ctx, topic, message.payload, origin)
+            is_unread = not contents.observations and not contents.unreadable
+            if (
+                is_unread
+                and message.payload
+                and not message.retain
+                and self._subscriptions.is_outdated(message)
+            ):
+                return Contents(unreadable=Unreadable(NAME, topic, SOURCES_CHANGED, message.payload))
             if contents.largest_bytes <= self._limits.payload_bytes_max:
                 return contents
         problem = too_large(len(message.payload) + message.omitted_bytes, self._limits)

@@ -29,8 +29,8 @@ class Broker:
         self.configure()
         self.start()
 
-    def configure(self, filters=("other/#", "data/+"), **limits):
-        sessions = (SinkSession("sink", filters, 1),)
+    def configure(self, filters=("other/#", "data/+"), identifier=0, own_topics="", **limits):
+        sessions = (SinkSession("sink", filters, 1, identifier=identifier, own_topics=own_topics),)
         config = BrokerConfig(**{"max_queued": 0, **limits})
         plan = durable_mosquitto(config, sessions, port=self.port, broker_port=self._inner)
         self._argv = [self._expanded(word) for word in plan.argv]
@@ -319,6 +319,29 @@ def test_a_burst_far_beyond_the_queue_loses_nothing(broker):
         until(lambda: "is full with 1500 " in broker.log.read_text())
         with connected(broker, "sink", clean=False, on_message=lambda *_: received.append(1)):
             until(lambda: len(received) == 4500)
+
+
+@needs_mosquitto
+def test_a_gateways_output_passes_a_full_queue_and_is_not_counted(broker):
+    broker.restart(max_queued=1, own_topics="other/out|unread/out")
+    with connected(broker, "a") as client:
+        for topic in ("data/a", "unread/out", "other/out", "other/out"):
+            sent = client.publish(topic, topic, 1)
+        until(sent.is_published)
+    assert queued(broker)[0] == b"data/a"
+    assert "No source reads" not in broker.log.read_text()
+
+
+@needs_mosquitto
+def test_a_queued_message_keeps_the_identifier_of_its_time(broker):
+    for identifier in (1, 2):
+        broker.restart(identifier=identifier)
+        with dialled(broker) as exchange:
+            exchange(connect(b"a", 4))
+            exchange(packet(0x32, b"\0\6data/a\0\1"))
+    with dialled(broker) as exchange:
+        exchange(connect(b"sink", 5))
+        assert [exchange(b"")[-2:] for _ in range(2)] == [b"\x0b\1", b"\x0b\2"]
 
 
 @needs_mosquitto

@@ -233,6 +233,7 @@ gateway.destination.out = { type = "mqtt", topic = "homeassistant/sensor/{device
         ('topic = "a/+", fields = { Temp = "t" }', "invalid kind"),
         ('format = "tasmota", timezone = "Berlin"', "unknown time zone"),
         ('format = "home-assistant"', "loop"),
+        ('format = "tasmota", repeats = "drop"', "only supported by `birdhouse serve`"),
     ],
 )
 def test_bad_sources(source, problem, tmp_path):

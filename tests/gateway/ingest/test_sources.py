@@ -6,14 +6,25 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from edge.mqtt.messages import CLIENT, Acknowledge, Connect, Connected, Publish, Received
+from edge.mqtt.messages import (
+    CLIENT,
+    Acknowledge,
+    Connect,
+    Connected,
+    Publish,
+    Received,
+    Subscribe,
+    topic_matches,
+)
 from edge.observation import Arrived, Observation
-from edge.sink import Busy, Kept
-from edge.star import SubscribeConfig, Subscriber
+from edge.sink import Busy, Kept, Unreadable
+from edge.star import Star, SubscribeConfig, Subscriber
 from gateway.formats.decoder import Decoder
 from gateway.formats.source import READY_MADE
+from gateway.ingest.shards import Shard
 from gateway.node import Gateway
 from gateway.readings import decode_reading
+from topologies.planning.deployment import unending
 from topologies.planning.experiment import build_experiment
 from topologies.planning.plan import build_plan
 from topologies.spec.reader import parse_spec
@@ -77,6 +88,49 @@ def test_pending_qos_0_photographs_are_limited_by_size(subscriber, ctx):
     subscriber.on_message(ctx, Kept(sent(ctx, Arrived)[0].receipt))
     subscriber.on_message(ctx, photograph)
     assert len(sent(ctx, Arrived)) == 33
+
+
+class LiveSink:
+    """The subscribed MQTT node of a live network's gateway."""
+
+    def __init__(self, gateways, source, output="garden/{device}"):
+        text = f"""
+            storage = {{ kind = "paxos", gateways = {gateways} }}
+            gateway.source = [{{ topic = "{source}" }}]
+            gateway.destination.out = {{ type = "mqtt", topic = "{output}" }}
+        """
+        plan = build_plan(unending(build_experiment(parse_spec(text, unending=True), "star")))
+        nodes = (node.make() for node in plan.devices["sink"].nodes)
+        self._node = next(node for node in nodes if isinstance(node, Star if gateways == 1 else Shard))
+        self._subscriptions = sent(self._deliver(Connected("hub", True, 20)), Subscribe)
+
+    def queued(self, topic):
+        (identifier,) = (each.identifier for each in self._subscriptions if topic_matches(each.filter, topic))
+        return replace(received(7, topic, b"21.5"), subscriptions=(identifier,))
+
+    def dead_letters(self, message):
+        return [letter.sample for letter in sent(self._deliver(message), Unreadable)]
+
+    def _deliver(self, message):
+        ctx = Mock(now=1.0, unix_now=1.7e9, device="sink", address="sink/star")
+        self._node.on_message(ctx, CLIENT, message)
+        return ctx
+
+
+@pytest.mark.parametrize("gateways", [1, 2])
+def test_a_message_that_was_queued_for_a_removed_source_is_a_dead_letter(gateways):
+    """The new source widens the sink's filter to `+/#`, so the topic alone does not tell."""
+    before, after = LiveSink(gateways, "shed/+"), LiveSink(gateways, "+/+/air")
+    assert after.dead_letters(before.queued("shed/level")) == [b"21.5"]
+    assert after.dead_letters(after.queued("shed/level")) == []
+
+
+@pytest.mark.parametrize("gateways", [1, 2])
+def test_malformed_topics_are_dead_letters_but_a_gateways_own_output_is_not(gateways):
+    for output in ("{device}/{kind}/a/b", "birdhouse/out/{device}/{kind}"):
+        sink = LiveSink(gateways, "shed/+", output)
+        assert sink.dead_letters(sink.queued("birdhouse/cam1/a/b")) == [b"21.5"]
+    assert sink.dead_letters(sink.queued("birdhouse/out/cam1/level")) == []
 
 
 class Bridge(Node):

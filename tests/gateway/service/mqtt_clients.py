@@ -6,7 +6,7 @@ import subprocess
 from base64 import b64decode
 from urllib.parse import urlencode
 
-from tests.waiting import PATIENCE_S
+from tests.waiting import PATIENCE_S, until
 
 
 def command(program, port, topic, *options):
@@ -24,6 +24,26 @@ def picture(size_bytes):
 
 def stored_pictures(service, series):
     return [b64decode(payload) for payload in stored(service, series)]
+
+
+def dead_letters(service, count):
+    """The topic and the whole input of each stored dead letter, once there are at least `count`."""
+
+    def enough():
+        letters = _dead_letters(service)
+        return len(letters) >= count and letters
+
+    return until(enough, 0.2)
+
+
+def _dead_letters(service):
+    letters, query = [], ""
+    while True:
+        page = json.loads(service.patiently(f"/api/v1/dead-letters/stored?{query}"))
+        letters += [(letter["sender"], b64decode(letter["input"])) for letter in page["letters"]]
+        if not page["next"]:
+            return letters
+        query = urlencode({"after": page["next"]})
 
 
 def stored(service, series):

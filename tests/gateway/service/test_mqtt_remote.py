@@ -4,8 +4,12 @@ import asyncio
 import os
 import signal
 import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from unittest.mock import Mock
 
+import paho.mqtt.client as paho
 import pytest
 from msgspec.structs import replace
 
@@ -14,8 +18,8 @@ from edge.mqtt.remote import RemoteBinding
 from gateway.service.cluster_folder import ensure_local
 from gateway.service.mqtt import find_mosquitto, remote_broker
 from gateway.service.ports import chosen_ports
-from tests.gateway.service.mqtt_clients import picture, publish, stored, stored_pictures
-from tests.gateway.service.served import free_port, served
+from tests.gateway.service.mqtt_clients import dead_letters, picture, publish, stored, stored_pictures
+from tests.gateway.service.served import Served, free_port, served
 from tests.waiting import PATIENCE_S, until, until_async
 from underlay.errors import InputError
 from underlay.security.certificates import Authority
@@ -36,7 +40,7 @@ def broker(tmp_path):
     port = free_port()
     (tmp_path / "conf").write_text(
         f"listener {port} 127.0.0.1\nuser root\npassword_file users\n"
-        "cafile ca.pem\ncertfile own.pem\nkeyfile own.key\nrequire_certificate true\n"
+        "cafile ca.pem\ncertfile own.pem\nkeyfile own.key\nrequire_certificate true\nmax_queued_messages 0\n"
     )
     files = {
         "password_file": tmp_path / "password",
@@ -101,20 +105,51 @@ def add_sources(folder, settings, *topics):
     (folder / "cluster.toml").write_text(settings + tables)
 
 
-def test_changed_and_overlapping_sources_store_each_reading_once(broker, tmp_path):
+@contextmanager
+def publishing(broker, topic):
+    """Send the value 1 every 10 ms. Yields a list with an entry for each message."""
+    client = paho.Client(paho.CallbackAPIVersion.VERSION2)
+    client.tls_set_context(broker.context())
+    client.username_pw_set("ann", SECRET)
+    client.connect("127.0.0.1", broker.port)
+    sent, stopped = [], threading.Event()
+
+    def run():
+        while not stopped.wait(0.01):
+            sent.append(client.publish(topic, "1", qos=1))
+            while not sent[-1].is_published():
+                assert client.loop() == paho.MQTT_ERR_SUCCESS
+
+    with ThreadPoolExecutor() as pool:
+        running = pool.submit(run)
+        try:
+            yield sent
+        finally:
+            stopped.set()
+            running.result()
+            client.disconnect()
+
+
+def test_a_change_of_sources_loses_and_repeats_nothing(broker, tmp_path):
     folder = tmp_path / "data"
     ensure_local(folder, **chosen_ports(free_port(), {}))
     settings = (folder / "cluster.toml").read_text()
-    for start, topics in enumerate([("garden/+/air", "garden/bed/+"), ("+/+/air", "garden/+/+")]):
-        add_sources(folder, settings, *topics)
-        with served(folder, *options_of(broker)) as service:
+    add_sources(folder, settings, "garden/+/air", "garden/bed/+", "shed/+")
+    with served(folder, *options_of(broker)) as service:
+        service.until("subscribed")
+        flush(broker, service, "before")
+    send(broker, "shed/door", "-m", "queued")
+    add_sources(folder, settings, "+/+/air", "garden/+/+")
+    with Served(folder, *options_of(broker)) as service:
+        service.until("connecting")
+        with publishing(broker, "garden/bed/air") as sent:
             service.until("subscribed")
-            flush(broker, service, f"before{start}")
-            send(broker, "garden/bed/air", "-l", lines="1\n1\n")
-            flush(broker, service, f"after{start}")
-            readings = stored(service, "bed/air")
+            flush(broker, service, "during")
+        send(broker, "shed/door", "-m", "unsubscribed")
         send(broker, "garden/bed/air", "-m", "2")
-    assert readings == [1, 1, 2, 1, 1]
+        until(lambda: 2 in stored(service, "bed/air"), 0.1)
+        assert len(stored(service, "bed/air")) == len(sent) + 1
+        assert dead_letters(service, 1) == [("shed/door", b"queued")]
 
 
 def flush(broker, service, kind):
@@ -123,18 +158,24 @@ def flush(broker, service, kind):
 
 
 def test_no_large_or_misaddressed_message_vanishes(broker, tmp_path):
-    with served(tmp_path / "data", *options_of(broker)) as service:
+    with served(limited_folder(tmp_path / "data", 100_000), *options_of(broker)) as service:
         service.until("subscribed")
-        for size_bytes in (23_000_000, 4_300_000, 4_300_000):
-            (tmp_path / "a.jpg").write_bytes(picture(size_bytes))
+        for payload in (bytes(90_000_000), picture(4_300_000), picture(100_000), picture(100_000)):
+            (tmp_path / "a.jpg").write_bytes(payload)
             send(broker, "birdhouse/bed/photograph", "-f", tmp_path / "a.jpg")
         send(broker, "birdhouse/bed/sensor/level", "-m", "1")
-        until(lambda: b"bed/sensor/level" in service.patiently("/api/v1/dead-letters"), 0.1)
+        letters = dead_letters(service, 3)
+        assert [data for _, data in letters] == [b"", picture(4_300_000), b"1"]
         flush(broker, service, "end")
-        assert until(lambda: stored_pictures(service, "bed/photograph"), 0.1) == [picture(4_300_000)]
-        problem = "refused and not kept: a message has 23000000 bytes"
-        service.until(problem)
-        until(lambda: problem in service.patiently("/api/v1/dead-letters").decode(), 0.1)
+        assert until(lambda: stored_pictures(service, "bed/photograph"), 0.1) == [picture(100_000)]
+        service.until("refused and not kept: a message has 90000000 bytes")
+
+
+def limited_folder(folder, payload_bytes):
+    ensure_local(folder, **chosen_ports(free_port(), {}))
+    with (folder / "cluster.toml").open("a") as settings:
+        settings.write(f"\n[ingest]\npayload_bytes = {payload_bytes}\n")
+    return folder
 
 
 @pytest.mark.parametrize(

@@ -6,6 +6,7 @@ On fast links the defaults of `edge.mqtt` apply. On a quiet workload the idle ti
 
 from __future__ import annotations
 
+import re
 from functools import partial
 from math import ceil, inf
 
@@ -13,7 +14,7 @@ import msgspec
 
 from edge.mqtt.frames import carries_publish
 from edge.mqtt.ignored_topics import REPORT_TOPIC
-from edge.mqtt.messages import CLIENT
+from edge.mqtt.messages import CLIENT, subscription_identifier
 from edge.mqtt.model_broker import BrokerConfig
 from edge.mqtt.model_client import SILENCE_KEEPALIVES, ModelClient
 from edge.mqtt.mosquitto import NEVER_EXPIRES, SinkSession, durable_mosquitto, mosquitto
@@ -22,6 +23,7 @@ from edge.mqtt.session import SessionConfig
 from edge.sleeping_star import SleepingStar
 from edge.star import FILTER, PublishConfig, Star, StarConfig, SubscribeConfig
 from gateway.delivery.destinations.topics import paho_client
+from gateway.delivery.routing.targets import Topic
 from gateway.formats.decoder import MALFORMED_TOPICS, Decoder, subscriptions
 from gateway.formats.source import Source
 from gateway.ingest.ignored import GatewayStar
@@ -55,6 +57,8 @@ EXPIRY_SLEEPS = 4
 """A session outlasts this many of a device's longest sleeps."""
 LINGER_ROUND_TRIPS = 1.5
 """For DISCONNECT and TCP's close."""
+_PLACEHOLDER = "(?!^birdhouse(/|$))[^/]+"
+"""A topic that starts with `{device}` must not claim the messages under our prefix."""
 _EXPIRY_S_MAX = 10**9
 _KEEPALIVE_S_MAX = 65_535
 _BROKER, _SESSION, _PUBLISH = BrokerConfig(), SessionConfig(), PublishConfig()
@@ -69,7 +73,9 @@ def deploy(experiment: Experiment) -> Deployment:
     clients = _Clients(experiment, options, brokers)
     sources = sources_of(experiment.spec, live=experiment.unending)
     broker = _durable_broker(experiment, clients, sources) if clients.durable else mosquitto(clients.broker)
-    gateway_client = partial(_gateway_client, sources=sources, live=experiment.unending)
+    gateway_client = partial(
+        _gateway_client, sources=sources, own_topics=_own_topics(experiment), live=experiment.unending
+    )
     devices = {}
     for device in experiment.topology.roles:
         has_gateway = experiment.tier is not None and device in experiment.topology.sinks
@@ -108,7 +114,9 @@ def _durable_broker(experiment: Experiment, clients: _Clients, sources: tuple[So
         client_id=client_id,
         filters=subscriptions(sources, _extra_filters(experiment)),
         qos=experiment.options.qos,
-        read_filters=(FILTER, *_malformed_topics(experiment), *(source.filter for source in sources)),
+        read_filters=(FILTER, *MALFORMED_TOPICS, *(source.filter for source in sources)),
+        identifier=_identifier(experiment),
+        own_topics=_own_topics(experiment),
     )
     return durable_mosquitto(clients.broker, (session,))
 
@@ -118,22 +126,30 @@ def _extra_filters(experiment: Experiment) -> tuple[str, ...]:
     if not experiment.unending:
         return ()
     if experiment.tier is None:
-        return _malformed_topics(experiment)
-    return (*_malformed_topics(experiment), REPORT_TOPIC)
+        return MALFORMED_TOPICS
+    return (*MALFORMED_TOPICS, REPORT_TOPIC)
 
 
-def _malformed_topics(experiment: Experiment) -> tuple[str, ...]:
-    """The filters whose messages become dead letters. A gateway's own output must not come back as such."""
-    routings = experiment.gateways.values()
-    return tuple(
-        filter_
-        for filter_ in MALFORMED_TOPICS
-        if not any(routing.publishes_to(filter_) for routing in routings)
-    )
+def _identifier(experiment: Experiment) -> int:
+    """Only a live network can continue with other sources."""
+    if not experiment.unending:
+        return 0
+    return subscription_identifier(sources_of(experiment.spec, live=True))
 
 
-def _gateway_client(config: StarConfig, sources: tuple[Source, ...], *, live: bool) -> Star:
-    decoder = Decoder(sources)
+def _own_topics(experiment: Experiment) -> str:
+    """A regular expression for the topics of all MQTT destinations."""
+    patterns = []
+    for routing in experiment.gateways.values():
+        for destination in routing.destination.values():
+            if isinstance(destination, Topic):
+                literals = destination.topic_of(device="+", kind="+").split("+")
+                patterns.append(_PLACEHOLDER.join(map(re.escape, literals)))
+    return "|".join(patterns)
+
+
+def _gateway_client(config: StarConfig, sources: tuple[Source, ...], own_topics: str, *, live: bool) -> Star:
+    decoder = Decoder(sources, own_topics)
     gateway = config.subscribe.deliver_to if live and config.subscribe else None
     if gateway:
         return GatewayStar(config, decoder.by_topic, decoder.retained, report_to=gateway)
@@ -184,7 +200,11 @@ class _Clients:
         subscribe = None
         if experiment.subscribes(device) and not uses_shards:
             subscribe = SubscribeConfig(
-                self._options.qos, experiment.deliver_to(device), filters, announce=experiment.unending
+                qos=self._options.qos,
+                deliver_to=experiment.deliver_to(device),
+                filters=filters,
+                announce=experiment.unending,
+                identifier=_identifier(experiment),
             )
         return StarConfig(self._brokers, publish=publish, subscribe=subscribe, session=self.session(device))
 
@@ -310,6 +330,8 @@ def _shards(
         qos=options.qos,
         sources=sources,
         extra_filters=_extra_filters(experiment),
+        own_topics=_own_topics(experiment),
+        identifier=_identifier(experiment),
         report_broker=experiment.unending,
         session=msgspec.structs.replace(
             session, receive_maximum=session.receive_maximum or _BROKER.max_in_flight
