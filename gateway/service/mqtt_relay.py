@@ -24,7 +24,7 @@ from edge.mqtt.packets import MQTT_5
 from gateway.service.mqtt_budgets import NodeClient, SlowReaders
 from gateway.service.mqtt_intake import MESSAGE_OVERHEAD_BYTES, Origin, packet_bytes_max, too_large
 from gateway.validation import Limits
-from underlay.hosting.uploads import SMALL_BYTES, UploadError, Uploads
+from underlay.hosting.uploads import SMALL_BYTES, STALL_S, Stalled, UploadError, Uploads
 from underlay.security.credentials import Role
 
 _CLIENT_BYTES_MAX = 500_000
@@ -140,7 +140,7 @@ class Relay:
 
     async def _receive_packet(self) -> bool:
         """Returns whether more packets may follow."""
-        header, length = await read_header(self._from_client)
+        header, length, body = await self._read_beginning()
         kind = header[0] >> 4
         if header == _PING:
             await self._write(header)
@@ -152,16 +152,25 @@ class Relay:
             # In MQTT 3, mosquitto's refusal would look like an acknowledgement.
             self._refuse(packets.NOT_AUTHORIZED.reason_code, "its token may not publish")
             return False
+        self._on_packet_begun()
         if length <= _TINY_BYTES:
-            body = await self._from_client.readexactly(length)
-            self._on_packet_begun()
             await self._hold(header, body)
         else:
-            self._on_packet_begun()
             async with self._shared.uploads.receive(self._chunks(length), length) as body:
                 await self._hold(header, body)
         self._client_left = kind == packets.DISCONNECT
         return not self._client_left
+
+    async def _read_beginning(self) -> tuple[bytes, int, bytes]:
+        """Return the next packet's header, the length of its body, and the body if it is tiny."""
+        first_byte = await self._from_client.readexactly(1)
+        try:
+            async with asyncio.timeout(STALL_S):
+                header, length = await read_header(self._from_client, first_byte)
+                body = await self._from_client.readexactly(length) if length <= _TINY_BYTES else b""
+        except TimeoutError as error:
+            raise Stalled from error
+        return header, length, body
 
     async def _hold(self, header: bytes, body: bytes) -> None:
         """Queue a packet. A large one must keep its part of the uploads' budget until it is forwarded."""

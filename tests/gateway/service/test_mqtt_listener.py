@@ -192,7 +192,7 @@ def test_a_photograph_above_the_limit_is_refused_and_logged(service, version, si
 
 
 def test_mosquitto_pub_reports_an_oversized_photograph(service, tmp_path):
-    (tmp_path / "a.jpg").write_bytes(picture(23_000_000))
+    (tmp_path / "a.jpg").write_bytes(bytes(23_000_000))
     options = "-V", "mqttv5", "-f", tmp_path / "a.jpg"
     assert publish(service.port("mqtt"), "birdhouse/huge/photograph", *options).returncode
 
@@ -261,17 +261,39 @@ def test_mosquitto_has_no_port_and_is_restarted(service):
     assert publish(service.port("mqtt"), "birdhouse/again/level", "-m", "1").returncode == 0
 
 
-def test_a_client_other_than_the_owner_needs_a_token(service, tmp_path, monkeypatch):
-    monkeypatch.setattr("underlay.hosting.secure_listener.from_owner", lambda peer, own: False)
+def against_port(service, folder, client):
+    """Return `client(port)`, for a port in this process that has no gateway behind it."""
     identity = Identity(*(service.folder / name for name in ("ca.pem", "host.pem", "host.key")))
     config = Listener("127.0.0.1", free_port(), Access(Credentials.load(service.folder / "tokens"), identity))
 
     async def attempt():
         binding = ListenerBinding(config, print)
-        await binding.start(Mock(folder=tmp_path))
+        await binding.start(Mock(folder=folder))
         try:
-            return await asyncio.to_thread(publish, config.port, "x", "-n", "-q", "0", "-u", "admin")
+            return await asyncio.to_thread(client, config.port)
         finally:
             await binding.close()
 
-    assert "not authorised" in asyncio.run(attempt()).stderr
+    return asyncio.run(attempt())
+
+
+def test_a_client_other_than_the_owner_needs_a_token(service, tmp_path, monkeypatch):
+    monkeypatch.setattr("underlay.hosting.secure_listener.from_owner", lambda peer, own: False)
+    done = against_port(service, tmp_path, lambda port: publish(port, "x", "-n", "-q", "0", "-u", "admin"))
+    assert "not authorised" in done.stderr
+
+
+def test_a_stall_within_a_small_packet_times_out_and_idleness_does_not(service, tmp_path, monkeypatch):
+    monkeypatch.setattr("gateway.service.mqtt_relay.STALL_S", 0.01, raising=False)
+
+    def stall(port):
+        listener = Mock(port=lambda _: port)
+        with connected(listener, b"idle") as idle:
+            for beginning in (b"\x32", b"\x32\x80", b"\x32\x10\0\1a"):
+                with connected(listener, b"stalled") as client:
+                    client.sendall(beginning)
+                    assert client.recv(1) == b""
+            idle.sendall(PING)
+            assert idle.recv(2) == PONG
+
+    against_port(service, tmp_path, stall)
