@@ -22,13 +22,13 @@ def disk_reports(replicas: Iterable[ReplicaStatus]) -> list[str]:
         elif replica.disk_full:
             reports.append(f"{name} has a full disk; its group refuses writes until there is room")
         elif replica.disk_low:
-            reports.append(f"{name} has a nearly full disk; delete data or free space")
+            reports.append(f"{replica.host} has a nearly full disk; delete data or free space")
         elif replica.role == "fenced":
             reports.append(
                 f"{name} has data from before `birdhouse kv refound` and takes no part; "
                 f"stop {replica.host} and empty its folder"
             )
-    return reports
+    return list(dict.fromkeys(reports))
 
 
 def refusals(replicas: Iterable[ReplicaStatus]) -> list[str]:
