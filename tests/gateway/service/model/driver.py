@@ -37,7 +37,7 @@ class Driver:
         """Send once, and return the reason if there is no acknowledgement. Threads may call this."""
         started_s = time.time()
         problems = _problems_of(lambda: self.cluster.clients[host].send(protocol, message))
-        print(f"  {protocol} to {host}: {message.item}", *problems)
+        print(f"  {protocol} to {host}: {message.item} {problems or ''}\n", end="")  # one write per thread
         with self._model_lock:
             self.model.sent(
                 message.item,

@@ -163,6 +163,7 @@ def kill_a_machine_and_run_a_job(driver: Driver) -> None:
 def lose_a_disk(driver: Driver) -> None:
     host = _kill_while_sending(driver)
     driver.cluster.erase_disk(host)
+    driver.check_job()
     driver.cluster.start_all()
     driver.check(host)
 
